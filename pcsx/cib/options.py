@@ -285,7 +285,7 @@ CLUSTER: Final = _table((
     _time("election-timeout", "2min", "Timeout of the DC election"),
     _time(
         "shutdown-escalation", "20min",
-        "How long a node may take to stop its resources before it leaves anyway",
+        "How long a leaving node waits for the DC before it stops its resources itself",
     ),
     _time(
         "join-integration-timeout", "3min", "How long a joining node may take to respond",

@@ -237,3 +237,18 @@ def test_a_service_whose_record_was_deleted_is_not_left_behind(maintenance: bool
         assert made.active("db") == [f"n{id}"]
         maintain(made, "cluster", id, on=False)
     made.until(lambda: made.active("db") not in ([], [f"n{id}"]), 40_000)
+
+
+@pytest.mark.parametrize("scope", ["node", "resource"])
+def test_they_run_on_when_their_daemon_stops_without_quorum_and_another_node_is_dc(scope: str):
+    made = made_of(5)
+    made.commit(1, lambda tree: prefer(tree, "db", "n5"))
+    made.until(lambda: made.active("db") == ["n5"] and made.at_rest(), 10_000)
+    maintain(made, scope, 5, on=True)
+    made.run(1000)
+    for id in (2, 3, 4):
+        made.power_off(id)
+    made.run(15_000)
+    made.hand(made.machines[5], events.Terminate())
+    made.until(lambda: made.machines[5].quits == [0], 60_000)
+    assert made.active("db") == shown(made, "db") == ["n5"]

@@ -9,7 +9,7 @@ from pcsx.daemon.cluster.cluster_state import ClusterState
 from pcsx.daemon.cluster.context import MemberContext
 from pcsx.daemon.cluster.forwards import Forwards
 from pcsx.daemon.cluster.messages import FenceResult, NodeStatus, Ran
-from pcsx.daemon.cluster.node_states import DONE, PRIVATE, WATCHDOG
+from pcsx.daemon.cluster.node_states import DONE, PENDING, PRIVATE, WATCHDOG
 from pcsx.daemon.cluster.shutdown import Shutdown
 from pcsx.daemon.controller import port as dc
 from pcsx.daemon.controller.controller import Controller
@@ -74,6 +74,7 @@ class MessageDispatch:
                     cluster_state.last_transition = max(
                         cluster_state.last_transition, order.transition
                     )
+                self.halting.orders.add(orders, now)
                 orders, passed = self.remotes.pass_on(node, orders, now)
                 ordered = cluster_state.node_table.nodes.get(node)
                 if ordered is not None:
@@ -100,7 +101,7 @@ class MessageDispatch:
             case messages.Declined(term, transition, action, why):
                 if known is not None:
                     known.answered(term, transition, action)
-                return self.hands.control(dc.Answered(term, transition, action, why), now)
+                return self._answered(dc.Answered(term, transition, action, why), now)
             case messages.RemoteTold():
                 return self.remotes.told(sender, message, place, self.deliver, now)
             case messages.RemoteGone():
@@ -113,10 +114,7 @@ class MessageDispatch:
                 self.unblocked_by = by
                 return self.hands.ring(port.Unblock(by), now)
             case messages.GoAway(node):
-                # The answer to an earlier boot may come late, when this boot has not asked to
-                # leave.
-                asked = node == self.cluster_state.me and self.local.attributes.get("shutdown")
-                return self.halting.leave(now) if asked else []
+                return self.halting.released(now) if node == self.cluster_state.me else []
             case messages.AskedToStop(node):
                 return self.halting.go(now) if node == self.cluster_state.me else []
             case messages.Forward():
@@ -136,6 +134,8 @@ class MessageDispatch:
             case Ran(record, changed):
                 known.hear(record, changed, int(now.wall.timestamp()))
                 known.answered(record.term, record.transition, record.action)
+                if record.status != PENDING:
+                    self.halting.orders.answered(record.term, record.transition, record.action, now)
                 if record.task == "stop" and record.status == DONE:
                     self.takeover.stopped(record.resource, record.exec_ms)
                 alerted = (
@@ -150,17 +150,21 @@ class MessageDispatch:
                 if not action and not term:
                     why = f"history of {resource or 'all'} on {name} forgotten"
                     return self.hands.control(dc.Stir(why), now)
-                return self.hands.control(dc.Answered(term, transition, action), now)
+                return self._answered(dc.Answered(term, transition, action), now)
             case messages.Acknowledged(term, transition, action, resource, key):
                 if key:
                     known.history.drop(resource, key)
-                return self.hands.control(dc.Answered(term, transition, action), now)
+                return self._answered(dc.Answered(term, transition, action), now)
             case FenceResult(case):
                 if self.cluster_state.ordered.get(case) == sender:
                     del self.cluster_state.ordered[case]
                 known.fencing = tuple(number for number in known.fencing if number != case)
                 return self.hands.control(dc.FenceTold(sender, message), now)
         return []
+
+    def _answered(self, answer: dc.Answered, now: Now) -> list[Effect]:
+        self.halting.orders.answered(answer.term, answer.transition, answer.action, now)
+        return self.hands.control(answer, now)
 
     def _obey(self, sender: int, orders: tuple[ActionOrder, ...], now: Now) -> list[Effect]:
         """Carry out *orders*, but start nothing between two views.

@@ -8,10 +8,11 @@ from __future__ import annotations
 
 from typing import Final
 
-from pcsx.cib.stop_time import Stopping
+from pcsx.cib.stop_time import Stopping, stopping_of
 from pcsx.daemon.cluster import left_running, messages
 from pcsx.daemon.cluster.cluster_state import ClusterState
 from pcsx.daemon.cluster.context import MemberContext
+from pcsx.daemon.cluster.open_orders import OpenOrders
 from pcsx.daemon.controller.takeover_wait import Takeover
 from pcsx.daemon.effects import Effect, LeftRing, ResetMachine, TellHeart
 from pcsx.daemon.executor import executor
@@ -23,10 +24,13 @@ from pcsx.ring import port
 from pcsx.ring.quorum import keep_ms
 from pcsx.ring.ring import Ring
 from pcsx.ring.transport.frames import Unconfigure
-from pcsx.values import Now, earlier
+from pcsx.values import Now, earlier, parse_duration_ms
 
 STATUS_WAIT_MS: Final = 30_000
-"""A leaving node stops its resources itself if it finds no DC for this many ms."""
+"""A leaving node stops its resources itself if no DC has been at work for this many ms."""
+
+ESCALATION_MS: Final = 1_200_000
+"""Default of `shutdown-escalation`, in ms: the longest wait for a DC that is at work."""
 
 PROBE_MS: Final = 20_000
 """Time in ms after the start of a boot in which a leaving node first waits to be probed."""
@@ -58,6 +62,7 @@ class Shutdown:
         self._fencer, self._takeover, self._hands = fencer, takeover, hands
         self.watchman = WatchdogPolicy()
         self.rules = Stopping(False, "never", (), ())
+        self.orders = OpenOrders()
         self.leaving = False
         self.verdict = ""
         self.reason = ""
@@ -69,6 +74,8 @@ class Shutdown:
         self._look_ms: int | None = None
         """When to check again whether this node was probed, so that it may leave."""
         self._going_since_ms: int | None = None
+        self._waits_until_ms = 0
+        """When a leaving node checks next whether a DC is at work."""
         self._seems_empty = False
         """Whether this node has told the others that it is being emptied."""
         self._leaves_ms: int | None = None
@@ -101,10 +108,10 @@ class Shutdown:
 
     @property
     def _stops_alone_ms(self) -> int | None:
-        """Return when this node stops its resources itself, because no DC moves them."""
+        """Return when this node stops its resources itself, unless a DC is at work then."""
         if self._going_since_ms is None or self.leaving or self._stopping:
             return None
-        return self._going_since_ms + STATUS_WAIT_MS
+        return self._waits_until_ms
 
     def tick(self, now: Now) -> list[Effect]:
         """Check the watchdog, leave, or stop the resources here, if that is due."""
@@ -122,8 +129,22 @@ class Shutdown:
             effects += self._quorum_not_found(now)
         alone_ms = self._stops_alone_ms
         if alone_ms is not None and alone_ms <= now.ms:
-            effects += self._stop_by_ourselves(now)
+            effects += self._wait_for_dc(now)
         return effects
+
+    def _wait_for_dc(self, now: Now) -> list[Effect]:
+        """Wait while the DC's orders are carried out, here or elsewhere; else stop without it."""
+        assert self._going_since_ms is not None
+        limit = self._cluster_state.ledger.replica.cib.cluster_option("shutdown-escalation")
+        self._waits_until_ms = min(
+            min(self.orders.idle_from_ms, now.ms) + STATUS_WAIT_MS,
+            self._going_since_ms + (parse_duration_ms(limit or "") or ESCALATION_MS),
+        )
+        return self._stop_by_ourselves(now) if self._waits_until_ms <= now.ms else []
+
+    def released(self, now: Now) -> list[Effect]:
+        """Leave with the DC's consent. Ignore a late consent that was meant for an earlier boot."""
+        return self.leave(now) if self._going_since_ms is not None else []
 
     def go(self, now: Now) -> list[Effect]:
         """Empty this node, then leave: the DC moves its resources and releases it."""
@@ -142,7 +163,7 @@ class Shutdown:
         if is_young and self._local.lacks_probes(self._cluster_state.ledger.replica.cib):
             self._look_ms = now.ms + LOOK_MS
             return []
-        self._going_since_ms = now.ms
+        self._going_since_ms, self._waits_until_ms = now.ms, now.ms + STATUS_WAIT_MS
         if self.is_maintenance:
             return self.leave(now)
         if self._cluster_state.view is None:
@@ -159,12 +180,13 @@ class Shutdown:
         return self._hands.tell(messages.AttributesChanged(self._cluster_state.me, pairs), now)
 
     def _stop_by_ourselves(self, now: Now) -> list[Effect]:
-        return self._stop_all("this daemon stops, and there is no DC to move its services", now)
+        return self._stop_all("this daemon stops, and no DC has moved its services in time", now)
 
     def _stop_all(self, why: str, now: Now) -> list[Effect]:
         """Stop all resources here, those that only a probe finds too, and then leave."""
         self._stopping = True
-        return self._hands.run(executor.StopAll(why, unprobed=self._unprobed), now)
+        limits = stopping_of(self._cluster_state.ledger.replica.cib).limits
+        return self._hands.run(executor.StopAll(why, limits=limits, unprobed=self._unprobed), now)
 
     def leave(self, now: Now) -> list[Effect]:
         """Leave the ring, once all unrecorded resources here are stopped.
@@ -293,8 +315,7 @@ class Shutdown:
             return [note, ResetMachine(f"this node was fenced and still runs: {reason}")]
         self._must_stop(now)
         why = f"the other nodes refuse this boot: {kind}"
-        stopping = self._hands.run(executor.StopAll(why, unprobed=self._unprobed), now)
-        return [note, *stopping, *self.guard(now)]
+        return [note, *self._stop_all(why, now), *self.guard(now)]
 
     def all_stopped(self, failed: tuple[str, ...], now: Now) -> list[Effect]:
         """Continue after the stop of all resources; the resources *failed* may still run."""
