@@ -53,17 +53,18 @@ def say(seconds: float, size: int, window: int) -> list[float]:
     """Say messages of *size* for *seconds*, *window* of them under way at a time."""
     library = ctypes.CDLL(LIBRARY)
     handle, me = ctypes.c_uint64(), os.getpid()
+    here = ctypes.c_uint32()
     said: dict[int, float] = {}
     found: list[float] = []
 
-    def deliver(_h: int, _n: object, _node: int, pid: int, text: int, length: int) -> None:
-        if pid == me:
+    def deliver(_h: int, _n: object, node: int, pid: int, text: int, length: int) -> None:
+        if pid == me and node == here.value:
             number = int(ctypes.string_at(text, min(length, 20)).split(b" ", 1)[0])
-            if number in said:  # a process of another node may have the same id
-                found.append(time.perf_counter() - said.pop(number))
+            found.append(time.perf_counter() - said.pop(number))
 
     told = Callbacks(DELIVER(deliver), CHANGED(lambda *_: None))
     _must(library.cpg_initialize(ctypes.byref(handle), ctypes.byref(told)), "initialize")
+    _must(library.cpg_local_get(handle, ctypes.byref(here)), "local_get")
     group = Name(5, b"bench")
     _must(library.cpg_join(handle, ctypes.byref(group)), "join")
     dispatch, multicast = library.cpg_dispatch, library.cpg_mcast_joined
