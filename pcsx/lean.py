@@ -3,6 +3,9 @@
 Python's own compiles six methods for each class, which takes a third of the time to load the
 scheduler. Here the classes share all methods except `__init__`, and that is compiled when the first
 object is created. mypy, `replace`, `fields`, `match` and `pickle` work as usual.
+
+mypy refuses assignments to frozen objects. They raise an error only after `guard_frozen`, which the
+tests call, because guarded objects take twice as long to create.
 """
 
 from __future__ import annotations
@@ -27,6 +30,15 @@ else:
         return made if cls is None else made(cls)
 
 
+_guards = False
+
+
+def guard_frozen() -> None:
+    """Have frozen classes that are defined from now on refuse assignments."""
+    global _guards
+    _guards = True
+
+
 def _finished(cls: type, *, frozen: bool, slots: bool, eq: bool, shown: bool, order: bool) -> type:
     own = cls.__dict__
     kept = {name for name in ("__init__", "__repr__", "__eq__", "__hash__") if name in own}
@@ -35,7 +47,7 @@ def _finished(cls: type, *, frozen: bool, slots: bool, eq: bool, shown: bool, or
     bare: Any = dataclasses.dataclass(init=False, repr=False, eq=False, slots=slots)(cls)
     fields = dataclasses.fields(bare)
     compared = tuple(f.name for f in fields if f.compare)
-    methods: dict[str, Any] = {"__init__": _first_init(bare, fields, frozen=frozen)}
+    methods: dict[str, Any] = {"__init__": _first_init(bare, fields, frozen=frozen and _guards)}
     if shown:
         methods["__repr__"] = _repr
     if eq:
@@ -46,9 +58,9 @@ def _finished(cls: type, *, frozen: bool, slots: bool, eq: bool, shown: bool, or
     for name, method in methods.items():
         if name not in kept:
             setattr(bare, name, method)
-    if frozen:
-        if slots:
-            bare.__getstate__, bare.__setstate__ = _travelling(tuple(f.name for f in fields))
+    if frozen and slots:
+        bare.__getstate__, bare.__setstate__ = _travelling(tuple(f.name for f in fields))
+    if frozen and _guards:
         bare.__setattr__, bare.__delattr__ = _refuse_to_set, _refuse_to_delete
     finished: type = bare
     return finished

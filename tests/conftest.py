@@ -6,6 +6,10 @@ import signal
 
 from hypothesis import settings
 
+from pcsx.lean import guard_frozen
+
+guard_frozen()
+
 # A shell has what it starts in the background ignore these, and its children inherit that.
 signal.signal(signal.SIGINT, signal.default_int_handler)
 signal.signal(signal.SIGQUIT, signal.SIG_DFL)

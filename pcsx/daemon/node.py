@@ -65,6 +65,8 @@ BOOTS_AHEAD: Final = 1 << 16
 
 It is this large because no other node reports how far the counter is behind.
 """
+LOOK_MS: Final = 50
+"""Shortest interval in ms at which ticks of the ring make the idle parts check their state."""
 _ONLY_FOR_THE_MEMBER: Final = (events.HeartSays, Tick)
 """Events that only the member takes, unless a cluster is being formed."""
 
@@ -109,6 +111,8 @@ class Brain:
         self._calm: bool | None = None
         """The last value of `_is_calm`, if no step since could have changed it."""
 
+        self._look_ms = 0
+        """From this time on, a `Tick` has the idle parts check their state."""
         self.owners = Owners()
         self.requests = RequestDispatch(self)
         self.formation = Formation(self, discovery=discovery)
@@ -173,10 +177,10 @@ class Brain:
             work = member.step(event, now)
         else:
             work = self._take(event, now)
-        quiet = member is not None and member.unmoved and event.__class__ is not Tick
-        if quiet and self._is_calm:
+        is_due = event.__class__ is Tick and now.ms >= self._look_ms
+        if member is not None and member.unmoved and not is_due and self._is_calm:
             return work
-        self._calm = None
+        self._calm, self._look_ms = None, now.ms + LOOK_MS
         effects = self._outside(work, now)
         seen: list[Effect] = []
         if not (more and event.__class__ is events.Requested):  # of these, the last one of a turn

@@ -8,7 +8,7 @@ on it are held back until its ticket returns. Tickets return in order.
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 from dataclasses import replace
 
 from pcsx.lean import dataclass
@@ -188,11 +188,10 @@ class Outbox:
         return persist
 
 
-def _carried(nodes: Iterable[int], message: Message) -> Iterator[MachineEffect]:
-    """Yield the effects that send *message* to *nodes*, among them maybe the witness."""
+def _carried(nodes: Iterable[int], message: Message) -> list[MachineEffect]:
+    """Return the effects that send *message* to *nodes*, among them maybe the witness."""
     targets = tuple(nodes)
     if WITNESS in targets:
-        yield ToWitness(encode(message))
-        targets = tuple(node for node in targets if node != WITNESS)
-    if targets:
-        yield SendFrame(Transmit(targets, encode(message)))
+        others = [node for node in targets if node != WITNESS]
+        return [ToWitness(encode(message)), *_carried(others, message)]
+    return [SendFrame(Transmit(targets, encode(message)))] if targets else []

@@ -282,19 +282,25 @@ class Ring:
             return _refused(event)
         if not self._begun:
             self._begin(now)
-        match event:
-            case Multicast(payload=payload, safe=safe):
-                assert len(payload) <= PAYLOAD_MAX, "the message is too large"
-                self.views.multicast(payload, safe=safe, now=now)
-            case FromHeart(frame=PeerMessage() as frame):
-                if self._receive(frame, now):
-                    self._settle(now)
-            case Leave():
-                self._leave(now)
-            case _:
-                self._take(event, now)
+        # No `match` here: patterns are slow, and every ordered message passes.
+        if event.__class__ is Multicast:
+            assert len(event.payload) <= PAYLOAD_MAX, "the message is too large"
+            self.views.multicast(event.payload, safe=event.safe, now=now)
+        elif event.__class__ is FromHeart and event.frame.__class__ is PeerMessage:
+            if self._receive(event.frame, now):
                 self._settle(now)
-        return self._without_old_configs(self.out.take())
+        elif event.__class__ is Leave:
+            self._leave(now)
+        elif not (event.__class__ is Tick and self._tick_order(now)):
+            self._take(event, now)
+            self._settle(now)
+        effects = self.out.take()
+        return effects if self._early_config is None else self._without_old_configs(effects)
+
+    def _tick_order(self, now: Now) -> bool:
+        """Handle a `Tick` that concerns the total order alone; return False for any other."""
+        is_log_idle = self._log_due_ms is not None and now.ms < self._log_due_ms
+        return is_log_idle and self.views.tick_order(now)
 
     def _begin(self, now: Now) -> None:
         self._begun = True
@@ -402,11 +408,11 @@ class Ring:
             self.dropped += 1
             return False
         sender = frame.node
-        if isinstance(message, _VIEW_MESSAGES):
+        if message.__class__ in _VIEW_MESSAGES:
             self.views.hear(sender, frame.boot, message, now)
         elif self.views.members.get(sender) != frame.boot:
             self.dropped += 1
-        elif isinstance(message, _ORDER_MESSAGES):
+        elif message.__class__ in _ORDER_MESSAGES:
             self.views.hear_order(sender, message, now)
             return False
         elif isinstance(message, Direct):
@@ -489,8 +495,7 @@ class Ring:
     def _without_old_configs(self, effects: list[MachineEffect]) -> list[MachineEffect]:
         """Return *effects* without configurations older than the one of `use_config`."""
         early = self._early_config
-        if early is None:
-            return effects
+        assert early is not None
         if self.log.commit_index >= early.index:
             self._early_config = None
         return [e for e in effects if not isinstance(e, ConfigCommitted) or e.index >= early.index]

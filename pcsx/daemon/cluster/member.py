@@ -79,7 +79,7 @@ from pcsx.ring.log.reconfiguration import without_leaver
 from pcsx.ring.quorum import Voters, keep_ms
 from pcsx.ring.ring import Ring
 from pcsx.ring.services.service_messages import is_sent
-from pcsx.ring.transport.frames import Armed, Boot, Doubt, HeartStats, Unconfigure
+from pcsx.ring.transport.frames import Armed, Boot, Doubt, HeartStats, PeerMessage, Unconfigure
 from pcsx.values import Now, Tick, earlier
 
 _OF_THE_RING: Final = frozenset((events.HeartSays, events.DiskPersisted))
@@ -305,6 +305,8 @@ class Member:
         return self.applying.follow_configuration(now)
 
     def _step(self, event: events.Event, now: Now) -> list[Effect]:
+        if event.__class__ is events.HeartSays and event.frame.__class__ is PeerMessage:
+            return self._quietly(self.machine.step(event, now), now)  # by far the most frequent
         match event:
             case events.HeartSays(Doubt(silent_until_ms=until_ms)):
                 self.fences.pair.doubts(until_ms)
@@ -356,7 +358,7 @@ class Member:
             if effect.__class__ is port.SendFrame:
                 effects.append(effect)
             elif isinstance(effect, port.Deliver):
-                effects += self.hearing.served(effect.sender, effect.payload, effect.gseq)
+                effects += self.services.receive(effect.sender, effect.payload, effect.gseq)
         return effects
 
     def _is_alone(self, pending: list[port.MachineEffect]) -> bool:

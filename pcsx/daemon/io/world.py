@@ -48,15 +48,14 @@ from pcsx.ring.port import Note, Persist, Priority
 from pcsx.ring.transport.frames import Pulse, ToHeart
 from pcsx.values import Now, Tick
 
-PULSE_S: Final = 0.4
-"""Longest sleep of the loop in seconds, because its clock stops during a suspend.
+PULSE_MS: Final = 400
+"""Longest sleep of the loop in ms, because its clock stops during a suspend.
 
 The value is longer than a round of the log, so that an idle brain wakes only for rounds. It is
 shorter than the time after which a silent brain is left out of a new view.
 """
-PULSE_EARLY_S: Final = 0.05
-TIMER_S: Final = 0.001
-"""Times that differ by at most this many seconds count as equal."""
+TIMER_KEPT_MS: Final = 50
+"""A running timer that is too early is kept if it is this near, in ms, to now or to the goal."""
 TURN_MS: Final = 50
 """Longest time in ms for which a turn takes events. Their messages are sent together."""
 LOAD_MS: Final = 5000
@@ -114,7 +113,7 @@ class World:
         self._groups = (group_begins, group_ends)
         self._planner = Planner(planner, self.feed, self._idle_situation)
         self._listener = Listener(
-            settings.socket_path, settings.group, self._feed_asked, self._needs_groups
+            settings.socket_path, settings.group, self._feed_asked, self._needs_groups, self._turn
         )
         self._streams = Streams(self.feed)
         pipes = Path(settings.run_dir, PLACE)
@@ -138,6 +137,7 @@ class World:
         self._turn_comes = False
         """Whether the loop will call `_turn` soon."""
         self._timer: asyncio.TimerHandle | None = None
+        self._timer_ms = 0
         self._ended: asyncio.Future[None] | None = None
         self._status: int | None = None
         self._tasks: asyncio.TaskGroup | None = None
@@ -168,7 +168,8 @@ class World:
             self._turn_soon()
             return
         self._asked.append(event)
-        self._turn_soon()
+        if not self._listener.reads_messages:
+            self._turn_soon()
 
     def _needs_groups(self) -> bool:
         """Return whether ACLs are on, so that the groups of a client matter."""
@@ -298,14 +299,14 @@ class World:
                 event = self._queue.popleft() if self._queue else self._asked.popleft()
                 more = bool(self._queue or self._asked)
                 self._perform_all(node.step(event, now, more=more))
-                if boottime_ms() != now.ms:
+                if more and boottime_ms() != now.ms:
                     now = read_now()
             self._let_go()  # first, because other nodes and clients wait for these messages
             self._due_ms = node.deadline_ms
         if self._due_ms is not None and self._due_ms <= now.ms:
             self._perform_all(node.step(Tick(), now))
             self._due_ms = node.deadline_ms
-        if now.ms - self._said_ms >= PULSE_S * 900:
+        if now.ms - self._said_ms >= PULSE_MS * 9 // 10:
             self._say(Pulse())
         self._let_go()
         if now.ms - self._load_ms >= LOAD_MS:
@@ -317,41 +318,44 @@ class World:
             self._turn_soon()
             return
         self._refusing = False
-        self._sleep(self._delay(self._due_ms))
+        self._sleep()
 
     def _let_go(self) -> None:
         """Send all queued answers and frames, then pass the queued items to the disk."""
         self._listener.flush()  # first: the heart takes this core as soon as it gets a frame
         self._flush()
-        self._persist()
+        if self._persists:
+            self._persist()
 
-    def _sleep(self, delay: float) -> None:
-        """Run the next turn after *delay* seconds. Keep the running timer if it is close enough.
+    def _sleep(self) -> None:
+        """Run the next turn when a `Tick` or a pulse is due.
 
-        A pulse may come a little early, because under load turns are too frequent to set the timer
-        each time.
+        A turn may come early, because under load turns are too frequent to set the timer each time.
         """
-        loop = asyncio.get_running_loop()
+        now_ms = boottime_ms()
+        until_ms = now_ms + PULSE_MS
+        if self._due_ms is not None and self._due_ms < until_ms:
+            until_ms = self._due_ms
         if self._timer is not None:
-            later = loop.time() + delay - self._timer.when()
-            if -TIMER_S <= later <= (PULSE_EARLY_S if delay == PULSE_S else TIMER_S):
+            early_ms = until_ms - self._timer_ms
+            if early_ms >= 0 and (
+                early_ms <= TIMER_KEPT_MS or self._timer_ms - now_ms <= TIMER_KEPT_MS
+            ):
                 return
             self._timer.cancel()
-        self._timer = loop.call_later(delay, self._awake)
+        self._timer_ms = until_ms
+        self._timer = asyncio.get_running_loop().call_later((until_ms - now_ms) / 1000, self._awake)
 
     def _awake(self) -> None:
         self._timer = None
         self._turn()
 
-    def _delay(self, deadline_ms: int | None) -> float:
-        if deadline_ms is None:
-            return PULSE_S
-        return min(PULSE_S, max(0.0, (deadline_ms - boottime_ms()) / 1000))
-
     def _perform_all(self, effects: list[out.Effect]) -> None:
         for effect in effects:
-            if effect.__class__ is out.Reply:  # by far the most common effect under load
+            if effect.__class__ is out.Reply:  # these two are nearly all effects under load
                 self._reply(effect)
+            elif effect.__class__ is out.TellHeart:
+                self._say(effect.frame)
             else:
                 self._perform(effect)
 
@@ -363,8 +367,6 @@ class World:
 
     def _perform(self, effect: out.Effect) -> None:
         match effect:
-            case out.TellHeart(frame):
-                self._say(frame)
             case Persist():
                 self._persists.append(effect)
             case out.Spawn(child, invocation):

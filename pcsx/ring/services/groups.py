@@ -108,10 +108,10 @@ class Groups:
 
     def hear(self, sender: int, word: Entered | Exited | Sent | ServiceState) -> list[GroupsEffect]:
         """Handle an ordered message. A node can speak only for its own processes."""
+        if isinstance(word, Sent):
+            member = self.member(word.group, sender, word.key)
+            return [GroupMessage(word.group, member, word.payload)] if member is not None else []
         match word:
-            case Sent(group, key, payload):
-                member = self.member(group, sender, key)
-                return [GroupMessage(group, member, payload)] if member is not None else []
             case ServiceState(groups=groups):
                 return self._replace_state(sender, groups)
             case Entered(group, process):

@@ -154,6 +154,12 @@ class Views:
     @property
     def deadline_ms(self) -> int | None:
         """Return when `tick` is due."""
+        if self.order is not None and not self._stopped:
+            return earlier(self._members_due_ms(), self.order.deadline_ms)
+        return self._members_due_ms()
+
+    def _members_due_ms(self) -> int | None:
+        """Return when `tick` is due for other reasons than the order of messages."""
         due_ms, state = self.peers.review_ms, self._state
         for held_ms in self.peers.held.values():
             due_ms = earlier(due_ms, held_ms)
@@ -167,8 +173,6 @@ class Views:
                 due_ms = earlier(due_ms, state.settle_ms)
         elif isinstance(state, Committing):
             due_ms = earlier(due_ms, earlier(state.due_ms, state.resend_ms))
-        if self.order is not None and not self._stopped:
-            return earlier(due_ms, self.order.deadline_ms)
         return due_ms
 
     # --- events -----------------------------------------------------------------------------------
@@ -263,6 +267,17 @@ class Views:
                 order.on_ack(sender, message, now.ms)
             case Nack():
                 order.on_nack(sender, message)
+
+    def tick_order(self, now: Now) -> bool:
+        """Handle the timers of the total order if nothing else needs a `tick`; return if so."""
+        order = self.order
+        if order is None or self._stopped or order.has_paused or self._members_due_ms() is not None:
+            return False
+        due_ms = order.deadline_ms
+        if due_ms is None or due_ms > now.ms:
+            return False
+        order.tick(now.ms)
+        return True
 
     def tick(self, now: Now) -> None:
         """Handle expired timers."""

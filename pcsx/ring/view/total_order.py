@@ -23,8 +23,7 @@ BATCH_BYTES: Final = 256 * 1024
 BATCH_MS: Final = 1
 """Longest time for which the coordinator collects messages before it sends them."""
 BATCH_FROM: Final = 4
-"""Collect messages only if the previous batch had at least this many. A single message is sent at
-once."""
+"""Collect messages only if other nodes waited for at least this many in the previous batch."""
 UNREAD_MS: Final = 10
 """Longest time for which a member whose programs get none of the new messages waits for them."""
 WINDOW_MESSAGES: Final = 64
@@ -98,8 +97,8 @@ class TotalOrder:
         """Other members where somebody waits for the batch."""
         self._batch_due_ms: int | None = None
         self._batch_sent_ms = -BATCH_MS
-        self._batch_awaited = False
-        """Whether another node than this one waits for the order of the batch."""
+        self._batch_awaited = 0
+        """Number of messages in the batch for whose order another node than this one waits."""
         self._batch_was_large = False
         """Whether the last batch was so large that it is worth collecting the next one."""
         self._unread = self._unread_bytes = 0
@@ -202,7 +201,7 @@ class TotalOrder:
         self._unread_bytes += len(offer.payload)
         if sender != self._me:
             self._batch_for.add(sender)
-        self._batch_awaited = self._batch_awaited or offer.safe or sender != self._me
+        self._batch_awaited += offer.safe or sender != self._me
         if len(self._batch_for) < len(self._others):
             readers = None if offer.safe else self._readers(offer.payload)
             others = self._sent.keys()
@@ -231,9 +230,10 @@ class TotalOrder:
             self._send_new(self._batch_for, now_ms)
             if self._unread_due_ms is None:
                 self._unread_due_ms = now_ms + UNREAD_MS
-        self._update_stable(now_ms)
-        self._deliver()
-        self._forget()
+        if not self._others:  # else acknowledgements make messages stable
+            self._update_stable(now_ms)
+            self._deliver()
+            self._forget()
 
     def _send_all(self, now_ms: int) -> None:
         """Send every other member what it lacks."""
@@ -244,21 +244,23 @@ class TotalOrder:
     def _send_new(self, nodes: Set[int], now_ms: int) -> None:
         """Send each of *nodes* the messages that it was not sent yet; they end the batch."""
         last = self._next - 1
-        for sent in {self._sent[node] for node in nodes}:
-            targets = [node for node in self._others if node in nodes and self._sent[node] == sent]
-            if sent < last:
-                items = [self._items[place] for place in range(sent + 1, last + 1)]
-                self._send_items(targets, sent + 1, items)
-                self._sent.update(dict.fromkeys(targets, last))
+        by_sent: dict[int, list[int]] = {}
+        for node, sent in self._sent.items():
+            if sent < last and node in nodes:
+                by_sent.setdefault(sent, []).append(node)
+                self._sent[node] = last
+        for sent, targets in by_sent.items():
+            items = [self._items[place] for place in range(sent + 1, last + 1)]
+            self._send_items(targets, sent + 1, items)
         if nodes and self._batch:
             self._stable_sent = self._stable
-            self._batch_was_large = self._batch >= BATCH_FROM
+            self._batch_was_large = self._batch_awaited >= BATCH_FROM
             self._batch_sent_ms = now_ms
             self._reminder.start(now_ms)
         self._batch = 0
         self._batch_for.clear()
         self._batch_due_ms = None
-        self._batch_awaited = False
+        self._batch_awaited = 0
 
     def _tell_stable(self, nodes: Iterable[int]) -> None:
         """Tell *nodes* what is stable, and with it the highest sequence number each was sent."""
@@ -318,12 +320,17 @@ class TotalOrder:
         return any(items[place].safe for place in places if place in items)
 
     def _is_paused(self, now_ms: int) -> bool:
-        paused = self._next - 1 - min(self._acks.values(), default=self._next - 1) >= LAG_MAX
+        paused = self._next - 1 - self._stable >= LAG_MAX and bool(self._others)
         if not paused:
             self._paused_ms = None
         elif self._paused_ms is None:
             self._paused_ms = now_ms
         return paused
+
+    @property
+    def has_paused(self) -> bool:
+        """Return whether the coordinator waits for a member that is far behind."""
+        return self._paused_ms is not None
 
     def slow(self, now_ms: int, patience_ms: int) -> tuple[int, ...]:
         """Return the members that have kept all others waiting for *patience_ms*."""
