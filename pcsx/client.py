@@ -147,7 +147,7 @@ class Client:
     def send(self, request: Request) -> int:
         """Send *request* without waiting, and return its id."""
         id = self._next
-        self.send_all([request])
+        self.write(self._packed(request))
         return id
 
     def send_all(self, requests: Iterable[Request]) -> None:
@@ -198,7 +198,9 @@ class Client:
 
     def receive(self, what: str, timeout_s: float | None = None) -> dict[str, Any]:
         """Return the next message, to whatever request; *what* names the request in errors."""
-        if not self._here:
+        if self._here:
+            return self._here.popleft()
+        if self._socket.gettimeout() != timeout_s:  # setting it is a call of the kernel
             self._socket.settimeout(timeout_s)
         return self._receive(what)
 

@@ -31,6 +31,7 @@ from pcsx.corosync.lockspaces import holds_locks
 from pcsx.corosync.processes import (
     Activated,
     Configuration,
+    Delivered,
     KillNode,
     ProcessEffect,
     ProcessGroups,
@@ -107,9 +108,11 @@ class Members(Stream):
         No answers are requested, because the messages themselves come back.
         """
         self.under_way += len(messages)
-        groups = [DATA_GROUP if is_for_members(text) else GROUP for text in messages]
-        sent = map(GroupSend, groups, messages)
-        self.client.write(b"".join([pack_send(NO_ANSWER, each) for each in sent]))
+        requests = []
+        for text in messages:
+            group = DATA_GROUP if is_for_members(text) else GROUP
+            requests.append(pack_send(NO_ANSWER, GroupSend(group, text)))
+        self.client.write(b"".join(requests))
 
 
 class Bridge:
@@ -163,15 +166,22 @@ class Bridge:
         """Handle the available input, or wait for some."""
         if self._must_end:
             raise Ended(0)
+        if self._members is None:
+            self._find_daemon()
+        self._send_on()
+        is_slow = False
+        for server in self._servers.values():
+            if server.slow:
+                is_slow |= server.flush_all()
+        self._loop.turn(SLOW_S if is_slow else RETRY_S)
+
+    def _find_daemon(self) -> None:
         now = time.monotonic()
-        if self._members is None and now >= self._retry_at:
+        if now >= self._retry_at:
             self._retry_at = now + RETRY_S
             self._connect()
         if self._members is None and now >= self._alone_at and not self._has_programs:
             raise Ended(0)
-        self._send_on()
-        slow = [server for server in self._servers.values() if server.flush_all()]
-        self._loop.turn(SLOW_S if slow else RETRY_S)
 
     @property
     def _has_programs(self) -> bool:
@@ -304,6 +314,11 @@ class Bridge:
     def _told(self, effects: Iterable[ProcessEffect]) -> None:
         """Carry out the effects of the process groups, and send events to programs."""
         for effect in effects:
+            if effect.__class__ is Delivered:  # by far the most frequent, and patterns are slow
+                send = self._servers["cpg"].event
+                for event in self._cpg.delivered(effect):
+                    send(event.connection, event.message)
+                continue
             match effect:
                 case SendToBridges(message):
                     self._outgoing.append(message)
@@ -330,6 +345,8 @@ class Bridge:
     def _perform(self, name: str, effects: Iterable[ServiceEffect]) -> None:
         for effect in effects:
             match effect:
+                case SendToBridges():
+                    self._outgoing.append(effect.message)
                 case SendAnswer(connection, message):
                     self._servers[name].answer(connection, message)
                 case SendEvent(connection, message):

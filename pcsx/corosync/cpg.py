@@ -181,14 +181,23 @@ class CpgService:
             case MembersChanged(group, members, joined, left, reason):
                 event = _changed(group, members, joined, left, reason)
                 return self._of_change(effect, event)
-            case Delivered(group, sender, payload):
-                here = [id for id, c in self._connections.items() if c.group == group and c.joined]
-                events = list(_messages(group, sender, payload)) if here else []
-                return [SendEvent(id, event) for id in here for event in events]
+            case Delivered():
+                return [*self.delivered(effect)]
             case Activated(configuration):
                 event = _ring(configuration)
                 return [SendEvent(id, event) for id in self._connections]
         return []
+
+    def delivered(self, message: Delivered) -> list[SendEvent]:
+        """Return the events that bring *message* to the members on this node."""
+        effects = []
+        events: list[bytes] = []
+        for id, client in self._connections.items():
+            if client.group == message.group and client.joined:
+                events = events or _messages(message.group, message.sender, message.payload)
+                for event in events:
+                    effects.append(SendEvent(id, event))
+        return effects
 
     def _of_change(self, change: MembersChanged, event: bytes) -> list[ServiceEffect]:
         effects: list[ServiceEffect] = []
@@ -221,19 +230,19 @@ def _changed(
     return answer(4, body=pack_name(group) + counts + lists)
 
 
-def _messages(group: bytes, sender: Member, payload: bytes) -> Iterable[bytes]:
+def _messages(group: bytes, sender: Member, payload: bytes) -> list[bytes]:
     size = len(payload)
     if size <= WHOLE_MAX:
         length = _DELIVER.size + size
         head = _DELIVER.pack(5, length, CsError.OK, len(group), group, size, *sender)
-        yield head + payload
-        return
-    name = pack_name(group)
+        return [head + payload]
+    name, events = pack_name(group), []
     for at in range(0, len(payload), _PART):
         part = payload[at : at + _PART]
         kind = 1 if at == 0 else 3 if at + _PART >= len(payload) else 2
         head = spaced(len(payload), len(part), *sender, kind)
-        yield answer(17, body=name + head + part)
+        events.append(answer(17, body=name + head + part))
+    return events
 
 
 def _ring(configuration: Configuration) -> bytes:

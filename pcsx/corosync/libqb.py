@@ -35,6 +35,7 @@ _NATIVE: Final = 4
 _EVENTS: Final = (
     select.EPOLLIN | select.EPOLLOUT | select.EPOLLERR | select.EPOLLHUP | select.EPOLLPRI
 )
+_AT_ONCE: Final = 32
 _HEAD: Final = 16
 _RATE_NORMAL: Final = 1
 _RATE_OFF: Final = 4
@@ -136,7 +137,7 @@ class Loop:
         while self._jobs:
             call, data = self._jobs.popleft()
             call(data)
-        for descriptor, events in self._epoll.poll(0 if self._jobs else timeout_s):
+        for descriptor, events in self._epoll.poll(0 if self._jobs else timeout_s, _AT_ONCE):
             if (own := self._own.get(descriptor)) is not None:
                 own()
                 continue
@@ -206,7 +207,7 @@ class Server:
         self._waiting: dict[int, int] = {}
         self._room: dict[int, int] = {}
         """The size of each connection's buffer, in bytes."""
-        self._slow: set[int] = set()
+        self.slow: set[int] = set()
         """Connections with events that did not fit into the program's buffer."""
         self._is_paused = False
         self._service_handlers = _ServiceHandlers(
@@ -272,7 +273,7 @@ class Server:
     def _closed(self, connection: int) -> int:
         if self._events.pop(connection, None) is not None:
             del self._waiting[connection], self._room[connection]
-            self._slow.discard(connection)
+            self.slow.discard(connection)
             self._handlers.closed(connection)
         return 0
 
@@ -297,19 +298,19 @@ class Server:
         while waiting:
             sent = self._library.qb_ipcs_event_send(connection, waiting[0], len(waiting[0]))
             if sent < 0:
-                self._slow.add(connection)
+                self.slow.add(connection)
                 if self._waiting[connection] > EVENTS_WAITING_MAX:
                     self._library.qb_ipcs_disconnect(connection)
                 return
             self._waiting[connection] -= len(waiting.popleft())
-        self._slow.discard(connection)
+        self.slow.discard(connection)
 
     def flush_all(self) -> bool:
         """Send all stored events; return whether some are left."""
-        for connection in tuple(self._slow):
-            if connection in self._slow:  # sending to another connection may have closed it
+        for connection in tuple(self.slow):
+            if connection in self.slow:  # sending to another connection may have closed it
                 self.flush(connection)
-        return bool(self._slow)
+        return bool(self.slow)
 
     def pause(self, *, on: bool) -> None:
         """Refuse requests while *on* is true: programs are told to try again."""

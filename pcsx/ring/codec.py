@@ -394,6 +394,7 @@ FRAMES: Final[Codec[frames.ToBrain | frames.ToHeart]] = Codec(
         8: frames.Armed,
         9: frames.FeatureOffer,
         10: frames.UnknownCaller,
+        11: frames.DirectSessions,
         33: frames.ConfigureHeart,
         34: frames.Unconfigure,
         35: frames.Transmit,
@@ -405,6 +406,7 @@ FRAMES: Final[Codec[frames.ToBrain | frames.ToHeart]] = Codec(
         41: frames.AskStats,
         42: frames.Guard,
         43: frames.NoPower,
+        44: frames.AskDirect,
     },
 )
 """Codec of the frames between heart and brain."""

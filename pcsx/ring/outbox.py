@@ -80,9 +80,9 @@ class Outbox:
         """Emit *effect* once everything given to the disk so far is written."""
         self._held.append(effect)
 
-    def send(self, nodes: Iterable[int], message: Message) -> None:
-        """Send *message* with this step."""
-        self._effects += _carried(nodes, message)
+    def send(self, nodes: Iterable[int], message: Message, *, direct: bool = False) -> None:
+        """Send *message* with this step; *direct*: it may take the direct path."""
+        self._effects += _carried(nodes, message, direct)
 
     def send_durable(self, nodes: Iterable[int], message: Message) -> None:
         """Send *message* once everything given to the disk so far is written."""
@@ -188,10 +188,10 @@ class Outbox:
         return persist
 
 
-def _carried(nodes: Iterable[int], message: Message) -> list[MachineEffect]:
+def _carried(nodes: Iterable[int], message: Message, direct: bool = False) -> list[MachineEffect]:
     """Return the effects that send *message* to *nodes*, among them maybe the witness."""
     targets = tuple(nodes)
     if WITNESS in targets:
         others = [node for node in targets if node != WITNESS]
         return [ToWitness(encode(message)), *_carried(others, message)]
-    return [SendFrame(Transmit(targets, encode(message)))] if targets else []
+    return [SendFrame(Transmit(targets, encode(message), direct))] if targets else []

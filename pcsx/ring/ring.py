@@ -408,11 +408,11 @@ class Ring:
             self.dropped += 1
             return False
         sender = frame.node
-        if message.__class__ in _VIEW_MESSAGES:
+        if isinstance(message, _VIEW_MESSAGES):
             self.views.hear(sender, frame.boot, message, now)
         elif self.views.members.get(sender) != frame.boot:
             self.dropped += 1
-        elif message.__class__ in _ORDER_MESSAGES:
+        elif isinstance(message, _ORDER_MESSAGES):
             self.views.hear_order(sender, message, now)
             return False
         elif isinstance(message, Direct):

@@ -55,16 +55,17 @@ def new_views(count: int, runs: int, setting: str) -> list[float]:
 
 
 @contextmanager
-def bridged_ring(count: int) -> Iterator[list[Enter]]:
-    """Give the same for a ring of pcsx, whose bridges serve libcpg."""
+def bridged_ring(count: int) -> Iterator[tuple[list[Enter], list[str]]]:
+    """Give a ring of pcsx whose bridges serve libcpg: the way into each node, and its socket."""
     with Lab(count) as lab:
         Cluster(lab).form()
         for machine in lab.machines:
             machine.spawn(f"{PCSX} corosync", "bridge.log")
         for machine in lab.machines:
             until(machine.path("/run/pcsx/corosync.json").exists, 60, "the bridge serves")
-        yield [lambda words, machine=machine: machine._inside(shlex.join(words))
-               for machine in lab.machines]  # fmt: skip
+        entries = [lambda words, machine=machine: machine._inside(shlex.join(words))
+                   for machine in lab.machines]  # fmt: skip
+        yield entries, [str(machine.path("/run/pcsx/pcsx.sock")) for machine in lab.machines]
 
 
 def say(nodes: Sequence[Enter], seconds: float, size: int, window: int) -> list[list[float]]:

@@ -16,8 +16,11 @@ import time
 from collections import deque
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
+from itertools import product
 from pathlib import Path
 from typing import Any, Final
+
+from tabulate import tabulate
 
 from pcsx.cib import Cib
 from pcsx.cib.patch import diff
@@ -34,6 +37,7 @@ from tests.ring.network import Network, ring_of
 WINDOW: Final = 32
 """So many messages of a sender are under way at a time."""
 SECONDS: Final = 5.0
+TURN_S: Final = 1.5
 GOALS: Final = {"standard": 3.5, "fast": 0.9}
 
 
@@ -44,12 +48,16 @@ def main() -> None:
     parser.add_argument("--runs", type=int, default=2)
     parser.add_argument("--peer", choices=("", "corosync"), default="")
     parser.add_argument("--seconds", type=float, default=SECONDS)
+    parser.add_argument("--turns", type=int, default=5, help="turns for each figure of messages")
+    parser.add_argument("--messages", action="store_true", help="only messages beside the peer")
     given = parser.parse_args()
     reason = absent() if given.peer else "not asked for"
+    if not reason:
+        messages_beside_corosync(given.turns)
+    if given.messages:
+        raise SystemExit(f"the peer is left out: {reason}" if reason else 0)
     heartbeats(64)
     rates(given.seconds)
-    if not reason:
-        libcpg(given.seconds)
     if os.geteuid() != 0:
         print("new views are measured on real nodes, which needs root")
         return
@@ -96,21 +104,35 @@ def rates(seconds: float) -> None:
         nodes.clear()
 
 
-def libcpg(seconds: float) -> None:
-    """Print the rates of libcpg on a ring of Corosync, and on one of pcsx."""
-    with corosync.ring(3) as peer:
-        _say_by_libcpg("Corosync", [node._enter for node in peer.nodes], seconds)
-    with corosync.bridged_ring(3) as nodes:
-        _say_by_libcpg("pcsx", nodes, seconds)
+def messages_beside_corosync(runs: int) -> None:
+    """Print rate and p99 of libcpg on Corosync, of libcpg on pcsx, and of pcsx's own client.
 
-
-def _say_by_libcpg(server: str, nodes: Sequence[corosync.Enter], seconds: float) -> None:
-    for size in (200, 1300):
-        for window, limit_s in ((WINDOW, seconds), (1, min(seconds, 2.0))):
-            for senders in (1, 3):
-                found = corosync.say(nodes[:senders], limit_s, size, window)
-                what = f"libcpg on {server}, messages of {size} B, {senders} senders"
-                _told(f"  {what}, {_under_way(window)}", found)
+    The three take turns for each figure, so that a machine's changing speed concerns all alike.
+    """
+    with corosync.ring(3) as peer, corosync.bridged_ring(3) as (entries, sockets):
+        theirs = [node._enter for node in peer.nodes]
+        rows = []
+        for size, window, senders in product((200, 1300), (WINDOW, 1), (1, 3)):
+            work = _messages if window > 1 else _alone
+            turns = [
+                (
+                    _figures(corosync.say(theirs[:senders], TURN_S, size, window)),
+                    _figures(corosync.say(entries[:senders], TURN_S, size, window)),
+                    _figures(_run(work, sockets[:senders], TURN_S, size)),
+                )
+                for _ in range(runs)
+            ]
+            peers, *ours = (
+                [median(values) for values in zip(*each, strict=True)]
+                for each in zip(*turns, strict=True)
+            )
+            cells = [
+                f"{rate:.0f}/s ({rate / peers[0]:.2f}), p99 {p99:.2f} ms ({p99 / peers[2]:.2f})"
+                for rate, _, p99 in ours
+            ]
+            rows.append((size, senders, window, f"{peers[0]:.0f}/s, p99 {peers[2]:.2f} ms", *cells))
+    heads = ("bytes", "senders", "under way", "libcpg on Corosync", "libcpg on pcsx", "pcsx.client")
+    print(tabulate(rows, heads), flush=True)
 
 
 def _under_way(window: int) -> str:
@@ -163,11 +185,15 @@ def _told_apart(
         return repr(error)
 
 
-def _told(what: str, found: list[list[float]]) -> None:
-    # The first number of each is how long it ran.
-    rate = sum((len(one) - 1) / one[0] for one in found)
+def _figures(found: list[list[float]]) -> tuple[float, float, float]:
+    """Return the rate, and p50 and p99 in ms. The first number of each list is how long it ran."""
     latencies = sorted(each for one in found for each in one[1:])
     p50, p99 = (latencies[int(len(latencies) * share)] * 1000 for share in (0.5, 0.99))
+    return sum((len(one) - 1) / one[0] for one in found), p50, p99
+
+
+def _told(what: str, found: list[list[float]]) -> None:
+    rate, p50, p99 = _figures(found)
     print(f"{what}: {rate:.0f}/s, p50 {p50:.2f} ms, p99 {p99:.2f} ms", flush=True)
 
 

@@ -37,9 +37,10 @@ from pcsx.protocol import HEADER, GroupSend
 from pcsx.ring.config import Address, RingConfig, RingNode
 from pcsx.ring.feature_levels import Range
 from pcsx.ring.port import Note, Persist, Snapshot
-from pcsx.ring.transport import heart_port
+from pcsx.ring.transport import heart_port, packets
+from pcsx.ring.transport.direct import DirectPath
 from pcsx.ring.transport.first_trust import public_of
-from pcsx.ring.transport.frames import Pulse
+from pcsx.ring.transport.frames import DirectSessions, Pulse, ToHeart, Transmit
 from pcsx.ring.transport.heart import Heart
 from pcsx.values import NodeName, Tick
 from tests.sim import moves
@@ -277,6 +278,7 @@ class Cluster:
             self._ticks[who].pop(machine.id, None)
         chance = Random(self.random.getrandbits(64))
         machine.heart = Heart(chance.randbytes, suites=CHEAP, features=machine.features)
+        machine.direct = DirectPath(CHEAP)
         id = machine.copies or machine.id
         identity = machine.disk.identity or identity_of(id)
         me = Me(machine.name, f"10.0.0.{id}", 5450, identity, "sim", machine.features)
@@ -413,9 +415,12 @@ class Cluster:
     # --- heart and brain --------------------------------------------------------------------------
 
     def _perform(self, machine: Machine, effects: list[out.Effect]) -> None:
-        frames = tuple([each.frame for each in effects if isinstance(each, out.TellHeart)])
+        frames: list[ToHeart] = []
+        for frame in [each.frame for each in effects if isinstance(each, out.TellHeart)]:
+            is_direct = frame.__class__ is Transmit and frame.direct
+            frames += self._send_direct(machine, frame) if is_direct else (frame,)
         if frames:
-            self._give(machine, 0, self._heart, heart_port.FromBrain(frames), "heart")
+            self._give(machine, 0, self._heart, heart_port.FromBrain(tuple(frames)), "heart")
         for effect in effects:
             if effect.__class__ is not out.TellHeart:
                 self._perform_one(machine, effect)
@@ -529,6 +534,8 @@ class Cluster:
                     machine.bites_ms = None
                 case heart_port.Bind(addresses) if addresses:
                     self._bind(machine, addresses)
+                case heart_port.ReportToBrain(DirectSessions() as frame):
+                    self._later(machine, 0, partial(machine.direct.use, frame))
                 case heart_port.ReportToBrain(frame):
                     if self.judge.removals:
                         self.judge.reported(machine, frame)
@@ -648,7 +655,23 @@ class Cluster:
             for delay_ms, arrived in self.network.carry(path, link, data, self.faults, self.now_ms):
                 take = self._heart if arrived is data else self._forged
                 event = heart_port.Datagram(link, source, arrived)
-                self._give(receiver, delay_ms, take, event, "heart")
+                if data[packets.TYPE_AT] == packets.DIRECT:
+                    self._give(receiver, delay_ms, self._receive_direct, event)
+                else:
+                    self._give(receiver, delay_ms, take, event, "heart")
+
+    def _send_direct(self, machine: Machine, frame: Transmit) -> list[ToHeart]:
+        """Send what the brain can send itself; return the frames for the heart."""
+        datagrams, frames = machine.direct.send(frame)
+        for each in datagrams:
+            if each.link < len(self._sources[machine.id]):
+                self._send(machine, each.link, each.address, each.data)
+        return frames
+
+    def _receive_direct(self, machine: Machine, event: heart_port.Datagram) -> None:
+        message = machine.direct.receive(event.link, event.data, self.now_ms)
+        if message is not None:
+            self._node(machine, events.HeartSays(message))
 
     def _forged(self, machine: Machine, event: heart_port.Datagram) -> None:
         """Give the heart a packet that was damaged on its way: it must not come to anything.

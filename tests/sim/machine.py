@@ -13,6 +13,7 @@ from pcsx.ring.config import RingConfig
 from pcsx.ring.feature_levels import ON_DEMAND, Range
 from pcsx.ring.log.entries import Entries
 from pcsx.ring.port import Damage, HardState, LogEntry, Persist, Recovered, Snapshot, SoloIntent
+from pcsx.ring.transport.direct import DirectPath
 from pcsx.ring.transport.frames import Boot
 from pcsx.ring.transport.heart import Heart
 from pcsx.ring.transport.heart_port import StoreDeathNotices
@@ -123,6 +124,7 @@ class Machine:
     """Whether it stays out of its cluster: until it `boots`, or for `ever`."""
     powered: bool = True
     heart: Heart | None = None
+    direct: DirectPath = field(default_factory=DirectPath)
     node: Brain | None = None
     life: int = 0
     """Rises with each start of the daemon: what was under way for an earlier one is lost."""

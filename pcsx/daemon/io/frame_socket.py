@@ -10,10 +10,12 @@ from __future__ import annotations
 import contextlib
 import socket
 import struct
+from array import array
 from collections import deque
 from typing import Final
 
 from pcsx.ring.codec import decode, encode
+from pcsx.ring.config import MAX_LINKS
 from pcsx.ring.transport.frames import PeerMessage, ToBrain, ToHeart, Transmit
 
 BUFFER: Final = 4 << 20
@@ -29,6 +31,10 @@ _MORE: Final = b"\x02"
 _SOME: Final = b"\x03"
 """Several whole frames follow, each after its length."""
 _LENGTH: Final = struct.Struct(">H")
+_WITH_SOCKETS: Final = b"\x04"
+"""One whole frame follows, and descriptors come with it."""
+_DESCRIPTORS: Final = socket.CMSG_SPACE(MAX_LINKS * array("i").itemsize)
+_CLOSED_AT_EXEC: Final = int(socket.MSG_CMSG_CLOEXEC)
 _READS: Final = 64
 _REPEATED: Final = (PeerMessage, Transmit)
 """Frames whose contents the sender repeats if they are lost."""
@@ -68,6 +74,8 @@ class FrameSocket:
         """Small frames that the next `flush` sends."""
         self._room = _PIECE
         self._parts: list[bytes] = []
+        self.descriptors: deque[list[int]] = deque()
+        """The received descriptors of each `send_with`. The caller takes and closes them."""
         self.dropped = 0
         """Number of frames that did not fit."""
         self.closed = False
@@ -87,6 +95,19 @@ class FrameSocket:
         fits = self.put(frame)
         self.flush()
         return fits
+
+    def send_with(self, frame: ToBrain, descriptors: list[int]) -> bool:
+        """Send the small *frame* with copies of *descriptors*; return False if not possible now."""
+        data = encode(frame)
+        assert len(data) <= _PIECE, "a long frame with descriptors"
+        if self._waiting:
+            return False
+        rights = [(socket.SOL_SOCKET, socket.SCM_RIGHTS, array("i", descriptors))]
+        try:
+            self._end.sendmsg([_WITH_SOCKETS + data], rights, socket.MSG_NOSIGNAL)
+        except OSError:
+            return False
+        return True
 
     def put(self, frame: ToBrain | ToHeart) -> bool:
         """Queue *frame* for the next `flush`; return False if it was dropped."""
@@ -146,7 +167,7 @@ class FrameSocket:
         frames: list[ToBrain | ToHeart] = []
         for _ in range(_READS):
             try:
-                piece = self._end.recv(_PIECE + 1)
+                piece, rights, _, _ = self._end.recvmsg(_PIECE + 1, _DESCRIPTORS, _CLOSED_AT_EXEC)
             except (BlockingIOError, InterruptedError):
                 break
             except ConnectionResetError:
@@ -161,6 +182,8 @@ class FrameSocket:
             if piece[:1] == _SOME:
                 frames += _several(piece)
                 continue
+            if piece[:1] == _WITH_SOCKETS:
+                self.descriptors.append([each for right in rights for each in array("i", right[2])])
             data = piece[1:]
             if self._parts:
                 data = b"".join((*self._parts, data))

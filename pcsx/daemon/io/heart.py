@@ -29,7 +29,7 @@ from pcsx.lean import dataclass
 from pcsx.ring.config import Address
 from pcsx.ring.port import Note, Priority
 from pcsx.ring.transport.death_notice import DEATH_NOTICES
-from pcsx.ring.transport.frames import HeartStats, ToHeart
+from pcsx.ring.transport.frames import AskDirect, DirectSessions, HeartStats, ToHeart
 from pcsx.ring.transport.heart import Heart
 from pcsx.ring.transport.heart_port import (
     ArmWatchdog,
@@ -124,8 +124,13 @@ class _Loop:
             supervisor.setblocking(False)
         self._links: dict[int, BoundLink] = {}
         self._link_of: dict[int, int] = {}
+        self._sorts = True
+        """Whether the kernel sorts packets to sockets, which the direct path needs."""
         self._unbound: tuple[Address, ...] = ()
         self._bind_due_ms = 0
+        self._sessions: DirectSessions | None = None
+        self._is_shared = True
+        """Whether the brain has the newest sessions and sockets of the direct path."""
         self._sources: dict[tuple[str, int], Address] = {}
         self._read_quiet_ms = 0
         """When beats without news were last read. Beats that are read now arrived later."""
@@ -172,6 +177,8 @@ class _Loop:
                 self._step(Tick(), now)
             self._sometimes(now)
             brain.flush()
+            if not self._is_shared:
+                self._share()
             if brain.waits is not self._brain_waits and not brain.closed:
                 self._brain_waits = brain.waits
                 wanted = select.EPOLLIN | (select.EPOLLOUT if self._brain_waits else 0)
@@ -257,6 +264,8 @@ class _Loop:
         if frames:
             received = tuple(frame for frame in frames if isinstance(frame, ToHeart))
             assert len(received) == len(frames), "the brain sent a frame of the heart"
+            if not self._sorts:
+                received = tuple(frame for frame in received if not isinstance(frame, AskDirect))
             self._step(FromBrain(received), now)
 
     # --- out ----------------------------------------------------------------------------------
@@ -281,6 +290,9 @@ class _Loop:
     def _perform(self, effect: HeartEffect) -> None:
         if isinstance(effect, ReportToBrain):
             frame = effect.frame
+            if isinstance(frame, DirectSessions):
+                self._sessions, self._is_shared = frame, False
+                return
             if isinstance(frame, HeartStats):
                 frame = self._with_our_own(frame)
             self._brain.put(frame)  # it is sent at the end of this turn of the loop
@@ -297,6 +309,13 @@ class _Loop:
             self._bind(boottime_ms())
         elif isinstance(effect, Note):
             self._note(effect.text, effect.priority)
+
+    def _share(self) -> None:
+        """Pass the sessions and sockets of the direct path to the brain, if it can take them."""
+        assert self._sessions is not None
+        found = {link: each.direct.fileno() for link, each in self._links.items() if each.direct}
+        frame = DirectSessions(self._sessions.sessions, tuple(found))
+        self._is_shared = self._brain.send_with(frame, list(found.values()))
 
     def _leave(self, effect: StoreDeathNotices) -> None:
         self._death_notices = DEATH_NOTICES.encode(effect)
@@ -325,10 +344,14 @@ class _Loop:
     def _bind(self, now_ms: int) -> None:
         """Listen on the requested addresses. Failed ones are retried."""
         wanted, self._unbound = self._unbound, ()
-        for link, old in list(self._links.items()):
-            if link < len(wanted) and old.address == wanted[link]:
+        before, self._links, self._link_of = self._links, {}, {}
+        self._is_shared = self._sessions is None
+        for old in before.values():
+            # A link with a new number keeps its sockets: the brain's would hinder a new `bind`.
+            if old.address in wanted:
+                link = self._link_of[old.socket.fileno()] = wanted.index(old.address)
+                self._links[link] = old
                 continue
-            del self._links[link], self._link_of[old.socket.fileno()]
             self._epoll.unregister(old.socket.fileno())
             old.close()
         for link, address in enumerate(wanted):
@@ -343,7 +366,7 @@ class _Loop:
                 self._failed[f"bind.{link}"] = self._failed.get(f"bind.{link}", 0) + 1
                 continue
             self._failed.pop(f"bind.{link}", None)
-            self._links[link] = bound
+            self._links[link], self._sorts = bound, bound.direct is not None
             self._link_of[bound.socket.fileno()] = link
             self._epoll.register(bound.socket.fileno(), select.EPOLLIN)
 

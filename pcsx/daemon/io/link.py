@@ -1,9 +1,9 @@
 """The sockets of one link of the heart, and the kernel's filters on them.
 
-A link has two sockets. Heartbeats that are marked as without news go to the second, which does not
-wake the heart: they are read at its next wake, with their time of arrival. All other packets go to
-the first. The filter reads unencrypted bytes and only decides how soon a packet is read, so a
-forged packet gains nothing.
+A link has three sockets. Heartbeats that are marked as without news go to the second, which does
+not wake the heart: they are read at its next wake, with their time of arrival. Packets of the
+direct path go to the third, which the brain reads, and all others to the first. The filter reads
+unencrypted bytes and only decides who checks a packet and how soon, so a forged one gains nothing.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from pcsx.ring.config import Address
-from pcsx.ring.transport.packets import BEAT, FLAGS_AT, MAGIC, QUIET, TYPE_AT
+from pcsx.ring.transport.packets import BEAT, DIRECT, FLAGS_AT, MAGIC, QUIET, TYPE_AT
 
 DATAGRAM_MAX: Final = 9216
 _BUFFER: Final = 4 << 20
@@ -47,8 +47,10 @@ _ONLY_OURS: Final[Sequence[Instruction]] = (
     (0x06, 0, 0, 0xFFFFFFFF),  # take all of it
     (0x06, 0, 0, 0),  # drop
 )
-_QUIET_TO_THE_SECOND: Final[Sequence[Instruction]] = (
+_SORTING: Final[Sequence[Instruction]] = (
     (0x30, 0, 0, TYPE_AT),  # load the type
+    (0x15, 0, 1, DIRECT),  # is it for the brain?
+    (0x06, 0, 0, 2),  # the third socket
     (0x15, 0, 3, BEAT),  # is it a heartbeat?
     (0x30, 0, 0, FLAGS_AT),  # load the flags
     (0x45, 0, 1, QUIET),  # does it say that it brings no news?
@@ -60,7 +62,7 @@ _QUIET_TO_THE_SECOND: Final[Sequence[Instruction]] = (
 class BoundLink:
     """The sockets on *address*, which the interface may not have yet. Raises `OSError`.
 
-    *quiet* is None if the kernel cannot sort packets. Then all of them come to *socket*.
+    *quiet* and *direct* are None if the kernel cannot sort packets. Then all come to *socket*.
     """
 
     def __init__(self, address: Address) -> None:
@@ -70,12 +72,14 @@ class BoundLink:
         _on(address).close()
         self.socket = _on(address, shared=True)
         self.quiet: socket.socket | None = None
+        self.direct: socket.socket | None = None
         try:
             # The filter is active before the second socket exists, so no packet is ever in the
             # wrong one.
-            _attach(self.socket, _SO_ATTACH_REUSEPORT_CBPF, _QUIET_TO_THE_SECOND)
+            _attach(self.socket, _SO_ATTACH_REUSEPORT_CBPF, _SORTING)
             self.quiet = _on(address, shared=True)
             self.quiet.setsockopt(socket.SOL_SOCKET, _SO_TIMESTAMPNS, 1)
+            self.direct = _on(address, shared=True)
         except OSError as error:
             if self.quiet is not None or error.errno not in _NO_SORTING:
                 self.close()
@@ -93,18 +97,22 @@ class BoundLink:
         return data, source, now_ns // 1_000_000
 
     def send(self, data: bytes, to: Address) -> None:
-        """Send one datagram; raise `OSError` if that fails.
-
-        A link-local address names the interface of the node that has it, so the interface is
-        removed.
-        """
-        self.socket.sendto(data, (to.host.partition("%")[0], to.port))
+        """Send one datagram; raise `OSError` if that fails."""
+        send_to(self.socket, data, to)
 
     def close(self) -> None:
         """Close the sockets."""
-        self.socket.close()
-        if self.quiet is not None:
-            self.quiet.close()
+        for each in (self.socket, self.quiet, self.direct):
+            if each is not None:
+                each.close()
+
+
+def send_to(bound: socket.socket, data: bytes, to: Address) -> None:
+    """Send one datagram from *bound*; raise `OSError` if that fails.
+
+    A link-local address names the interface of the node that has it, so the interface is removed.
+    """
+    bound.sendto(data, (to.host.partition("%")[0], to.port))
 
 
 def _on(address: Address, *, shared: bool = False) -> socket.socket:

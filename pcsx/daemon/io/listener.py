@@ -38,15 +38,8 @@ class Listener:
         group: str,
         feed: Callable[[Requested | ClientGone], None],
         needs_groups: Callable[[], bool] = lambda: True,
-        hurry: Callable[[], None] = lambda: None,
     ) -> None:
-        """Prepare to listen at *path*. *needs_groups* returns whether ACLs are on.
-
-        *hurry* is called at the end of each read that fed messages to groups.
-        """
-        self.hurry = hurry
-        self.reads_messages = False
-        """Whether *hurry* will be called at the end of the present read."""
+        """Prepare to listen at *path*. *needs_groups* returns whether ACLs are on."""
         self._path, self._group, self._feed = path, group, feed
         self.needs_groups = needs_groups
         self._clients: dict[int, _Connection] = {}
@@ -228,14 +221,11 @@ class _Connection(asyncio.Protocol):
             at = self._take(read, self._caller)
         except (ValueError, RecursionError):
             self.transport.close()
-            at = len(read)
-        if read is not data:
-            del self._read[:at]
-        elif at < len(data):
+            return
+        if read is data:
             self._read += data[at:]
-        if self._listener.reads_messages:
-            self._listener.reads_messages = False
-            self._listener.hurry()
+        else:
+            del self._read[:at]
 
     def _take(self, read: bytes | bytearray, caller: Caller) -> int:
         """Pass on the complete requests; return where they end.
@@ -259,7 +249,6 @@ class _Connection(asyncio.Protocol):
                 self._listener.asked(Requested(self._client, message.pop("id"), message, caller))
             else:
                 id, request = read_send(body)
-                self._listener.reads_messages = True
                 self._listener.asked(Requested(self._client, id, request, caller))
         return at
 

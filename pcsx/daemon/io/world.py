@@ -29,6 +29,7 @@ from pcsx.daemon import events
 from pcsx.daemon.io import faults, journal, remote, states
 from pcsx.daemon.io.children import Children, boottime_ms
 from pcsx.daemon.io.containers import PLACE, ContainerDoors
+from pcsx.daemon.io.direct import DirectSockets
 from pcsx.daemon.io.discovery import LobbyDiscovery
 from pcsx.daemon.io.disk import Disk
 from pcsx.daemon.io.frame_socket import FrameSocket
@@ -45,7 +46,7 @@ from pcsx.daemon.settings import Settings
 from pcsx.errors import Failed, PcsxError
 from pcsx.ring import port
 from pcsx.ring.port import Note, Persist, Priority
-from pcsx.ring.transport.frames import Pulse, ToHeart
+from pcsx.ring.transport.frames import DirectSessions, HeartStats, Pulse, ToHeart, Transmit
 from pcsx.values import Now, Tick
 
 PULSE_MS: Final = 400
@@ -105,6 +106,7 @@ class World:
         self._settings, self._state = settings, state
         self._heart = FrameSocket(heart)
         self._writing = False
+        self._now = read_now()
         self._said_ms = 0
         self._persists: list[Persist] = []
         """Items for the disk at the end of the turn. Its thread would otherwise delay messages."""
@@ -113,7 +115,7 @@ class World:
         self._groups = (group_begins, group_ends)
         self._planner = Planner(planner, self.feed, self._idle_situation)
         self._listener = Listener(
-            settings.socket_path, settings.group, self._feed_asked, self._needs_groups, self._turn
+            settings.socket_path, settings.group, self._feed_asked, self._needs_groups
         )
         self._streams = Streams(self.feed)
         pipes = Path(settings.run_dir, PLACE)
@@ -127,6 +129,7 @@ class World:
         self._place = asyncio.Lock()
         """Lock for changes of the stored state, so that they happen in order."""
         self._queue: deque[events.Event] = deque()
+        self._direct = DirectSockets(self.feed)
         self._asked: deque[events.Event] = deque()
         """Requests of clients. They wait for all other events, and so never delay the ring."""
         self._refusing = False
@@ -168,8 +171,7 @@ class World:
             self._turn_soon()
             return
         self._asked.append(event)
-        if not self._listener.reads_messages:
-            self._turn_soon()
+        self._turn_soon()
 
     def _needs_groups(self) -> bool:
         """Return whether ACLs are on, so that the groups of a client matter."""
@@ -215,6 +217,7 @@ class World:
                     task.cancel()
         finally:
             loop.remove_reader(self._heart.fileno())
+            self._direct.close()
         return self._status or 0
 
     def _callback_failed(self, _: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
@@ -292,23 +295,25 @@ class World:
             self._ended.set_result(None)
 
     def _take_turn(self, node: Brain | RemoteNode) -> None:
-        now = read_now()
+        now = self._read_now()
         if self._queue or self._asked:
             until_ms = now.ms + TURN_MS
             while (self._queue or self._asked) and now.ms < until_ms:
                 event = self._queue.popleft() if self._queue else self._asked.popleft()
                 more = bool(self._queue or self._asked)
                 self._perform_all(node.step(event, now, more=more))
-                if more and boottime_ms() != now.ms:
-                    now = read_now()
+                now = self._read_now()
             self._let_go()  # first, because other nodes and clients wait for these messages
             self._due_ms = node.deadline_ms
+        else:
+            self._let_go()
         if self._due_ms is not None and self._due_ms <= now.ms:
             self._perform_all(node.step(Tick(), now))
+            self._let_go()
             self._due_ms = node.deadline_ms
         if now.ms - self._said_ms >= PULSE_MS * 9 // 10:
             self._say(Pulse())
-        self._let_go()
+            self._flush()
         if now.ms - self._load_ms >= LOAD_MS:
             self._load_ms = now.ms
             self.feed(read_load())
@@ -320,9 +325,16 @@ class World:
         self._refusing = False
         self._sleep()
 
+    def _read_now(self) -> Now:
+        """Return the clocks. The wall clock is read once in a millisecond."""
+        if boottime_ms() != self._now.ms:
+            self._now = read_now()
+        return self._now
+
     def _let_go(self) -> None:
         """Send all queued answers and frames, then pass the queued items to the disk."""
-        self._listener.flush()  # first: the heart takes this core as soon as it gets a frame
+        self._direct.flush()
+        self._listener.flush()  # before the heart, which takes this core as soon as it gets a frame
         self._flush()
         if self._persists:
             self._persist()
@@ -355,7 +367,12 @@ class World:
             if effect.__class__ is out.Reply:  # these two are nearly all effects under load
                 self._reply(effect)
             elif effect.__class__ is out.TellHeart:
-                self._say(effect.frame)
+                frame = effect.frame
+                if frame.__class__ is Transmit and frame.direct:
+                    for rest in self._direct.put(frame):
+                        self._say(rest)
+                else:
+                    self._say(frame)
             else:
                 self._perform(effect)
 
@@ -471,7 +488,12 @@ class World:
 
     def _hear(self) -> None:
         for frame in self._heart.receive():
-            self._queue.append(events.HeartSays(frame))  # type: ignore[arg-type]
+            if frame.__class__ is DirectSessions:
+                self._direct.use(frame, self._heart.descriptors.popleft())
+            elif frame.__class__ is HeartStats:
+                self._queue.append(events.HeartSays(self._direct.path.counted(frame)))
+            else:
+                self._queue.append(events.HeartSays(frame))  # type: ignore[arg-type]
         if self._heart.closed:
             log("world", "the heart is gone", Priority.ERROR)
             self._status = HEART_GONE

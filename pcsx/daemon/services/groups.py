@@ -93,7 +93,7 @@ class GroupService(Service):
     def hear(self, sender: int, message: Any, place: int) -> list[Effect]:
         """Apply a change of the members, or pass a message to them."""
         effects = self._told(self.table.hear(sender, message))
-        if message.__class__ is Sent:
+        if message.__class__ is Sent and sender == self._place.me:
             answer = self._place.delivered(sender, message.ticket)
             if answer is not None:
                 effects += answer(Placed(self._place.epoch, place), True)

@@ -178,6 +178,43 @@ class Armed:
     timeout_ms: int
 
 
+@dataclass(frozen=True, slots=True, repr=False)
+class DirectKeys:
+    """The cipher suite and the keys of a session's direct path."""
+
+    suite: int
+    sending: bytes
+    receiving: bytes
+
+
+@dataclass(frozen=True, slots=True)
+class DirectSession:
+    """The session with *node*, and its best *link* with that link's address and packet *size*.
+
+    *mine* and *theirs* are its numbers in packets from and to the peer. *is_read*: the peer's brain
+    reads the direct path.
+    """
+
+    node: int
+    boot: Boot
+    mine: int
+    theirs: int
+    keys: DirectKeys
+    is_read: bool
+    link: int
+    host: str
+    port: int
+    size: int
+
+
+@dataclass(frozen=True, slots=True)
+class DirectSessions:
+    """All present sessions. The frame brings a socket for each of *links*."""
+
+    sessions: tuple[DirectSession, ...]
+    links: tuple[int, ...] = ()
+
+
 ToBrain = (
     PeerState
     | PeerMessage
@@ -189,6 +226,7 @@ ToBrain = (
     | HeartStats
     | Armed
     | UnknownCaller
+    | DirectSessions
 )
 
 
@@ -221,10 +259,19 @@ class Unconfigure:
 
 @dataclass(frozen=True, slots=True)
 class Transmit:
-    """Send *payload* (up to 1 MB) to each of *nodes*, once. It may be lost."""
+    """Send *payload* (up to 1 MB) to each of *nodes*, once. It may be lost.
+
+    *direct*: it may take the direct path (`direct.py`), and so pass earlier messages.
+    """
 
     nodes: tuple[int, ...]
     payload: bytes
+    direct: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class AskDirect:
+    """Request `DirectSessions` from now on, whenever they change."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -296,4 +343,5 @@ ToHeart = (
     | NoPower
     | AskStats
     | Guard
+    | AskDirect
 )

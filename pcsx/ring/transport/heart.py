@@ -20,9 +20,12 @@ from pcsx.ring.transport import packets
 from pcsx.ring.transport.failure_detector import Detector
 from pcsx.ring.transport.frames import (
     Armed,
+    AskDirect,
     AskStats,
     Boot,
     ConfigureHeart,
+    DirectSession,
+    DirectSessions,
     Guard,
     HeartStats,
     SetBeatPayload,
@@ -81,6 +84,8 @@ class Heart:
         self._calls = count(1)
         self._payload = b""
         """The brain's part of the heartbeats."""
+        self._shared: tuple[DirectSession, ...] | None = None
+        """The sessions that the brain has for the direct path; None: it has not asked."""
         self._watch = Watch.DISARM
         self._watchdog_ms = 0
 
@@ -114,11 +119,24 @@ class Heart:
         elif isinstance(event, Pressure) and ring is not None:
             ring.detector.pressed(event.percent)
         ring = self.ring
+        if self._shared is not None and (
+            ring is None or ring.notices_changed or event.__class__ is Tick
+        ):
+            self._share(now_ms, out)
         if ring is not None:
             if ring.notices_changed:
                 out.append(ring.death_notices())
             self.deadline_ms = ring.next_ms()
         return out
+
+    def _share(self, now_ms: int, out: list[HeartEffect]) -> None:
+        """Report the sessions to the brain if they or their links have changed."""
+        sessions: tuple[DirectSession, ...] = ()
+        if self.ring is not None:
+            self.ring.reads_direct, sessions = True, self.ring.direct_sessions(now_ms)
+        if sessions != self._shared:
+            self._shared = sessions
+            out.append(ReportToBrain(DirectSessions(sessions)))
 
     def _packet(self, event: Datagram, now_ms: int, out: list[HeartEffect]) -> None:
         """Handle a datagram, or count why it was dropped."""
@@ -166,6 +184,8 @@ class Heart:
                     ring.unconfigured = True
                 else:
                     self._leave(out)
+            case AskDirect():
+                self._share(now_ms, out)
             case AskStats():
                 out.append(ReportToBrain(HeartStats(self._stats(now_ms))))
             case Guard(watch):

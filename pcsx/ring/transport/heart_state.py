@@ -11,7 +11,7 @@ from pcsx.ring.config import RingConfig, RingNode
 from pcsx.ring.transport import packets
 from pcsx.ring.transport.failure_detector import Detector, PeerHealth
 from pcsx.ring.transport.fragments import Reassembly
-from pcsx.ring.transport.frames import FeatureOffer, ToBrain
+from pcsx.ring.transport.frames import DirectSession, FeatureOffer, ToBrain
 from pcsx.ring.transport.heart_counters import HeartCounters
 from pcsx.ring.transport.heart_port import HeartEffect, ReportToBrain
 from pcsx.ring.transport.links import Link, PeerLinks
@@ -86,6 +86,24 @@ class HeartState:
         """Number of leave notices that are still to be sent; None while this node stays."""
         self.notices_changed = False
         """Whether the supervisor needs other death notices."""
+        self.reads_direct = False
+        """Whether the brain reads the direct path."""
+
+    def direct_sessions(self, now_ms: int) -> tuple[DirectSession, ...]:
+        """Return the present session and the best link of each peer, for the direct path."""
+        found = []
+        for peer in self.peers.values():
+            channel, link = peer.association.current, self.best(peer, now_ms)
+            if channel is None or channel.direct_keys is None:
+                continue
+            # Only the heart sends to both addresses of a peer that is moving.
+            is_read = channel.reads_direct and link.former is None
+            session = DirectSession(
+                peer.id, channel.boot, channel.mine, channel.theirs, channel.direct_keys, is_read,
+                link.index, link.address.host, link.address.port, link.size,
+            )  # fmt: skip
+            found.append(session)
+        return tuple(found)
 
     def best(self, peer: Peer, now_ms: int) -> Link:
         """Return the best link for data."""

@@ -126,6 +126,8 @@ class Heartbeats:
         flags = packets.REALTIME if self._realtime else 0
         if detector.row.doubtful:
             flags |= packets.DOUBTFUL
+        if state.reads_direct:
+            flags |= packets.READS_DIRECT
         heard = peer.paths.heard_mask(max(0, now_ms - detector.timers.suspect_ms))
         quiet = packets.QUIET if self._is_quiet(peer) else 0
         for link in peer.links:

@@ -128,6 +128,7 @@ class Incoming:
             size=size,
             now_ms=now_ms,
         )
+        channel.reads_direct = bool(flags & packets.READS_DIRECT)
         if number <= health.number:
             return
         health.number = number

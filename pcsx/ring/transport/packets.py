@@ -43,10 +43,14 @@ REFUSED: Final = 21
 DEATH_NOTICE: Final = 32
 # Sealed with a key that is kept for the crash kernel.
 PANIC: Final = 33
+# Sealed with a key that the brain has.
+DIRECT: Final = 34
 
 QUIET: Final = 1
 """Flag: a heartbeat without news. The receiver need not wake for it; it counts from its arrival,
 not from when it is read."""
+FRAGMENT: Final = 2
+"""Flag: a `DIRECT` packet has a fragment, not a whole message."""
 
 PACKET_SIZES: Final = (1200, 1432, 8932)
 """Packet sizes that are probed on a path. The first fits everywhere and is not probed."""
@@ -83,6 +87,8 @@ DOUBTFUL: Final = 1
 """Flag: the sender's heart stalled, so its row counts as unknown."""
 REALTIME: Final = 2
 """Flag: the sender's heart has real-time priority."""
+READS_DIRECT: Final = 4
+"""Flag: the sender's brain reads `DIRECT` packets of the same session."""
 
 
 class Heartbeat(NamedTuple):

@@ -13,7 +13,7 @@ from typing import Final, Protocol
 from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESGCM, ChaCha20Poly1305
 
-from pcsx.ring.transport.frames import Boot
+from pcsx.ring.transport.frames import Boot, DirectKeys
 from pcsx.ring.transport.packets import HEADER, HEADER_SIZE, MAGIC, Dropped
 
 WINDOW: Final = 2048
@@ -53,11 +53,13 @@ class SealedChannel:
         "boot",
         "born_ms",
         "confirmed",
+        "direct_keys",
         "ends_ms",
         "mine",
         "node",
         "notice_key_in",
         "notice_key_out",
+        "reads_direct",
         "sent",
         "seq",
         "theirs",
@@ -67,6 +69,7 @@ class SealedChannel:
     def __init__(
         self, *, node: int, boot: Boot, seq: int, mine: int, theirs: int, born_ms: int,
         seal_out: Aead, seal_in: Aead, notice_key_out: bytes, notice_key_in: bytes,
+        direct_keys: DirectKeys | None = None,
     ) -> None:  # fmt: skip
         self.node = node
         self.boot = boot
@@ -82,6 +85,9 @@ class SealedChannel:
         """
         self.notice_key_out = notice_key_out
         self.notice_key_in = notice_key_in
+        self.direct_keys = direct_keys
+        self.reads_direct = False
+        """Whether the peer's brain reads the direct path with these keys."""
         self.sent = 0
         self.top = 0
         self._mask = 0

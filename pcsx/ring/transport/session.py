@@ -29,7 +29,7 @@ from pcsx.ring.codec import Malformed
 from pcsx.ring.config import Address, RingConfig, RingNode, generation_of
 from pcsx.ring.feature_levels import FEATURES, Range, misfit, speaks
 from pcsx.ring.transport.first_trust import public_bytes
-from pcsx.ring.transport.frames import Boot, ConfigureHeart, FeatureOffer
+from pcsx.ring.transport.frames import Boot, ConfigureHeart, DirectKeys, FeatureOffer
 from pcsx.ring.transport.packets import (
     CALL,
     COOKIE,
@@ -626,15 +626,17 @@ class Association:
     def _channel(
         self, chain: bytes, suite: int, boot: Boot, seq: int, mine: int, theirs: int, now_ms: int
     ) -> SealedChannel:
-        caller, called, caller_notice, called_notice = _derive(chain, b"", 4)
+        caller, called, caller_notice, called_notice, *direct = _derive(chain, b"", 6)
         if not self.calls:
             caller, called = called, caller
             caller_notice, called_notice = called_notice, caller_notice
+            direct.reverse()
         make = self.local.suites[suite]
         return SealedChannel(
             node=self.peer.id, boot=boot, seq=seq, mine=mine, theirs=theirs, born_ms=now_ms,
             seal_out=make(caller), seal_in=make(called),
             notice_key_out=caller_notice, notice_key_in=called_notice,
+            direct_keys=DirectKeys(suite, *direct),
         )  # fmt: skip
 
     # --- cookies ------------------------------------------------------------------------------

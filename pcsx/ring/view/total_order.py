@@ -48,7 +48,8 @@ Readers = Callable[[bytes], Set[int] | None]
 class TotalOrder:
     """The ordered messages of one view, as its member *me* sees them.
 
-    The coordinator sends a message at once only to those that *readers* names.
+    The coordinator sends a message at once only to those that *readers* names. Such messages, those
+    of groups, take the direct path the first time.
     """
 
     def __init__(
@@ -87,6 +88,10 @@ class TotalOrder:
         self._ask_stable = RetryTimer(*REMINDER_MS)
         # as the coordinator
         self._next_numbers = dict.fromkeys(view.nodes, 1)
+        self._early: dict[tuple[int, int], UnorderedMessage] = {}
+        """Messages that have passed an earlier one of their sender, by sender and number."""
+        self._highest_for_all = 0
+        """Highest sequence number of a message that all members need."""
         self._acks = dict.fromkeys(self._others, 0)
         self._next = 1
         self._sent = dict.fromkeys(self._others, 0)
@@ -150,15 +155,17 @@ class TotalOrder:
             self._deliver()
             self._send_batch(now_ms)
             return
-        first, batch = self._number, []
+        first, batch, direct = self._number, [], True
         while self._queue and self._has_room(len(self._queue[0].payload)):
             offer = self._queue.popleft()
             self._unordered[self._number] = offer
             self._window_bytes += len(offer.payload)
             self._number += 1
             batch.append(offer)
+            direct = direct and self._readers(offer.payload) is not None
         if batch:
-            self._out.send((self.coordinator,), Data(self.view.id, first, tuple(batch)))
+            data = Data(self.view.id, first, tuple(batch))
+            self._out.send((self.coordinator,), data, direct=direct)
             self._resend.start(now_ms)
 
     def _has_room(self, size: int) -> bool:
@@ -184,10 +191,14 @@ class TotalOrder:
             return
         if self._is_paused(now_ms):
             return
+        early, wanted = self._early, self._next_numbers[sender]
         for number, offer in enumerate(message.offers, message.first):
-            if number == self._next_numbers[sender]:
-                self._next_numbers[sender] += 1
-                self._order(sender, number, offer)
+            if wanted <= number < wanted + WINDOW_MESSAGES:
+                early[sender, number] = offer
+        while (sender, wanted) in early:
+            self._order(sender, wanted, early.pop((sender, wanted)))
+            wanted += 1
+        self._next_numbers[sender] = wanted
         self._deliver()
         self._send_batch(now_ms)
 
@@ -202,8 +213,10 @@ class TotalOrder:
         if sender != self._me:
             self._batch_for.add(sender)
         self._batch_awaited += offer.safe or sender != self._me
+        readers = None if offer.safe else self._readers(offer.payload)
+        if readers is None:
+            self._highest_for_all = self._next
         if len(self._batch_for) < len(self._others):
-            readers = None if offer.safe else self._readers(offer.payload)
             others = self._sent.keys()
             self._batch_for |= others if readers is None else others & readers
         self._received_upto = self._next
@@ -251,7 +264,7 @@ class TotalOrder:
                 self._sent[node] = last
         for sent, targets in by_sent.items():
             items = [self._items[place] for place in range(sent + 1, last + 1)]
-            self._send_items(targets, sent + 1, items)
+            self._send_items(targets, sent + 1, items, direct=sent >= self._highest_for_all)
         if nodes and self._batch:
             self._stable_sent = self._stable
             self._batch_was_large = self._batch_awaited >= BATCH_FROM
@@ -270,7 +283,9 @@ class TotalOrder:
         for sent, targets in by_sent.items():
             self._out.send(targets, Ordered(self.view.id, sent + 1, self._stable, ()))
 
-    def _send_items(self, nodes: Iterable[int], first: int, items: list[OrderedMessage]) -> None:
+    def _send_items(
+        self, nodes: Iterable[int], first: int, items: list[OrderedMessage], *, direct: bool = False
+    ) -> None:
         """Send *items*, numbered from *first* on, in messages of limited size."""
         targets = tuple(nodes)
         piece: list[OrderedMessage] = []
@@ -282,7 +297,8 @@ class TotalOrder:
                 piece, size = [], 0
             piece.append(item)
             size += len(item.payload)
-        self._out.send(targets, Ordered(self.view.id, first, self._stable, tuple(piece)))
+        last = Ordered(self.view.id, first, self._stable, tuple(piece))
+        self._out.send(targets, last, direct=direct)
 
     def on_ack(self, sender: int, message: Ack, now_ms: int) -> None:
         """Record how many messages a member has."""
@@ -425,10 +441,11 @@ class TotalOrder:
         else:
             self._ask_stable.stop()
 
-    def _ack(self, *, asks: bool = False) -> None:
+    def _ack(self, *, asks: bool = False, direct: bool = False) -> None:
         self._acked = self._received_upto
         self._ack_due_ms = None
-        self._out.send((self.coordinator,), Ack(self.view.id, self._received_upto, asks))
+        ack = Ack(self.view.id, self._received_upto, asks)
+        self._out.send((self.coordinator,), ack, direct=direct)
 
     def on_nack(self, sender: int, message: Nack) -> None:
         """Send the requested messages that are held here."""
@@ -450,7 +467,8 @@ class TotalOrder:
         if self._resend.is_due(now_ms):
             self._resend_unordered(now_ms)
         if self._ack_due_ms is not None and now_ms >= self._ack_due_ms:
-            self._ack()
+            last = self._items.get(self._received_upto)
+            self._ack(direct=last is not None and self._readers(last.payload) is not None)
         if self._ask_stable.is_due(now_ms):
             self._ack(asks=True)
             self._ask_stable.back_off(now_ms)

@@ -1,0 +1,72 @@
+"""The brain's sockets of the direct path, one for each link. The heart binds and passes them."""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+from collections.abc import Callable
+from typing import Final
+
+from pcsx.daemon.io.children import boottime_ms
+from pcsx.daemon.io.link import DATAGRAM_MAX, send_to
+from pcsx.ring.port import FromHeart
+from pcsx.ring.transport.direct import DirectPath
+from pcsx.ring.transport.frames import DirectSessions, ToHeart, Transmit
+from pcsx.ring.transport.heart_port import SendDatagram
+
+BUDGET: Final = 64
+"""Most datagrams read from each link in one turn of the loop."""
+
+
+class DirectSockets:
+    """Carries the packets of `DirectPath`. *feed* gets each message that arrives."""
+
+    def __init__(self, feed: Callable[[FromHeart], None]) -> None:
+        self.path = DirectPath()
+        self._feed = feed
+        self._links: dict[int, socket.socket] = {}
+        self._unsent: list[SendDatagram] = []
+
+    def use(self, frame: DirectSessions, descriptors: list[int]) -> None:
+        """Use the sessions of *frame*, and the sockets *descriptors* of its links."""
+        self.close()
+        loop = asyncio.get_running_loop()
+        # The kernel passes fewer descriptors to a process that has too many.
+        for link, descriptor in zip(frame.links, descriptors, strict=False):
+            self._links[link] = socket.socket(fileno=descriptor)
+            self._links[link].setblocking(False)
+            loop.add_reader(descriptor, self._read, link)
+        self.path.use(frame)
+
+    def close(self) -> None:
+        """Close the sockets."""
+        for each in self._links.values():
+            asyncio.get_running_loop().remove_reader(each.fileno())
+            each.close()
+        self._links.clear()
+
+    def put(self, frame: Transmit) -> list[ToHeart]:
+        """Queue the packets of *frame* for the next `flush`; return the frames for the heart."""
+        packets, frames = self.path.send(frame)
+        self._unsent += packets
+        return frames
+
+    def flush(self) -> None:
+        """Send the queued packets. One that cannot be sent is repeated through the heart."""
+        for packet in self._unsent:
+            try:
+                send_to(self._links[packet.link], packet.data, packet.address)
+            except (KeyError, OSError):
+                continue
+        self._unsent.clear()
+
+    def _read(self, link: int) -> None:
+        receive, now_ms = self._links[link].recv, boottime_ms()
+        for _ in range(BUDGET):
+            try:
+                data = receive(DATAGRAM_MAX)
+            except OSError:
+                break
+            message = self.path.receive(link, data, now_ms)
+            if message is not None:
+                self._feed(FromHeart(message))

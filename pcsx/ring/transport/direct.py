@@ -1,0 +1,136 @@
+"""The direct path: messages of groups go from brain to brain, and wake no heart.
+
+The heart makes the sessions and chooses the links. It gives the brain a second pair of keys of each
+session, so the two processes never share a nonce. The path only saves time: a message that cannot
+take it, and each repetition of a lost one, goes through the heart.
+"""
+
+from __future__ import annotations
+
+import json
+from collections import Counter
+from typing import Final
+
+from pcsx.lean import dataclass
+from pcsx.ring.config import Address
+from pcsx.ring.transport.fragments import Reassembly, cut
+from pcsx.ring.transport.frames import (
+    AskDirect,
+    DirectSession,
+    DirectSessions,
+    HeartStats,
+    PeerMessage,
+    ToHeart,
+    Transmit,
+)
+from pcsx.ring.transport.heart_port import SendDatagram
+from pcsx.ring.transport.packets import DIRECT, FRAGMENT, HEADER, OVERHEAD, Dropped
+from pcsx.ring.transport.seal import SUITES, SealedChannel, Suites
+
+DIRECT_MAX: Final = 48 * 1024
+"""Largest message on this path, in bytes. The heart spreads the packets of larger ones in time."""
+
+
+@dataclass(slots=True)
+class _Route:
+    session: DirectSession
+    address: Address
+    channel: SealedChannel
+    assembly: Reassembly
+
+
+class DirectPath:
+    """Seals and opens the packets that the brain sends and receives itself."""
+
+    def __init__(self, suites: Suites = SUITES) -> None:
+        self._suites = suites
+        self._has_asked = False
+        self._routes: dict[int, _Route] = {}
+        """By the number of the session in packets from the peer."""
+        self._to: dict[int, _Route] = {}
+        """By node; only those whose brains read this path."""
+        self._sent = self._received = 0
+        self._sent_bytes: Counter[tuple[int, int]] = Counter()
+        self._received_bytes: Counter[tuple[int, int]] = Counter()
+        """Both by node and link."""
+        self._drops: Counter[str] = Counter()
+
+    def use(self, frame: DirectSessions) -> None:
+        """Use the sessions in *frame* and no others. Known ones keep counters and replay window."""
+        before, self._routes, self._to = self._routes, {}, {}
+        for session in frame.sessions:
+            address, route = Address(session.host, session.port), before.get(session.mine)
+            if route is None or route.session.keys != session.keys:
+                route = _Route(session, address, self._channel(session), Reassembly())
+            route.session, route.address = session, address
+            self._routes[session.mine] = route
+            if session.is_read:
+                self._to[session.node] = route
+
+    def _channel(self, session: DirectSession) -> SealedChannel:
+        make = self._suites[session.keys.suite]
+        channel = SealedChannel(
+            node=session.node, boot=session.boot, seq=0, mine=session.mine, theirs=session.theirs,
+            born_ms=0, seal_out=make(session.keys.sending), seal_in=make(session.keys.receiving),
+            notice_key_out=b"", notice_key_in=b"",
+        )  # fmt: skip
+        channel.sent = self._sent  # above every nonce of this process, whatever the heart reports
+        return channel
+
+    def send(self, frame: Transmit) -> tuple[list[SendDatagram], list[ToHeart]]:
+        """Return the packets of *frame*, and the frames for the heart, which does the rest."""
+        if not self._has_asked:
+            self._has_asked = True
+            return [], [frame, AskDirect()]
+        payload = frame.payload
+        packets: list[SendDatagram] = []
+        rest: list[int] = []
+        for node in frame.nodes:
+            route = self._to.get(node)
+            if route is None or len(payload) > DIRECT_MAX:
+                rest.append(node)
+            elif len(payload) + OVERHEAD <= route.session.size:
+                packets.append(self._sealed(route, payload, 0))
+            else:
+                for part in cut(payload, self._sent, route.session.size):
+                    packets.append(self._sealed(route, part, FRAGMENT))
+        return packets, [Transmit(tuple(rest), payload)] if rest else []
+
+    def _sealed(self, route: _Route, plain: bytes, flags: int) -> SendDatagram:
+        data, session = route.channel.seal(DIRECT, plain, flags), route.session
+        self._sent += 1
+        self._sent_bytes[session.node, session.link] += len(data)
+        return SendDatagram(session.link, route.address, data)
+
+    def receive(self, link: int, data: bytes, now_ms: int) -> PeerMessage | None:
+        """Return the message that the packet *data* completes. An invalid one is only counted."""
+        self._received += 1
+        try:
+            if len(data) < OVERHEAD:
+                raise Dropped("malformed")
+            _, _, flags, _, number, counter = HEADER.unpack_from(data)
+            route = self._routes.get(number)
+            if route is None:
+                raise Dropped("session")
+            plain = route.channel.open(data, counter)
+        except Dropped as dropped:
+            self._drops[dropped.reason] += 1
+            return None
+        session = route.session
+        self._received_bytes[session.node, link] += len(data)
+        if not flags & FRAGMENT:
+            return PeerMessage(session.node, session.boot, plain)
+        whole = route.assembly.take(plain, now_ms)
+        return PeerMessage(session.node, session.boot, whole) if whole is not None else None
+
+    def counted(self, frame: HeartStats) -> HeartStats:
+        """Return the heart's counters with those of this path."""
+        if not self._has_asked:
+            return frame
+        stats = json.loads(frame.text)
+        stats["direct"] = {"sent": self._sent, "received": self._received, "drop": self._drops}
+        for node, peer in stats.get("peers", {}).items():
+            for index, link in enumerate(peer["links"]):
+                link["sent_bytes"] += self._sent_bytes[int(node), index]
+                link["received_bytes"] += self._received_bytes[int(node), index]
+        return HeartStats(json.dumps(stats, separators=(",", ":")).encode())
