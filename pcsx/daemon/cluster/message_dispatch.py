@@ -108,6 +108,8 @@ class MessageDispatch:
                 return self.remotes.gone(sender, message, now)
             case messages.RemoteBack(node):
                 return self.remotes.back(node, now)
+            case messages.Relayed():
+                return self.remotes.relayed(sender, message, now)
             case messages.FenceOrder():
                 return self.fences.order(message, now)
             case messages.UnblockQuorum(by):

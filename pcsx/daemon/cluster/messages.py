@@ -7,6 +7,7 @@ requests that a node forwards for its clients.
 
 from __future__ import annotations
 
+from enum import IntEnum
 from typing import Final
 
 from pcsx.daemon.cluster.packing import packed, unpacked
@@ -283,6 +284,29 @@ class RemoteBack:
     node: int
 
 
+class RelayStep(IntEnum):
+    """The events of a relayed stream. A PIECE is joined with the next DATA."""
+
+    OPEN = 1
+    PIECE = 2
+    DATA = 3
+    CLOSE = 4
+
+
+@dataclass(frozen=True, slots=True)
+class Relayed:
+    """A *step* of a relayed *stream* for *node*: the relay, or, on the way *back*, its owner.
+
+    *data* has the address, the sealed bytes, or the reason of the end.
+    """
+
+    node: int
+    stream: int
+    back: bool
+    step: RelayStep
+    data: bytes
+
+
 ViewMessage = (
     NodeStatus
     | Ran
@@ -308,6 +332,7 @@ ViewMessage = (
     | RemoteTold
     | RemoteGone
     | RemoteBack
+    | Relayed
 )
 
 _CODEC: Final[Codec[ViewMessage]] = Codec(
@@ -338,6 +363,7 @@ _CODEC: Final[Codec[ViewMessage]] = Codec(
         40: RemoteTold,
         41: RemoteGone,
         42: RemoteBack,
+        43: Relayed,
     },
 )
 

@@ -252,6 +252,13 @@ class Executor:
             found += [_seen(name, operation, now, waiting=True) for operation in resource.queue]
         return tuple(found)
 
+    @property
+    def running(self) -> list[_Name]:
+        """Return term, transition and action of each ordered operation that runs now."""
+        found = (each.running for each in self._resources.values())
+        orders = (each.order for each in found if each is not None and each.recurring is None)
+        return [(order.term, order.transition, order.action) for order in orders]
+
     def order_of(self, child: int) -> ActionOrder | None:
         """Return the order that *child* carries out, or None if it has ended."""
         resource = self._resources.get(self._by_child.get(child, ""))

@@ -18,6 +18,7 @@ from pcsx.protocol import HEADER
 
 MAX_MESSAGE: Final = 64 << 20
 MAX_STREAMS: Final = 128
+"""Most streams that other machines may have opened."""
 IDLE_S: Final = 300.0
 FIRST_S: Final = 20.0
 """Longest time in seconds until the first message of an incoming stream."""
@@ -92,10 +93,13 @@ class Streams:
             reason = errno.errorcode.get(error.errno or 0, str(error))
             self._feed(StreamClosed(order.stream, reason))
             return
+        except (OverflowError, UnicodeError):  # a port above 65535, an invalid name
+            self._feed(StreamClosed(order.stream, "EINVAL"))
+            return
         await self._serve(order.stream, reader, writer, incoming=False)
 
     async def _accepted(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        if len(self._writers) >= MAX_STREAMS:
+        if sum(stream % 2 for stream in self._writers) >= MAX_STREAMS:
             writer.close()
             return
         stream, self._next = self._next, self._next + 2

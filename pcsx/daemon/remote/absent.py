@@ -12,10 +12,13 @@ from typing import Final
 
 from pcsx.daemon.cluster.cluster_state import ClusterState
 from pcsx.daemon.cluster.messages import RemoteBack
-from pcsx.daemon.effects import Effect
+from pcsx.daemon.effects import CloseStream, Effect
+from pcsx.daemon.events import StreamOpened
 from pcsx.daemon.joining.dialogue import Credentials, Dialogue, StreamEvent
-from pcsx.daemon.remote.connections import ConnectionEffect, Report, address_of
+from pcsx.daemon.remote.connections import address_of
+from pcsx.daemon.remote.port import ConnectionEffect, Numbers, Report
 from pcsx.daemon.remote.registry import RemoteEntry
+from pcsx.daemon.remote.relay import Relays
 from pcsx.lean import dataclass
 from pcsx.ring.config import Address
 from pcsx.values import Now, earlier, parse_duration_ms
@@ -43,12 +46,13 @@ class AbsentRemotes:
     """Calls the absent remote nodes, and reports those that answer."""
 
     def __init__(
-        self, cluster_state: ClusterState, own: Credentials, numbers: Iterator[int]
+        self, cluster_state: ClusterState, own: Credentials, numbers: Numbers, relays: Relays
     ) -> None:
-        self._cluster_state, self._own, self._numbers = cluster_state, own, numbers
+        self._cluster_state, self._own, self._relays = cluster_state, own, relays
+        self._numbers = numbers(self._step)
         self._calls: dict[int, tuple[RemoteEntry, Dialogue]] = {}
         """Calls to absent remote nodes, and to those that are removed, by stream."""
-        self._due_ms = self._again_ms = 0
+        self._due_ms = self._again_ms = self._turn = 0
         self._releases: list[_Release] = []
 
     @property
@@ -80,19 +84,23 @@ class AbsentRemotes:
         kept = {each.stream for each in self._releases}
         for stream in self._calls.keys() - kept:  # a machine that lost its power ends no connection
             effects += self._calls.pop(stream)[1].close()
+        self._turn += 1
+        paths = [self._numbers, *self._relays.paths(self._turn, 1, self._step)]
         for remote in absent:
             params = self._cluster_state.implied[remote.name].params
             pause_ms = parse_duration_ms(params.get("reconnect_interval", "")) or 0
             if wall_s - self._cluster_state.node_table.nodes[remote.id].since_s < pause_ms // 1000:
                 continue
             over = self._cluster_state.ledger.boots.over.get(remote.id, 0)
-            effects += self._call(remote, address_of(remote.name, params), "present", over)[1]
+            address = address_of(remote.name, params)
+            for numbers in paths:
+                effects += self._call(remote, address, "present", over, numbers)[1]
         return effects
 
     def release(self, remote: RemoteEntry, address: Address, now: Now) -> list[Effect]:
         """Send the machine of *remote*, which was removed, back to its lobby."""
         self._again_ms = now.ms + AGAIN_MS
-        stream, effects = self._call(remote, address, "release", 0)
+        stream, effects = self._call(remote, address, "release", 0, self._numbers)
         self._releases.append(_Release(remote, address, now.ms + RELEASE_MS, stream))
         return effects
 
@@ -103,31 +111,36 @@ class AbsentRemotes:
             self._again_ms = now.ms + AGAIN_MS
             for each in self._releases:
                 if not each.stream:
-                    each.stream, called = self._call(each.remote, each.address, "release", 0)
+                    each.stream, called = self._call(
+                        each.remote, each.address, "release", 0, self._numbers
+                    )
                     effects += called
         return effects
 
     def _call(
-        self, remote: RemoteEntry, address: Address, ask: str, over: int
+        self, remote: RemoteEntry, address: Address, ask: str, over: int, numbers: Iterator[int]
     ) -> tuple[int, list[Effect]]:
         """Return the stream of a new call to *remote*, and the effects that begin it."""
         call = Dialogue(
-            self._numbers, [address], self._own.by_node_key(self._cluster_state.config.cluster),
+            numbers, [address], self._own.by_node_key(self._cluster_state.config.cluster),
             believes=remote.key.__eq__, question={"ask": ask, "over": over},
         )  # fmt: skip
         effects = call.connect()
         self._calls[call.stream] = (remote, call)
         return call.stream, effects
 
-    def step(self, event: StreamEvent) -> list[ConnectionEffect]:
+    def _step(self, event: StreamEvent, _now: Now) -> list[ConnectionEffect]:
         """Handle an event of a call. A remote node that answers is reported."""
         if event.stream not in self._calls:
-            return []
+            return [CloseStream(event.stream)] if isinstance(event, StreamOpened) else []
         remote, call = self._calls[event.stream]
         heard = call.step(event)
         effects: list[ConnectionEffect] = list(heard.effects)
         if heard.message is not None and "present" in heard.message:
             effects.append(Report(RemoteBack(remote.id)))
+            for stream, (called, other) in list(self._calls.items()):
+                if called == remote and other is not call:
+                    effects += self._calls.pop(stream)[1].close()
         if heard.end is not None or heard.message is not None:
             del self._calls[event.stream]
             effects += call.close()

@@ -1,14 +1,15 @@
 """A member's connections to remote nodes: the resources of the agent `ocf:pacemaker:remote`.
 
 The executor starts, monitors and stops a connection like any resource; `Connections` takes the
-place of the agent. A broken connection is opened again at once. If the remote node is silent for
-`GONE_MS`, the resource fails, and the scheduler decides what follows.
+place of the agent. A broken connection is opened again at once, through another member if need be.
+After a silence of `GONE_MS` the resource fails, and the scheduler decides what follows.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 from dataclasses import field, replace
+from functools import partial
 from typing import Any, Final
 
 from pcsx.agents.types import Exit
@@ -31,12 +32,23 @@ from pcsx.daemon.controller.takeover_wait import Takeover
 from pcsx.daemon.effects import Effect, RemoteAsks
 from pcsx.daemon.executor.records import ActionOrder
 from pcsx.daemon.joining.dialogue import Credentials, Dialogue, StreamEvent
+from pcsx.daemon.remote.dialing import Dialer
+from pcsx.daemon.remote.port import (
+    ConnectionEffect,
+    ConnectionEnded,
+    ConnectionFailed,
+    Numbers,
+    Report,
+)
 from pcsx.daemon.remote.registry import RemoteEntry
-from pcsx.daemon.remote.words import PING_MS, Claim, RemoteRules, unwrapped, wrapped
+from pcsx.daemon.remote.relay import Relays
+from pcsx.daemon.remote.unconfirmed import Unconfirmed
+from pcsx.daemon.remote.words import PING_MS, Claim, RemoteRules, claim_of, unwrapped, wrapped
 from pcsx.lean import dataclass
 from pcsx.ring.codec import Malformed
 from pcsx.ring.config import Address
 from pcsx.ring.port import Note, Priority
+from pcsx.ring.quorum import keep_ms
 from pcsx.ring.ring import Ring
 from pcsx.ring.transport.frames import Boot, ReachReason
 from pcsx.values import Now
@@ -47,37 +59,9 @@ GONE_MS: Final = 10_000
 """A remote node that is silent for this long, in ms, counts as lost."""
 SILENT_MS: Final = 5_000
 """After this silence, in ms, the stream is closed and opened again."""
-RETRY_MS: Final = 500
-"""Longest time in ms until a broken or refused stream is opened again."""
-FIRST_RETRY_MS: Final = 25
-"""The same time after the first failure in a row. It doubles each time."""
-REFUSED: Final = "ECONNREFUSED"
+RELAY_MS: Final = 1_000
+"""Time in ms for which only the direct path is tried, unless that has fallen silent."""
 PORT: Final = 5450
-
-
-@dataclass(frozen=True, slots=True)
-class ConnectionEnded:
-    """The operation that the executor started as *child* ended with *exit*."""
-
-    child: int
-    exit: Exit
-
-
-@dataclass(frozen=True, slots=True)
-class Report:
-    """Send *message* to all members, in order."""
-
-    message: ViewMessage
-
-
-@dataclass(frozen=True, slots=True)
-class ConnectionFailed:
-    """The connection *resource*, which ran here, has failed."""
-
-    resource: str
-
-
-ConnectionEffect = Effect | ConnectionEnded | Report | ConnectionFailed
 
 
 @dataclass(slots=True, eq=False)
@@ -85,7 +69,7 @@ class _Line:
     """The connection to one remote node."""
 
     remote: RemoteEntry
-    address: Address
+    dialer: Dialer = field(init=False)
     claim: Claim
     heard_ms: int
     """When the remote node answered last, or the connection was started."""
@@ -102,15 +86,15 @@ class _Line:
     """Whether the remote node accepts orders over this connection now."""
     boot: Boot = field(default_factory=lambda: Boot(0, 0))
     due_ms: int = 0
-    """When to ping, or to open the next stream, in ms. Set by `_wait`."""
-    unsent: list[ActionOrder] = field(default_factory=list)
-    """Orders that the remote node may not have received."""
+    """When to ping, or to check the silence, in ms. Set by `_wait`."""
+    opened_ms: int = 0
+    """When *talk* was authenticated."""
+    relay: str = ""
+    """The member that relayed the last stream; empty if that was direct."""
+    unconfirmed: Unconfirmed = field(default_factory=Unconfirmed)
     rules: RemoteRules | None = None
     index: int = -1
     """Log index of the ring configuration that the remote node has."""
-    fault: str = "it does not answer"
-    failures: int = 0
-    """How many streams in a row have ended before the remote node accepted the connection."""
 
 
 class Connections:
@@ -122,17 +106,16 @@ class Connections:
         machine: Ring,
         takeover: Takeover,
         own: Credentials,
-        numbers: Iterator[int],
+        numbers: Numbers,
+        relays: Relays,
         left_running: frozenset[str] = frozenset(),
     ) -> None:
         self._cluster_state, self._machine, self._takeover = cluster_state, machine, takeover
         self._left_running = left_running
         """Resources that an earlier boot of this daemon left running, guests' machines included."""
-        self._own, self._numbers = own, numbers
+        self._own, self._numbers, self._relays = own, numbers, relays
         self._lines: dict[str, _Line] = {}
         """The connections by id, which is also the name of the remote node."""
-        self._streams: dict[int, _Line] = {}
-        """The connections by their open stream."""
         self._next_ms = 0
         """Lower bound of all `due_ms`."""
         self._rules: tuple[object, RemoteRules] = (None, RemoteRules())
@@ -153,8 +136,10 @@ class Connections:
         return sorted(self._lines)
 
     def _wait(self, line: _Line, until_ms: int) -> None:
-        line.due_ms = until_ms
-        self._next_ms = min(self._next_ms, until_ms)
+        """Look at *line* again at *until_ms*, or earlier if its next call is due."""
+        call_ms = line.dialer.due_ms
+        line.due_ms = until_ms if call_ms is None else min(until_ms, call_ms)
+        self._next_ms = min(self._next_ms, line.due_ms)
 
     # --- what the executor asks -------------------------------------------------------------------
 
@@ -198,13 +183,16 @@ class Connections:
         effects = self._drop(old) if old is not None else []
         claim = (order.term, order.transition, order.action)
         address = address_of(order.resource, dict(order.params))
-        line = _Line(remote, address, claim, now.ms, child)
+        line = _Line(remote, claim, now.ms, child)
+        call = partial(self._call, address, remote.key)
+        line.dialer = Dialer(call, self._numbers, self._relays, partial(self._step, line))
+        line.dialer.begin(now, relays_ms=now.ms + RELAY_MS)
         line.is_probe = order.task == "monitor"
         line.is_guest = line.is_probe or bool(dict(order.meta).get("container"))
         if line.is_guest and not line.is_probe:  # its machine was just started, and boots
             line.start_ms = max(START_MS, order.timeout_ms)
         self._lines[order.resource] = line
-        return [*effects, *self._open(line, now)]
+        return [*effects, *self._look_at(line, now)]
 
     def _stop(self, name: str) -> list[ConnectionEffect]:
         line = self._lines.get(name)
@@ -222,12 +210,10 @@ class Connections:
 
     def _drop(self, line: _Line) -> list[ConnectionEffect]:
         self._lines.pop(line.remote.name, None)
-        return self._close(line)
+        return [*self._close(line), *line.dialer.end()]
 
     def _close(self, line: _Line) -> list[ConnectionEffect]:
         talk, line.talk, line.attends = line.talk, None, False
-        if talk is not None:
-            self._streams.pop(talk.stream, None)
         return list(talk.close()) if talk is not None else []
 
     # --- time -------------------------------------------------------------------------------------
@@ -249,9 +235,26 @@ class Connections:
             return self._give_up(line, now)
         if line.boot.counter and over >= line.boot.counter:
             return self._give_up(line, now)
-        if line.attends and silent_ms < SILENT_MS:
-            return self._ping(line, now)
-        return [*self._close(line), *self._open(line, now)]
+        effects: list[ConnectionEffect] = []
+        if line.talk is not None and now.ms - max(line.heard_ms, line.opened_ms) >= self._silent_ms:
+            effects += self._close(line)
+            line.dialer.begin(now, relays_ms=now.ms)
+        effects += line.dialer.look(now)
+        if line.attends:
+            return [*effects, *self._ping(line, now)]
+        left_ms = PING_MS if limit_ms is None else limit_ms - silent_ms
+        self._wait(line, now.ms + min(PING_MS, left_ms))
+        return effects
+
+    @property
+    def _silent_ms(self) -> int:
+        """Return after how much silence, in ms, other paths are tried.
+
+        Without fencing, one must be found before the remote node stops its resources.
+        """
+        if self._cluster_state.fencing:
+            return SILENT_MS
+        return min(SILENT_MS, keep_ms(self._cluster_state.config.timers) - 2 * PING_MS)
 
     def _patience_ms(self, line: _Line) -> int | None:
         """Return after how much silence, in ms, the remote node counts as lost; None: never.
@@ -262,7 +265,7 @@ class Connections:
         id = line.remote.id
         if self._cluster_state.fencing or line.is_guest or self._cluster_state.is_clean_down(id):
             return usual_ms
-        if REFUSED in line.fault:
+        if line.dialer.is_refused:
             return None  # the machine runs without its daemon: nothing there stops anything
         state, beat_ms = (
             self._cluster_state.node_table.nodes.get(id),
@@ -278,29 +281,23 @@ class Connections:
             return [*self._drop(line), ConnectionEnded(line.child, Exit(code=7))]
         gone = Report(RemoteGone(remote.id, line.boot, ReachReason.SILENCE))
         effects = [*self._drop(line), gone]
-        text = f"the remote node {remote.name} is lost: {line.fault}"
+        text = f"the remote node {remote.name} is lost: {line.dialer.fault}"
         effects.append(Note("remote", text, Priority.WARNING))
         if line.child:
-            exit = Exit(code=1, stderr=line.fault.encode(), took_ms=line.start_ms)
+            exit = Exit(code=1, stderr=line.dialer.fault.encode(), took_ms=line.start_ms)
             return [*effects, ConnectionEnded(line.child, exit)]
         return [*effects, ConnectionFailed(remote.name)]
 
-    def _open(self, line: _Line, now: Now) -> list[ConnectionEffect]:
-        line.talk = Dialogue(
-            self._numbers, [line.address],
-            self._own.by_node_key(self._cluster_state.config.cluster),
-            believes=line.remote.key.__eq__, question=self._greeting(line),
-        )  # fmt: skip
-        self._wait(line, now.ms + START_MS)
-        effects = line.talk.connect()
-        self._streams[line.talk.stream] = line
-        return list(effects)
+    def _call(self, address: Address, key: bytes, numbers: Iterator[int]) -> Dialogue:
+        channel = self._own.by_node_key(self._cluster_state.config.cluster)
+        return Dialogue(numbers, [address], channel, believes=key.__eq__)
 
     def _ping(self, line: _Line, now: Now) -> list[ConnectionEffect]:
         """Ping the remote node. Its answer has a stamp from which a lease is counted."""
         assert line.talk is not None
         # A lease lasts 80 % of `down_ms` at most, and must be renewed before it ends.
         self._wait(line, now.ms + min(PING_MS, self._cluster_state.config.timers.down_ms // 4))
+        line.unconfirmed.pinged()
         return list(line.talk.ask({"ask": "ping", **self._news(line)}))
 
     def _lease(self, line: _Line, stamp: int, now: Now) -> list[ConnectionEffect]:
@@ -340,48 +337,61 @@ class Connections:
 
     # --- streams ----------------------------------------------------------------------------------
 
-    def step(self, event: StreamEvent, now: Now) -> list[ConnectionEffect]:
-        """Handle an event of a connection."""
-        line = self._streams.get(event.stream)
-        if line is None or line.talk is None:
-            return []
+    def _step(self, line: _Line, event: StreamEvent, now: Now) -> list[ConnectionEffect]:
+        """Handle an event of the stream of *line*, or of one of its calls."""
+        if line.talk is None or event.stream != line.talk.stream:
+            called, talk = line.dialer.step(event, now)
+            self._wait(line, line.due_ms)
+            return [*called, *(self._use(line, talk, now) if talk is not None else ())]
         heard = line.talk.step(event)
         effects: list[ConnectionEffect] = list(heard.effects)
         if heard.end is not None:
-            del self._streams[event.stream]
-            line.fault, line.talk, line.attends = heard.reason, None, False
-            self._wait_after_failure(line, now)
+            effects += self._call_again(line, heard.reason, now)
         if heard.message is not None:
             effects += self._heard(line, heard.message, now)
         return effects
 
-    def _close_for_now(self, line: _Line, now: Now) -> list[ConnectionEffect]:
-        self._wait_after_failure(line, now)
-        return self._close(line)
+    def _use(self, line: _Line, talk: Dialogue, now: Now) -> list[ConnectionEffect]:
+        """Go on with the stream of *talk*, and claim the remote node over it."""
+        effects, relay = self._close(line), self._relays.relay_of(talk.stream)
+        if relay != line.relay:
+            way = f"through {relay}" if relay else "directly again"
+            weight = Priority.WARNING if relay else Priority.NOTICE
+            effects.append(Note("remote", f"{line.remote.name} is reached {way}", weight))
+        line.talk, line.relay, line.opened_ms = talk, relay, now.ms
+        return [*effects, *talk.ask(self._greeting(line))]
 
-    def _wait_after_failure(self, line: _Line, now: Now) -> None:
-        self._wait(line, now.ms + min(RETRY_MS, FIRST_RETRY_MS << min(line.failures, 9)))
-        line.failures += 1
+    def _call_again(self, line: _Line, fault: str, now: Now) -> list[ConnectionEffect]:
+        line.dialer.begin(now, relays_ms=now.ms + (0 if line.relay else RELAY_MS), fault=fault)
+        self._wait(line, line.due_ms)
+        return self._close(line)
 
     def _greeting(self, line: _Line) -> dict[str, Any]:
         line.rules, line.index = None, -1
         over = self._cluster_state.ledger.boots.over.get(line.remote.id, 0)
-        return {"ask": "attend", "claim": line.claim, "over": over, **self._news(line)}
+        repeated = [wrapped(message) for message in line.unconfirmed.new_stream()]
+        return {
+            "ask": "attend", "claim": line.claim, "over": over, "boot": line.boot.counter,
+            "repeated": repeated, **self._news(line),
+        }  # fmt: skip
 
     def _heard(self, line: _Line, said: dict[str, Any], now: Now) -> list[ConnectionEffect]:
         if "stale" in said:
             return self._superseded(line)
         if "over" in said or "error" in said:
-            line.fault = str(said.get("error", "its boot was fenced: it begins a new one"))
-            return self._close_for_now(line, now)
+            fault = str(said.get("error", "its boot was fenced: it begins a new one"))
+            return self._call_again(line, fault, now)
         line.heard_ms = now.ms
         try:
             if "attending" in said:
                 return self._attended(line, said, now)
             if "pong" in said:
+                line.unconfirmed.ping_answered()
                 return self._lease(line, int(said["pong"]), now)
             if "told" in said:
                 told = [unwrapped(text) for text in said["told"]]
+                for report in told:
+                    line.unconfirmed.reported(report)
                 return [Report(self._told(line, told))]
             if "leaving" in said:
                 stamp = str(int(now.wall.timestamp()))
@@ -392,8 +402,7 @@ class Connections:
                 ticket, user = int(asks["ticket"]), str(asks["user"])
                 return [RemoteAsks(line.remote.id, ticket, dict(asks["request"]), user, groups)]
         except (KeyError, TypeError, ValueError, Malformed) as error:
-            line.fault = f"its message is invalid: {error!r}"
-            return self._close_for_now(line, now)
+            return self._call_again(line, f"its message is invalid: {error!r}", now)
         return []
 
     def _superseded(self, line: _Line) -> list[ConnectionEffect]:
@@ -412,12 +421,15 @@ class Connections:
         status = unwrapped(said["status"])
         if not isinstance(status, NodeStatus):
             raise TypeError("its status is none")
-        again = status.boot == line.boot
-        line.attends, line.boot, line.failures = True, status.boot, 0
-        effects = [Report(self._told(line, [status])), *self._lease(line, int(said["stamp"]), now)]
+        if status.boot != line.boot:
+            line.unconfirmed = Unconfirmed()
+        lost = line.unconfirmed.lost_orders([claim_of(name) for name in said.get("running", ())])
+        line.attends, line.boot, line.dialer.failures = True, status.boot, 0
+        effects: list[ConnectionEffect] = [Report(self._told(line, [status, *lost]))]
+        effects += self._lease(line, int(said["stamp"]), now)
         effects += self._ping(line, now)
-        unsent, line.unsent = line.unsent, []
-        if again and unsent:
+        unsent, line.unconfirmed.unsent = line.unconfirmed.unsent, []
+        if unsent:
             effects += self._send(line, unsent)
         if line.child:
             child, line.child = line.child, 0
@@ -441,7 +453,7 @@ class Connections:
             why = f"{self._cluster_state.name} has no connection to {name}"
             return [Report(Declined(o.term, o.transition, o.action, why)) for o in orders]
         if not line.attends:
-            line.unsent += orders
+            line.unconfirmed.unsent += orders
             return []
         return self._send(line, orders)
 
@@ -449,6 +461,7 @@ class Connections:
         view = self._cluster_state.view
         if view is None or line.talk is None:
             return []
+        line.unconfirmed.ordered(orders)
         message = Orders(orders[0].term, view.id, line.remote.id, tuple(orders))
         return list(line.talk.ask({"ask": "orders", "orders": wrapped(message)}))
 
@@ -456,9 +469,14 @@ class Connections:
         """Forward a message about the remote node *node*, if it is connected here."""
         remote = self._cluster_state.ledger.remotes.by_id.get(node)
         line = self._lines.get(remote.name) if remote is not None else None
-        if line is None or line.remote.id != node or not line.attends or line.talk is None:
+        if line is None or line.remote.id != node or line.child:
             return []
-        return list(line.talk.ask({"ask": "tell", "message": wrapped(message)}))
+        line.unconfirmed.told(message)
+        if line.talk is None:
+            return []
+        # The status that answers the greeting is older than the message.
+        wish = {"ask": "tell", "message": wrapped(message), "status": not line.attends}
+        return list(line.talk.ask(wish))
 
     def answer(self, node: int, ticket: int, reply: dict[str, Any], *, last: bool) -> list[Effect]:
         """Answer a client on the remote node *node*, if it is still connected here."""
@@ -471,7 +489,7 @@ class Connections:
         """Report the state of the connected remote nodes again, as new members do not have it."""
         effects: list[ConnectionEffect] = []
         for _, line in sorted(self._lines.items()):
-            line.unsent.clear()
+            line.unconfirmed.forget_orders()
             state = self._cluster_state.node_table.nodes.get(line.remote.id)
             if not line.attends or line.talk is None or state is None:
                 continue
@@ -482,10 +500,6 @@ class Connections:
             )  # fmt: skip
             effects.append(Report(self._told(line, [status])))
         return effects
-
-    def end(self) -> list[ConnectionEffect]:
-        """Close all connections, because this node is no longer a member."""
-        return [effect for line in list(self._lines.values()) for effect in self._drop(line)]
 
 
 def is_connection(order: ActionOrder) -> bool:

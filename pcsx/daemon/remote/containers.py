@@ -7,10 +7,10 @@ new boot of the node, so its resources are probed again.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from dataclasses import field, replace
 from functools import partial
-from typing import Any, Final
+from typing import Final
 
 from pcsx.agents.types import Exit, Invocation
 from pcsx.daemon.cluster.cluster_state import ClusterState
@@ -30,11 +30,13 @@ from pcsx.daemon.executor.executor import AllStopped, Anew, Executor, ExecutorEv
 from pcsx.daemon.executor.local_node import LocalEffect, LocalNode, TellStatus
 from pcsx.daemon.executor.records import ActionOrder
 from pcsx.daemon.remote import inside
-from pcsx.daemon.remote.connections import (
+from pcsx.daemon.remote.port import (
     ConnectionEffect,
     ConnectionEnded,
     ConnectionFailed,
+    Numbers,
     Report,
+    TakeEvent,
 )
 from pcsx.daemon.remote.registry import RemoteEntry
 from pcsx.lean import dataclass
@@ -42,7 +44,6 @@ from pcsx.ring.port import Note, Priority
 from pcsx.ring.transport.frames import Boot, ReachReason
 from pcsx.values import Now, Tick, earlier
 
-TakeChild = Callable[[Any, Now], list[ConnectionEffect]]
 NO_UNITS: Final = b"ocf-exit-reason:only agents of the classes ocf and lsb run in a container"
 
 
@@ -76,7 +77,7 @@ class Containers:
         cluster_state: ClusterState,
         own: LocalNode,
         sees_lease: Callable[[int, Now], bool],
-        numbers: Callable[[TakeChild], Iterator[int]],
+        numbers: Numbers,
         boot: Boot,
     ) -> None:
         self._cluster_state, self._own, self._sees_lease = cluster_state, own, sees_lease
@@ -213,7 +214,7 @@ class Containers:
         until_ms = now.ms + order.timeout_ms
         return [*effects, *self._served(child, id, remote.name, until_ms, begin)]
 
-    def _children(self, take: TakeChild, count: int) -> list[int]:
+    def _children(self, take: TakeEvent, count: int) -> list[int]:
         numbers = self._numbers(take)
         return [next(numbers) for _ in range(count)]
 

@@ -15,7 +15,7 @@ from pcsx.daemon.cluster.cluster_state import ClusterState
 from pcsx.daemon.cluster.context import MemberContext
 from pcsx.daemon.controller import port as dc
 from pcsx.daemon.controller.takeover_wait import Takeover
-from pcsx.daemon.effects import Effect, Kill, Spawn
+from pcsx.daemon.effects import CloseStream, Effect, Kill, OpenStream, SendStream, Spawn
 from pcsx.daemon.events import ChildExited
 from pcsx.daemon.executor.local_node import LocalNode
 from pcsx.daemon.executor.records import ActionOrder
@@ -24,15 +24,16 @@ from pcsx.daemon.owners import Take
 from pcsx.daemon.remote.absent import AbsentRemotes
 from pcsx.daemon.remote.adopting import ADOPT_MS, Adoption, AdoptionAnswer
 from pcsx.daemon.remote.bundle_nodes import BundleNodes
-from pcsx.daemon.remote.connections import (
+from pcsx.daemon.remote.connections import Connections, is_connection
+from pcsx.daemon.remote.containers import Containers
+from pcsx.daemon.remote.port import (
     ConnectionEffect,
     ConnectionEnded,
     ConnectionFailed,
-    Connections,
     Report,
-    is_connection,
+    TakeEvent,
 )
-from pcsx.daemon.remote.containers import Containers
+from pcsx.daemon.remote.relay import Relays
 from pcsx.daemon.remote.seat import RemoteSeat
 from pcsx.ring.config import Address
 from pcsx.ring.port import Note, Priority
@@ -68,22 +69,21 @@ class MemberRemotes:
             hands,
         )
         self._own, self._numbers = own, numbers
+        self.relays = Relays(cluster_state, self._numbers_for, boot)
         self.connections = Connections(
-            cluster_state, machine, takeover, own,
-            numbers(lambda event, now: self._do(self.connections.step(event, now), now)),
+            cluster_state, machine, takeover, own, self._numbers_for, self.relays,
             frozenset(name for name, _ in local.executor.host.started),
         )  # fmt: skip
-        self.absent = AbsentRemotes(
-            cluster_state, own, numbers(lambda event, now: self._do(self.absent.step(event), now))
-        )
+        self.absent = AbsentRemotes(cluster_state, own, self._numbers_for, self.relays)
         self.containers = Containers(
-            cluster_state, local, machine.log.sees_lease,
-            lambda take: numbers(lambda event, now: self._do(take(event, now), now)),
-            boot,
-        )  # fmt: skip
+            cluster_state, local, machine.log.sees_lease, self._numbers_for, boot
+        )
         self.bundles = BundleNodes()
         self._adoption: Adoption | None = None
         """The machine that was last asked to be a remote node of this cluster."""
+
+    def _numbers_for(self, take: TakeEvent) -> Iterator[int]:
+        return self._numbers(lambda event, now: self._do(take(event, now), now))
 
     # --- time -------------------------------------------------------------------------------------
 
@@ -145,6 +145,8 @@ class MemberRemotes:
                     effects += self._hands.tell(message, now)
                 case ConnectionFailed(resource):
                     effects += self._hands.of_local(self._local.fail(resource, now), now)
+                case OpenStream() | SendStream() | CloseStream() if effect.stream < 0:
+                    effects += self._do(self.relays.carry(effect), now)
                 case _:
                     effects.append(effect)
         return effects
@@ -186,9 +188,15 @@ class MemberRemotes:
         told += [effect for id in meant for effect in self.containers.tell(id, message, now)]
         return self._do(told, now)
 
-    def answer(self, node: int, ticket: int, reply: dict[str, Any], *, last: bool) -> list[Effect]:
+    def answer(
+        self, node: int, ticket: int, reply: dict[str, Any], now: Now, *, last: bool
+    ) -> list[Effect]:
         """Answer a client on the remote node *node*."""
-        return self.connections.answer(node, ticket, reply, last=last)
+        return self._do([*self.connections.answer(node, ticket, reply, last=last)], now)
+
+    def relayed(self, sender: int, message: messages.Relayed, now: Now) -> list[Effect]:
+        """Handle a message about a stream that one member relays for another."""
+        return self._do(self.relays.hear(sender, message, now), now)
 
     def disconnect(self, left: Collection[int]) -> None:
         """Mark remote nodes as disconnected if their host is not in the view or had *left* it.
@@ -205,7 +213,7 @@ class MemberRemotes:
     def view_changed(self, now: Now) -> list[Effect]:
         """Report the state of the remote nodes connected here again."""
         told = [*self.connections.view_changed(now), *self.containers.view_changed(now)]
-        return self._do(told, now)
+        return self._do([*told, *self.relays.view_changed(now)], now)
 
     def adopt(
         self, seat: RemoteSeat, address: Address, answer: AdoptionAnswer, now: Now

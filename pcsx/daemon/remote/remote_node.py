@@ -282,6 +282,8 @@ class RemoteNode:
                     effects += self._run(Obey(order), now)
             case "tell":
                 effects += self._told(unwrapped(said["message"]))
+                if said.get("status"):
+                    effects += self._tell({"told": [wrapped(self._status(now))]})
             case "anew":
                 effects += self._run(Anew(), now)
                 effects += self._tell({"told": [wrapped(self._status(now))]})
@@ -307,15 +309,18 @@ class RemoteNode:
             return self._say(stream, {"stale": True})
         effects: list[Effect] = []
         if self._line and self._line != stream:
-            effects += [*self._say(self._line, {"stale": True}), CloseStream(self._line)]
-        moved, self.claim, self._line = claim != self.claim, claim, stream
+            # With the same claim this stream may be the older one, so its member must call again.
+            effects += self._say(self._line, {"stale": True}) if claim > self.claim else []
+            effects.append(CloseStream(self._line))
+        self.claim, self._line = claim, stream
         effects += self._ruled(said, now)
-        if moved:
-            effects += self._run(Anew(), now)
+        effects += self._run(Anew(), now)
+        for text in said["repeated"] if said.get("boot") == self.boot.counter else ():
+            effects += self._told(unwrapped(text))
         if self._quit_ms is not None:
             self._quit_ms = None
         status = {"attending": list(claim), "status": wrapped(self._status(now)), "stamp": now.ms}
-        effects += self._say(stream, status)
+        effects += self._say(stream, status | {"running": self.local.executor.running})
         if self._quitting:
             effects += self._tell({"leaving": True})
         effects += self._give_up(lambda question: not question.is_tool)

@@ -159,7 +159,7 @@ class RequestDispatch:
                 reply = {"error": reply.to_json()}
             elif last and "error" not in reply:
                 reply = {"ok": reply}
-            return member.remotes.answer(asked.node, asked.ticket, reply, last=last)
+            return member.remotes.answer(asked.node, asked.ticket, reply, self._node.now, last=last)
 
         context = RequestContext(
             self._node, _UNREAD, asked.user, answer, groups=asked.groups,

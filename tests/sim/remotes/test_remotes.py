@@ -77,7 +77,7 @@ def test_a_remote_node_without_power_is_fenced_and_its_resources_start_elsewhere
     remote = next(machine for machine in made.machines.values() if machine.name == "n4")
     made.switch_off(remote)
     took_ms = made.until(lambda: made.active("db") != [], 20_000)
-    assert took_ms <= 13_100 and {name for _, name, _ in made.judge.fencings} == {"n4"}
+    assert took_ms <= 11_000 and {name for _, name, _ in made.judge.fencings} == {"n4"}
     made.until(made.at_rest, 10_000)
     made.run(30_000)
     assert len(made.judge.fencings) == 1

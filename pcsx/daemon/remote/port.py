@@ -1,0 +1,40 @@
+"""The effects of connections to remote nodes and containers, and how their events reach them."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from typing import Any
+
+from pcsx.agents.types import Exit
+from pcsx.daemon.cluster.messages import ViewMessage
+from pcsx.daemon.effects import Effect
+from pcsx.lean import dataclass
+from pcsx.values import Now
+
+
+@dataclass(frozen=True, slots=True)
+class ConnectionEnded:
+    """The operation that the executor started as *child* ended with *exit*."""
+
+    child: int
+    exit: Exit
+
+
+@dataclass(frozen=True, slots=True)
+class Report:
+    """Send *message* to all members, in order."""
+
+    message: ViewMessage
+
+
+@dataclass(frozen=True, slots=True)
+class ConnectionFailed:
+    """The connection *resource*, which ran here, has failed."""
+
+    resource: str
+
+
+ConnectionEffect = Effect | ConnectionEnded | Report | ConnectionFailed
+TakeEvent = Callable[[Any, Now], list[ConnectionEffect]]
+Numbers = Callable[[TakeEvent], Iterator[int]]
+"""Yields numbers of streams and children; their events reach the given function."""
