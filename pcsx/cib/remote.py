@@ -30,8 +30,6 @@ CONNECTION: Final = ("ocf", "pacemaker", "remote")
 
 REPLICAS_MAX: Final = 200
 """Maximum number of replicas of a bundle."""
-MEMBERS_ONLY: Final = "pcsx-members-only-"
-"""Prefix of the constraints that `with_containers_on_members` adds; a bundle's id follows."""
 
 _GUEST: Final = "remote-node"
 _NETWORK: Final = ("ip-range-start", "control-port")
@@ -95,6 +93,12 @@ def _replicas_of(bundle: etree._Element) -> list[str]:
     count = int(text) if text.isascii() and text.isdigit() else 1
     id = re.sub(r"[^A-Za-z0-9_.\-]", ".", bundle.get("id") or "")
     return [f"{id}-{number}" for number in range(min(max(1, count), REPLICAS_MAX))]
+
+
+def containers_of(node: str) -> tuple[str, str]:
+    """Return the ids that the container of a bundle's *node* has with docker and with podman."""
+    bundle, _, number = node.rpartition("-")
+    return f"{bundle}-docker-{number}", f"{bundle}-podman-{number}"
 
 
 def _engine_of(bundle: etree._Element) -> etree._Element | None:
@@ -230,35 +234,6 @@ def _limit(bundle: etree._Element, remotes: Collection[str]) -> None:
         _remove(bundle)
     else:
         engine.set("replicas", str(known))
-
-
-def with_containers_on_members(cib: Cib) -> Cib:
-    """Return *cib* with constraints that keep containers of bundles on cluster nodes.
-
-    This concerns bundles that imply nodes: only the daemon of a cluster node serves the agents in a
-    container. Pacemaker may place them on remote nodes too. Return *cib* itself if it has no other
-    remote or guest nodes.
-    """
-    parts = list(_parts(cib.tree)) if _may_imply(cib) else []
-    bundles = [each.get("id") or "" for each in parts if each.tag == "bundle"]
-    if not bundles or len(bundles) == len(parts):
-        return cib
-    if cib.tree.find(f".//rsc_location[@id='{MEMBERS_ONLY}{bundles[0]}']") is not None:
-        return cib
-
-    def change(tree: etree._Element) -> None:
-        constraints = tree.find("configuration/constraints")
-        assert constraints is not None
-        for id in bundles:
-            name = f"{MEMBERS_ONLY}{id}"
-            location = etree.SubElement(constraints, "rsc_location", id=name, rsc=id)
-            rule = etree.SubElement(location, "rule", id=f"{id}-on-rule", score="-INFINITY")
-            etree.SubElement(
-                rule, "expression", id=f"{id}-on-kind", attribute="#kind", operation="ne",
-                value="cluster",
-            )  # fmt: skip
-
-    return cib.edited(change)
 
 
 def with_stopped(cib: Cib, absent: Collection[str]) -> Cib:

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from pcsx.cib.remote import MEMBERS_ONLY
 from pcsx.lean import dataclass
 from pcsx.pe.actions.fencing import can_fence
 from pcsx.pe.assign.promotable import promotion_bans
@@ -167,8 +166,6 @@ class RemedyFinder:
                     yield from _make_room(self.work, rsc, node)
                 case Why.LOCATION | Why.LOCATION_RULE if str(reason.facts[1]).startswith("-"):
                     name = str(reason.facts[0])
-                    if name.startswith(MEMBERS_ONLY):
-                        continue
                     command = f"pcsx constraint delete {name}"
                     if name.startswith(("cli-ban-", "cli-prefer-")):
                         command = f"pcsx resource clear {rsc.topmost.base_id}"

@@ -10,7 +10,6 @@ from collections.abc import Iterable, Iterator
 from datetime import datetime
 from typing import Final
 
-from pcsx.cib.remote import MEMBERS_ONLY
 from pcsx.lean import dataclass
 from pcsx.pe.flags import BLOCK, MIN, OPTIONAL, RUNNABLE
 from pcsx.pe.model import (
@@ -419,8 +418,6 @@ class Explainer:
 
     def _location(self, reason: Reason) -> tuple[str, int]:
         name, score = str(reason.facts[0]), str(reason.facts[1])
-        if name.startswith(MEMBERS_ONLY):
-            return "containers with a service in them run only on cluster nodes", _sign(score)
         rule = "a rule of location" if reason.why is Why.LOCATION_RULE else "location"
         tail = " (left behind by a move or ban)" if name.startswith(_LEFT_BEHIND) else ""
         return f"{rule} {name}: {score}{tail}", _sign(score)

@@ -9,10 +9,10 @@ from pcsx.cib import Cib
 from pcsx.cib.remote import (
     ImpliedNode,
     NodeKind,
+    containers_of,
     implied_nodes,
     inactive_bundles,
     local_part,
-    with_containers_on_members,
     with_stopped,
     without_connections,
 )
@@ -248,6 +248,38 @@ class ClusterState:
         """Return the remote nodes that this partition schedules; none without quorum."""
         return self.ledger.remotes.entries if self.quorum.quorate else []
 
+    def remote_hosts(self) -> dict[str, RemoteEntry]:
+        """Return the remote node that runs the container of each node of a bundle, by name."""
+        names = {
+            id: each.name for each in self.ledger.remotes.inside for id in containers_of(each.name)
+        }
+        return {
+            names[id]: host
+            for host in (self.ledger.remotes.entries if names else ())
+            if host.name in self.implied and (known := self.node_table.nodes.get(host.id))
+            for id in known.history.active
+            if id in names
+        }
+
+    def _cut_off(self) -> set[str]:
+        """Return the nodes in containers on remote nodes whose connection has lost its member.
+
+        The container runs on, so the node is connected and probed anew, as in `_is_between_boots`.
+        """
+        names = {
+            each.name
+            for each in self.ledger.remotes.inside
+            if (node := self.node_table.nodes.get(each.id)) is not None
+            and not node.present
+            and node.why is ReachReason.HEARD
+        }
+        return names & self.remote_hosts().keys() if names else names
+
+    def last_known(self, remote: RemoteEntry) -> tuple[int, tuple[tuple[str, str], ...]]:
+        """Return the newest boot of *remote*, and its transient attributes."""
+        node = self.node_table.nodes.get(remote.id)
+        return self.newest_boot(remote.id), tuple(sorted(node.attributes.items())) if node else ()
+
     def is_absent(self, remote: int) -> bool:
         """Return whether the remote node *remote* is lost and has not answered since.
 
@@ -309,7 +341,7 @@ class ClusterState:
         if remotes:
             configuration = self._without_absent(configuration)
             remotes = [each for each in remotes if not self._is_idle_guest(each)]
-        connected = {remote.name for remote in remotes}
+        connected, cut_off = {remote.name for remote in remotes}, self._cut_off()
         for node in self.config.nodes:
             state = self.node_table.state(
                 node.id,
@@ -319,9 +351,10 @@ class ClusterState:
                 online=self.is_online(node.id),
             )
             if state is not None:
-                state = without_connections(state, bundles, connected)
+                kept = connected if node.id in self.members else connected - cut_off
+                state = without_connections(state, bundles, kept)
                 states.append(left_alone(state) if self.is_held(node.id) else state)
-        states += [self._remote_state(remote) for remote in remotes]
+        states += [self._remote_state(remote, cut_off) for remote in remotes]
         return Situation(
             configuration,
             tuple(states),
@@ -342,14 +375,14 @@ class ClusterState:
         is_guest = implied is not None and implied.kind is NodeKind.GUEST
         return is_guest and self.is_absent(remote.id)
 
-    def _remote_state(self, remote: RemoteEntry) -> NodeStateRecord:
+    def _remote_state(self, remote: RemoteEntry, cut_off: set[str]) -> NodeStateRecord:
         """Return a remote node's entry of the status section. Its name is its id."""
         name, fenced = NodeName(remote.name), self.is_clean_down(remote.id)
         node = self.node_table.nodes.get(remote.id)
         if node is None:
             return NodeStateRecord(name, name, False, False, "", "", remote=True, fenced=fenced)
         history = node.history.xml(name, self.config.cluster)
-        if self._is_between_boots(remote.id):
+        if name in cut_off or self._is_between_boots(remote.id):
             history = ()
         return NodeStateRecord(
             name, name, node.present, node.present, "", "", node.told_attributes, history,
@@ -424,8 +457,6 @@ class ClusterState:
         if known is None or known[0] is not cib or known[1:3] != (members, remotes):
             self._bundles = inactive_bundles(cib, remotes)
             local = local_part(like_ring(cib, members), frozenset(members.values()), remotes)
-            if any(remote.key for remote in self.remotes):
-                local = with_containers_on_members(local)
             self._local = known = (cib, members, remotes, local)
         return known[3]
 

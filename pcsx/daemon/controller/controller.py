@@ -429,6 +429,8 @@ class Controller:
             return []  # it fails when its time is over, and holds up only what waits for it
         if node is None:
             return self.run.step(Fail(action.id, f"node {action.node} does not exist"), now)
+        if action.router and target not in self.cluster_state.node_table.nodes:
+            return self.run.step(Fail(action.id, f"the state of {action.node} is unknown"), now)
         if self.cluster_state.is_held(node.id):
             # The node is away, and the services that it left running stay as they are.
             return self.run.step(ActionConfirmed(action.id), now)

@@ -16,6 +16,7 @@ from pcsx.daemon.cluster.messages import (
     AttributesChanged,
     Declined,
     Forgot,
+    NodeStatus,
     Pairs,
     Ran,
     ViewMessage,
@@ -38,6 +39,7 @@ from pcsx.daemon.executor.records import ActionOrder, OpRecord
 from pcsx.daemon.executor.unprobed import probes, unprobed
 from pcsx.lean import dataclass
 from pcsx.ring.port import Note
+from pcsx.ring.transport.frames import Boot
 from pcsx.values import Now
 
 REPORTED: Final = "asyncmon"
@@ -108,6 +110,18 @@ class LocalNode:
                 case Spawn() | Kill() | AllStopped() | Note():
                     effects.append(effect)
         return effects
+
+    def status(self, boot: Boot, now: Now) -> NodeStatus:
+        """Return the whole status of a node outside of the ring, in its *boot*."""
+        return NodeStatus(
+            boot=boot,
+            wall_s=int(now.wall.timestamp()),
+            attributes=tuple(sorted(self.attributes.items())),
+            records=self.history.records(),
+            lost=(), fencing=(), fenced=(), devices=(), applied=0,
+            term=self.executor.term,
+            transition=0,
+        )  # fmt: skip
 
     def _take(self, record: OpRecord) -> list[LocalEffect]:
         """Store *record*, count it if it is a failure, and report both."""

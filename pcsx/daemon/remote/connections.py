@@ -30,7 +30,7 @@ from pcsx.daemon.cluster.messages import (
 from pcsx.daemon.cluster.node_states import SHUTDOWN
 from pcsx.daemon.controller.takeover_wait import Takeover
 from pcsx.daemon.effects import Effect, RemoteAsks
-from pcsx.daemon.executor.records import ActionOrder
+from pcsx.daemon.executor.records import STARTS, ActionOrder
 from pcsx.daemon.joining.dialogue import Credentials, Dialogue, StreamEvent
 from pcsx.daemon.remote.dialing import Dialer
 from pcsx.daemon.remote.port import (
@@ -47,7 +47,7 @@ from pcsx.daemon.remote.words import PING_MS, Claim, RemoteRules, claim_of, unwr
 from pcsx.lean import dataclass
 from pcsx.ring.codec import Malformed
 from pcsx.ring.config import Address
-from pcsx.ring.port import Note, Priority
+from pcsx.ring.port import Note, Priority, ViewId
 from pcsx.ring.quorum import keep_ms
 from pcsx.ring.ring import Ring
 from pcsx.ring.transport.frames import Boot, ReachReason
@@ -81,6 +81,8 @@ class _Line:
     """Whether a probe opened the connection. Without an answer, the probe finds it stopped."""
     is_guest: bool = False
     """Whether the cluster runs the node's machine, so that it can stop the machine."""
+    inside: ActionOrder | None = None
+    """The start of the connection, if the node is in a container on a remote node."""
     talk: Dialogue | None = None
     attends: bool = False
     """Whether the remote node accepts orders over this connection now."""
@@ -130,10 +132,9 @@ class Connections:
         line = self._lines.get(name)
         return line is not None and line.attends
 
-    @property
-    def names(self) -> list[str]:
-        """Return the names of the remote nodes whose connections run here."""
-        return sorted(self._lines)
+    def has(self, name: str) -> bool:
+        """Return whether the connection to *name* runs here, or is starting."""
+        return name in self._lines
 
     def _wait(self, line: _Line, until_ms: int) -> None:
         """Look at *line* again at *until_ms*, or earlier if its next call is due."""
@@ -156,6 +157,13 @@ class Connections:
             case "monitor":
                 return [ConnectionEnded(child, Exit(code=0 if line and not line.child else 7))]
         return [ConnectionEnded(child, Exit(code=0))]
+
+    def serves(self, order: ActionOrder) -> bool:
+        """Return whether *order* is for a connection over the network, not to a container here."""
+        remote = self._cluster_state.ledger.remotes.named(order.resource)
+        if remote is None or remote.key or order.resource in self._lines:
+            return True
+        return order.task in STARTS and remote.name in self._cluster_state.remote_hosts()
 
     def _may_serve(self, order: ActionOrder) -> bool:
         """Return whether *order* probes a guest node whose machine outlived the last boot.
@@ -182,9 +190,12 @@ class Connections:
         old = self._lines.get(order.resource)
         effects = self._drop(old) if old is not None else []
         claim = (order.term, order.transition, order.action)
-        address = address_of(order.resource, dict(order.params))
         line = _Line(remote, claim, now.ms, child)
-        call = partial(self._call, address, remote.key)
+        machine, params = remote, dict(order.params)
+        if not remote.key and (host := self._cluster_state.remote_hosts().get(remote.name)):
+            line.inside = order
+            machine, params = host, self._cluster_state.implied[host.name].params
+        call = partial(self._call, address_of(machine.name, params), machine.key)
         line.dialer = Dialer(call, self._numbers, self._relays, partial(self._step, line))
         line.dialer.begin(now, relays_ms=now.ms + RELAY_MS)
         line.is_probe = order.task == "monitor"
@@ -311,6 +322,8 @@ class Connections:
     def _news(self, line: _Line) -> dict[str, Any]:
         """Return the rules and the ring configuration, if the remote node has older ones."""
         news: dict[str, Any] = {}
+        if line.inside is not None:
+            return news
         if (rules := self._current_rules) != line.rules:
             line.rules, news["rules"] = rules, rules.to_json()
         index = self._machine.log.entries.voters_index
@@ -333,6 +346,9 @@ class Connections:
                     self._cluster_state.fencing, fatal, agents, traced, stops.limits, stops.before
                 ),
             )
+        inside = tuple((each.name, each.id) for each in self._cluster_state.ledger.remotes.inside)
+        if inside != self._rules[1].inside:
+            self._rules = (cib, replace(self._rules[1], inside=inside))
         return self._rules[1]
 
     # --- streams ----------------------------------------------------------------------------------
@@ -372,12 +388,23 @@ class Connections:
         repeated = [wrapped(message) for message in line.unconfirmed.new_stream()]
         return {
             "ask": "attend", "claim": line.claim, "over": over, "boot": line.boot.counter,
-            "repeated": repeated, **self._news(line),
+            "repeated": repeated, **self._news(line), **self._container(line),
         }  # fmt: skip
+
+    def _container(self, line: _Line) -> dict[str, Any]:
+        """Return what the host of a container needs to use the node inside, for the greeting."""
+        if line.inside is None:
+            return {}
+        start = Orders(line.inside.term, ViewId(0, 0), line.remote.id, (line.inside,))
+        boot, attributes = self._cluster_state.last_known(line.remote)
+        return {"inside": {"start": wrapped(start), "boot": boot, "attributes": attributes}}
 
     def _heard(self, line: _Line, said: dict[str, Any], now: Now) -> list[ConnectionEffect]:
         if "stale" in said:
             return self._superseded(line)
+        if "ended" in said:
+            line.dialer.fault = "its container has ended"
+            return self._give_up(line, now)
         if "over" in said or "error" in said:
             fault = str(said.get("error", "its boot was fenced: it begins a new one"))
             return self._call_again(line, fault, now)
@@ -463,7 +490,8 @@ class Connections:
             return []
         line.unconfirmed.ordered(orders)
         message = Orders(orders[0].term, view.id, line.remote.id, tuple(orders))
-        return list(line.talk.ask({"ask": "orders", "orders": wrapped(message)}))
+        wish = {"ask": "orders", "orders": wrapped(message), **self._news(line)}
+        return list(line.talk.ask(wish))
 
     def tell(self, node: int, message: ViewMessage) -> list[ConnectionEffect]:
         """Forward a message about the remote node *node*, if it is connected here."""
@@ -491,9 +519,12 @@ class Connections:
         for _, line in sorted(self._lines.items()):
             line.unconfirmed.forget_orders()
             state = self._cluster_state.node_table.nodes.get(line.remote.id)
-            if not line.attends or line.talk is None or state is None:
+            if line.child or state is None:
                 continue
-            effects += line.talk.ask({"ask": "anew"})  # its answer is the newest status
+            if line.attends and line.talk is not None:
+                effects += line.talk.ask({"ask": "anew"})  # its answer is the newest status
+            elif self._cluster_state.attended.get(line.remote.id) != self._cluster_state.me:
+                continue
             status = NodeStatus(
                 state.boot, int(now.wall.timestamp()), tuple(sorted(state.attributes.items())),
                 state.history.records(), (), (), (), (), 0, 0, 0,

@@ -1,4 +1,4 @@
-"""The nodes inside containers of bundles, whose connections run on this member.
+"""The nodes inside containers of bundles on this machine, a member or a remote node.
 
 No daemon runs in such a container. Its host has an executor, a history and attributes for it, like
 those of a remote node, and carries out each operation by `exec`. A new start of the connection is a
@@ -13,12 +13,12 @@ from functools import partial
 from typing import Final
 
 from pcsx.agents.types import Exit, Invocation
-from pcsx.daemon.cluster.cluster_state import ClusterState
 from pcsx.daemon.cluster.messages import (
     AttributesChanged,
     Clean,
     Declined,
     NodeStatus,
+    Pairs,
     RemoteGone,
     RemoteTold,
     ViewMessage,
@@ -39,6 +39,7 @@ from pcsx.daemon.remote.port import (
     TakeEvent,
 )
 from pcsx.daemon.remote.registry import RemoteEntry
+from pcsx.daemon.remote.words import Claim
 from pcsx.lean import dataclass
 from pcsx.ring.port import Note, Priority
 from pcsx.ring.transport.frames import Boot, ReachReason
@@ -65,22 +66,32 @@ class _Container:
     """The resource of each call that is running inside."""
 
 
-class Containers:
-    """The containers on this member that are nodes, and the resources in them.
+@dataclass(frozen=True, slots=True)
+class ContainerFacts:
+    """The cluster's knowledge that the host of containers needs."""
 
-    *own* has this member's own resources, including the containers. *numbers* returns child numbers
+    named: Callable[[str], RemoteEntry | None]
+    last: Callable[[RemoteEntry], tuple[int, Pairs]]
+    """Returns a node's newest boot and its transient attributes."""
+    start_failure_is_fatal: Callable[[], bool]
+
+
+class Containers:
+    """The containers on this machine that are nodes, and the resources in them.
+
+    *own* has the machine's own resources, including the containers. *numbers* returns child numbers
     whose events reach the given function.
     """
 
     def __init__(
         self,
-        cluster_state: ClusterState,
+        facts: ContainerFacts,
         own: LocalNode,
         sees_lease: Callable[[int, Now], bool],
         numbers: Numbers,
         boot: Boot,
     ) -> None:
-        self._cluster_state, self._own, self._sees_lease = cluster_state, own, sees_lease
+        self._facts, self._own, self._sees_lease = facts, own, sees_lease
         self._numbers, self._boot = numbers, boot
         self._running: dict[str, _Container] = {}
         """The containers by the name of their node."""
@@ -111,7 +122,7 @@ class Containers:
         Return None if *order* is for another resource.
         """
         name = node_of(order.resource, order.agent)
-        remote = self._cluster_state.ledger.remotes.named(name)
+        remote = self._facts.named(name)
         if remote is None or remote.key:
             return None
         host, made = self._own.executor.host, spawn.invocation
@@ -186,23 +197,20 @@ class Containers:
         return None
 
     def _start(self, child: int, order: ActionOrder, now: Now) -> list[ConnectionEffect]:
-        cluster_state, id = self._cluster_state, dict(order.meta).get("container", "")
-        remote, runs = (
-            cluster_state.ledger.remotes.named(order.resource),
-            self._own.executor.active.get(id),
-        )
+        id = dict(order.meta).get("container", "")
+        remote, runs = self._facts.named(order.resource), self._own.executor.active.get(id)
         if remote is None or runs is None:
-            text = f"its container {id} does not run on {cluster_state.name}".encode()
+            text = f"its container {id} does not run on {self._own.executor.host.node}".encode()
             return [ConnectionEnded(child, Exit(code=1, stderr=text))]
         old = self._running.pop(remote.name, None)
-        boot = Boot(cluster_state.newest_boot(remote.id) + 1, self._boot.nonce)
+        newest, attributes = self._facts.last(remote)
+        boot = Boot(newest + 1, self._boot.nonce)
         known = _Container(remote, id, runs.agent[2], self._local_node(remote), boot, child)
         self._running[remote.name] = known
-        node_state = cluster_state.node_table.nodes.get(remote.id)
         if id in self._fresh:
             known.port = inside.port_of(runs, order)
-        elif node_state is not None:
-            known.local.attributes |= node_state.attributes  # its services run on
+        else:
+            known.local.attributes |= attributes  # its services run on
         self._fresh.discard(id)
 
         def begin(_: Now) -> list[ConnectionEffect]:
@@ -228,8 +236,7 @@ class Containers:
             sees_lease=self._sees_lease,
             metadata={},
         )
-        is_fatal = partial(self._cluster_state.is_on, "start-failure-is-fatal", default=True)
-        return LocalNode(remote.id, executor, is_fatal)
+        return LocalNode(remote.id, executor, self._facts.start_failure_is_fatal)
 
     def _looked(self, known: _Container, event: ChildExited, now: Now) -> list[ConnectionEffect]:
         """Use the container if it is running, and watch its first process."""
@@ -286,16 +293,16 @@ class Containers:
         return [Spawn(number, inside.watch(process, self._own.executor.host))]
 
     def _status(self, known: _Container, now: Now) -> RemoteTold:
-        status = NodeStatus(
-            boot=known.boot,
-            wall_s=int(now.wall.timestamp()),
-            attributes=tuple(sorted(known.local.attributes.items())),
-            records=known.local.history.records(),
-            lost=(), fencing=(), fenced=(), devices=(), applied=0,
-            term=known.local.executor.term,
-            transition=0,
-        )  # fmt: skip
-        return RemoteTold(known.remote.id, (encode(status),))
+        return RemoteTold(known.remote.id, (encode(known.local.status(known.boot, now)),))
+
+    def status(self, name: str, now: Now) -> NodeStatus | None:
+        """Return the whole status of the node *name*; None if it is not in use here."""
+        known = self._running.get(name)
+        return known.local.status(known.boot, now) if known and not known.start else None
+
+    def running(self, name: str) -> list[Claim]:
+        """Return the names of the orders that run in the node *name*, which is in use here."""
+        return self._running[name].local.executor.running
 
     # --- operations inside ------------------------------------------------------------------------
 
@@ -303,7 +310,7 @@ class Containers:
         """Carry out *orders* for the node *name*, or decline them if it is not in use here."""
         known = self._running.get(name)
         if known is None or known.start:
-            why = f"{self._cluster_state.name} has no connection to {name}"
+            why = f"{self._own.executor.host.node} has no connection to {name}"
             return [Report(Declined(o.term, o.transition, o.action, why)) for o in orders]
         return [effect for order in orders for effect in self._step(known, Obey(order), now)]
 
@@ -374,6 +381,14 @@ class Containers:
                 )
                 return self._of_local(known, cleaned, now)
         return []
+
+    def drop(self, name: str) -> list[ConnectionEffect]:
+        """End the use of the node *name*, and the calls in its container."""
+        return _ended(self._running.pop(name)) if self.is_up(name) else []
+
+    def anew(self, name: str, now: Now) -> list[ConnectionEffect]:
+        """Decline the orders for the node *name* that have not begun."""
+        return self._step(self._running[name], Anew(), now) if self.is_up(name) else []
 
     def view_changed(self, now: Now) -> list[ConnectionEffect]:
         """Report the state of all nodes in use here again, as new members do not have it."""

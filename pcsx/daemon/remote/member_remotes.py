@@ -25,7 +25,7 @@ from pcsx.daemon.remote.absent import AbsentRemotes
 from pcsx.daemon.remote.adopting import ADOPT_MS, Adoption, AdoptionAnswer
 from pcsx.daemon.remote.bundle_nodes import BundleNodes
 from pcsx.daemon.remote.connections import Connections, is_connection
-from pcsx.daemon.remote.containers import Containers
+from pcsx.daemon.remote.containers import ContainerFacts, Containers
 from pcsx.daemon.remote.port import (
     ConnectionEffect,
     ConnectionEnded,
@@ -75,9 +75,12 @@ class MemberRemotes:
             frozenset(name for name, _ in local.executor.host.started),
         )  # fmt: skip
         self.absent = AbsentRemotes(cluster_state, own, self._numbers_for, self.relays)
-        self.containers = Containers(
-            cluster_state, local, machine.log.sees_lease, self._numbers_for, boot
+        facts = ContainerFacts(
+            lambda name: cluster_state.ledger.remotes.named(name),
+            cluster_state.last_known,
+            lambda: cluster_state.is_on("start-failure-is-fatal", default=True),
         )
+        self.containers = Containers(facts, local, machine.log.sees_lease, self._numbers_for, boot)
         self.bundles = BundleNodes()
         self._adoption: Adoption | None = None
         """The machine that was last asked to be a remote node of this cluster."""
@@ -130,8 +133,7 @@ class MemberRemotes:
         if not is_connection(order):
             prepared = self.containers.prepared(order, effect, now)
             return self._do(prepared, now) if prepared is not None else None
-        remote = self._cluster_state.ledger.remotes.named(order.resource)
-        part = self.connections if remote is None or remote.key else self.containers
+        part = self.connections if self.connections.serves(order) else self.containers
         return self._do(part.run(effect.child, order, now), now)
 
     def _do(self, told: list[ConnectionEffect], now: Now) -> list[Effect]:
@@ -173,8 +175,7 @@ class MemberRemotes:
             passed.setdefault(name, []).append(order)
         effects: list[Effect] = []
         for name, some in passed.items() if node == self._cluster_state.me else ():
-            remote = self._cluster_state.ledger.remotes.named(name)
-            if remote is not None and remote.key:
+            if self.connections.has(name):
                 effects += self._do(self.connections.order(name, some), now)
             else:
                 effects += self._do(self.containers.order(name, some, now), now)

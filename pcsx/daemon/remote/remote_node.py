@@ -16,15 +16,17 @@ from typing import Any, Final
 
 from pcsx.agents import AgentDescription, Host
 from pcsx.daemon import events
-from pcsx.daemon.cluster.messages import AttributesChanged, Clean, NodeStatus, Orders
+from pcsx.daemon.cluster.messages import AttributesChanged, Clean, NodeStatus
 from pcsx.daemon.effects import (
     CloseStream,
     Effect,
     ExitDaemon,
+    Kill,
     Reply,
     ResetMachine,
     RunsHere,
     SendStream,
+    Spawn,
     StoreRemote,
 )
 from pcsx.daemon.executor.agent_metadata import MetadataReader
@@ -41,8 +43,9 @@ from pcsx.daemon.executor.local_node import LocalEffect, LocalNode, TellStatus
 from pcsx.daemon.executor.throttle import THRESHOLD, jobs_at_once
 from pcsx.daemon.joining.port import Me
 from pcsx.daemon.owners import Owners
+from pcsx.daemon.remote.remote_containers import ContainerHost, RemoteContainers
 from pcsx.daemon.remote.seat import RemoteSeat
-from pcsx.daemon.remote.words import Claim, RemoteRules, claim_of, unwrapped, wrapped
+from pcsx.daemon.remote.words import Claim, RemoteRules, claim_of, orders_of, unwrapped, wrapped
 from pcsx.errors import Failed, NoCluster, PcsxError
 from pcsx.lean import dataclass
 from pcsx.ring.codec import Malformed
@@ -120,6 +123,12 @@ class RemoteNode:
             ),
             lambda: self.rules.start_failure_is_fatal,
         )
+        self.inside = RemoteContainers(
+            ContainerHost(
+                self.local, self.boot, lambda: self.rules, self._sees_lease, self._owners.numbers,
+                self._run, self._say,
+            )
+        )  # fmt: skip
         self.claim: Claim = (0, 0, 0)
         self._line = 0
         """The stream of the cluster node that gives orders; 0: none."""
@@ -148,6 +157,7 @@ class RemoteNode:
         due_ms = earlier(
             due_ms, min((each.until_ms for each in self._asked.values()), default=None)
         )
+        due_ms = earlier(due_ms, self.inside.containers.deadline_ms)
         return earlier(earlier(due_ms, self._alone_ms), self._quit_ms)
 
     @property
@@ -188,6 +198,8 @@ class RemoteNode:
                 asked = self._asked.items()
                 self._asked = {ticket: each for ticket, each in asked if each.client != client}
             case events.Stored(ticket, failure=failure):
+                if (take := self._owners.find(event)) is not None:
+                    return take(event, now)
                 if failure:
                     return [Note("remote", f"the disk failed: {failure}", Priority.ERROR)]
                 return [ExitDaemon(EXIT_AGAIN)] if ticket == _FORGET else []
@@ -207,14 +219,15 @@ class RemoteNode:
         if self._quit_ms is not None and self._quit_ms <= now.ms:
             self._quit_ms = None
             effects += self._stop_all("this daemon ends", self._left, now)
-        return effects + self._run(Tick(), now)
+        return [*effects, *self._run(Tick(), now), *self.inside.tick(now)]
 
     def _run(self, event: ExecutorEvent, now: Now) -> list[Effect]:
-        return self._of_local(self.local.step(event, now))
+        return self._of_local(self.local.step(event, now), now)
 
-    def _of_local(self, told: list[LocalEffect]) -> list[Effect]:
+    def _of_local(self, told: list[LocalEffect], now: Now) -> list[Effect]:
         effects: list[Effect] = []
         reports: list[str] = []
+        calls: list[Spawn | Kill] = []
         for effect in told:
             match effect:
                 case TellStatus(message):
@@ -224,9 +237,13 @@ class RemoteNode:
                     effects.append(Note("remote", text))
                     if self._ending is not None:
                         effects += self._ending(failed)
+                case Spawn() | Kill():
+                    calls.append(effect)
                 case _:
                     effects.append(effect)
-        return [*effects, *self._tell({"told": reports})] if reports else effects
+        effects += self._tell({"told": reports}) if reports else ()
+        # After the reports, because a call for a container may end at once, and report that.
+        return effects + [effect for call in calls for effect in self.inside.run(call, now)]
 
     # --- lines ------------------------------------------------------------------------------------
 
@@ -257,6 +274,10 @@ class RemoteNode:
         ask = said["ask"]
         if all(node.key != key for node in self.seat.config.nodes):
             return self._say(stream, {"error": "this node does not know the caller's key"})
+        if "inside" in said:
+            return self.inside.attend(stream, said, now)
+        if name := self.inside.name_of(stream):
+            return self.inside.heard(name, said, now)
         effects = self._learn(said)
         if int(said.get("over", 0)) >= self.boot.counter:
             return [*effects, *self._say(stream, {"over": True}), *self._over(now)]
@@ -275,13 +296,11 @@ class RemoteNode:
             case "lease":
                 return [*effects, *self._leased(said, now)]
             case "orders":
-                orders = unwrapped(said["orders"])
-                if not isinstance(orders, Orders):
-                    raise TypeError("these are not orders")
-                for order in orders.orders:
+                effects += self._ruled(said, now)
+                for order in orders_of(said["orders"]):
                     effects += self._run(Obey(order), now)
             case "tell":
-                effects += self._told(unwrapped(said["message"]))
+                effects += self._told(unwrapped(said["message"]), now)
                 if said.get("status"):
                     effects += self._tell({"told": [wrapped(self._status(now))]})
             case "anew":
@@ -316,7 +335,7 @@ class RemoteNode:
         effects += self._ruled(said, now)
         effects += self._run(Anew(), now)
         for text in said["repeated"] if said.get("boot") == self.boot.counter else ():
-            effects += self._told(unwrapped(text))
+            effects += self._told(unwrapped(text), now)
         if self._quit_ms is not None:
             self._quit_ms = None
         status = {"attending": list(claim), "status": wrapped(self._status(now)), "stamp": now.ms}
@@ -329,15 +348,7 @@ class RemoteNode:
         return effects
 
     def _status(self, now: Now) -> NodeStatus:
-        return NodeStatus(
-            boot=self.boot,
-            wall_s=int(now.wall.timestamp()),
-            attributes=tuple(sorted(self.local.attributes.items())),
-            records=self.local.history.records(),
-            lost=(), fencing=(), fenced=(), devices=(), applied=0,
-            term=self.local.executor.term,
-            transition=0,
-        )  # fmt: skip
+        return self.local.status(self.boot, now)
 
     def _ruled(self, said: dict[str, Any], now: Now) -> list[Effect]:
         if "rules" not in said:
@@ -358,7 +369,7 @@ class RemoteNode:
     def _sees_lease(self, term: int, now: Now) -> bool:
         return term == self._lease[0] and now.ms < self._lease[1]
 
-    def _told(self, message: Any) -> list[Effect]:
+    def _told(self, message: Any, now: Now) -> list[Effect]:
         """Handle a message about this node: changed attributes or a cleanup."""
         match message:
             case AttributesChanged(_, pairs):
@@ -367,7 +378,7 @@ class RemoteNode:
                 cleaned = self.local.clean(
                     resource, refresh=refresh, operation=operation, interval_ms=interval_ms
                 )
-                return self._of_local(cleaned)
+                return self._of_local(cleaned, now)
         return []
 
     def _line_lost(self, now: Now) -> list[Effect]:

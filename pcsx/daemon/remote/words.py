@@ -12,6 +12,7 @@ from typing import Any, Final
 
 from pcsx.daemon.cluster import messages
 from pcsx.daemon.cluster.messages import ViewMessage
+from pcsx.daemon.executor.records import ActionOrder
 from pcsx.lean import dataclass
 from pcsx.ring.codec import Malformed
 
@@ -35,6 +36,14 @@ def unwrapped(text: Any) -> ViewMessage:
         return messages.decode(base64.b64decode(text, validate=True))
     except ValueError as error:
         raise Malformed(f"not base64: {error}") from None
+
+
+def orders_of(text: Any) -> tuple[ActionOrder, ...]:
+    """Return the orders that `wrapped` encoded; raise `Malformed` or TypeError."""
+    message = unwrapped(text)
+    if not isinstance(message, messages.Orders):
+        raise TypeError("these are not orders")
+    return message.orders
 
 
 def claim_of(value: Any) -> Claim:
@@ -61,6 +70,8 @@ class RemoteRules:
     """Each primitive with the time limit of its stops, in ms."""
     before: tuple[tuple[str, str], ...] = ()
     """Pairs of primitives, of which the first must be stopped first."""
+    inside: tuple[tuple[str, int], ...] = ()
+    """Name and id of each node in a container of a bundle."""
 
     def to_json(self) -> dict[str, Any]:
         """Return the rules as plain JSON."""
@@ -71,6 +82,7 @@ class RemoteRules:
             "traced": [list(pair) for pair in self.traced],
             "limits": [list(pair) for pair in self.limits],
             "before": [list(pair) for pair in self.before],
+            "inside": [list(pair) for pair in self.inside],
         }
 
     @classmethod
@@ -81,8 +93,9 @@ class RemoteRules:
             tuple((str(one), str(two)) for one, two in plain[name]) for name in ("traced", "before")
         )
         limits = tuple((str(name), int(limit_ms)) for name, limit_ms in plain["limits"])
+        inside = tuple((str(name), int(id)) for name, id in plain.get("inside", ()))
         is_fatal = plain["fatal"] is not False
-        return cls(plain["fencing"] is not False, is_fatal, agents, traced, limits, before)
+        return cls(plain["fencing"] is not False, is_fatal, agents, traced, limits, before, inside)
 
 
 def _three(words: Iterable[Any]) -> tuple[str, str, str]:

@@ -161,12 +161,11 @@ def plan(old: Cib, new: Cib, wall: datetime) -> list[PlanStep]:
 
 
 def _wishes(cib: Cib, wall: datetime) -> list[PlanStep]:
-    from pcsx.cib.remote import with_containers_on_members
     from pcsx.pe.read.working_set import working_set
     from pcsx.pe.schedule import decide
     from pcsx.pe.summary import changes, fencings
 
-    work = working_set(with_containers_on_members(cib), wall)
+    work = working_set(cib, wall)
     decide(work)
     steps = [PlanStep("fence", text.removeprefix("Fence "), "") for text in fencings(work)]
     for change in changes(work):

@@ -16,7 +16,6 @@ from typing import Any, Final
 import click
 
 from pcsx.cib.document import Cib
-from pcsx.cib.remote import with_containers_on_members
 from pcsx.errors import Failed, PcsxError, unknown
 from pcsx.pe.model import Primitive, WorkingSet
 from pcsx.pe.read.working_set import working_set
@@ -62,7 +61,6 @@ class CibExplanation:
 
     def decided(self, cib: Cib) -> tuple[WorkingSet, Transition]:
         """Return the working set of *cib* after scheduling, and the transition."""
-        cib = with_containers_on_members(cib)
         work = working_set(cib, self.wall, sanitized=self.sanitized)
         return work, decide(work)
 

@@ -6,7 +6,6 @@ from collections.abc import Callable
 from datetime import datetime
 
 from pcsx.cib.document import Cib
-from pcsx.cib.remote import with_containers_on_members
 from pcsx.errors import Failed
 from pcsx.pe.schedule import schedule
 from pcsx.pe.simulate import carry_out
@@ -15,7 +14,7 @@ from pcsx.shell.output.running import nodes_of
 
 def settled(cib: Cib, wall: datetime) -> Cib:
     """Return *cib* as it would be after the cluster has carried out all its actions."""
-    return carry_out(cib, schedule(with_containers_on_members(cib), wall), wall=wall).cib
+    return carry_out(cib, schedule(cib, wall), wall=wall).cib
 
 
 def check_alone(cib: Cib, id: str, *, there: Callable[[Cib], Cib], wall: datetime) -> None:

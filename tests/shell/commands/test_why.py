@@ -112,7 +112,7 @@ def test_deep_checks_without_parameters_are_named(shell: Shell) -> None:
     assert "Would it run then?" not in told
 
 
-def test_containers_do_not_run_on_remote_nodes(
+def test_containers_may_run_on_remote_nodes(
     tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
     link = history("far", operation("far", "start", 3), agent="ocf pacemaker remote")
@@ -120,10 +120,10 @@ def test_containers_do_not_run_on_remote_nodes(
         '<primitive id="far" class="ocf" provider="pacemaker" type="remote"/>'
         '<bundle id="db"><podman image="i"/><network control-port="3121"/>'
         f"{primitive('sql')}</bundle>",
+        constraints='<rsc_location id="l" rsc="db" node="far" score="INFINITY"/>',
         histories={"a": link, "b": ""},
     )
     path = tmp_path / "cib.xml"
     path.write_bytes(cib.to_bytes())
     why = Shell(path, capsys.readouterr)("why db").out
-    assert "far  no    containers with a service in them run only on cluster nodes" in why
-    assert "pcsx-members-only" not in why
+    assert "db-podman-0 is stopped, and will start on far" in why

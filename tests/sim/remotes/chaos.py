@@ -1,8 +1,9 @@
 """A cluster with remote nodes under a seed's own mix of faults, then peace and judgement.
 
-`python -m tests.sim.remotes.chaos FIRST LAST [guest | bundle]` runs a range of seeds and names
+`python -m tests.sim.remotes.chaos FIRST LAST [guest | bundle | nested]` runs seeds and names
 those that fail. With `guest` a resource of the cluster runs the first remote node's machine, with
-`bundle` there are containers with a service that is promoted on one node.
+`bundle` there are containers with a service that is promoted on one node, and with `nested` some of
+them are on remote nodes.
 """
 
 from __future__ import annotations
@@ -14,7 +15,6 @@ from typing import Final
 
 from tests.sim.chaos import EXCLUSIVE, RESOURCES
 from tests.sim.faults import Faults
-from tests.sim.judge import Violation
 from tests.sim.remotes.world import RemoteCluster
 
 UNFENCED: Final = (("stonith-enabled", "false"),)
@@ -164,6 +164,28 @@ class BundleChaos:
                 made.end_container(chance.choice(sorted(made.processes))[1])
 
 
+class NestedChaos(RemoteChaos):
+    """One run of *seed*: the trouble of remote nodes, of which two have containers of a bundle."""
+
+    def run(self) -> RemoteCluster:
+        made, chance = self.cluster, self.chance
+        made.boot()
+        made.until(made.at_rest, 30_000)
+        self.remotes = [made.add_remote(), made.add_remote()]
+        made.prefer("db", self.remotes[0].name)
+        made.add_bundle(3, on=("n4", "n5"))
+        made.run(chance.randint(0, 8000))
+        have_trouble(made, chance, (*FAULTS, "container ends"), self._trouble)
+        self._peace()
+        made.until(lambda: len(made.inside()) == 3 and "promoted" in made.inside().values(), 60_000)
+        return made
+
+    def _trouble(self, kind: str) -> None:
+        if kind == "container ends" and self.cluster.processes:
+            self.cluster.end_container(self.chance.choice(sorted(self.cluster.processes))[1])
+        super()._trouble(kind)
+
+
 def kill_for_a_while(made: RemoteCluster, id: int, chance: Random) -> None:
     """Kill the daemon of machine *id*, and start it again soon."""
     made.kill(id)
@@ -196,11 +218,13 @@ def main(first: int, last: int, kind: str = "") -> int:
         try:
             if kind == "bundle":
                 BundleChaos(seed).run()
+            elif kind == "nested":
+                NestedChaos(seed).run()
             else:
                 RemoteChaos(seed, guest=kind == "guest").run()
-        except (Violation, AssertionError) as error:
+        except Exception as error:  # a broken invariant, or the crash of a daemon
             failed += 1
-            sys.stdout.write(f"seed {seed}: {str(error).splitlines()[0] or type(error)}\n")
+            sys.stdout.write(f"seed {seed}: {error!r:.200}\n")
         sys.stdout.flush()
     return failed
 

@@ -112,15 +112,6 @@ def test_fewer_replicas_and_none_leave_nothing_behind():
     assert not made.judge.fencings
 
 
-def test_containers_stay_on_cluster_nodes():
-    made = bundled(count=2, replicas=2)
-    made.add_remote()
-    made.add_bundle(3)
-    made.run(5000)
-    made.until(made.at_rest, 20_000)
-    assert {host_of(made, inside) for inside in made.inside()} == {1, 2}
-
-
 def test_a_scaled_bundle_keeps_its_replicas():
     made = bundled(replicas=1)
     before, since = made.inside(), len(made.story)

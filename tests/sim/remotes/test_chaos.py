@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from tests.sim.remotes.chaos import BundleChaos, RemoteChaos
+from tests.sim.remotes.chaos import BundleChaos, NestedChaos, RemoteChaos
 
-FAILED = (4, 11, 39, 43)
+FAILED = (4, 11, 39, 43, 157)
 
 
 @pytest.mark.parametrize("seed", [1, 2, 3, *FAILED])
@@ -22,3 +22,8 @@ def test_guest_nodes_serve_again_once_faults_end(seed: int):
 @pytest.mark.parametrize("seed", [1, 10])
 def test_bundles_serve_again_once_faults_end(seed: int):
     BundleChaos(seed).run()
+
+
+@pytest.mark.parametrize("seed", [1, 2, 3])
+def test_containers_on_remote_nodes_serve_again_once_faults_end(seed: int):
+    NestedChaos(seed).run()

@@ -268,10 +268,16 @@ class RemoteCluster(Cluster):
         self.edit(lambda tree: append_to(tree, "configuration/resources", guest))
         return machine
 
-    def add_bundle(self, replicas: int) -> None:
-        """Have the bundle `box` with a service of which one replica is promoted."""
-        text = BUNDLE.format(replicas)
-        self.edit(lambda tree: append_to(tree, "configuration/resources", text))
+    def add_bundle(self, replicas: int, on: tuple[str, ...] = ()) -> None:
+        """Have the bundle `box` with a promotable service; it prefers the nodes *on*."""
+
+        def change(tree: etree._Element) -> None:
+            append_to(tree, "configuration/resources", BUNDLE.format(replicas))
+            for node in on:
+                wish = f'<rsc_location id="box-on-{node}" rsc="box" node="{node}" score="100"/>'
+                append_to(tree, "configuration/constraints", wish)
+
+        self.edit(change)
 
     def inside(self) -> dict[str, str]:
         """Return the state of each service in a container, by container and service."""
