@@ -286,7 +286,7 @@ class Cluster:
         is_in = not machine.disk.blank and not machine.out
         machine.node = Brain(
             me,
-            host=replace(HOST, node=machine.name),
+            host=self._host(machine),
             random=Random(self.random.getrandbits(64)),
             entropy=chance.randbytes,
             life=machine.disk.open(machine.node_id, PSK, nonce) if is_in else None,
@@ -299,6 +299,9 @@ class Cluster:
         self._perform(machine, effects)
         if self.watchdog_ms:
             self._pulse(machine)
+
+    def _host(self, machine: Machine) -> Host:
+        return replace(HOST, node=machine.name)
 
     def _born(self, machine: Machine) -> None:
         self.judge.born(machine)

@@ -245,8 +245,8 @@ class ClusterState:
 
     @property
     def remotes(self) -> list[RemoteEntry]:
-        """Return the remote nodes that this partition schedules; none without quorum."""
-        return self.ledger.remotes.entries if self.quorum.quorate else []
+        """Return the remote nodes that this partition schedules; without quorum, containers."""
+        return self.ledger.remotes.entries if self.quorum.quorate else self.ledger.remotes.inside
 
     def remote_hosts(self) -> dict[str, RemoteEntry]:
         """Return the remote node that runs the container of each node of a bundle, by name."""
@@ -265,7 +265,10 @@ class ClusterState:
         """Return the nodes in containers on remote nodes whose connection has lost its member.
 
         The container runs on, so the node is connected and probed anew, as in `_is_between_boots`.
+        Without quorum these are all such nodes, because remote nodes get no orders then.
         """
+        if not self.quorum.quorate:
+            return set(self.remote_hosts())
         names = {
             each.name
             for each in self.ledger.remotes.inside
@@ -351,7 +354,10 @@ class ClusterState:
                 online=self.is_online(node.id),
             )
             if state is not None:
-                kept = connected if node.id in self.members else connected - cut_off
+                is_here = node.id in self.members and self.quorum.quorate
+                kept = connected if is_here else connected - cut_off
+                if self.is_held(node.id):  # a remote node stops its resources if nobody calls it
+                    kept = {name for name in kept if not self._is_machine(name)}
                 state = without_connections(state, bundles, kept)
                 states.append(left_alone(state) if self.is_held(node.id) else state)
         states += [self._remote_state(remote, cut_off) for remote in remotes]
@@ -368,6 +374,10 @@ class ClusterState:
                 if not is_record(name)
             ),
         )
+
+    def _is_machine(self, name: str) -> bool:
+        """Return whether *name* is a remote node that the cluster does not run as a resource."""
+        return name in self.implied and self.implied[name].kind is NodeKind.REMOTE
 
     def _is_idle_guest(self, remote: RemoteEntry) -> bool:
         """Return whether only the machine of the guest node *remote* is used now."""

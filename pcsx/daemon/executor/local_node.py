@@ -74,6 +74,8 @@ class LocalNode:
         self.attributes: dict[str, str] = {}
         if executor.host.compat_fault:
             self.attributes[TOOLS] = executor.host.compat_fault
+        self.is_counted: Callable[[str], bool] = lambda _resource: True
+        """Returns whether the failures of a resource count, and so may ban it from this node."""
         self._me = me
         self._start_failure_is_fatal = start_failure_is_fatal
 
@@ -197,7 +199,7 @@ class LocalNode:
 
     def own_probes(self, cib: Cib) -> tuple[ActionOrder, ...]:
         """Return probes for the resources of *cib* that have no record here yet."""
-        return probes(cib, self._primitives)
+        return probes(cib, self._primitives, self.executor.host.started)
 
     @property
     def _primitives(self) -> set[str]:
@@ -283,6 +285,8 @@ class LocalNode:
         """
         probe = record.task == "monitor" and record.interval_ms == 0
         if record.status == PENDING or probe or not failed(record):
+            return ()
+        if not self.is_counted(record.resource):
             return ()
         suffix = f"{record.resource}#{record.task}_{record.interval_ms}"
         old = self.attributes.get(f"fail-count-{suffix}", "0")

@@ -81,6 +81,8 @@ class _Line:
     """Whether a probe opened the connection. Without an answer, the probe finds it stopped."""
     is_guest: bool = False
     """Whether the cluster runs the node's machine, so that it can stop the machine."""
+    machine: str = ""
+    """The resource that is the machine of a guest node, for which a start waits."""
     inside: ActionOrder | None = None
     """The start of the connection, if the node is in a container on a remote node."""
     talk: Dialogue | None = None
@@ -202,6 +204,7 @@ class Connections:
         line.is_guest = line.is_probe or bool(dict(order.meta).get("container"))
         if line.is_guest and not line.is_probe:  # its machine was just started, and boots
             line.start_ms = max(START_MS, order.timeout_ms)
+            line.machine = dict(order.meta)["container"] if remote.key else ""
         self._lines[order.resource] = line
         return [*effects, *self._look_at(line, now)]
 
@@ -244,6 +247,9 @@ class Connections:
         limit_ms = self._patience_ms(line)
         if limit_ms is not None and silent_ms >= limit_ms:
             return self._give_up(line, now)
+        if line.child and line.machine and silent_ms >= START_MS and self._is_off(line.machine):
+            line.dialer.fault = f"{line.machine} does not run"
+            return self._give_up(line, now)
         if line.boot.counter and over >= line.boot.counter:
             return self._give_up(line, now)
         effects: list[ConnectionEffect] = []
@@ -256,6 +262,10 @@ class Connections:
         left_ms = PING_MS if limit_ms is None else limit_ms - silent_ms
         self._wait(line, now.ms + min(PING_MS, left_ms))
         return effects
+
+    def _is_off(self, machine: str) -> bool:
+        nodes = self._cluster_state.node_table.nodes.values()
+        return not any(node.history.may_run(machine) for node in nodes)
 
     @property
     def _silent_ms(self) -> int:

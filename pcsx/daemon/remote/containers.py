@@ -247,7 +247,8 @@ class Containers:
         if not process:
             del self._running[known.remote.name]
             stderr = event.exit.stderr or f"the container {known.id} does not run".encode()
-            return [ConnectionEnded(known.start, replace(event.exit, code=1, stderr=stderr))]
+            exit = replace(event.exit, code=1, stderr=stderr)
+            return [ConnectionFailed(known.id), ConnectionEnded(known.start, exit)]
         if not known.port:
             return self._use(known, process, event, now)
         (number,) = self._children(partial(self._ready, known, process), 1)
@@ -286,6 +287,7 @@ class Containers:
                 Note("remote", text, Priority.WARNING),
                 *_ended(known),
                 _gone(known, ReachReason.SILENCE),
+                ConnectionFailed(known.id),
                 ConnectionFailed(known.remote.name),
             ]
 

@@ -81,6 +81,10 @@ class MemberRemotes:
             lambda: cluster_state.is_on("start-failure-is-fatal", default=True),
         )
         self.containers = Containers(facts, local, machine.log.sees_lease, self._numbers_for, boot)
+        # The connection to a container must stay with it, so the container's failures count.
+        local.is_counted = lambda id: all(
+            id != each.name for each in cluster_state.ledger.remotes.inside
+        )
         self.bundles = BundleNodes()
         self._adoption: Adoption | None = None
         """The machine that was last asked to be a remote node of this cluster."""

@@ -29,7 +29,7 @@ class Report:
 
 @dataclass(frozen=True, slots=True)
 class ConnectionFailed:
-    """The connection *resource*, which ran here, has failed."""
+    """The connection or container *resource*, which ran here, has failed."""
 
     resource: str
 

@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterator
 from itertools import count
 from typing import Any
 
+from pcsx.cib.remote import containers_of
 from pcsx.daemon.cluster import messages
 from pcsx.daemon.cluster.messages import NodeStatus, Pairs, RemoteTold
 from pcsx.daemon.effects import CloseStream, Effect, Kill, Spawn
@@ -37,6 +38,8 @@ class ContainerHost:
     numbers: Callable[[Take], Iterator[int]]
     run: Callable[[ChildExited, Now], list[Effect]]
     """Passes the end of an operation to the node's own executor."""
+    fail: Callable[[str, Now], list[Effect]]
+    """Reports one of the node's own resources as failed."""
     say: Callable[[int, dict[str, Any]], list[Effect]]
     """Sends a message on a stream."""
 
@@ -155,6 +158,8 @@ class RemoteContainers:
                     effects += self._started(effect, now)
                 case Report(RemoteTold() as report):
                     effects += self._pass_on(report)
+                case ConnectionFailed(container) if container not in self._lines:
+                    effects += self._host.fail(container, now)
                 case ConnectionFailed(name):
                     effects += self._host.say(self._lines[name].stream, {"ended": True})
                 case Report():
@@ -169,7 +174,9 @@ class RemoteContainers:
         if ended.exit.code == 0:
             return self._attending(name, now)
         reason = ended.exit.stderr.decode(errors="replace").strip()
-        return self._host.say(line.stream, {"error": reason})
+        # After a restart of this daemon, the member calls again until the container is probed.
+        is_probed = any(id in self._host.local.history.resources for id in containers_of(name))
+        return self._host.say(line.stream, {"ended" if is_probed else "error": reason})
 
     def _pass_on(self, report: RemoteTold) -> list[Effect]:
         """Send reports to the member. The first status goes with the answer to its claim."""

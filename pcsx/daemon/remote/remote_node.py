@@ -41,6 +41,7 @@ from pcsx.daemon.executor.executor import (
 )
 from pcsx.daemon.executor.local_node import LocalEffect, LocalNode, TellStatus
 from pcsx.daemon.executor.throttle import THRESHOLD, jobs_at_once
+from pcsx.daemon.executor.unprobed import left_running
 from pcsx.daemon.joining.port import Me
 from pcsx.daemon.owners import Owners
 from pcsx.daemon.remote.remote_containers import ContainerHost, RemoteContainers
@@ -108,7 +109,7 @@ class RemoteNode:
         self._entropy, host = entropy, replace(host, node=seat.name)
         self._owners = Owners()
         metadata: dict[tuple[str, str, str], AgentDescription] = {}
-        self.rules = RemoteRules()
+        self.rules = RemoteRules(fencing=seat.fencing)
         self.describer = MetadataReader(
             host, metadata=metadata,
             children=self._owners.numbers(lambda event, now: list(self.describer.step(event, now))),
@@ -126,7 +127,7 @@ class RemoteNode:
         self.inside = RemoteContainers(
             ContainerHost(
                 self.local, self.boot, lambda: self.rules, self._sees_lease, self._owners.numbers,
-                self._run, self._say,
+                self._run, lambda id, now: self._of_local(self.local.fail(id, now), now), self._say,
             )
         )  # fmt: skip
         self.claim: Claim = (0, 0, 0)
@@ -163,7 +164,7 @@ class RemoteNode:
     @property
     def _alone_ms(self) -> int | None:
         """Return when the resources must stop, as others rely on that without fencing."""
-        if self.rules.fencing or self._stopped_alone or not self.claim[0]:
+        if self.rules.fencing or self._stopped_alone:
             return None
         return self._confirmed_ms + keep_ms(self.seat.config.timers)
 
@@ -355,7 +356,11 @@ class RemoteNode:
             return []
         self.rules = RemoteRules.from_json(said["rules"])
         self.local.executor.traced = frozenset(self.rules.traced)
-        return list(self.describer.want(self.rules.agents, now))
+        effects: list[Effect] = [*self.describer.want(self.rules.agents, now)]
+        if self.rules.fencing != self.seat.fencing and self._ending is None:
+            self.seat = replace(self.seat, fencing=self.rules.fencing)
+            effects.append(StoreRemote(0, self.seat.to_bytes()))
+        return effects
 
     def _leased(self, said: dict[str, Any], now: Now) -> list[Effect]:
         """Store the end of the leader's lease, counted from a stamp of this node."""
@@ -431,7 +436,8 @@ class RemoteNode:
         return self._run(self._stop_all_event(why), now)
 
     def _stop_all_event(self, why: str) -> StopAll:
-        return StopAll(why, limits=self.rules.limits, before=self.rules.before)
+        found = left_running(self.local.executor.host.started, self.local.history.resources)
+        return StopAll(why, limits=self.rules.limits, before=self.rules.before, unprobed=found)
 
     def _over(self, now: Now) -> list[Effect]:
         """Stop all resources and begin a new boot, because this one is recorded as fenced."""

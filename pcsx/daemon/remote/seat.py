@@ -19,6 +19,8 @@ class RemoteSeat:
     """The log index of *config*. A newer configuration replaces it."""
     boot: int = 0
     """The last boot of the daemon here."""
+    fencing: bool = True
+    """Whether lost nodes are fenced. If not, a boot that no member calls stops what it finds."""
 
     @property
     def next_boot(self) -> RemoteSeat:
@@ -32,6 +34,7 @@ class RemoteSeat:
             "config": self.config.to_bytes().decode(),
             "index": self.index,
             "boot": self.boot,
+            "fencing": self.fencing,
         }
         return json.dumps(plain, sort_keys=True, separators=(",", ":")).encode()
 
@@ -40,4 +43,5 @@ class RemoteSeat:
         """Return the seat that `to_bytes` wrote; raise ValueError, KeyError or TypeError."""
         plain = json.loads(data)
         config = RingConfig.from_bytes(plain["config"].encode())
-        return cls(str(plain["name"]), config, int(plain["index"]), int(plain["boot"]))
+        fencing = plain.get("fencing") is not False
+        return cls(str(plain["name"]), config, int(plain["index"]), int(plain["boot"]), fencing)

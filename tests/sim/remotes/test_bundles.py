@@ -8,7 +8,7 @@ import pytest
 
 from tests.sim.chaos import RESOURCES
 from tests.sim.remotes.test_remotes import UNFENCED
-from tests.sim.remotes.world import RemoteCluster
+from tests.sim.remotes.world import RemoteCluster, append_to
 
 
 def bundled(seed: int = 1, count: int = 3, replicas: int = 3, **more: Any) -> RemoteCluster:
@@ -121,3 +121,36 @@ def test_a_scaled_bundle_keeps_its_replicas():
     assert before.items() <= made.inside().items()
     told = [line.split(maxsplit=3)[3] for line in made.story[since:] if " executor " in line]
     assert not [text for text in told if " stop " in text or "demote" in text]
+
+
+@pytest.mark.parametrize(("policy", "runs"), [("stop", False), ("freeze", True)])
+@pytest.mark.parametrize("last", [1, 2, 3])
+def test_a_replica_obeys_the_policy_for_lost_quorum(policy: str, runs: bool, last: int):
+    made = bundled(properties=(("no-quorum-policy", policy),))
+    for id in {1, 2, 3} - {last}:
+        made.switch_off(made.machines[id])
+    made.run(20_000)
+    assert bool(made.inside()) == runs
+
+
+def test_without_fencing_a_restarted_daemon_that_is_cut_off_stops_its_containers():
+    made = bundled(properties=UNFENCED)
+    host = host_of(made, promoted(made)[0])
+    made.partition((host,), tuple({1, 2, 3} - {host}))
+    made.kill(host)
+    made.boot(host)
+    made.run(25_000)
+    assert not made.machines[host].services and len(promoted(made)) == 1
+
+
+def test_a_container_that_keeps_ending_moves_with_its_service():
+    made = bundled(replicas=1)
+    limit = '<nvpair id="t" name="migration-threshold" value="2"/>'
+    meta = f'<meta_attributes id="d">{limit}</meta_attributes>'
+    made.edit(lambda tree: append_to(tree, ".//bundle", meta))
+    hosts = []
+    for _ in range(3):
+        hosts.append(host_of(made, promoted(made)[0]))
+        made.end_container("box-podman-0")
+        made.until(lambda: bool(promoted(made)) and made.at_rest(), 10_000)
+    assert hosts[0] == hosts[1] != hosts[2], made.tail()

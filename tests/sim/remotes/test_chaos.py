@@ -14,16 +14,16 @@ def test_remote_nodes_serve_again_once_faults_end(seed: int):
     RemoteChaos(seed).run()
 
 
-@pytest.mark.parametrize("seed", [1, 2])
+@pytest.mark.parametrize("seed", [1, 2, 140])
 def test_guest_nodes_serve_again_once_faults_end(seed: int):
     RemoteChaos(seed, guest=True).run()
 
 
-@pytest.mark.parametrize("seed", [1, 10])
+@pytest.mark.parametrize("seed", [1, 10, 135])
 def test_bundles_serve_again_once_faults_end(seed: int):
     BundleChaos(seed).run()
 
 
-@pytest.mark.parametrize("seed", [1, 2, 3])
+@pytest.mark.parametrize("seed", [1, 76, 90])
 def test_containers_on_remote_nodes_serve_again_once_faults_end(seed: int):
     NestedChaos(seed).run()

@@ -157,3 +157,21 @@ def test_a_remote_node_that_is_deleted_goes_back_to_its_lobby():
 def _remove(tree: etree._Element, id: str) -> None:
     for element in tree.findall(f".//*[@id='{id}']") + tree.findall(f".//*[@node='{id}']"):
         element.getparent().remove(element)
+
+
+def test_without_fencing_the_loss_of_the_connection_host_stops_nothing():
+    made = served(properties=UNFENCED)
+    since = len(made.story)
+    made.power_off(made.host_of("n4").id)
+    made.run(30_000)
+    assert made.online("n4")
+    assert not [text for text in calls_of(made, "n4", since) if text.startswith("db ")]
+
+
+def test_without_fencing_a_restarted_daemon_that_is_cut_off_stops_what_it_finds():
+    made = served(properties=UNFENCED)
+    made.partition((1, 2, 3), (4,))
+    made.kill(4)
+    made.boot(4)
+    made.until(lambda: made.active("db") not in ([], ["n4"]), 30_000)
+    assert not made.machines[4].services

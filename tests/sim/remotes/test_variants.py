@@ -13,6 +13,9 @@ from tests.sim.remotes.test_remotes import served
 from tests.sim.remotes.variants import AnyClaim, EarlyLost
 from tests.sim.remotes.world import RemoteCluster
 
+FREEZE = (("no-quorum-policy", "freeze"),)
+"""With it, only fencing ends the replica on a host that is cut off."""
+
 
 def returning_host(monkeypatch: pytest.MonkeyPatch, kind: type[RemoteNode]) -> RemoteCluster:
     """Have a host that another one has replaced attend again, by its old claim."""
@@ -66,14 +69,14 @@ def cut_off_promoted(made: RemoteCluster) -> int:
 
 
 def test_two_promoted_replicas_are_caught():
-    made = bundled()
+    made = bundled(properties=FREEZE)
     made.switch.lies.add(cut_off_promoted(made))
     with pytest.raises(Violation, match="one promoted"):
         made.run(20_000)
 
 
 def test_no_other_replica_is_promoted_before_the_host_is_fenced():
-    made = bundled()
+    made = bundled(properties=FREEZE)
     made.switch.dead.add(cut_off_promoted(made))
     made.run(20_000)
     assert len(promoted(made)) == 1

@@ -9,7 +9,8 @@ from typing import Any, Final
 
 from lxml import etree
 
-from pcsx.agents.types import Exit, Invocation
+from pcsx.agents import Host
+from pcsx.agents.types import Exit, Invocation, Started
 from pcsx.daemon import effects as out
 from pcsx.daemon import events
 from pcsx.daemon.joining.port import Me
@@ -17,7 +18,7 @@ from pcsx.daemon.remote.remote_node import RemoteNode
 from pcsx.daemon.remote.seat import RemoteSeat
 from pcsx.protocol import RemoteAdd, Tool
 from pcsx.ring.transport.heart import Heart
-from tests.sim.cluster import HOST, NEW, Cluster, identity_of
+from tests.sim.cluster import NEW, Cluster, identity_of
 from tests.sim.machine import Machine
 from tests.sim.remotes.judge import RemoteJudge
 from tests.sim.sealing import CHEAP
@@ -72,12 +73,16 @@ class RemoteCluster(Cluster):
     def members(self) -> list[Machine]:
         return [machine for machine in super().members() if machine.id not in self.seats]
 
+    def _host(self, machine: Machine) -> Host:
+        """Return the host with the records of what runs, which real daemons read from /run."""
+        agents = {False: ("ocf", "pcsx", "dummy"), True: ("ocf", "heartbeat", "podman")}
+        names = [name for name in machine.services if "/" not in name]
+        started = tuple((name, Started(agents["-podman-" in name], ())) for name in names)
+        return replace(super()._host(machine), started=started)
+
     def _start(self, machine: Machine) -> None:
         if machine.id not in self.seats:
             super()._start(machine)
-            if machine.node is not None and machine.node.member is not None:
-                left = frozenset(machine.services)  # real daemons read it from /run
-                machine.node.member.remotes.connections._left_running = left
             return
         machine.life += 1
         self.disturbed += 1
@@ -91,7 +96,7 @@ class RemoteCluster(Cluster):
         machine.disk.hard = replace(machine.disk.hard, boot_counter=seat.boot)
         machine.heart = Heart(chance.randbytes, suites=CHEAP, features=machine.features)
         me = Me(machine.name, f"10.0.0.{machine.id}", 5450, identity_of(machine.id), "sim")
-        host = replace(HOST, node=machine.name)
+        host = self._host(machine)
         nonce = chance.getrandbits(56)
         node = self.remote_node(me, seat, nonce, host=host, entropy=chance.randbytes)
         machine.node = node  # type: ignore[assignment]
@@ -336,8 +341,8 @@ class RemoteCluster(Cluster):
                 version, old.digest, diff(old, old.edited(change)).to_bytes().decode(), "edit",
                 f"r{self._clients}", 1, force=("*",),
             )  # fmt: skip
-            call = self.ask(machine.id, wish)
-            self.until(lambda: call.done, 20_000)
+            call, life = self.ask(machine.id, wish), machine.life
+            self.until(lambda: call.done or machine.life != life, 20_000)
             return call.ok is not None
 
         self.until(done, 20_000, 300)
