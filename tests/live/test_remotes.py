@@ -1,14 +1,17 @@
-"""Three cluster nodes and two remote nodes: added, moved, lost, and stopped in order."""
+"""Three cluster nodes and two remote nodes: added, moved, cut off, lost, and stopped in order."""
 
 from __future__ import annotations
 
+import shutil
 import time
 from collections.abc import Callable, Iterator
 
 import pytest
 
 from tests.live.cluster import Cluster
-from tests.live.lab import Lab, Machine, until
+from tests.live.images import image
+from tests.live.lab import HERE, Lab, Machine, until
+from tests.live.test_bundles import inside, promoted
 
 pytestmark = pytest.mark.live
 
@@ -19,7 +22,10 @@ WITH = "3 nodes and 2 remote nodes"
 @pytest.fixture(scope="module")
 def served() -> Iterator[Cluster]:
     with Lab(5) as lab:
+        shutil.copy(HERE / "podman.sh", lab.agents / "podman")
+        (lab.agents / "podman").chmod(0o755)
         made = Cluster(lab)
+        lab["n4"].put("/etc/pcsx/image.tar", image())
         every, lab.machines = lab.machines, lab.machines[:3]
         made.form()
         lab.machines = every
@@ -34,6 +40,11 @@ def served() -> Iterator[Cluster]:
             made.pcsx(f"resource create d{number} ocf:pcsx:http port=808{number}")
             made.pcsx(f"constraint location d{number} prefers {machine.name}=100")
         until(lambda: made.where("d1") == ["n4"] and made.where("d2") == ["n5"], 60, "they run")
+        made.pcsx("resource create pair ocf:pacemaker:Stateful promotable --disabled")
+        made.pcsx("constraint location pair-clone avoids n1 n2 n3")
+        made.pcsx("constraint location pair-clone rule role=Promoted score=100 '#uname' eq n5")
+        made.pcsx("resource enable pair-clone")
+        until(lambda: primaries(lab) == ["n5"], 60, "n5 is promoted")
         yield made
 
 
@@ -41,6 +52,17 @@ def pids(machine: Machine) -> set[int]:
     """Return the processes of the web servers on *machine*."""
     lines = machine.processes().items()
     return {pid for pid, line in lines if "http.py" in line and "monitor" not in line}
+
+
+def primaries(lab: Lab) -> list[str]:
+    """Return the machines on which `pair` is promoted, by the file that its agent keeps."""
+    with lab.lock:
+        return [
+            machine.name
+            for machine in lab.machines[3:]
+            if machine.is_on
+            and "Promoted" in machine.run("cat /run/Stateful-pair*", check=False).out
+        ]
 
 
 def connected(made: Cluster, name: str) -> str:
@@ -55,6 +77,40 @@ def test_a_remote_node_serves_tools_and_status(served: Cluster):
     tool = "/run/pcsx/compat/crm_attribute -N n4 -n site -v east -l reboot"
     n4.run(tool)
     assert n4.run("/run/pcsx/compat/crm_attribute -N n4 -n site -G -q -l reboot").out == "east\n"
+
+
+@pytest.mark.skipif(shutil.which("podman") is None, reason="needs podman, crun and busybox-static")
+def test_a_remote_node_runs_a_replica_of_a_bundle(served: Cluster):
+    n4 = served.lab["n4"]
+    n4.run("/usr/sbin/podman import /etc/pcsx/image.tar local/sql:1")
+    served.pcsx(
+        "resource bundle create db container podman image=local/sql:1 promoted-max=1 "
+        "network=host network control-port=3122 --disabled"
+    )
+    served.pcsx("resource create sql ocf:lab:sql --force bundle db")
+    served.pcsx("constraint location db prefers n4")
+    served.pcsx("resource enable db")
+    until(lambda: promoted(served) == ["n4"], 60, "it is promoted")
+    assert inside(n4, "/run/pcsx/crm_node -n") == "db-0"
+    before = containers(n4)
+    n4.run("/usr/sbin/podman kill -a")
+    until(lambda: containers(n4) != before and promoted(served) == ["n4"], 60, "it runs again")
+    served.settle()
+
+
+def containers(machine: Machine) -> str:
+    return machine.run("/usr/sbin/podman ps -q", check=False).out
+
+
+def test_one_cut_path_touches_no_service(served: Cluster, figure: Figure):
+    lab, n5 = served.lab, served.lab["n5"]
+    before = pids(n5)
+    cut = lab.partition([lab[connected(served, "n5")]], [n5])
+    n5.run("/run/pcsx/compat/crm_attribute -N n5 -n way -v relay -l reboot")
+    figure(WITH, "one path is cut: connected through another node", time.time() - cut)
+    time.sleep(max(0, cut + 12 - time.time()))
+    assert pids(n5) == before and served.where("d2") == ["n5"] and not lab.power_log
+    lab.partition()
 
 
 def test_a_connection_moves_and_services_do_not_notice(served: Cluster, figure: Figure):
@@ -72,6 +128,8 @@ def test_a_connection_moves_and_services_do_not_notice(served: Cluster, figure: 
 def test_loss_of_the_connection_host_stops_nothing(served: Cluster, figure: Figure):
     n4 = served.lab["n4"]
     host, before = served.lab[connected(served, "n4")], pids(n4)
+    served.settle()
+    replicas = containers(n4)
     cut = host.power_off()
     at = next(m for m in served.lab.machines[:3] if m.is_on)
 
@@ -82,6 +140,8 @@ def test_loss_of_the_connection_host_stops_nothing(served: Cluster, figure: Figu
     figure(WITH, "loss of the connection host: connected again", until(again, 30, "again") - cut)
     assert pids(n4) == before and served.where("d1", at) == ["n4"]
     served.wait_online(3, 90, at)
+    served.settle()
+    assert containers(n4) == replicas and primaries(served.lab) == ["n5"]
 
 
 def test_a_remote_node_without_power_is_fenced_and_comes_back(served: Cluster, figure: Figure):
@@ -92,6 +152,23 @@ def test_a_remote_node_without_power_is_fenced_and_comes_back(served: Cluster, f
     assert [line for line in served.lab.power_log if "n5" in str(line)]
     back = until(lambda: served.where("d2") == ["n5"], 90, "it runs resources again")
     figure(WITH, "a fenced remote node boots: in use", back - elsewhere)
+
+
+def test_a_remote_node_that_is_cut_off_never_has_a_service_active_twice(served: Cluster):
+    lab, n5 = served.lab, served.lab["n5"]
+    until(lambda: primaries(lab) == ["n5"], 60, "n5 is promoted")
+    lab.power_log.clear()
+    lab.partition(lab.machines[:4], [n5])
+
+    def is_recovered() -> bool:
+        found, runs = primaries(lab), served.where("d2")
+        assert len(found) <= 1
+        assert lab.power_log or runs in ([], ["n5"])
+        return found == ["n4"] and runs not in ([], ["n5"])
+
+    until(is_recovered, 40, "its services run elsewhere")
+    lab.partition()
+    until(lambda: served.where("d2") == ["n5"], 90, "it runs resources again")
 
 
 def test_a_remote_node_that_is_stopped_in_order_is_not_fenced(served: Cluster, figure: Figure):
