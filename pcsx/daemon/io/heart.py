@@ -65,6 +65,11 @@ SLEEP_MS_MAX: Final = 250
 PRESSURE_MS: Final = 5000
 WALL_MS: Final = 1000
 BIND_RETRY_MS: Final = 1000
+SPARE_MS: Final = 900
+"""Time in ms for which unused links stay open if the brain has their sockets too.
+
+The address cannot be bound anew until the brain has closed them, but it may be wanted again.
+"""
 _LINE_MAX: Final = 1024
 
 
@@ -124,6 +129,8 @@ class _Loop:
             supervisor.setblocking(False)
         self._links: dict[int, BoundLink] = {}
         self._link_of: dict[int, int] = {}
+        self._spare: dict[Address, BoundLink] = {}
+        self._spare_until_ms = 0
         self._sorts = True
         """Whether the kernel sorts packets to sockets, which the direct path needs."""
         self._unbound: tuple[Address, ...] = ()
@@ -344,21 +351,14 @@ class _Loop:
     def _bind(self, now_ms: int) -> None:
         """Listen on the requested addresses. Failed ones are retried."""
         wanted, self._unbound = self._unbound, ()
-        before, self._links, self._link_of = self._links, {}, {}
-        self._is_shared = self._sessions is None
-        for old in before.values():
-            # A link with a new number keeps its sockets: the brain's would hinder a new `bind`.
-            if old.address in wanted:
-                link = self._link_of[old.socket.fileno()] = wanted.index(old.address)
-                self._links[link] = old
-                continue
+        for old in self._links.values():
             self._epoll.unregister(old.socket.fileno())
-            old.close()
+            self._spare[old.address] = old
+        self._links, self._link_of, self._is_shared = {}, {}, self._sessions is None
+        self._spare_until_ms = now_ms + (0 if self._is_shared else SPARE_MS)
         for link, address in enumerate(wanted):
-            if link in self._links:
-                continue
             try:
-                bound = BoundLink(address)
+                bound = self._spare.pop(address, None) or BoundLink(address)
             except OSError as error:
                 self._unbound, self._bind_due_ms = wanted, now_ms + BIND_RETRY_MS
                 if f"bind.{link}" not in self._failed:
@@ -375,6 +375,8 @@ class _Loop:
         if now.ms >= self._wall_due_ms:
             self._wall, self._wall_due_ms = datetime.now(UTC), now.ms + WALL_MS
             self._hand_over()
+        while self._spare and boottime_ms() >= self._spare_until_ms:
+            self._spare.popitem()[1].close()
         if self._unbound and now.ms >= self._bind_due_ms:
             self._bind(now.ms)
         if now.ms >= self._pressure_due_ms and self._pressure is not None:
