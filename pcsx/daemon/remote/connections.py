@@ -82,7 +82,7 @@ class _Line:
     is_guest: bool = False
     """Whether the cluster runs the node's machine, so that it can stop the machine."""
     machine: str = ""
-    """The resource that is the machine of a guest node, for which a start waits."""
+    """The resource that is the machine or container of the node, for which a start waits."""
     inside: ActionOrder | None = None
     """The start of the connection, if the node is in a container on a remote node."""
     talk: Dialogue | None = None
@@ -204,7 +204,7 @@ class Connections:
         line.is_guest = line.is_probe or bool(dict(order.meta).get("container"))
         if line.is_guest and not line.is_probe:  # its machine was just started, and boots
             line.start_ms = max(START_MS, order.timeout_ms)
-            line.machine = dict(order.meta)["container"] if remote.key else ""
+            line.machine = dict(order.meta)["container"]
         self._lines[order.resource] = line
         return [*effects, *self._look_at(line, now)]
 

@@ -266,9 +266,12 @@ class MemberRemotes:
         cluster_state, node, why = self._cluster_state, gone.node, gone.why
         attending = cluster_state.attended.get(node, sender)
         is_known = node in cluster_state.ledger.remotes.by_id
-        if not is_known or (attending != sender and attending in cluster_state.members):
-            return []
         known = cluster_state.node_table.nodes.get(node)
+        is_others = attending != sender and attending in cluster_state.members
+        # A member whose connection has ended does not hide that a new one finds nobody.
+        is_news = known is not None and not known.present and why is ReachReason.SILENCE
+        if not is_known or (is_others and not is_news):
+            return []
         # A start without an answer knows no boot, so the last known boot is lost.
         boot = gone.boot if gone.boot.counter or known is None else known.boot
         cluster_state.node_table.gone(node, boot, why, int(now.wall.timestamp()))

@@ -37,7 +37,7 @@ def drawn_cluster(seed: int, chance: Random) -> RemoteCluster:
         seed, 3, profile=chance.choice(("fast", "standard")), faults=faults,
         resources=RESOURCES, properties=UNFENCED if unfenced else (),
     )  # fmt: skip
-    made.judge.exclusive = set(EXCLUSIVE)
+    made.judge.exclusive, made.is_fenced = set(EXCLUSIVE), not unfenced
     return made
 
 
@@ -98,9 +98,9 @@ class RemoteChaos:
             case "host killed":
                 kill_for_a_while(made, host.id, chance)
             case "remote hangs" if remote.is_up:
-                made.pause(remote.id, chance.choice((500, 4000, 12_000)))
+                hang(made, remote.id, chance)
             case "host hangs":
-                made.pause(host.id, chance.choice((500, 4000, 12_000)))
+                hang(made, host.id, chance)
             case "split":
                 made.partition((host.id,), tuple(id for id in (1, 2, 3) if id != host.id))
             case "moved" if len(made.quorate()) > 1:
@@ -157,7 +157,7 @@ class BundleChaos:
                 for machine in up:
                     kill_for_a_while(made, machine.id, chance)
             case "host hangs":
-                made.pause(host.id, chance.choice((500, 4000, 12_000)))
+                hang(made, host.id, chance)
             case "split":
                 made.partition((host.id,), tuple({1, 2, 3} - {host.id}))
             case "container ends" if made.processes:
@@ -184,6 +184,13 @@ class NestedChaos(RemoteChaos):
         if kind == "container ends" and self.cluster.processes:
             self.cluster.end_container(self.chance.choice(sorted(self.cluster.processes))[1])
         super()._trouble(kind)
+
+
+def hang(made: RemoteCluster, id: int, chance: Random) -> None:
+    """Pause machine *id*. Without fencing it must stop services in time (RING.md 7.23)."""
+    for_ms = chance.choice((500, 4000, 12_000))
+    is_fenced = made.is_fenced
+    made.pause(id, for_ms if is_fenced else min(for_ms, 4000))
 
 
 def kill_for_a_while(made: RemoteCluster, id: int, chance: Random) -> None:

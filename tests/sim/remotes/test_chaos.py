@@ -24,6 +24,6 @@ def test_bundles_serve_again_once_faults_end(seed: int):
     BundleChaos(seed).run()
 
 
-@pytest.mark.parametrize("seed", [1, 76, 90])
+@pytest.mark.parametrize("seed", [76, 90, 1164])
 def test_containers_on_remote_nodes_serve_again_once_faults_end(seed: int):
     NestedChaos(seed).run()

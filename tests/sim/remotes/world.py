@@ -47,6 +47,7 @@ class RemoteCluster(Cluster):
     """A cluster whose further machines run a remote node's daemon once they are adopted."""
 
     remote_node: type[RemoteNode] = RemoteNode
+    is_fenced = True
 
     def __init__(self, seed: int, count: int = 3, **more: Any) -> None:
         super().__init__(seed, count, **more)
