@@ -1,9 +1,9 @@
 """Remote nodes and containers beside Pacemaker's: `python -m tests.bench.remote_recovery [WHAT]…`.
 
 Needs root. Three cluster nodes and two remote nodes stand on the same rig, once with pcsx and once
-with Debian's Corosync and Pacemaker. WHAT is `ours` or `theirs`, and `connect`, `container`, `host`
-or `remote`; without it all is measured. Both get the same resources, agents and fence device, and
-are asked in the same way. The clock starts with the command or the fault. The package
+with Debian's Corosync and Pacemaker. WHAT is `ours` or `theirs`, and `add`, `connect`, `container`,
+`host` or `remote`; without it all is measured. Both get the same resources, agents and fence device
+and are asked in the same way. The clock starts with the command or the fault. The package
 `pacemaker-remote` excludes `pacemaker`, so its daemon is only unpacked.
 """
 
@@ -25,6 +25,7 @@ from typing import Final, Protocol
 from pcsx.cib import Cib
 from pcsx.shell.output.running import nodes_of
 from tests.bench.figures import Row, compared
+from tests.bench.installed import install
 from tests.bench.remote_footprint import online, told
 from tests.live.cluster import Cluster
 from tests.live.lab import HERE, Lab, Machine, Ran, until
@@ -51,6 +52,8 @@ POWER: Final = """<primitive id="power" class="stonith" type="fence_pcsx_lab">
 CONNECTION: Final = """<primitive id="{0}" class="ocf" provider="pacemaker" type="remote">
 <instance_attributes id="{0}-i"><nvpair id="{0}-s" name="server" value="{1}"/></instance_attributes>
 <operations><op id="{0}-m" name="monitor" interval="30s" timeout="30s"/></operations></primitive>"""
+ROLE: Final = """<primitive id="{0}"><meta_attributes id="{0}-meta">
+<nvpair id="{0}-role" name="target-role" value="{1}"/></meta_attributes></primitive>"""
 
 
 class Side(Protocol):
@@ -76,6 +79,7 @@ class Ours:
 
     def __init__(self, lab: Lab) -> None:
         self.lab, self.cluster = lab, Cluster(lab)
+        self.program = install(lab.place / "installed")
 
     def form(self) -> None:
         every, self.lab.machines = self.lab.machines, self.lab.machines[:3]
@@ -89,7 +93,8 @@ class Ours:
             until(lambda m=machine: m.path("/run/pcsx/pcsx.sock").exists(), 60, "it listens")
 
     def add_remote(self, machine: Machine) -> None:
-        self.cluster.pcsx(f"cluster node add-remote {machine.name} {machine.address}")
+        words = f"cluster node add-remote {machine.name} {machine.address}"
+        self.cluster.anyone.run(f"env -u PYTHONPATH {self.program} {words}")
 
     def add(self, section: str, xml: str) -> None:
         self.cluster.anyone.put("/etc/pcsx/part.xml", xml.encode())
@@ -195,12 +200,36 @@ def image() -> bytes:
 # --- what is measured -----------------------------------------------------------------------------
 
 
-def connect(side: Side) -> Iterator[float]:
-    """Add the remote nodes one after the other."""
+def is_connected(side: Side, name: str) -> bool:
+    """Return whether *name* is online and has answered: a start that is pending does not count."""
+    cib = side.cib()
+    if cib is None or name not in online(cib):
+        return False
+    pending = f"status//lrm_resource[@id='{name}']/lrm_rsc_op[@operation='start'][@op-status='-1']"
+    state = f"status/node_state[@uname='{name}'][@in_ccm='true']"
+    return cib.tree.find(pending) is None and cib.tree.find(state) is not None
+
+
+def add(side: Side) -> Iterator[float]:
+    """Add the remote nodes: ours by the command that also exchanges keys, theirs by `cibadmin`."""
     for name in REMOTES:
+        assert not is_connected(side, name)  # this also loads the code that reads the status
+        time.sleep(2)
         began = time.time()
         side.add_remote(side.lab[name])
-        yield until(lambda n=name: n in online(side.cib()), 60, f"{name} is online", 0.05) - began
+        yield until(lambda n=name: is_connected(side, n), 60, f"{name} is online", 0.01) - began
+
+
+def connect(side: Side) -> Iterator[float]:
+    """Start stopped connections, on both sides by the same call of `cibadmin`."""
+    for name in REMOTES * 3:
+        side.add("resources", ROLE.format(name, "Stopped"))
+        until(lambda n=name: not hosts(side, n), 60, f"{name} is disconnected", 0.1)
+        time.sleep(2)
+        began = time.time()
+        side.add("resources", ROLE.format(name, "Started"))
+        yield until(lambda n=name: is_connected(side, n), 60, f"{name} is online", 0.01) - began
+        time.sleep(1)
 
 
 def lose_host(side: Side) -> Iterator[float]:
@@ -209,7 +238,7 @@ def lose_host(side: Side) -> Iterator[float]:
     cut = side.lab[host].power_off()
 
     def again() -> bool:
-        return "n4" in online(side.cib()) and hosts(side, "n4") not in ([], [host])
+        return is_connected(side, "n4") and hosts(side, "n4") not in ([], [host])
 
     yield until(again, 120, "n4 is connected again", 0.05) - cut
 
@@ -279,7 +308,8 @@ def inside(machines: list[Machine]) -> bool:
 
 
 STEPS: Final[dict[str, tuple[str, Callable[[Side], Iterator[float]]]]] = {
-    "connect": ("a remote node is added: online", connect),
+    "add": ("a remote node is added: online", add),
+    "connect": ("a connection is started: online", connect),
     "container": ("loss of a container: its service runs again", lose_container),
     "host": ("loss of the connection's host: connected again", lose_host),
     "remote": ("loss of a remote node: its service runs elsewhere", lose_remote),
@@ -313,8 +343,8 @@ def main(words: list[str]) -> None:
         sys.exit("real nodes need root")
     sides = {"ours": Ours, "theirs": Theirs}
     steps = [name for name in STEPS if name in words] or list(STEPS)
-    if {"host", "remote"} & set(steps) and "connect" not in steps:
-        steps.insert(0, "connect")
+    if {"connect", "host", "remote"} & set(steps) and "add" not in steps:
+        steps.insert(0, "add")
     wanted = [name for name in sides if name in words] or list(sides)
     took = {name: measured(sides[name], steps) for name in wanted}
     ours, theirs = took.get("ours", {}), took.get("theirs", {})
