@@ -20,9 +20,10 @@ _PAIR: Final = re.compile(rf"([A-Za-z_][\w-]*)(=|\s+value=)({_VALUE})")
 _QUOTED_PAIR: Final = re.compile(r"""(["'])([A-Za-z_][\w-]*)=(?:(?!\1).)*\1""")
 """A pair in quotes, as a shell has it: its value may contain blanks."""
 _JSON: Final = re.compile(rf"""(["'])([A-Za-z_][\w.-]*)(\1\s*:\s*)({_VALUE})""")
-_ELEMENT: Final = re.compile(r"<[A-Za-z][^<>]*>")
-_NAME: Final = re.compile(r"""\sname=(?:"([^"]*)"|'([^']*)')""")
-_XML_VALUE: Final = re.compile(r"""(\svalue=)("[^"]*"|'[^']*')""")
+_ELEMENT: Final = re.compile(r"""<[A-Za-z](?:=\s*+"[^"<]*+"|=\s*+'[^'<]*+'|[^<>])*+>""")
+"""A start tag. The values of its attributes may contain `>`."""
+_NAME: Final = re.compile(r"""\sname\s*=\s*(?:"([^"]*)"|'([^']*)')""")
+_XML_VALUE: Final = re.compile(r"""(\svalue\s*=\s*)("[^"]*"|'[^']*')""")
 
 
 def redacted(text: str, also: Collection[str] = ()) -> str:
@@ -45,7 +46,7 @@ def redacted(text: str, also: Collection[str] = ()) -> str:
 
     def element(found: re.Match[str]) -> str:
         name = _NAME.search(found[0])
-        if name is None and not found[0].startswith("<nvpair "):
+        if name is None and found[0].split(maxsplit=1)[0] != "<nvpair":
             return found[0]
         if name is not None and not is_secret(name[1] or name[2] or "", also):
             return found[0]

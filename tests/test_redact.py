@@ -106,3 +106,16 @@ def test_an_argument_with_blanks_or_quotes_loses_its_secret(words: tuple[str, ..
     """Also when the recorded line is read again."""
     for line in (" ".join(redacted_words(words)), shlex.join(redacted_words(words))):
         assert "hunter2" not in line and "hunter2" not in redacted_command(line)
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        '<nvpair id="p" name="password" value="hun>ter"/>',
+        "<nvpair value='hun\">ter' name='password'/>",
+        '<nvpair id="p" name = "password" value = "hunter"/>',
+        '<nvpair\n  id="p"\n  value="hunter"/>',
+    ],
+)
+def test_a_secret_is_hidden_however_its_xml_is_written(text: str):
+    assert "hun" not in redacted(text) and "ter" not in redacted(text)
