@@ -3,8 +3,8 @@
 A range goes on after a failure; it ends with a count, and with status 1 if anything failed. One
 seed alone tells its whole story. `python -m tests.sim --shrink SEED` leaves out rounds and faults
 as long as it still fails, and prints what is left as a file for `tests/sim/corpus/`.
-`python -m tests.sim --soak HOURS [NODES]` lets a cluster at rest live with 5 % of loss and stalls
-of 200 ms for so long.
+`python -m tests.sim --soak HOURS [NODES] [--profile NAME]` lets a cluster at rest live with 5 % of
+loss and stalls of 200 ms for so long.
 """
 
 from __future__ import annotations
@@ -30,13 +30,16 @@ def main() -> int:
     parser.add_argument("--jobs", type=int, default=1, help="how many processes run seeds")
     parser.add_argument("--shrink", type=int, metavar="SEED", help="make a failing seed small")
     parser.add_argument("--soak", nargs="+", metavar=("HOURS", "NODES"), help="long quiet trouble")
+    parser.add_argument("--profile", default="standard", help="the timers of a soak")
     said = parser.parse_args()
     if said.shrink is not None:
         found = shrunk(said.shrink)
         print("it does not fail" if found is None else found.to_json())
         return 0
     if said.soak is not None:
-        return soak(float(said.soak[0]), int(said.soak[1]) if len(said.soak) > 1 else 3)
+        return soak(
+            float(said.soak[0]), int(said.soak[1]) if len(said.soak) > 1 else 3, said.profile
+        )
     if said.first is None:
         parser.error("name a seed, or the first and the last of a range")
     if said.last is None:
@@ -83,17 +86,17 @@ def run_all(seeds: range, jobs: int) -> int:
     return 1 if failed else 0
 
 
-def soak(hours: float, count: int) -> int:
+def soak(hours: float, count: int, profile: str) -> int:
     """Tell how a long soak went; return 1 if it cost anybody anything."""
     began = time.process_time()
     try:
-        soaked(1, hours=hours, count=count)
+        soaked(1, hours=hours, count=count, profile=profile)
     except AssertionError as error:
         print(f"the soak fails: {error}")
         return 1
     spent = time.process_time() - began
-    print(f"{count} nodes, {hours:g} h of 5 % loss and 200 ms stalls: no fencing, no new view "
-          f"({spent:.0f} s of CPU, {hours * 3600 / spent:.0f} times real time)")  # fmt: skip
+    print(f"{count} nodes, {profile}, {hours:g} h of 5 % loss and 200 ms stalls: no fencing, no "
+          f"new view ({spent:.0f} s of CPU, {hours * 3600 / spent:.0f} times real time)")  # fmt: skip
     return 0
 
 

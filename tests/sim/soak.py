@@ -12,13 +12,19 @@ SLICE_MS = 600_000
 
 
 def soaked(
-    seed: int, *, hours: float, count: int = 3, loss: float = 0.05, stall_ms: int = 200
+    seed: int,
+    *,
+    hours: float,
+    count: int = 3,
+    loss: float = 0.05,
+    stall_ms: int = 200,
+    profile: str = "standard",
 ) -> Cluster:
     """Run a cluster at rest for so long under loss and stalls; any fencing is a violation.
 
     A stall of some machine, heart and brain together, comes every three seconds or so.
     """
-    cluster = Cluster(seed, count, faults=Faults(loss=loss), resources=RESOURCES)
+    cluster = Cluster(seed, count, profile=profile, faults=Faults(loss=loss), resources=RESOURCES)
     cluster.judge.exclusive = set(EXCLUSIVE)
     cluster.boot()
     cluster.until(cluster.at_rest, 20_000)
