@@ -2,7 +2,7 @@
 
 Needs root, and 2 to 4 minutes for each case. Three nodes in namespaces run an address that is asked
 each 10 ms from outside. Their fence devices take seconds for each request, as a BMC does. Both
-clusters use the same agent, `fence_bmc.py`.
+clusters use the same agent, `fence_bmc.py`. A case that is named several times gets the median.
 """
 
 from __future__ import annotations
@@ -11,6 +11,7 @@ import os
 import shutil
 import sys
 import time
+from collections import Counter
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any, Final
@@ -52,12 +53,13 @@ def main(names: list[str]) -> None:
         sys.exit("outages are measured on real nodes, which needs root")
     reason = absent()
     rows: list[Row] = []
-    for name in names or CASES:
-        case = CASES[name]
-        ours = _ours(case)
-        print(f"  pcsx: {case.text}: {ours:.2f} s", flush=True)
-        theirs = [] if reason else [_theirs(case)]
-        rows.append((case.text, [ours], "Pacemaker, default", theirs, case.ratio))
+    for name, runs in Counter(names or list(CASES)).items():
+        case, ours, theirs = CASES[name], [], []
+        for _ in range(runs):
+            ours.append(_ours(case))
+            print(f"  pcsx: {case.text}: {ours[-1]:.2f} s", flush=True)
+            theirs += [] if reason else [_theirs(case)]
+        rows.append((case.text, ours, "Pacemaker, default", theirs, case.ratio))
     print("\nSeconds without the address:\n")
     print(compared(rows))
     if reason:

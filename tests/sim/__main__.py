@@ -95,8 +95,9 @@ def soak(hours: float, count: int, profile: str) -> int:
         print(f"the soak fails: {error}")
         return 1
     spent = time.process_time() - began
-    print(f"{count} nodes, {profile}, {hours:g} h of 5 % loss and 200 ms stalls: no fencing, no "
-          f"new view ({spent:.0f} s of CPU, {hours * 3600 / spent:.0f} times real time)")  # fmt: skip
+    what = f"{count} nodes, {profile}, {hours:g} h of 5 % loss and 200 ms stalls"
+    cost = f"{spent:.0f} s of CPU, {hours * 3600 / spent:.0f} times real time"
+    print(f"{what}: no fencing, no new view ({cost})")
     return 0
 
 

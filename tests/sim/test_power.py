@@ -111,3 +111,14 @@ def test_status_names_a_device_that_reports_another_machine():
         made.run(100)
         faults = asked.ok["cluster"]["fencing"]["device_faults"]
         assert {"device": "power", "node": "n2", "fault": "off"} in faults
+
+
+@pytest.mark.parametrize("after_ms", [0, 70, 130])
+def test_a_node_is_suspected_when_its_time_is_over_not_at_the_next_heartbeat(after_ms: int):
+    made = Cluster(1, 3)
+    made.boot()
+    made.run(5000 + after_ms)
+    made.power_off(3)
+    health = made.machines[1].heart.ring.peers[3].health
+    made.until(lambda: health.reach.name == "SUSPECT", 2000, 1)
+    assert 1000 < made.machines[1].clock.now(made.now_ms).ms - health.heard_ms <= 1003

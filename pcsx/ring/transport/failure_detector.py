@@ -222,13 +222,17 @@ class Detector:
         return reports
 
     def verdict_due_ms(self, now_ms: int) -> int | None:
-        """Return when the next suspect peer may be declared down, or None."""
+        """Return when the next silent peer becomes suspect or may be declared down, or None."""
         due = None
         for health in self.health_of.values():
             if health.reach is Reach.SUSPECT and health.why is ReachReason.SILENCE:
-                down_ms = self._down_at_ms(health) + 1
-                if down_ms > now_ms and (due is None or down_ms < due):
-                    due = down_ms
+                at_ms = self._down_at_ms(health) + 1
+            elif health.reach is Reach.UP and not self.fresh >> (health.node - 1) & 1:
+                at_ms = health.heard_ms + self.timers.suspect_ms * (1 + self.score) + 1
+            else:
+                continue
+            if at_ms > now_ms and (due is None or at_ms < due):
+                due = at_ms
         return due
 
     @property
