@@ -22,6 +22,8 @@ BATCH_MESSAGES: Final = 64
 BATCH_BYTES: Final = 256 * 1024
 BATCH_MS: Final = 1
 """Longest time for which the coordinator collects messages before it sends them."""
+LOCAL_BATCH_MS: Final = 2
+"""The same time for several messages to groups all from the coordinator's own clients."""
 BATCH_FROM: Final = 4
 """Collect messages only if other nodes waited for at least this many in the previous batch."""
 UNREAD_MS: Final = 10
@@ -233,7 +235,9 @@ class TotalOrder:
         full = self._unread >= BATCH_MESSAGES or self._unread_bytes >= BATCH_BYTES
         from_ms = now_ms
         if self._batch_for and (self._batch_was_large or not self._batch_awaited):
-            from_ms = max(now_ms, self._batch_sent_ms + BATCH_MS)
+            is_local = not self._batch_awaited and self._highest_for_all < self._next - self._batch
+            wait_ms = LOCAL_BATCH_MS if is_local and self._batch > 1 else BATCH_MS
+            from_ms = max(now_ms, self._batch_sent_ms + wait_ms)
         if not full and (self._out.batching or now_ms < from_ms):
             self._batch_due_ms = from_ms
             return
