@@ -195,6 +195,8 @@ class MessageDispatch:
         self.cluster_state.skew_s[sender] = status.wall_s - int(now.wall.timestamp())
         self.cluster_state.committed[sender] = status.applied
         self.takeover.heard(sender, up_to_date=status.applied >= self.cluster_state.ledger.index)
+        for lost in status.lost:  # it may keep the present configuration, whatever follows
+            self.takeover.heard(lost.node, up_to_date=False)
         self.cluster_state.order_terms[sender] = status.term
         self.cluster_state.last_transition = max(
             self.cluster_state.last_transition, status.transition

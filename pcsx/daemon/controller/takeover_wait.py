@@ -57,7 +57,7 @@ class Takeover:
         self._keeps = {node: max(keep_ms, known) for node, known in self._keeps.items()}
 
     def heard(self, node: int, *, up_to_date: bool) -> None:
-        """Note that *node* has sent its status, and whether it has the newest configuration."""
+        """Note that the status of *node* has come, and whether it has the newest configuration."""
         if self._now is not None and (up_to_date or node not in self._worst):
             self._worst[node] = self._now
             self._keeps[node] = self._keep_ms
