@@ -310,6 +310,10 @@ class Judge:
         named = member.cluster_state.config.named(target.name) if member is not None else None
         # A machine that was lost before it came has a number in the cluster, and does not know it.
         number = named.id if named is not None and target.disk.blank else target.node_id
+        if member is not None and named is None and target.disk.blank:
+            # A machine that was removed while it was being fenced has forgotten its number.
+            former = member.cluster_state.former.items()
+            number = max((id for id, name in former if name == target.name), default=number)
         if any(each.target == number for each in by.disk.intents):
             return
         having = [m for m in self.cluster.machines.values() if _has_intent(m, number)]
