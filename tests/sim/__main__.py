@@ -10,6 +10,7 @@ loss and stalls of 200 ms for so long.
 from __future__ import annotations
 
 import argparse
+import multiprocessing
 import sys
 import time
 from concurrent.futures import ProcessPoolExecutor
@@ -74,7 +75,7 @@ def reason_of(seed: int) -> str:
 def run_all(seeds: range, jobs: int) -> int:
     """Run all *seeds* in *jobs* processes; name those that fail, each in one line."""
     failed = 0
-    with ProcessPoolExecutor(max(1, jobs)) as pool:
+    with ProcessPoolExecutor(max(1, jobs), multiprocessing.get_context("fork")) as pool:
         reasons = pool.map(reason_of, seeds) if jobs > 1 else map(reason_of, seeds)
         for seed, reason in zip(seeds, reasons, strict=True):
             if reason:
