@@ -321,7 +321,7 @@ class Judge:
         holders |= {self.cluster.machines[id].node_id for id in self.cluster.lost_disks}
         # A failed disk does not know who counts now.
         knowing = having if by.disk.failed else [by]
-        if not any(voters.have_quorum(holders) for each in knowing for voters in _voters_on(each)):
+        if not any(voters.have_quorum(holders) for each in knowing for voters in voters_on(each)):
             self.fail("S6 a durable intent", f"{by.name} fences {target.name}, held by {holders}")
 
     # --- what comes in ----------------------------------------------------------------------------
@@ -432,7 +432,7 @@ def _newest(config: RingConfig, entries: list[LogEntry]) -> Voters:
     return next((voters for voters in found if voters is not None), Voters(config))
 
 
-def _voters_on(machine: Machine) -> list[Voters]:
+def voters_on(machine: Machine) -> list[Voters]:
     """Return who counted, by all that is on the disk of *machine*."""
     found = [Voters(machine.disk.snapshot.config)]
     return found + [v for each in machine.disk.entries if (v := voters_of(each)) is not None]

@@ -16,6 +16,7 @@ from pcsx.daemon.cluster.member import Member
 from pcsx.protocol import ClusterForceNew, Fence, KeyRotate, NodeRemove, QuorumUpdate, Request
 from pcsx.ring.port import Damage, HardState
 from tests.sim.cluster import Call, Cluster, set_property
+from tests.sim.judge import voters_on
 from tests.sim.machine import Machine
 from tests.sim.switch import is_of_switch
 
@@ -364,8 +365,9 @@ def backup(run: Scene) -> None:
     def restore() -> None:
         if machine.powered:
             run.cluster.power_off(machine.id)
-        is_old = machine.disk.hard.boot_counter > copy.hard.boot_counter + 1
-        if is_old and not _are_voters_changing(run):
+        next_boot = copy.hard.boot_counter + 1
+        is_old = machine.disk.hard.boot_counter > next_boot
+        if is_old and _is_known(run, machine, next_boot) and not _are_voters_changing(run):
             machine.disk = copy
             run.cluster.lost_disks.add(machine.id)
             run.cluster.judge.restored(machine)
@@ -375,6 +377,20 @@ def backup(run: Scene) -> None:
     run.cluster.at(1000, restart)
     run.cluster.at(4000, restart)
     run.cluster.at(run.chance.randint(8000, 15_000), restore)
+
+
+def _is_known(run: Scene, machine: Machine, boot: int) -> bool:
+    """Return whether each quorum has a node that knows of a later boot of *machine* than *boot*.
+
+    Other nodes cannot tell that its disk is an old copy (docs/RING.md 3.4).
+    """
+    unaware = {machine.node_id}
+    for other in run.cluster.machines.values():
+        if other is not machine and not other.disk.blank:
+            nodes = voters_on(other)[-1].newest.nodes
+            if not any(node.id == machine.node_id and node.boot > boot for node in nodes):
+                unaware.add(other.node_id)
+    return machine.disk.blank or not voters_on(machine)[-1].have_quorum(unaware)
 
 
 def _are_voters_changing(run: Scene) -> bool:
