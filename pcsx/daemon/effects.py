@@ -34,13 +34,15 @@ class Spawn:
 class LoadAgent:
     """Start the fence agent *argv* with *env*, so that it has loaded when `Spawn` needs it.
 
-    The agent gets no input, and so does nothing, before a `Spawn` of the same *child* gives it its
-    options. `Kill` ends it. `ChildExited` follows only after a `Spawn`.
+    The agent switches nothing before a `Spawn` of the same *child* gives it its options. A bundled
+    agent logs in meanwhile, if *login* has the expected options. `Kill` ends the agent.
+    `ChildExited` follows only after a `Spawn`.
     """
 
     child: int
     argv: tuple[str, ...]
     env: tuple[tuple[str, str], ...]
+    login: bytes = b""
 
 
 @dataclass(frozen=True, slots=True)

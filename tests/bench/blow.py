@@ -29,7 +29,7 @@ async def measure(call: Invocation, *, loaded: bool) -> float:
     times = []
     for number in range(ROUNDS):
         if loaded:
-            children.load(number, (call.argv, call.env))
+            children.load(number, (call.argv, call.env), call.stdin)
             await asyncio.sleep(SILENCE_S)
         children.spawn(number, call)
         exit = await exits.get()

@@ -68,6 +68,8 @@ POWER_FROM: Final = 7_900_000
 MOVES_FROM: Final = 8_500_000
 """In every other seed from here on a service can move live, and may take long for it."""
 MOVES: Final = '<nvpair id="db-m" name="allow-migrate" value="true"/>'
+LINGERING_FROM: Final = 9_600_000
+"""Seeds from here on have fence agents that go on after the machine is off."""
 RARE_FROM: Final = 1_000_000
 """Seeds from here on have what is rare in their menus too."""
 
@@ -212,6 +214,8 @@ class Chaos:
         cluster = self.cluster
         cluster.looks_ms = chance.choice((300, 2000))
         cluster.switch.report({side: chance.choice(HABITS) for side in ("", "2")})
+        if self.seed >= LINGERING_FROM:
+            cluster.faults.fence_lingers_ms = chance.choice((0, 2000, 6000))
 
     def run(self) -> Cluster:
         """Run to the end; any violation is raised with the end of the story."""

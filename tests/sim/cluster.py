@@ -748,6 +748,10 @@ class Cluster:
             return
         if is_of_switch(invocation):
             exit = self.switch.run(machine, invocation)
+            if self.faults.fence_lingers_ms and self.switch.is_switching(invocation):
+                end = partial(self._ended, machine, child, exit)
+                self._later(machine, self.faults.fence_lingers_ms, end)
+                return
         elif self.faults.agent_fails and self.random.random() < self.faults.agent_fails:
             exit = Exit(code=1, stderr=b"it failed", took_ms=5)
         elif moves.is_move(invocation):

@@ -31,6 +31,8 @@ class Faults:
     agent_hangs: float = 0.0
     """The share of operations that do nothing and never end by themselves."""
     fence_ms: tuple[int, int] = (20, 200)
+    fence_lingers_ms: int = 0
+    """An agent that has switched a machine off ends so much later."""
     fence_fails: float = 0.0
     fence_hangs: float = 0.0
     fence_late_ms: tuple[int, int] | None = None

@@ -78,6 +78,19 @@ def test_a_node_that_was_cut_off_is_fenced():
     assert blows(made) == [(where, "off")]
 
 
+@pytest.mark.parametrize("count", [2, 3])
+def test_services_start_when_a_slow_device_reports_off_not_when_its_agent_ends(count: int):
+    made = cluster(count)
+    made.faults.fence_ms, made.faults.fence_lingers_ms = (2000, 2000), 10_000
+    made.run(WELL_MS + 20_000)
+    (where,) = made.active("db")
+    lost = made.machines[int(where[1:])]
+    made.pause(lost.id, 60_000)
+    assert made.until(partial(runs_elsewhere, made, where), 30_000) < 9000
+    assert blows(made) == [(where, "off")] and not lost.powered
+    made.until(lambda: lost.powered, 20_000)
+
+
 def test_the_power_of_another_machine_is_not_believed():
     """Each device reports the power of the next machine, which is off when this one is cut off."""
     for cut, off, after_ms in ((1, 2, 0), (2, 3, 500), (3, 4, 1500), (4, 5, 2500), (5, 1, 6000)):

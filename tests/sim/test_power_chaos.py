@@ -26,6 +26,7 @@ def trouble(seed: int) -> Cluster:
         resources=RESOURCES + (SECOND if chance.random() < 0.5 else ""),
     )
     made.judge.exclusive = set(EXCLUSIVE)
+    made.faults.fence_lingers_ms = Random(f"lingering {seed}").choice((0, 2000, 6000, 20_000))
     made.looks_ms = 500
     made.switch.report({side: chance.choice(HABITS) for side in ("", "2")})
     made.boot()

@@ -21,6 +21,8 @@ else:
     from fence_protocol import FenceAgent, Trouble
 
 LEVELS = {"user": 2, "operator": 3, "administrator": 4, "admin": 4}
+LOGOUT_S = 0.1
+"""Longest wait for the end of the session, in seconds: the BMC's answer is not needed."""
 
 
 class Bmc:
@@ -46,6 +48,20 @@ class Bmc:
             )  # fmt: skip
         except self._failures as error:
             raise self._trouble("cannot log in", error) from None
+
+    def close(self) -> None:
+        """End the session: a BMC has few, and keeps an abandoned one for a minute."""
+        from threading import Thread
+
+        worker = Thread(target=self._log_out, daemon=True)
+        worker.start()
+        worker.join(LOGOUT_S)
+
+    def _log_out(self) -> None:
+        try:
+            self._command.ipmi_session.logout()
+        except self._failures:
+            return
 
     def _trouble(self, what: str, error: Exception) -> Trouble:
         text = str(error)

@@ -80,7 +80,6 @@ class Redfish:
         # which takes 50 ms of CPU six times in a session. `_verify` accepts only the pinned
         # certificate anyway.
         os.environ["SSL_CERT_FILE"] = os.environ["SSL_CERT_DIR"] = os.devnull
-        import signal
         from http.client import HTTPException
 
         from pyghmi.exceptions import PyghmiException, UnrecognizedCertificate  # takes 0.2 s
@@ -93,7 +92,6 @@ class Redfish:
         )  # fmt: skip
         self._where = options["ip"]
         self._sessions = Sessions(SecureHTTPConnection)
-        signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # sent at the caller's time limit
         wanted: dict[str, Any] = {}
         if options.get("systems_uri"):
             wanted["sysurl"] = options["systems_uri"]

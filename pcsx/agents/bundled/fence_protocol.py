@@ -1,7 +1,8 @@
 """Shared parts of the fence agents: read the request, describe the agent, switch, and answer.
 
 A request is `key=value` lines on stdin, or options on the command line. An agent may be started
-before there is a request: it loads its libraries, and does nothing until stdin ends.
+before there is a request: it loads its libraries, and switches nothing until stdin ends. Lines
+that end with a zero byte are not a request: with them the agent only logs in and reads the state.
 
 Exit status 0 is success, 1 is failure; `status` exits with 0 for on and 2 for off. An agent gives
 its parameters and a `PowerSwitch`, which reads and switches one plug. *off* succeeds only after the
@@ -12,6 +13,7 @@ it fail.
 from __future__ import annotations
 
 import os
+import signal
 import sys
 import time
 
@@ -61,6 +63,7 @@ COMMON: tuple[Parameter, ...] = (
 
 _CHECKS = 2
 _EVERY_S = 0.2
+_LOGIN_END = b"\0"
 
 
 class Trouble(Exception):
@@ -89,6 +92,9 @@ class FenceAgent:
         self.actions, self.plug_required, self.libraries = actions, plug_required, libraries
         common = [entry for entry in COMMON if entry[0] != "plug" or plug_required]
         self.parameters = (*common, *parameters)
+        self._device: PowerSwitch | None = None
+        self._seen = ""
+        """The state that was read before the request came."""
 
     def metadata(self) -> str:
         """Return the agent's metadata as XML."""
@@ -146,12 +152,13 @@ class FenceAgent:
     def main(self) -> NoReturn:
         """Run the requested action and exit as the protocol requires."""
         words = sys.argv[1:]
-        stdin = ""
-        if not words or words[-1] != "metadata":
-            self._import_libraries()
-            stdin = sys.stdin.read()
+        signal.signal(signal.SIGTERM, lambda *_: sys.exit(FAILED))  # so that it logs out
         try:
-            status = self.run(self.options(words, stdin))
+            try:
+                stdin = "" if words[-1:] == ["metadata"] else self._read_request()
+                status = self.run(self.options(words, stdin))
+            finally:
+                self._log_out()
         except Trouble as trouble:
             print(f"{self.name}: {trouble}", file=sys.stderr)
             status = FAILED
@@ -164,6 +171,40 @@ class FenceAgent:
         sys.stdout.flush()
         sys.stderr.flush()
         os._exit(status)  # do not wait for a library's threads or a hung session
+
+    def _read_request(self) -> str:
+        """Return the request once stdin has ended; log in meanwhile if that is asked for."""
+        self._import_libraries()
+        text = b""
+        while part := os.read(0, 1 << 16):
+            text += part
+            if text.endswith(_LOGIN_END) and self._device is None:
+                self._log_in(self.options([], text[:-1].decode(errors="surrogateescape")))
+        _, end, request = text.rpartition(_LOGIN_END)
+        if end and not request:
+            raise Trouble("no action was ordered")
+        return request.decode(errors="surrogateescape")
+
+    def _log_in(self, options: Mapping[str, str]) -> None:
+        """Open the device and read the state. After a failure, wait as a new process.
+
+        The request then gets a try of its own: pyghmi opens only one session in a process.
+        """
+        try:
+            signal.pthread_sigmask(signal.SIG_BLOCK, {signal.SIGTERM})  # or the session is lost
+            try:
+                self._device = self.opened(options)
+            finally:
+                signal.pthread_sigmask(signal.SIG_UNBLOCK, {signal.SIGTERM})
+            self._seen = self._device.state(_plug_in(options))
+        except Exception:
+            self._log_out()
+            os.execv(sys.executable, sys.orig_argv)
+
+    def _log_out(self) -> None:
+        device, self._device = self._device, None
+        if device is not None and hasattr(device, "close"):
+            device.close()
 
     def _import_libraries(self) -> None:
         for name in self.libraries:
@@ -183,19 +224,15 @@ class FenceAgent:
         for entry in self.parameters:
             if entry[2] is None and entry[0] != "plug" and not options.get(entry[0]):
                 raise Trouble(f"the parameter '{entry[0]}' is missing")
-        plug = options.get("plug") or options.get("nodename", "")
+        plug = _plug_in(options)
         if self.plug_required and not plug and action in ("off", "on", "reboot", "status"):
             raise Trouble("the parameter 'plug' is missing")
         if action == "validate-all":
             return OK
         if action in ("off", "reboot"):
             time.sleep(_seconds(options, "delay"))
-        device = self.opened(options)
-        try:
-            return self._do(action, device, plug, options)
-        finally:
-            if hasattr(device, "close"):
-                device.close()
+        self._device = self._device or self.opened(options)
+        return self._do(action, self._device, plug, options)
 
     def _do(self, action: str, device: PowerSwitch, plug: str, options: Mapping[str, str]) -> int:
         if action in ("monitor", "list"):
@@ -209,9 +246,9 @@ class FenceAgent:
             print(f"Status: {state.upper()}")
             return OK if state == "on" else OFF
         if action in ("off", "reboot"):
-            turn(device, plug, "off", options)
+            turn(device, plug, "off", options, self._seen)
         if action == "on":
-            turn(device, plug, "on", options)
+            turn(device, plug, "on", options, self._seen)
         elif action == "reboot":
             try:
                 turn(device, plug, "on", options)
@@ -222,10 +259,19 @@ class FenceAgent:
         return OK
 
 
-def turn(device: PowerSwitch, plug: str, wanted: str, options: Mapping[str, str]) -> None:
-    """Switch *plug* and return once its state was read twice as *wanted*, or raise `Trouble`."""
-    if device.state(plug) != wanted:
-        device.switch(plug, wanted)
+def turn(
+    device: PowerSwitch, plug: str, wanted: str, options: Mapping[str, str], before: str = ""
+) -> None:
+    """Switch *plug* and return once its state was read twice as *wanted*, or raise `Trouble`.
+
+    If *before*, a state that was read earlier, is the other one, it is not read again first.
+    """
+    if before not in ("", wanted) or device.state(plug) != wanted:
+        try:
+            device.switch(plug, wanted)
+        except Trouble:
+            if not before or device.state(plug) != wanted:  # a BMC may refuse what is so already
+                raise
         time.sleep(_seconds(options, "power_wait"))
     limit = time.monotonic() + _seconds(options, "power_timeout")
     seen, last = 0, "nothing"
@@ -239,6 +285,10 @@ def turn(device: PowerSwitch, plug: str, wanted: str, options: Mapping[str, str]
             if time.monotonic() > limit:
                 raise Trouble(f"the power did not change to {wanted}: {last}")
             time.sleep(0.02 if seen else _EVERY_S)
+
+
+def _plug_in(options: Mapping[str, str]) -> str:
+    return options.get("plug") or options.get("nodename", "")
 
 
 def _seconds(options: Mapping[str, str], name: str) -> float:

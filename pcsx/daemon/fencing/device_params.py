@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import hashlib
 import re
+import sys
 from typing import Final
 
 from pcsx.cib.fencing import Device
@@ -80,3 +81,11 @@ def delay_base_ms(device: Device, target: str) -> int:
         return parse_duration_ms(text) or 0
     pairs = (entry.partition(":") for entry in re.split(r"[;\s]+", text))
     return parse_duration_ms({node: delay for node, _, delay in pairs}.get(target, "")) or 0
+
+
+def calls_max(device: Device) -> int | None:
+    """Return how many calls `pcmk_action_limit` allows at a time; None if it is not set."""
+    text = device.param("pcmk_action_limit")
+    if text.startswith("-"):
+        return sys.maxsize
+    return max(1, int(text)) if text.isascii() and text.isdigit() else None

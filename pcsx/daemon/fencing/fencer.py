@@ -8,7 +8,7 @@ as success; an unclear result is a failure. After *off*, the device must also re
 
 `PowerWatch` asks the devices beforehand: a target without power need not be switched off, and a
 level with a device that does not answer is tried last. `LoadedAgents` has the agents started
-beforehand.
+beforehand, and `OffWatch` asks a slow device beside its agent.
 """
 
 from __future__ import annotations
@@ -28,11 +28,13 @@ from pcsx.cib.fencing import Device
 from pcsx.daemon.effects import Kill, LoadAgent, Spawn
 from pcsx.daemon.events import ChildExited
 from pcsx.daemon.fencing.device_params import (
+    calls_max,
     delay_max_ms,
     drawn_delay_ms,
 )
 from pcsx.daemon.fencing.known_devices import LEAST_MS, KnownDevices, Metadata
 from pcsx.daemon.fencing.loaded_agents import LoadedAgents
+from pcsx.daemon.fencing.off_watch import OffWatch, SwitchingOff
 from pcsx.daemon.fencing.power_watch import (
     IS_OFF,
     PATIENCE_MS,
@@ -55,6 +57,9 @@ SILENCE_MS: Final = 6000
 
 LISTEN_MS: Final = 50
 """How often to check whether the target is silent, in ms."""
+
+LINGER_MS: Final = 15_000
+"""Longest time for which an agent may go on after its target was seen off, in ms."""
 
 NO_POWER: Final = "it had no power"
 """The reason of a success for which no device had to switch."""
@@ -195,8 +200,10 @@ class Fencer:
         self._cases: dict[int, _Case] = {}
         self._done: dict[int, FenceDone] = {}
         self.power = PowerWatch(
-            children, self.known.reaching, self._power_question, self.known.metadata_of
-        )
+            children, self.known.reaching, self._power_question, self.known.metadata_of,
+            lambda id: self._off.is_trying(id) or bool(self._calls_of(id)),
+        )  # fmt: skip
+        self._off: OffWatch = OffWatch(children, self.known, self.power)
         self._loaded = LoadedAgents(children, self._off_calls)
 
     # --- what others read and set ---
@@ -206,7 +213,7 @@ class Fencer:
         """Return when the next delay ends, or when another part is due."""
         wakes = [case.wake_ms for case in self._cases.values() if case.wake_ms is not None]
         others_ms = earlier(self.power.look_ms, self._loaded.deadline_ms)
-        return earlier(min(wakes, default=None), others_ms)
+        return earlier(earlier(min(wakes, default=None), others_ms), self._off.deadline_ms)
 
     @property
     def cases(self) -> tuple[int, ...]:
@@ -245,7 +252,7 @@ class Fencer:
         asked = self.known.inquiry(device.id, target)
         return None if asked is None else asked[1]
 
-    def _off_calls(self, target: str, now: Now) -> Iterator[tuple[str, Invocation]]:
+    def _off_calls(self, target: str, now: Now) -> Iterator[tuple[Device, Invocation]]:
         """Yield the calls that would switch *target* off, each with its device."""
         for id in (id for level in self.known.levels(target, now) for id in level):
             device = self.known.devices.get(id)
@@ -253,7 +260,7 @@ class Fencer:
                 continue
             made = self.known.invocation(device, "off", LEAST_MS, target)
             if not isinstance(made, Outcome):
-                yield id, made
+                yield device, made
 
     def limit_ms(self, target: str, action: str) -> int:
         """Return the longest time that fencing *target* may take, with all levels and delays."""
@@ -282,14 +289,21 @@ class Fencer:
                 effects = [*self.known.refresh(target, now)]
             case LostNodes():
                 effects = [
+                    *self._off.end_trials(),
                     *self.power.lose(event, now),
                     *self._loaded.follow(self.power.lost, now),
                 ]
             case WellNodes():
                 effects = [*self.power.check(event, now)]
-                if asked := self.known.learn_reach([name for name, _ in event.nodes], now):
+                names = [name for name, _ in event.nodes]
+                if asked := self.known.learn_reach(names, now):
                     self.power.look_soon(now)
                     effects += asked
+                if not effects and not self._cases and not self.power.lost:
+                    effects += self._off.try_device(names, now)
+            case ChildExited(child, exit) if self._off.owns(child):
+                self._off.answered(child, exit, now)
+                effects = []
             case ChildExited(child, exit) if self.power.owns(child):
                 effects = [*self.power.answered(child, exit, now)]
             case ChildExited(child, exit) if self.known.owns(child):
@@ -315,7 +329,7 @@ class Fencer:
             case.failures.append("no fence device reaches it")
         names = " ".join(",".join(level) for level in case.levels)
         story = f"case {fence.case}: {fence.action} {fence.target} by {names or 'nothing'}"
-        return [Note("fencer", story)]
+        return [*self._off.end_trials(), Note("fencer", story)]
 
     def _plan(self, level: tuple[str, ...], action: str) -> list[_Step]:
         """Return the calls that do *action* by all devices of *level* together.
@@ -345,12 +359,15 @@ class Fencer:
         effects: list[FencerEffect] = []
         for number in list(self._cases):
             effects += self._advance(number, now)
-        return effects
+        agents = [agent for case in self._cases.values() if (agent := self._switching_off(case))]
+        return effects + self._off.follow(agents, now)
 
     def _advance(self, number: int, now: Now) -> list[FencerEffect]:
         effects: list[FencerEffect] = []
         while (case := self._cases.get(number)) is not None:
-            if case.child or (case.wake_ms is not None and now.ms < case.wake_ms):
+            if case.child:
+                return effects + self._beside_agent(case, now)
+            if case.wake_ms is not None and now.ms < case.wake_ms:
                 break
             case.wake_ms = None
             if self._is_second(number, case):
@@ -377,6 +394,34 @@ class Fencer:
             else:
                 effects.append(self._fail(number, now))
         return effects
+
+    # --- while an agent switches the target off ---
+
+    def _switching_off(self, case: _Case) -> SwitchingOff | None:
+        """Return the agent of *case* if its device alone may report the success before it ends."""
+        step, fence = case.doing, case.fence
+        if not case.child or step is None or step.action != "off" or len(case.level) > 1:
+            return None
+        if case.told or case.failures or self.power.lost.get(fence.target) != fence.boot:
+            return None
+        device = self.known.devices.get(step.device)
+        if device is None or self._calls_of(device.id) > 1:
+            return None
+        return SwitchingOff(device, fence.target, fence.boot)
+
+    def _beside_agent(self, case: _Case, now: Now) -> list[FencerEffect]:
+        """Report success once the device says *off*. The agent has `LINGER_MS` to end by itself."""
+        if case.wake_ms is not None and now.ms >= case.wake_ms:
+            case.wake_ms = None
+            return [Kill(case.child)]
+        if self._switching_off(case) is None or self._level_off(case, now) != case.level:
+            return []
+        number, device = case.fence.case, case.level[0]
+        case.doing = _Step(device, "off", must=False)
+        case.steps = [case.doing, *(step for step in case.steps if not step.must)]
+        case.wake_ms = now.ms + LINGER_MS
+        text = f"case {number}: {device} reports that {case.fence.target} is off; its agent goes on"
+        return [Note("fencer", text), self._succeed(number, now)]
 
     # --- levels, by what is known of the target's power ---
 
@@ -506,12 +551,10 @@ class Fencer:
         return self._sees_lease(fence.term, now)
 
     def _is_busy(self, device: Device) -> bool:
-        text = device.param("pcmk_action_limit", "1")
-        limit = int(text) if text.isdigit() else (-1 if text.startswith("-") else 1)
-        running = sum(
-            1 for case in self._cases.values() if case.child and _device_of(case) == device.id
-        )
-        return limit >= 0 and running >= max(1, limit)
+        return self._calls_of(device.id) >= (calls_max(device) or 1)
+
+    def _calls_of(self, device: str) -> int:
+        return sum(1 for case in self._cases.values() if case.child and _device_of(case) == device)
 
     def _call(self, case: _Case, device: Device, step: _Step, now: Now) -> list[FencerEffect]:
         if case.doing is not step:
@@ -561,7 +604,7 @@ class Fencer:
         case = next((case for case in self._cases.values() if case.child == child), None)
         if case is None:
             return []
-        case.child = 0
+        case.child, case.wake_ms = 0, None
         step = case.doing
         assert step is not None and case.steps[0] is step, f"child {child} of case {case}"
         wanted = IS_OFF if step.action == "status" else 0
@@ -585,6 +628,8 @@ class Fencer:
         return []
 
     def _may_try_again(self, case: _Case, step: _Step, now: Now) -> bool:
+        if case.told and step.action == "off":
+            return False
         device = self.known.devices.get(step.device)
         text = "" if device is None else device.param(f"pcmk_{step.action}_retries")
         tries = int(text) if text.isascii() and text.isdigit() else TRIES

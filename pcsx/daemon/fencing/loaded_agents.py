@@ -2,7 +2,8 @@
 
 A fence agent is a program that needs up to a second until it can act. `LoadedAgents` has the first
 ones started as soon as a node is silent. They get their options, and with them the order to switch,
-only from the fencer. Those that are not needed are ended.
+only from the fencer. Bundled agents log in meanwhile, beside the question for the node's power,
+unless `pcmk_action_limit` is 1. Agents that are not needed are ended.
 """
 
 from __future__ import annotations
@@ -11,7 +12,9 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Final
 
 from pcsx.agents import Invocation
+from pcsx.cib.fencing import Device
 from pcsx.daemon.effects import Kill, LoadAgent
+from pcsx.daemon.fencing.device_params import calls_max
 from pcsx.lean import dataclass
 from pcsx.values import Now
 
@@ -39,7 +42,7 @@ class LoadedAgents:
     def __init__(
         self,
         children: Iterator[int],
-        calls: Callable[[str, Now], Iterable[tuple[str, Invocation]]],
+        calls: Callable[[str, Now], Iterable[tuple[Device, Invocation]]],
     ) -> None:
         self._children, self._calls = children, calls
         self._lost: dict[str, int] = {}
@@ -68,8 +71,9 @@ class LoadedAgents:
             for device, call in list(self._calls(target, now))[:FOR_TARGET_MAX]:
                 if len(self._loaded) < AGENTS_MAX:
                     child = next(self._children)
-                    self._loaded[device, target] = _Loaded(child, now.ms + WAIT_MS)
-                    effects.append(LoadAgent(child, call.argv, call.env))
+                    self._loaded[device.id, target] = _Loaded(child, now.ms + WAIT_MS)
+                    login = b"" if calls_max(device) == 1 else call.stdin
+                    effects.append(LoadAgent(child, call.argv, call.env, login))
         return effects
 
     def take(self, device: str, target: str) -> int:

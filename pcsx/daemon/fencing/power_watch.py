@@ -138,7 +138,7 @@ class PowerWatch:
     """Asks the devices of silent nodes for their power, and now and then those of the others.
 
     *devices* returns the devices for a node, *ask* the call by which a device reports the power of
-    a node, or None.
+    a node, or None. *is_in_use* returns whether another part calls a device.
     """
 
     def __init__(
@@ -147,9 +147,10 @@ class PowerWatch:
         devices: Callable[[str], Iterable[Device]],
         ask: Callable[[Device, str], Invocation | None],
         metadata: Callable[[str], AgentDescription | None],
+        is_in_use: Callable[[str], bool],
     ) -> None:
         self._children, self._devices = children, devices
-        self._ask, self._metadata = ask, metadata
+        self._ask, self._metadata, self._is_in_use = ask, metadata, is_in_use
         self._lost: dict[str, int] = {}
         self._well: frozenset[str] = frozenset()
         """The nodes that are well and that this member asks for."""
@@ -183,6 +184,18 @@ class PowerWatch:
     def owns(self, child: int) -> bool:
         """Return whether *child* is a question of this part."""
         return child in self._questions
+
+    def is_idle(self, device: str) -> bool:
+        """Return whether no call of *device* is under way: a slow one may serve one caller only."""
+        is_asked = any(question.device.id == device for question in self._questions.values())
+        return not is_asked and not self._is_in_use(device)
+
+    def usual_ms(self, device: Device, target: str) -> int | None:
+        """Return how long *device* took to report *target*; None if it last did not report *on*."""
+        known = self._known.get((device.id, target))
+        if known is None or known.device != device or known.power is not Power.ON:
+            return None
+        return known.took_ms
 
     def knows(self, target: str) -> bool:
         """Return whether a device has reported the power of the lost node *target*."""
@@ -251,7 +264,7 @@ class PowerWatch:
         """Return by when *question* should have been answered."""
         known = self._known.get((question.device.id, question.target))
         took_ms = known.took_ms if known is not None else None
-        return question.at_ms + (SLOW_MS if took_ms is None else took_ms * 5 // 4 + 300)
+        return question.at_ms + (SLOW_MS if took_ms is None else due_after_ms(took_ms))
 
     # --- the machine ------------------------------------------------------------------------------
 
@@ -313,8 +326,8 @@ class PowerWatch:
         )
 
     def _is_due(self, device: Device, target: str, boot: int, now: Now) -> bool:
-        if any(question.device.id == device.id for question in self._questions.values()):
-            return False  # one question at a time: a slow device may serve one caller only
+        if not self.is_idle(device.id):
+            return False
         if not cuts_power(device, self._metadata(device.id), target):
             return False
         known = self._known.get((device.id, target))
@@ -357,20 +370,28 @@ class PowerWatch:
             del self._questions[child]
         return [Kill(child) for child in ended]
 
+    def seen_off(self, device: Device, target: str, boot: int) -> None:
+        """Take a later report of *device* that *target*, lost in its boot *boot*, is off."""
+        if self._lost.get(target) == boot and self._has_seen_on(device, target, boot):
+            self._answers[device.id, target] = Power.OFF
+
+    def _has_seen_on(self, device: Device, target: str, boot: int) -> bool:
+        known = self._known.get((device.id, target))
+        return known is not None and (known.device, known.on_boot) == (device, boot)
+
     def answered(self, child: int, exit: Exit, now: Now) -> list[WatchEffect]:
         """Take what a device reported."""
         question = self._questions.pop(child)
         device, target, took_ms = question.device, question.target, now.ms - question.at_ms
-        key, power = (device.id, target), _power_in(exit)
-        known = self._known.get(key)
+        key, power = (device.id, target), power_in(exit)
         if question.is_lost:
-            proven = (known.device, known.on_boot) if known is not None else None
-            is_proof = proven == (device, question.boot)
-            if power is Power.OFF and not is_proof:
+            if power is Power.OFF and not self._has_seen_on(device, target, question.boot):
                 power = Power.UNKNOWN
             self._answers[key] = power
             text = f"{target} is silent; its power by {device.id}: {power.value}, {took_ms} ms"
             return [Note("fencer", text)]
+        self.look_soon(now)  # the device is free for the next question
+        known = self._known.get(key)
         before = known if known is not None and known.device == device else None
         on_boot, on_ms = question.boot, now.ms
         usual_ms: int | None = took_ms
@@ -397,7 +418,12 @@ class PowerWatch:
         return []
 
 
-def _power_in(exit: Exit) -> Power:
+def due_after_ms(usual_ms: int) -> int:
+    """Return after how long an answer is late that usually takes *usual_ms*."""
+    return usual_ms * 5 // 4 + 300
+
+
+def power_in(exit: Exit) -> Power:
     """Return the state in an agent's answer to `status`.
 
     Interpreters and shells exit with 2 too, so *off* must also be in the text.

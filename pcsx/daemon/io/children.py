@@ -30,7 +30,7 @@ from typing import Final
 from pcsx.agents.types import Exit, Invocation, Kept, Secret
 from pcsx.daemon.io import started
 from pcsx.daemon.io.evidence import evidence_of
-from pcsx.daemon.io.held_input import WITH_PARENT, HeldInput, waits_for_options
+from pcsx.daemon.io.held_input import WITH_PARENT, HeldInput, is_bundled, waits_for_options
 from pcsx.daemon.io.memory_file import memory_file
 from pcsx.lean import dataclass
 from pcsx.redact import without_values
@@ -40,6 +40,9 @@ TAIL: Final = 64 << 10
 
 GRACE_MS: Final = 2000
 """Time in ms between SIGTERM, at the limit, and SIGKILL."""
+
+LOGOUT_MS: Final = 10_000
+"""Time in ms in which a bundled fence agent that is not needed may finish its login and log out."""
 
 STUCK_MS: Final = 5000
 """Time in ms after SIGKILL until a child that has not ended counts as timed out."""
@@ -113,6 +116,8 @@ class _Child:
     listening: set[int] = field(default_factory=set)
     kept: Kept | None = None
     input: HeldInput | None = None
+    logs_out: bool = False
+    """Whether the program ends its session with a device at SIGTERM, and does nothing else."""
 
 
 class Children:
@@ -144,23 +149,29 @@ class Children:
         self._children: dict[int, _Child] = {}
         self._loaded: dict[int, tuple[Program, _Child]] = {}
         """Agents that wait for their options, each with its program."""
+        self._dropped: dict[int, _Child] = {}
+        """Loaded agents that are not needed and may still log out, by process id."""
         self._null = os.open(os.devnull, os.O_RDWR | os.O_CLOEXEC)
         _keep_to_ourselves()
 
     def __len__(self) -> int:
         return len(self._children)
 
-    def load(self, number: int, program: Program) -> None:
+    def load(self, number: int, program: Program, login: bytes = b"") -> None:
         """Start *program* as child *number*, if it surely waits for the options from `spawn`.
 
-        Its exit is not reported unless `spawn` was called.
+        A bundled agent logs in with the options *login*. The exit is not reported unless `spawn`
+        was called.
         """
         argv, env = program
         if not waits_for_options(argv):
             return
         invocation = Invocation((*WITH_PARENT, *argv), env, b"", 0)
         with contextlib.suppress(OSError, ValueError):  # `spawn` will start it, or report why not
-            self._loaded[number] = program, self._begin(number, invocation, 0, HeldInput())
+            held = HeldInput()
+            if login and is_bundled(argv):
+                held.log_in(login)
+            self._loaded[number] = program, self._begin(number, invocation, 0, held)
 
     def spawn(self, number: int, invocation: Invocation) -> None:
         """Start *invocation* as child *number*. If it cannot start, its exit has the errno."""
@@ -229,23 +240,40 @@ class Children:
         return None
 
     def _drop(self, child: _Child) -> None:
-        """Kill a loaded child, whose input is still open, and do not report its exit."""
+        """End a loaded child, whose input is still open, and do not report its exit."""
+        if child.logs_out:
+            self._dropped[child.pid] = child
+            self._signal(child, signal.SIGTERM)
+            self._again_in(child, LOGOUT_MS, self._discard)
+        else:
+            self._discard(child)
+
+    def _discard(self, child: _Child) -> None:
+        self._dropped.pop(child.pid, None)
         self._signal(child, signal.SIGKILL)
         self._release(child)
         self._reap_later(child.pid)
 
     def kill(self, number: int) -> None:
-        """Kill the process group of child *number*. Its exit is reported afterwards."""
+        """Kill the process group of child *number*. Its exit is reported afterwards.
+
+        A bundled fence agent may log out first, because a BMC has room for few sessions.
+        """
         if number in self._loaded:
             self._drop(self._loaded.pop(number)[1])
         child = self._children.get(number)
-        if child is not None:
-            self._signal(child, signal.SIGKILL)
-            self._again_in(child, self._stuck_ms, self._stuck)
+        if child is None:
+            return
+        if child.logs_out:
+            self._signal(child, signal.SIGTERM)
+            self._again_in(child, LOGOUT_MS, self._grace_over)
+        else:
+            self._grace_over(child)
 
     def close(self) -> None:
         """Kill all children without waiting for them, and report no more exits."""
-        for child in [*self._children.values(), *(child for _, child in self._loaded.values())]:
+        loaded = [child for _, child in self._loaded.values()]
+        for child in [*self._children.values(), *loaded, *self._dropped.values()]:
             self._signal(child, signal.SIGKILL)
             self._release(child)
         if self._null >= 0:
@@ -304,6 +332,7 @@ class Children:
         pidfd = _pidfd(pid)
         outputs = (OutputPipe(out_read), OutputPipe(err_read))
         child = _Child(number, pid, group or pid, pidfd, began_ms, outputs, invocation.hidden)
+        child.logs_out = is_bundled(invocation.argv)
         if held is not None:
             held.begun()
             child.input = held

@@ -3,6 +3,8 @@
 A fence agent reads its options until its input ends. If the input ended because this daemon died,
 the agent would act on its defaults. So the agent itself holds a copy of the writing end: its input
 ends only when the daemon says so, after all options. The kernel kills the agent with the daemon.
+
+A bundled agent gets the options without the action beforehand, and logs in with them.
 """
 
 from __future__ import annotations
@@ -29,13 +31,18 @@ _LIBRARY: Final = re.compile(rb"^from fencing import .*^[^#\n]*\bprocess_input\(
 """An agent that gets its options from the library of the fence-agents package."""
 
 
+def is_bundled(argv: tuple[str, ...]) -> bool:
+    """Return whether *argv* is a bundled fence agent: it can log in early, and logs out."""
+    return argv[-1] in _OWN
+
+
 def waits_for_options(argv: tuple[str, ...]) -> bool:
     """Return whether the fence agent *argv* surely does nothing before its input has ended.
 
     The bundled agents wait, and so do those that use the library of the fence-agents package: what
     they do before they read their options, they also do when they are asked for their metadata.
     """
-    if argv[-1] in _OWN:
+    if is_bundled(argv):
         return True
     if len(argv) > 1:
         return False
@@ -53,6 +60,7 @@ class HeldInput:
     def __init__(self) -> None:
         self._writer, self._reader = socket.socketpair()
         self._writer.setblocking(False)
+        self._login = b""
 
     @property
     def reader(self) -> int:
@@ -68,9 +76,18 @@ class HeldInput:
         """Leave the reading end to the process that was started with it."""
         self._reader.close()
 
+    def log_in(self, options: bytes) -> None:
+        """Have a bundled agent log in with *options*. Call this before the process starts."""
+        if len(options) <= _OPTIONS_MAX:
+            self._login = _login_of(options)
+            self._writer.sendall(self._login)
+
     def give(self, options: bytes) -> bool:
-        """Write *options* and end the input; return False if the process has ended."""
-        if len(options) > _OPTIONS_MAX:
+        """Write *options* and end the input.
+
+        Return False if the process has ended, or has logged in with other options.
+        """
+        if len(options) > _OPTIONS_MAX or self._login not in (b"", _login_of(options)):
             return False
         try:
             if self._writer.send(options) != len(options):
@@ -94,3 +111,9 @@ class HeldInput:
         """Close both ends here."""
         self._reader.close()
         self._writer.close()
+
+
+def _login_of(options: bytes) -> bytes:
+    """Return *options* without the action, and with the zero byte that marks a login."""
+    lines = options.split(b"\n")
+    return b"\n".join(line for line in lines if not line.startswith(b"action=")) + b"\0"

@@ -391,8 +391,8 @@ class World:
                     self._units.spawn(child, invocation)
                 elif not self._doors.call(child, invocation):
                     self._children.spawn(child, invocation)
-            case out.LoadAgent(child, argv, env):
-                self._children.load(child, (argv, env))
+            case out.LoadAgent(child, argv, env, login):
+                self._children.load(child, (argv, env), login)
             case out.Kill(child):
                 if not (self._units.kill(child) or self._doors.kill(child)):
                     self._children.kill(child)

@@ -28,6 +28,8 @@ class FakeBmc:
         """Whether it answers questions about its machine with an error."""
         self.sessions: set[str] = set()
         self.opened = self.refused = 0
+        self.reads = 0
+        """How often the state of its machine was read."""
         self.lock = threading.Lock()
         key, certificate = place / "bmc.key", place / "bmc.crt"
         subprocess.run(
@@ -112,6 +114,7 @@ class _Handler(BaseHTTPRequestHandler):
         }
         if path != ROOT and not self._may():
             return
+        self.bmc.reads += path == SYSTEM
         if path == SYSTEM and self.bmc.broken:
             self._reply(500, {"error": {"message": "out of order"}})
         else:

@@ -43,6 +43,14 @@ def test_silent_node_is_fenced_by_the_agent_that_was_loaded():
     assert rig.killed == []
 
 
+def test_agent_logs_in_early_unless_the_device_takes_one_call_at_a_time():
+    for limit, logs_in in (("", True), ("2", True), ("-1", True), ("1", False)):
+        rig = Early(device("d", ip="1.2.3.4", pcmk_action_limit=limit))
+        rig.lose("b")
+        [load] = [effect for effect in rig.effects if isinstance(effect, LoadAgent)]
+        assert (b"ip=1.2.3.4" in load.login) == logs_in
+
+
 def test_second_try_is_another_process():
     rig = Early(device("d"))
     [child] = rig.lose("b")
