@@ -104,27 +104,23 @@ class Fences:
         """Return whether another member may be fencing *target*, for this or an earlier case.
 
         A member that is back in the view may have had an order from before it was lost. Its first
-        status says so. Cases of the solo rule have numbers below zero and wait for no other node.
+        status says so. Cases of the solo rule, with numbers below zero, do not wait for the
+        target's status, but for that of members without a vote.
         """
-        if case < 0:
-            return False
-        if not self._cluster_state.all_heard:
+        cluster_state = self._cluster_state
+        if case >= 0 and not cluster_state.all_heard:
             return True
-        node, node_states = (
-            self._cluster_state.config.named(target),
-            self._cluster_state.node_table.nodes,
-        )
-        cases = (
-            node_states[id].fencing
-            for id in self._cluster_state.members
-            if id != self._cluster_state.me
-        )
-        known = [
-            self._cluster_state.ledger.fencings.get(number)
-            for numbers in cases
-            for number in numbers
-        ]
-        return any(each and node and each.target == node.id for each in known)
+        node = cluster_state.id_of(target)
+        for id in cluster_state.members:
+            if id == cluster_state.me or (case < 0 and id == node):
+                continue
+            reported = cluster_state.node_table.nodes.get(id)
+            if reported is None or not reported.present:
+                return True
+            known = map(cluster_state.ledger.fencings.get, reported.fencing)
+            if any(each is not None and each.target == node for each in known):
+                return True
+        return False
 
     def withdraw(self, case: int, now: Now) -> list[Effect]:
         """Cancel *case*, unless its agent was already told to switch."""
