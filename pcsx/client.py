@@ -61,6 +61,8 @@ class Client:
         self._next = 1
         self._read = bytearray()
         """The incomplete message that has been received so far."""
+        self._needed = 0
+        """How many bytes that message has at least."""
         self._here: deque[dict[str, Any]] = deque()
         """Complete messages that are not processed yet; one read may receive several."""
         try:
@@ -186,15 +188,19 @@ class Client:
 
     def take_arrived(self) -> None:
         """Read the data that has arrived, up to 64 KiB, without waiting; see `waiting`."""
+        self._here += map(decoded, self.arrived())
+
+    def arrived(self) -> list[bytes]:
+        """Like `take_arrived`, but return the complete messages instead, not `decoded`."""
         if self._socket.gettimeout() is None:
             self._socket.settimeout(self._timeout_s)  # with a timeout, the socket does not block
         try:
             part = os.read(self._socket.fileno(), _READ)
         except BlockingIOError:
-            return
+            return []
         except ConnectionResetError:
             part = b""
-        self._add(part)
+        return self._complete(part)
 
     def receive(self, what: str, timeout_s: float | None = None) -> dict[str, Any]:
         """Return the next message, to whatever request; *what* names the request in errors."""
@@ -219,32 +225,38 @@ class Client:
                 part = self._socket.recv(_READ)
             except ConnectionResetError:
                 part = b""
-            self._add(part)
+            self._here += map(decoded, self._complete(part))
 
-    def _add(self, part: bytes) -> None:
-        """Add the received *part*, and extract the complete messages."""
+    def _complete(self, part: bytes) -> list[bytes]:
+        """Add the received *part*, and return the messages that are complete."""
         if not part:
             raise NoCluster(
                 "the pcsx daemon closed the connection", "The log shows why: journalctl -u pcsx"
             )
-        read: bytes | bytearray = part
         if self._read:
             self._read += part
-            read = self._read
-        at = 0
-        while len(read) - at >= HEADER.size:
-            (length,) = HEADER.unpack_from(read, at)
+            if len(self._read) < self._needed:
+                return []
+            part = bytes(self._read)
+            self._read.clear()
+        bodies, at, size, head = [], 0, len(part), HEADER.size
+        while at < size:
+            length = HEADER.unpack_from(part, at)[0] if size - at >= head else 0
             assert length <= MAX_MESSAGE, length
-            end = at + HEADER.size + length
-            if end > len(read):
+            end = at + head + length
+            if end > size:
+                self._read += part[at:]
+                self._needed = end - at
                 break
-            body = bytes(read[at + HEADER.size : end])
-            self._here.append(json.loads(body) if is_json(body) else read_reply(body))
+            bodies.append(part[at + head : end])
             at = end
-        if read is part:
-            self._read += part[at:]
-        else:
-            del self._read[:at]
+        return bodies
+
+
+def decoded(body: bytes) -> dict[str, Any]:
+    """Return the daemon's message *body* in the form of JSON."""
+    message: dict[str, Any] = json.loads(body) if is_json(body) else read_reply(body)
+    return message
 
 
 # --- services for applications --------------------------------------------------------------------

@@ -85,6 +85,15 @@ def pack_reply(id: int, reply: dict[str, Any] | Arrived | Placed) -> bytes:
     return _FULL_PLACED_HEAD + _PLACED_ALL.pack(_PLACED, id, reply.epoch, reply.place)
 
 
+def read_arrived(body: bytes) -> tuple[str, int, bytes] | None:
+    """Return the sender's node and key, and the payload; None if *body* is another reply."""
+    if body[0] != _ARRIVED:
+        return None
+    _, _, key, _, length = _ARRIVED_HEAD.unpack_from(body)
+    start = _ARRIVED_HEAD.size + length
+    return body[_ARRIVED_HEAD.size : start].decode(), key, body[start:]
+
+
 def read_reply(body: bytes) -> dict[str, Any]:
     """Return the reply in *body* in the form that JSON replies have; it is not validated."""
     if body[0] == _PLACED:

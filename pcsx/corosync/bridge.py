@@ -16,12 +16,12 @@ import pwd
 import signal
 import sys
 import time
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from pathlib import Path
 from typing import Any, Final
 
-from pcsx.client import Client, Stream, payload_of, watch_quorum
+from pcsx.client import Client, Stream, decoded, watch_quorum
 from pcsx.corosync import libqb, state_file
 from pcsx.corosync.cfg import CfgService
 from pcsx.corosync.cmap import CmapService
@@ -42,7 +42,7 @@ from pcsx.corosync.quorum import QuorumService, VotequorumService
 from pcsx.corosync.service import CallDaemon, CorosyncService, SendAnswer, SendEvent, ServiceEffect
 from pcsx.corosync.wire import HEAD, CsError, Invalid, answer, number
 from pcsx.errors import PcsxError
-from pcsx.group_wire import NO_ANSWER, pack_send
+from pcsx.group_wire import NO_ANSWER, pack_send, read_arrived
 from pcsx.priority import be_prompt
 from pcsx.protocol import (
     FenceHistory,
@@ -91,16 +91,14 @@ class Members(Stream):
             self._gets_data = on
             self.client.send(GroupJoin(DATA_GROUP) if on else GroupLeave(DATA_GROUP))
 
-    def here(self) -> Iterator[dict[str, Any]]:
-        """Yield the lines that have arrived: messages, members of `GROUP`, and views."""
-        self.client.take_arrived()
-        while self.client.waiting:
-            message = self.client.receive(self._what)
-            line = message.get("progress")
-            if line is not None and (message["id"] == self._id or "message" in line):
-                yield line
-            else:
-                self.other(message)
+    def line_in(self, body: bytes) -> dict[str, Any] | None:
+        """Return the members of `GROUP` or the view in the daemon's message *body*, or None."""
+        message = decoded(body)
+        if message["id"] == self._id and "progress" in message:
+            line: dict[str, Any] = message["progress"]
+            return line
+        self.other(message)
+        return None
 
     def send_all(self, messages: Sequence[bytes]) -> None:
         """Send *messages* in one write, because each write wakes the daemon.
@@ -276,21 +274,21 @@ class Bridge:
         self._tell_facts()
 
     def _read_members(self) -> None:
-        assert self._members is not None
+        members, groups = self._members, self._groups
+        assert members is not None
         try:
-            for line in self._members.here():
-                self._take(line)
+            for body in members.client.arrived():
+                if (arrived := read_arrived(body)) is not None:
+                    name, key, payload = arrived
+                    node = self._ids.get(name, 0)
+                    members.under_way -= node == groups.me
+                    self._told(groups.receive((node, key), payload))
+                elif (line := members.line_in(body)) is not None:
+                    self._take(line)
         except PcsxError:
             self._disconnect()
 
     def _take(self, line: dict[str, Any]) -> None:
-        if "message" in line:
-            sender = line["from"]
-            bridge = self._ids.get(sender["node"], 0), sender["key"]
-            if bridge[0] == self._groups.me and self._members is not None:
-                self._members.under_way -= 1
-            self._told(self._groups.receive(bridge, payload_of(line)))
-            return
         if "view" in line:
             epoch, coordinator = line["view"]
             self._ids = {name: int(id) for name, id in line["nodes"].items()}
@@ -315,9 +313,7 @@ class Bridge:
         """Carry out the effects of the process groups, and send events to programs."""
         for effect in effects:
             if effect.__class__ is Delivered:  # by far the most frequent, and patterns are slow
-                send = self._servers["cpg"].event
-                for event in self._cpg.delivered(effect):
-                    send(event.connection, event.message)
+                self._cpg.deliver(effect, self._servers["cpg"].event)
                 continue
             match effect:
                 case SendToBridges(message):
@@ -332,21 +328,21 @@ class Bridge:
 
     def _send_on(self) -> None:
         """Send waiting messages while the ring has room; pause the programs if too many wait."""
-        if self._members is not None and (self._outgoing or not self._members.under_way):
-            self._members.get_data(on=self._cpg.is_used)
-        if self._members is not None and self._outgoing:
-            room = max(0, UNDER_WAY_MAX - self._members.under_way)
-            if now := self._outgoing[:room]:
-                del self._outgoing[:room]
-                self._members.send_all(now)
-        if "cpg" in self._servers:
-            self._servers["cpg"].pause(on=len(self._outgoing) > UNDER_WAY_MAX)
+        members, outgoing = self._members, self._outgoing
+        if members is not None and (outgoing or not members.under_way):
+            members.get_data(on=self._cpg.is_used)
+            if now := outgoing[: max(0, UNDER_WAY_MAX - members.under_way)]:
+                del outgoing[: len(now)]
+                members.send_all(now)
+        if self._servers:
+            self._servers["cpg"].pause(on=len(outgoing) > UNDER_WAY_MAX)
 
     def _perform(self, name: str, effects: Iterable[ServiceEffect]) -> None:
         for effect in effects:
+            if effect.__class__ is SendToBridges:
+                self._outgoing.append(effect.message)
+                continue
             match effect:
-                case SendToBridges():
-                    self._outgoing.append(effect.message)
                 case SendAnswer(connection, message):
                     self._servers[name].answer(connection, message)
                 case SendEvent(connection, message):

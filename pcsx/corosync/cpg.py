@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import struct
-from collections.abc import Iterable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from typing import Final
 
 from pcsx.corosync.processes import (
@@ -35,6 +35,7 @@ WHOLE_MAX: Final = 900 << 10
 """Longest message in one event, in bytes; longer ones are sent in parts."""
 _PART: Final = 512 << 10
 _MEMBERS_SIZE: Final = 9248
+_OK: Final = int(CsError.OK)
 _SEND: Final = struct.pack("<i", 2)
 """How a request to send a message begins."""
 _DELIVER: Final = struct.Struct("<i4xi4xi4xI4x128sI4xI4xI4x")
@@ -62,7 +63,10 @@ class CpgService:
     @property
     def is_used(self) -> bool:
         """Return whether a program of this node is in a group, joins one or leaves one."""
-        return any(client.group is not None for client in self._connections.values())
+        for client in self._connections.values():  # noqa: SIM110 (a generator is slow)
+            if client.group is not None:
+                return True
+        return False
 
     def opened(self, connection: int, pid: int) -> list[ServiceEffect]:
         """Accept a new connection of the process *pid*."""
@@ -181,23 +185,19 @@ class CpgService:
             case MembersChanged(group, members, joined, left, reason):
                 event = _changed(group, members, joined, left, reason)
                 return self._of_change(effect, event)
-            case Delivered():
-                return [*self.delivered(effect)]
             case Activated(configuration):
                 event = _ring(configuration)
                 return [SendEvent(id, event) for id in self._connections]
         return []
 
-    def delivered(self, message: Delivered) -> list[SendEvent]:
-        """Return the events that bring *message* to the members on this node."""
-        effects = []
+    def deliver(self, message: Delivered, send: Callable[[int, bytes], None]) -> None:
+        """Call *send* with each connection and event that bring *message* to a member here."""
         events: list[bytes] = []
-        for id, client in self._connections.items():
+        for id, client in tuple(self._connections.items()):  # *send* may close a connection
             if client.group == message.group and client.joined:
                 events = events or _messages(message.group, message.sender, message.payload)
                 for event in events:
-                    effects.append(SendEvent(id, event))
-        return effects
+                    send(id, event)
 
     def _of_change(self, change: MembersChanged, event: bytes) -> list[ServiceEffect]:
         effects: list[ServiceEffect] = []
@@ -234,7 +234,7 @@ def _messages(group: bytes, sender: Member, payload: bytes) -> list[bytes]:
     size = len(payload)
     if size <= WHOLE_MAX:
         length = _DELIVER.size + size
-        head = _DELIVER.pack(5, length, CsError.OK, len(group), group, size, *sender)
+        head = _DELIVER.pack(5, length, _OK, len(group), group, size, sender[0], sender[1])
         return [head + payload]
     name, events = pack_name(group), []
     for at in range(0, len(payload), _PART):

@@ -38,13 +38,8 @@ class ProcessChange(IntEnum):
     PROCESS_DIED = 5
 
 
-class _Kind(IntEnum):
-    SYNC = 1
-    JOINED = 2
-    LEFT = 3
-    DATA = 4
-    KILL = 5
-    PART = 6
+# The kinds of message. They are not an enum, whose members are slow to get.
+_SYNC, _JOINED, _LEFT, _DATA, _KILL, _PART = range(1, 7)
 
 
 def is_for_members(message: bytes) -> bool:
@@ -52,7 +47,7 @@ def is_for_members(message: bytes) -> bool:
 
     Parts of a long message are for all, because a process may join a group between them.
     """
-    return message[0] == _Kind.DATA
+    return message[0] == _DATA
 
 
 BridgeId = tuple[int, int]
@@ -137,7 +132,7 @@ class ProcessGroups:
         """The last `SYNC` of each bridge: the configuration's identifier and its processes."""
         self._announced: set[tuple[bytes, int]] = set()
         """Processes of this node for which `JOINED` was sent, but no `LEFT` yet."""
-        self._waiting: list[tuple[_Kind, bytes]] = []
+        self._waiting: list[tuple[int, bytes]] = []
         """Messages that are kept for the next configuration."""
         self._parts: dict[tuple[BridgeId, bytes, int], bytearray] = {}
 
@@ -150,35 +145,35 @@ class ProcessGroups:
 
     def join(self, group: bytes, pid: int) -> list[ProcessEffect]:
         """Have the process *pid* of this node join *group*."""
-        return self._send(_Kind.JOINED, _process(group, pid))
+        return self._send(_JOINED, _process(group, pid))
 
     def leave(self, group: bytes, pid: int, *, died: bool) -> list[ProcessEffect]:
         """Remove the process *pid* from *group*, because it left or (*died*) has ended."""
         reason = ProcessChange.PROCESS_DIED if died else ProcessChange.LEAVE
-        return self._send(_Kind.LEFT, _process(group, pid, reason))
+        return self._send(_LEFT, _process(group, pid, reason))
 
     def send(self, group: bytes, pid: int, payload: bytes) -> list[ProcessEffect]:
         """Send *payload* from the process *pid* to all members of *group*."""
         if len(payload) <= PART_MAX:
-            return self._send(_Kind.DATA, _process(group, pid) + payload)
+            return self._send(_DATA, _process(group, pid) + payload)
         effects: list[ProcessEffect] = []
         parts = [payload[at : at + PART_MAX] for at in range(0, len(payload), PART_MAX)]
         for index, part in enumerate(parts, 1):
-            effects += self._send(_Kind.PART, _process(group, pid, index < len(parts)) + part)
+            effects += self._send(_PART, _process(group, pid, index < len(parts)) + part)
         return effects
 
     def kill(self, node: int, reason: str) -> list[ProcessEffect]:
         """Ask the bridge of *node* to remove that node from the cluster, for *reason*."""
         text = struct.pack("<I", node) + reason.encode()[:200]
-        return [SendToBridges(_HEAD.pack(_Kind.KILL, bytes(8)) + text)]
+        return [SendToBridges(_HEAD.pack(_KILL, bytes(8)) + text)]
 
-    def _send(self, kind: _Kind, body: bytes) -> list[ProcessEffect]:
+    def _send(self, kind: int, body: bytes) -> list[ProcessEffect]:
         if not self.settled:
             self._waiting.append((kind, body))
             return []
-        if kind is _Kind.JOINED or kind is _Kind.LEFT:
+        if kind in (_JOINED, _LEFT):
             group, pid, _, _ = _read_process(body)
-            change = self._announced.add if kind is _Kind.JOINED else self._announced.discard
+            change = self._announced.add if kind == _JOINED else self._announced.discard
             change((group, pid))
         return [SendToBridges(_HEAD.pack(kind, self._digest) + body)]
 
@@ -201,7 +196,7 @@ class ProcessGroups:
         for bridge in self._syncs.keys() - here:
             del self._syncs[bridge]
         listed = b"".join(_process(group, pid) for group, pid in sorted(self._announced))
-        return [SendToBridges(_HEAD.pack(_Kind.SYNC, configuration.digest) + listed)]
+        return [SendToBridges(_HEAD.pack(_SYNC, configuration.digest) + listed)]
 
     def disconnect(self) -> None:
         """Drop what is known of the other bridges: messages were missed, so all count as new."""
@@ -211,11 +206,11 @@ class ProcessGroups:
     def receive(self, bridge: BridgeId, message: bytes) -> list[ProcessEffect]:
         """Handle a *message* of *bridge*; all nodes handle the messages in the same order."""
         kind = message[0]
-        if kind == _Kind.SYNC:
+        if kind == _SYNC:
             _, digest = _HEAD.unpack_from(message)
             self._syncs[bridge] = digest, tuple(_listed(message[_HEAD.size :]))
             return self._activate()
-        if kind == _Kind.KILL:
+        if kind == _KILL:
             (node,) = struct.unpack_from("<I", message, _HEAD.size)
             reason = message[_HEAD.size + 4 :].decode(errors="replace")
             return [KillNode(reason)] if node == self.me else []
@@ -225,15 +220,15 @@ class ProcessGroups:
         end = _PROCESS_HEAD.size + length
         group, member = message[_PROCESS_HEAD.size : end], (bridge[0], pid)
         is_member = member in self.groups.get(group, ())
-        if kind == _Kind.JOINED:
+        if kind == _JOINED:
             joins = not is_member
             return [self._change(group, {member}, set(), ProcessChange.JOIN)] if joins else []
         if not is_member:
             return []
-        if kind == _Kind.LEFT:
+        if kind == _LEFT:
             return [self._change(group, set(), {member}, ProcessChange(detail))]
         payload = message[end:]
-        if kind == _Kind.PART:
+        if kind == _PART:
             parts = self._parts.pop((bridge, group, pid), bytearray())
             parts += payload
             if detail:  # more parts follow

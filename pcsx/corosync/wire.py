@@ -18,6 +18,7 @@ KEY_MAX: Final = 255
 
 _ANSWER: Final = struct.Struct("<i4xi4xi4x")
 _NAME: Final = struct.Struct("<I4x128s")
+_ONE: Final = {kind: struct.Struct(f"<{kind}") for kind in "bBhHiIqQ"}
 _KEY: Final = struct.Struct("<H6x256s")
 
 
@@ -59,7 +60,11 @@ def numbers(data: bytes, at: int, count: int = 1, kind: str = "I") -> tuple[int,
 
 def number(data: bytes, at: int, kind: str = "I") -> int:
     """Return the number at offset *at*; *kind* is its `struct` format."""
-    return numbers(data, at, 1, kind)[0]
+    try:
+        found: int = _ONE[kind].unpack_from(data, at)[0]
+    except struct.error as error:
+        raise Invalid(str(error)) from None
+    return found
 
 
 def read_name(data: bytes, at: int) -> bytes:

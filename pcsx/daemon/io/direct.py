@@ -19,11 +19,14 @@ BUDGET: Final = 64
 
 
 class DirectSockets:
-    """Carries the packets of `DirectPath`. *feed* gets each message that arrives."""
+    """Carries the packets of `DirectPath`. *feed* gets each message that arrives.
 
-    def __init__(self, feed: Callable[[FromHeart], None]) -> None:
+    *then* is called after the messages that have arrived together.
+    """
+
+    def __init__(self, feed: Callable[[FromHeart], None], then: Callable[[], None]) -> None:
         self.path = DirectPath()
-        self._feed = feed
+        self._feed, self._then = feed, then
         self._links: dict[int, socket.socket] = {}
         self._unsent: list[SendDatagram] = []
 
@@ -70,3 +73,4 @@ class DirectSockets:
             message = self.path.receive(link, data, now_ms)
             if message is not None:
                 self._feed(FromHeart(message))
+        self._then()

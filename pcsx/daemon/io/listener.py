@@ -23,6 +23,7 @@ from pcsx.ring.port import Priority
 
 _CREDENTIALS: Final = struct.Struct("3i")
 MAX_CLIENTS: Final = 256
+READ_MAX: Final = 256 << 10
 MAX_UNSENT: Final = 96 << 20
 """Most bytes of unread answers. A client with more is disconnected."""
 LOOK_UP_S: Final = 60
@@ -38,13 +39,20 @@ class Listener:
         group: str,
         feed: Callable[[Requested | ClientGone], None],
         needs_groups: Callable[[], bool] = lambda: True,
+        hurry: Callable[[Requested], None] | None = None,
     ) -> None:
-        """Prepare to listen at *path*. *needs_groups* returns whether ACLs are on."""
+        """Prepare to listen at *path*. *needs_groups* returns whether ACLs are on.
+
+        *hurry* gets a message to a group in place of *feed*, if nothing follows it.
+        """
+        self.hurry = hurry or feed
         self._path, self._group, self._feed = path, group, feed
         self.needs_groups = needs_groups
         self._clients: dict[int, _Connection] = {}
         self._answered: list[_Connection] = []
         """Connections with answers that the next `flush` sends."""
+        self.buffer = memoryview(bytearray(READ_MAX))
+        """All connections read into this. asyncio would allocate as much for each read."""
         self._next = 1
         self._refuses = False
         """Whether a client was refused since the last one disconnected."""
@@ -153,7 +161,7 @@ class Listener:
         self._feed(ClientGone(client))
 
 
-class _Connection(asyncio.Protocol):
+class _Connection(asyncio.BufferedProtocol):
     """A client's connection: reads requests and writes answers.
 
     It uses callbacks, because a task would wake the loop twice for each message.
@@ -202,11 +210,17 @@ class _Connection(asyncio.Protocol):
             return
         self._caller = caller
         if self._read:
-            self.data_received(b"")
+            self._received(b"")
         if self._is_lost:
             self._leave()
 
-    def data_received(self, data: bytes) -> None:
+    def get_buffer(self, _hint: int) -> memoryview:
+        return self._listener.buffer
+
+    def buffer_updated(self, size: int) -> None:
+        self._received(bytes(self._listener.buffer[:size]))
+
+    def _received(self, data: bytes) -> None:
         if self._caller is None:
             self._read += data
             if not self._client or len(self._read) > HEADER.size + MAX_MESSAGE:
@@ -249,7 +263,8 @@ class _Connection(asyncio.Protocol):
                 self._listener.asked(Requested(self._client, message.pop("id"), message, caller))
             else:
                 id, request = read_send(body)
-                self._listener.asked(Requested(self._client, id, request, caller))
+                take = self._listener.hurry if at == len(read) else self._listener.asked
+                take(Requested(self._client, id, request, caller))
         return at
 
     def connection_lost(self, _fault: Exception | None) -> None:

@@ -108,6 +108,8 @@ class World:
         self._writing = False
         self._now = read_now()
         self._said_ms = 0
+        self._has_said = False
+        """Whether frames were queued for the heart since the last flush."""
         self._persists: list[Persist] = []
         """Items for the disk at the end of the turn. Its thread would otherwise delay messages."""
         self._load_ms = 0
@@ -115,8 +117,9 @@ class World:
         self._groups = (group_begins, group_ends)
         self._planner = Planner(planner, self.feed, self._idle_situation)
         self._listener = Listener(
-            settings.socket_path, settings.group, self._feed_asked, self._needs_groups
-        )
+            settings.socket_path, settings.group, self._feed_asked, self._needs_groups,
+            self._take_asked,
+        )  # fmt: skip
         self._streams = Streams(self.feed)
         pipes = Path(settings.run_dir, PLACE)
         self._doors = ContainerDoors(
@@ -129,7 +132,7 @@ class World:
         self._place = asyncio.Lock()
         """Lock for changes of the stored state, so that they happen in order."""
         self._queue: deque[events.Event] = deque()
-        self._direct = DirectSockets(self.feed)
+        self._direct = DirectSockets(self._queue.append, self._turn)
         self._asked: deque[events.Event] = deque()
         """Requests of clients. They wait for all other events, and so never delay the ring."""
         self._refusing = False
@@ -158,6 +161,14 @@ class World:
         """Pass *event* to the node in this turn, because the loop woke for it."""
         self._queue.append(event)
         self._turn()
+
+    def _take_asked(self, event: events.Requested) -> None:
+        """Pass a client's request to the node in this turn, unless others wait before it."""
+        if self._asked:
+            self._feed_asked(event)
+        else:
+            self._asked.append(event)
+            self._turn()
 
     def _feed_asked(self, event: events.Requested | events.ClientGone) -> None:
         """Queue a client's request, or refuse it if too many wait."""
@@ -302,8 +313,10 @@ class World:
                 event = self._queue.popleft() if self._queue else self._asked.popleft()
                 more = bool(self._queue or self._asked)
                 self._perform_all(node.step(event, now, more=more))
-                now = self._read_now()
+                if more:
+                    now = self._read_now()
             self._let_go()  # first, because other nodes and clients wait for these messages
+            now = self._read_now()
             self._due_ms = node.deadline_ms
         else:
             self._let_go()
@@ -335,7 +348,8 @@ class World:
         """Send all queued answers and frames, then pass the queued items to the disk."""
         self._direct.flush()
         self._listener.flush()  # before the heart, which takes this core as soon as it gets a frame
-        self._flush()
+        if self._has_said:
+            self._flush()
         if self._persists:
             self._persist()
 
@@ -467,11 +481,12 @@ class World:
 
     def _say(self, frame: ToHeart) -> None:
         """Queue *frame* for the heart until the end of the turn."""
-        self._said_ms = boottime_ms()
+        self._said_ms, self._has_said = boottime_ms(), True
         if not self._heart.put(frame):
             log("world", "a frame for the heart did not fit and was dropped", Priority.WARNING)
 
     def _flush(self) -> None:
+        self._has_said = False
         self._heart.flush()
         self._mind_writing()
 

@@ -91,12 +91,18 @@ class GroupService(Service):
         return self._told(self.table.view_changed(nodes))
 
     def hear(self, sender: int, message: Any, place: int) -> list[Effect]:
-        """Apply a change of the members, or pass a message to them."""
-        effects = self._told(self.table.hear(sender, message))
-        if message.__class__ is Sent and sender == self._place.me:
-            answer = self._place.delivered(sender, message.ticket)
-            if answer is not None:
-                effects += answer(Placed(self._place.epoch, place), True)
+        """Apply a change of the members."""
+        return self._told(self.table.hear(sender, message))
+
+    def deliver(self, sender: int, message: Sent, place: int) -> list[Effect]:
+        """Pass *message* to the members of its group, if its sender is one."""
+        effects: list[Effect] = []
+        process = self.table.member(message.group, sender, message.key)
+        if process is not None:
+            line = Arrived(self._place.name_of(sender), process.key, process.pid, message.payload)
+            effects = self._tell(message.group, line)
+        if sender == self._place.me and (answer := self._place.delivered(sender, message.ticket)):
+            effects += answer(Placed(self._place.epoch, place), True)
         return effects
 
     def gone(self, client: Process) -> list[Effect]:
@@ -160,31 +166,24 @@ class GroupService(Service):
         ticket = self._place.wait(answer)
         return self._place.say(Sent(said.group, process.key, said.message, ticket), said.safe)
 
-    def _told(self, pending: list[groups.GroupsEffect]) -> list[Effect]:
-        """Report *pending* changes and messages to the clients in each group."""
-        effects: list[Effect] = []
-        for effect in pending:
-            line: Any = None
-            for key, client in self._clients.items():
-                answer = client.groups.get(effect.group)
-                # A client receives nothing from before it joined.
-                if answer is None or not self.table.member(effect.group, self._place.me, key):
-                    continue
-                if line is None:
-                    line = self._line(effect)
-                effects += answer(line, False)
+    def _told(self, changes: list[groups.GroupChanged]) -> list[Effect]:
+        """Report *changes* to the clients in each group."""
+        person, effects = self._place.person, list[Effect]()
+        for change in changes:
+            line = {
+                "members": [person(each) for each in change.members],
+                "joined": [person(each) for each in change.joined],
+                "left": [person(each) for each in change.left],
+                "reason": change.reason.name.lower(),
+            }
+            effects += self._tell(change.group, {"progress": line})
         return effects
 
-    def _line(self, effect: groups.GroupsEffect) -> Arrived | dict[str, Any]:
-        """Return the line that clients get for *effect*."""
-        place = self._place
-        if isinstance(effect, groups.GroupMessage):
-            process = effect.process
-            return Arrived(place.name_of(process.node), process.key, process.pid, effect.payload)
-        line = {
-            "members": [place.person(each) for each in effect.members],
-            "joined": [place.person(each) for each in effect.joined],
-            "left": [place.person(each) for each in effect.left],
-            "reason": effect.reason.name.lower(),
-        }
-        return {"progress": line}
+    def _tell(self, group: str, line: Arrived | dict[str, Any]) -> list[Effect]:
+        """Send *line* to the clients in *group*. A client gets nothing from before it joined."""
+        effects: list[Effect] = []
+        for key, client in self._clients.items():
+            answer = client.groups.get(group)
+            if answer is not None and self.table.member(group, self._place.me, key) is not None:
+                effects += answer(line, False)
+        return effects

@@ -22,11 +22,11 @@ from pcsx.ring.codec import Malformed
 from pcsx.ring.services import store
 from pcsx.ring.services.service_messages import (
     Process,
-    Sent,
     ServiceCodec,
     ServiceState,
     group_of,
     is_sent,
+    read_sent,
 )
 from pcsx.ring.transport.frames import Boot
 
@@ -67,7 +67,6 @@ class Services:
         self._listeners: dict[type, tuple[Service, ...]] = {
             message: (each,) for each in self._all for message in each.MESSAGES.values()
         }
-        self._listeners[Sent] = (self.groups,)
         self._listeners[ServiceState] = first
         self._quorum: dict[str, Any] = {}
         self._clients: dict[int, Process] = {}
@@ -115,9 +114,10 @@ class Services:
 
     def receive(self, sender: int, data: bytes, place: int) -> list[Effect]:
         """Handle an ordered message, delivered at *place* in the view's order."""
-        if is_sent(data) and sender != self._place.me and not self.groups.is_used:
-            return []  # nobody here wants the messages of groups
         try:
+            if is_sent(data):
+                is_wanted = sender == self._place.me or self.groups.is_used
+                return self.groups.deliver(sender, read_sent(data), place) if is_wanted else []
             message = CODEC.decode(data)
         except Malformed as error:
             return [port.Note("services", f"a message of node {sender} is not valid: {error}")]

@@ -11,7 +11,7 @@ from enum import IntEnum
 from typing import Final
 
 from pcsx.lean import dataclass
-from pcsx.ring.services.service_messages import Entered, Exited, Process, Sent, ServiceState
+from pcsx.ring.services.service_messages import Entered, Exited, Process, ServiceState
 
 NAME_MAX: Final = 128
 """Largest size of a group's name in bytes."""
@@ -39,18 +39,6 @@ class GroupChanged:
     joined: tuple[Process, ...]
     left: tuple[Process, ...]
     reason: GroupChangeReason
-
-
-@dataclass(frozen=True, slots=True)
-class GroupMessage:
-    """*process*, a member, sent *payload* to *group*."""
-
-    group: str
-    process: Process
-    payload: bytes
-
-
-GroupsEffect = GroupChanged | GroupMessage
 
 
 class Groups:
@@ -97,20 +85,17 @@ class Groups:
             if process.node == node
         )
 
-    def view_changed(self, nodes: Collection[int]) -> list[GroupsEffect]:
+    def view_changed(self, nodes: Collection[int]) -> list[GroupChanged]:
         """Drop the processes of nodes outside *nodes*: one change for each group that lost some."""
-        effects: list[GroupsEffect] = []
+        effects: list[GroupChanged] = []
         for group in self.names:
             lost = [process for process in self.members(group) if process.node not in nodes]
             if lost:
                 effects.append(self._change(group, (), lost, GroupChangeReason.NODEDOWN))
         return effects
 
-    def hear(self, sender: int, word: Entered | Exited | Sent | ServiceState) -> list[GroupsEffect]:
+    def hear(self, sender: int, word: Entered | Exited | ServiceState) -> list[GroupChanged]:
         """Handle an ordered message. A node can speak only for its own processes."""
-        if isinstance(word, Sent):
-            member = self.member(word.group, sender, word.key)
-            return [GroupMessage(word.group, member, word.payload)] if member is not None else []
         match word:
             case ServiceState(groups=groups):
                 return self._replace_state(sender, groups)
@@ -126,9 +111,9 @@ class Groups:
 
     def _replace_state(
         self, sender: int, reported: tuple[tuple[str, Process], ...]
-    ) -> list[GroupsEffect]:
+    ) -> list[GroupChanged]:
         """Replace the processes of *sender* by those that it reports."""
-        effects: list[GroupsEffect] = []
+        effects: list[GroupChanged] = []
         own = {(group, process) for group, process in reported if process.node == sender}
         known = set(self.of_node(sender))
         for group in sorted({group for group, _ in own ^ known}):

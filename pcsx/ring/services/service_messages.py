@@ -156,10 +156,11 @@ class ServiceCodec(Codec[Any]):
 
     def decode(self, data: bytes) -> Any:
         """Return the message in *data*, or raise `codec.Malformed`."""
-        return _sent(data) if is_sent(data) else super().decode(data)
+        return read_sent(data) if is_sent(data) else super().decode(data)
 
 
-def _sent(data: bytes) -> Sent:
+def read_sent(data: bytes) -> Sent:
+    """Return the `Sent` in *data*, or raise `codec.Malformed`."""
     try:
         _, key, ticket, length = _SENT_HEAD.unpack_from(data)
         end = _SENT_HEAD.size + length

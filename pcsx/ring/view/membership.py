@@ -25,7 +25,6 @@ from pcsx.ring.messages import (
     Join,
     LogState,
     Message,
-    Nack,
     Ordered,
     OrderMessage,
     Prepare,
@@ -258,15 +257,14 @@ class Views:
                 order.store(message)
                 self._report_complete()
             return
-        match message:
-            case Data():
-                order.on_data(sender, message, now.ms)
-            case Ordered():
-                order.on_ordered(message, now.ms)
-            case OrderAck():
-                order.on_ack(sender, message, now.ms)
-            case Nack():
-                order.on_nack(sender, message)
+        if isinstance(message, Ordered):  # patterns are slow
+            order.on_ordered(message, now.ms)
+        elif isinstance(message, Data):
+            order.on_data(sender, message, now.ms)
+        elif isinstance(message, OrderAck):
+            order.on_ack(sender, message, now.ms)
+        else:
+            order.on_nack(sender, message)
 
     def tick_order(self, now: Now) -> bool:
         """Handle the timers of the total order if nothing else needs a `tick`; return if so."""

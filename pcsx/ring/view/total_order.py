@@ -17,6 +17,7 @@ from pcsx.ring.messages import Ack, Data, Nack, Ordered, OrderedMessage, Unorder
 from pcsx.ring.outbox import Outbox
 from pcsx.ring.port import Deliver, View
 from pcsx.ring.retry import RetryTimer
+from pcsx.ring.view.busy_senders import BusySenders
 
 BATCH_MESSAGES: Final = 64
 BATCH_BYTES: Final = 256 * 1024
@@ -28,6 +29,9 @@ BATCH_FROM: Final = 4
 """Collect messages only if other nodes waited for at least this many in the previous batch."""
 UNREAD_MS: Final = 10
 """Longest time for which a member whose programs get none of the new messages waits for them."""
+UNREAD_MESSAGES: Final = 8
+UNREAD_BYTES: Final = 5000
+"""A member waits for no more than this: a larger batch would hold up the next messages."""
 WINDOW_MESSAGES: Final = 64
 WINDOW_BYTES: Final = 256 * 1024
 """Largest size of a sender's messages that are not ordered yet."""
@@ -92,6 +96,7 @@ class TotalOrder:
         self._next_numbers = dict.fromkeys(view.nodes, 1)
         self._early: dict[tuple[int, int], UnorderedMessage] = {}
         """Messages that have passed an earlier one of their sender, by sender and number."""
+        self._busy = BusySenders({*self._others})
         self._highest_for_all = 0
         """Highest sequence number of a message that all members need."""
         self._acks = dict.fromkeys(self._others, 0)
@@ -108,8 +113,10 @@ class TotalOrder:
         """Number of messages in the batch for whose order another node than this one waits."""
         self._batch_was_large = False
         """Whether the last batch was so large that it is worth collecting the next one."""
-        self._unread = self._unread_bytes = 0
-        """Number and size of the messages since all members were sent all."""
+        self._size = 0
+        """Bytes of all numbered messages."""
+        self._sent_size = dict.fromkeys(self._others, 0)
+        """Bytes of those that were sent to each member."""
         self._unread_due_ms: int | None = None
         """When members that nobody's waiting concerns are sent what they lack."""
         self._reminder = RetryTimer(*REMINDER_MS)
@@ -129,6 +136,7 @@ class TotalOrder:
             self._ack_due_ms,
             self._batch_due_ms,
             self._unread_due_ms,
+            self._busy.deadline_ms,
         ):
             if due_ms is not None and (found is None or due_ms < found):
                 found = due_ms
@@ -189,7 +197,7 @@ class TotalOrder:
 
     def on_data(self, sender: int, message: Data, now_ms: int) -> None:
         """Number the messages of a member: each once, in the order of its sender."""
-        if self._me != self.coordinator or sender not in self._next_numbers:
+        if self._me != self.coordinator or sender not in self._sent:
             return
         if self._is_paused(now_ms):
             return
@@ -201,6 +209,7 @@ class TotalOrder:
             self._order(sender, wanted, early.pop((sender, wanted)))
             wanted += 1
         self._next_numbers[sender] = wanted
+        self._busy.heard(sender, now_ms)
         self._deliver()
         self._send_batch(now_ms)
 
@@ -210,8 +219,7 @@ class TotalOrder:
         if offer.safe:
             self._highest_safe = self._next
         self._batch += 1
-        self._unread += 1
-        self._unread_bytes += len(offer.payload)
+        self._size += len(offer.payload)
         if sender != self._me:
             self._batch_for.add(sender)
         self._batch_awaited += offer.safe or sender != self._me
@@ -228,35 +236,43 @@ class TotalOrder:
         """Send the numbered messages to those that wait for them, or collect more first under load.
 
         Collecting is also worth it while only clients of this node wait, which have their messages
-        by now. Members without a reader get them later, many together.
+        by now. Members without a reader get them later, several together, and so do busy senders.
         """
         if not self._batch:
             return
-        full = self._unread >= BATCH_MESSAGES or self._unread_bytes >= BATCH_BYTES
+        of_groups = self._highest_for_all < self._next - self._batch
+        if of_groups and self._batch_for:
+            self._batch_for = self._busy.hold(self._batch_for, now_ms)
+        count, size = self._lag(self._sent)
+        full = max(count, self._batch) >= BATCH_MESSAGES or size >= BATCH_BYTES
         from_ms = now_ms
         if self._batch_for and (self._batch_was_large or not self._batch_awaited):
-            is_local = not self._batch_awaited and self._highest_for_all < self._next - self._batch
+            is_local = of_groups and not self._batch_awaited
             wait_ms = LOCAL_BATCH_MS if is_local and self._batch > 1 else BATCH_MS
             from_ms = max(now_ms, self._batch_sent_ms + wait_ms)
         if not full and (self._out.batching or now_ms < from_ms):
             self._batch_due_ms = from_ms
             return
-        if full or len(self._batch_for) == len(self._others):
-            self._send_all(now_ms)
-        else:
-            self._send_new(self._batch_for, now_ms)
-            if self._unread_due_ms is None:
-                self._unread_due_ms = now_ms + UNREAD_MS
+        self._send_new(self._sent.keys() if full else self._batch_for, now_ms)
+        count, size = self._lag(self._sent.keys() - self._busy.held.keys())
+        if not count:
+            self._unread_due_ms = None
+        elif count >= UNREAD_MESSAGES or size >= UNREAD_BYTES:
+            self._unread_due_ms = now_ms  # after the answers of this step
+        elif self._unread_due_ms is None:
+            self._unread_due_ms = now_ms + UNREAD_MS
         if not self._others:  # else acknowledgements make messages stable
             self._update_stable(now_ms)
             self._deliver()
             self._forget()
 
-    def _send_all(self, now_ms: int) -> None:
-        """Send every other member what it lacks."""
-        self._unread = self._unread_bytes = 0
-        self._unread_due_ms = None
-        self._send_new(self._sent.keys(), now_ms)
+    def _lag(self, nodes: Iterable[int]) -> tuple[int, int]:
+        """Return number and size of the messages that one of *nodes* was not sent yet."""
+        sent, size = self._next - 1, self._size
+        for node in nodes:
+            if self._sent[node] < sent:
+                sent, size = self._sent[node], self._sent_size[node]
+        return self._next - 1 - sent, self._size - size
 
     def _send_new(self, nodes: Set[int], now_ms: int) -> None:
         """Send each of *nodes* the messages that it was not sent yet; they end the batch."""
@@ -265,7 +281,8 @@ class TotalOrder:
         for node, sent in self._sent.items():
             if sent < last and node in nodes:
                 by_sent.setdefault(sent, []).append(node)
-                self._sent[node] = last
+                self._sent[node], self._sent_size[node] = last, self._size
+                self._busy.served(node)
         for sent, targets in by_sent.items():
             items = [self._items[place] for place in range(sent + 1, last + 1)]
             self._send_items(targets, sent + 1, items, direct=sent >= self._highest_for_all)
@@ -467,7 +484,10 @@ class TotalOrder:
             self._send_waiting(now_ms)
             self._send_batch(now_ms)
         if self._unread_due_ms is not None and now_ms >= self._unread_due_ms:
-            self._send_all(now_ms)
+            self._unread_due_ms = None
+            self._send_new(self._sent.keys(), now_ms)
+        if late := self._busy.overdue(now_ms):
+            self._send_new(late | self._batch_for, now_ms)
         if self._resend.is_due(now_ms):
             self._resend_unordered(now_ms)
         if self._ack_due_ms is not None and now_ms >= self._ack_due_ms:

@@ -1,7 +1,7 @@
 """Groups: every member holds the same membership, and each change says why."""
 
-from pcsx.ring.services.groups import GroupChanged, GroupChangeReason, GroupMessage, Groups
-from pcsx.ring.services.service_messages import Entered, Exited, Process, Sent, ServiceState
+from pcsx.ring.services.groups import GroupChanged, GroupChangeReason, Groups
+from pcsx.ring.services.service_messages import Entered, Exited, Process, ServiceState
 
 A, B = Process(1, 1, 100), Process(2, 1, 200)
 
@@ -65,12 +65,12 @@ def test_a_dead_process_is_reported_as_procdown() -> None:
     assert isinstance(left, GroupChanged) and left.reason is GroupChangeReason.LEAVE
 
 
-def test_only_members_send_and_only_for_their_own_node() -> None:
+def test_a_process_is_a_member_of_its_group_on_its_node_alone() -> None:
     groups = Groups()
     groups.hear(1, Entered("g", A))
 
-    assert groups.hear(2, Sent("g", B.key, b"x", 1)) == []
+    assert groups.member("g", 2, A.key) is None
     assert groups.hear(2, Exited("g", A, False)) == []
     assert groups.hear(1, Exited("g", Process(1, 1, 101), False)) == []
-    assert groups.hear(1, Sent("h", A.key, b"x", 1)) == []
-    assert groups.hear(1, Sent("g", A.key, b"x", 1)) == [GroupMessage("g", A, b"x")]
+    assert groups.member("h", 1, A.key) is None
+    assert groups.member("g", 1, A.key) == A

@@ -19,6 +19,7 @@ from pcsx.ring.messages import (
 from pcsx.ring.outbox import Outbox
 from pcsx.ring.port import Deliver, HardState, SendFrame, View, ViewId, ViewMember
 from pcsx.ring.transport.frames import Boot, Transmit
+from pcsx.ring.view.busy_senders import BUSY_MS
 from pcsx.ring.view.total_order import (
     ACK_EVERY,
     ACK_MS,
@@ -28,6 +29,8 @@ from pcsx.ring.view.total_order import (
     LAG_MAX,
     NACK_MS,
     NACK_RANGES,
+    UNREAD_BYTES,
+    UNREAD_MESSAGES,
     UNREAD_MS,
     WINDOW_MESSAGES,
     Readers,
@@ -373,6 +376,56 @@ def test_a_safe_message_goes_to_all_at_once_with_those_before_it():
     order.multicast(b"1:a", safe=False, now_ms=7)
     order.multicast(b"1:b", safe=True, now_ms=7)
     assert _items(party, 3) == [b"1:a", b"1:b"]
+
+
+@pytest.mark.parametrize(("size", "count"), [(10, UNREAD_MESSAGES), (UNREAD_BYTES // 2, 2)])
+def test_members_where_nobody_reads_get_small_batches(size: int, count: int):
+    party = Party(readers=_some)
+    order = party.orders[1]
+    for _ in range(count):
+        assert order.deadline_ms != 7
+        order.multicast(b"1:" + bytes(size), safe=False, now_ms=7)
+    assert order.deadline_ms == 7
+    order.tick(7)
+    assert len(_items(party, 3)) == count
+
+
+def _sends(party: Party, node: int, number: int, now_ms: int) -> dict[int, int]:
+    """Have the coordinator hear a message for all; return how many each member is sent."""
+    data = Data(VIEW.id, number, (UnorderedMessage(False, b"123:x"),))
+    party.orders[1].on_data(node, data, now_ms)
+    return {to: len(m.items) for _, to, m in party.collect() if isinstance(m, Ordered)}
+
+
+def test_a_busy_sender_gets_the_messages_of_others_with_its_own():
+    party = Party(readers=_some)
+    assert _sends(party, 2, 1, 10) == _sends(party, 2, 2, 11) == {2: 1, 3: 1}
+    assert _sends(party, 3, 1, 12) == {3: 1}
+    assert _sends(party, 2, 3, 13) == {2: 2, 3: 1}
+
+
+def test_a_safe_message_waits_for_no_busy_sender():
+    party = Party(readers=_some)
+    _sends(party, 2, 1, 10), _sends(party, 2, 2, 11), _sends(party, 3, 1, 12)
+    party.orders[1].multicast(b"1:a", safe=True, now_ms=12)
+    assert _items(party, 2) == [b"123:x", b"1:a"]
+
+
+def test_members_that_answer_each_other_are_seldom_kept_waiting():
+    party, waits, now_ms = Party(readers=_some), [], 10
+    order = party.orders[1]
+    for turn in range(4000):
+        sender, reader = (2, 3) if turn % 2 else (3, 2)
+        if reader not in _sends(party, sender, 1 + turn // 2, now_ms):
+            began_ms = now_ms
+            while not _items(party, reader):
+                order.tick(now_ms := now_ms + 1)
+            waits.append(now_ms - began_ms)
+        for node in (2, 3):
+            order.on_ack(node, Ack(VIEW.id, turn + 1, False), now_ms)
+        party.collect()
+        now_ms += 1
+    assert 0 < len(waits) < 20 and max(waits) <= BUSY_MS
 
 
 def test_unread_messages_never_exceed_one_batch():
