@@ -58,7 +58,8 @@ def test_a_service_is_not_stopped_before_its_slow_dependent_on_another_node():
     made.until(lambda: made.machines[3].quits == [0], 60_000)
 
 
-def test_after_shutdown_escalation_the_node_stops_its_services_within_their_own_timeouts():
-    made = leaving(order=ORDER, properties=(("shutdown-escalation", "40s"),))
-    made.run(45_000)
+@pytest.mark.parametrize("limit_s", [10, 40])
+def test_after_shutdown_escalation_the_node_stops_its_services_within_their_timeouts(limit_s: int):
+    made = leaving(order=ORDER, properties=(("shutdown-escalation", f"{limit_s}s"),))
+    made.run(1000 * (limit_s + 5))
     assert [call.timeout_ms for call in made.machines[3].children.values()] == [300_000]

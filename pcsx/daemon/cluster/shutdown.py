@@ -88,6 +88,11 @@ class Shutdown:
     # --- leaving ----------------------------------------------------------------------------------
 
     @property
+    def is_going(self) -> bool:
+        """Return whether this node has begun to leave."""
+        return self._going_since_ms is not None
+
+    @property
     def deadline_ms(self) -> int | None:
         """Return when `tick` is due."""
         due_ms = earlier(self.watchman.stops_by_ms, self._stops_alone_ms)
@@ -135,12 +140,16 @@ class Shutdown:
     def _wait_for_dc(self, now: Now) -> list[Effect]:
         """Wait while the DC's orders are carried out, here or elsewhere; else stop without it."""
         assert self._going_since_ms is not None
-        limit = self._cluster_state.ledger.replica.cib.cluster_option("shutdown-escalation")
         self._waits_until_ms = min(
             min(self.orders.idle_from_ms, now.ms) + STATUS_WAIT_MS,
-            self._going_since_ms + (parse_duration_ms(limit or "") or ESCALATION_MS),
+            self._going_since_ms + self._escalation_ms,
         )
         return self._stop_by_ourselves(now) if self._waits_until_ms <= now.ms else []
+
+    @property
+    def _escalation_ms(self) -> int:
+        limit = self._cluster_state.ledger.replica.cib.cluster_option("shutdown-escalation")
+        return parse_duration_ms(limit or "") or ESCALATION_MS
 
     def released(self, now: Now) -> list[Effect]:
         """Leave with the DC's consent. Ignore a late consent that was meant for an earlier boot."""
@@ -163,7 +172,8 @@ class Shutdown:
         if is_young and self._local.lacks_probes(self._cluster_state.ledger.replica.cib):
             self._look_ms = now.ms + LOOK_MS
             return []
-        self._going_since_ms, self._waits_until_ms = now.ms, now.ms + STATUS_WAIT_MS
+        self._going_since_ms = now.ms
+        self._waits_until_ms = now.ms + min(STATUS_WAIT_MS, self._escalation_ms)
         if self.is_maintenance:
             return self.leave(now)
         if self._cluster_state.view is None:
