@@ -30,7 +30,7 @@ from pcsx.daemon.cluster.messages import (
 from pcsx.daemon.cluster.node_states import PENDING, SHUTDOWN
 from pcsx.daemon.controller.awaited_nodes import AwaitedNodes
 from pcsx.daemon.controller.fencing_cases import Cases
-from pcsx.daemon.controller.live_migrations import find_moved, moving, targets_first
+from pcsx.daemon.controller.live_migrations import find_moved, moving, targets_first, was_sent_to
 from pcsx.daemon.controller.past_decisions import Decisions
 from pcsx.daemon.controller.port import (
     Answered,
@@ -328,8 +328,9 @@ class Controller:
         effects: list[ControllerEffect] = [*kept]
         if count:
             effects.append(Note("controller", f"transition {self.number} actions={count}"))
+            started = {each.resource or "" for each in transition.actions if each.task == "start"}
             active = {
-                self.cluster_state.name_of(id): node.history.active
+                self.cluster_state.name_of(id): [*filter(node.history.may_run, started)]
                 for id, node in self.cluster_state.node_table.nodes.items()
             }
             effects += [
@@ -503,9 +504,13 @@ class Controller:
             assert self.run is not None
             action = self.run.actions[record.action]
             wanted = action.target_rc if action.target_rc is not None else record.target_rc
-            if (record.status == 0 and plain(record.rc) == wanted) or action.task == "notify":
+            is_probe = action.task == "monitor" and action.interval_ms == 0
+            is_expected = record.status == 0 and plain(record.rc) == wanted
+            if is_probe and was_sent_to(self.cluster_state, node, record.resource):
+                is_expected = False  # the plan took the resource for running on its source
+            if is_expected or action.task == "notify":
                 return self._of_run(self.run.step(ActionConfirmed(record.action), now), now)
-            if action.task == "monitor" and action.interval_ms == 0:
+            if is_probe:
                 # A probe that found an unexpected state is done, but the actions that follow it
                 # assume that the resource was not running. So first abort the run, then confirm the
                 # probe.

@@ -34,6 +34,15 @@ def moving(cluster_state: ClusterState) -> Iterator[tuple[str, str]]:
             yield resource, cluster_state.name_of(id)
 
 
+def was_sent_to(cluster_state: ClusterState, target: int, resource: str) -> bool:
+    """Return whether the last operation of a node on *resource* migrated it to *target*."""
+    for node in cluster_state.node_table.nodes.values():
+        record = node.history.moves.get(resource)
+        if record is not None and cluster_state.id_of(record.migrate_target) == target:
+            return True
+    return False
+
+
 def find_moved(cluster_state: ClusterState) -> list[TellAll]:
     """Have resources looked for on the nodes to which they were migrating.
 
