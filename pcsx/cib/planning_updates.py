@@ -89,7 +89,6 @@ def _node_parts(old: NodeStateRecord | None, new: NodeStateRecord) -> Iterator[N
         was = {history.id: history for history in old.resources}
     known = {history.id for history in new.resources}
     gone = tuple(id for id in was if id not in known)
-    # After a change of the view, all nodes report their histories again: equal, but new objects.
     come = [
         history
         for history in new.resources

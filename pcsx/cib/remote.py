@@ -278,10 +278,7 @@ def without_connections(
 
     The connections to *remotes* are kept.
     """
-    kept = tuple(
-        each
-        for each in state.resources
-        if (each.agent != CONNECTION or each.id in remotes)
-        and not any(each.id.startswith(f"{part}-") for part in parts)
-    )
-    return state if len(kept) == len(state.resources) else replace(state, resources=kept)
+    kept = [each for each in state.resources if each.agent != CONNECTION or each.id in remotes]
+    if starts := tuple(f"{part}-" for part in parts):
+        kept = [each for each in kept if not each.id.startswith(starts)]
+    return state if len(kept) == len(state.resources) else replace(state, resources=tuple(kept))

@@ -4,6 +4,9 @@ When a node is lost, the transition that fences it and starts its resources else
 in a cluster with 1,000 resources, it would take seconds. `LossPlans` only decides which plan is
 missing, and whether a new situation is exactly the loss of one node. A plan expires, because some
 decisions change with time.
+
+A node without power counts as fenced before it is out of the view. The plan for its loss serves
+then too, if it fences the node: the controller finds that action done.
 """
 
 from __future__ import annotations
@@ -26,6 +29,8 @@ class LossPlans(Generic[Answer]):
         """The last known state of each node, without histories."""
         self._only = ""
         """The id of the one node whose loss is planned; empty: all."""
+        self._fencing: set[str] = set()
+        """The nodes whose plans fence them."""
         self._news: list[Part] | None = None
         """The changes since the cluster was idle; None if it was not idle since the last plan."""
         self._plans: dict[str, tuple[NodeChanged, datetime, float | None, Answer]] = {}
@@ -65,14 +70,28 @@ class LossPlans(Generic[Answer]):
         """Return whether *loss* is all that has changed since the cluster was idle."""
         return self._news == [loss]
 
-    def keep(self, loss: NodeChanged, wall: datetime, until_s: float | None, plan: Answer) -> None:
-        """Store the *plan* for *loss*, which is valid from *wall* to *until_s* (None: for ever)."""
+    def _is_fenced(self, loss: NodeChanged) -> bool:
+        """Return whether *loss* and the fencing of its node are all that has changed."""
+        if loss.state.id not in self._fencing or self._news is None or len(self._news) != 1:
+            return False
+        (news,), fenced = self._news, replace(loss.state, expected="down", attributes=())
+        return isinstance(news, NodeChanged) and news.state == fenced and bool(news.gone)
+
+    def keep(
+        self, loss: NodeChanged, wall: datetime, until_s: float | None, plan: Answer,
+        *, fences: bool = False,
+    ) -> None:  # fmt: skip
+        """Store the *plan* for *loss*, which is valid from *wall* to *until_s* (None: for ever).
+
+        *fences*: the plan fences the lost node.
+        """
         self._plans[loss.state.id] = loss, wall, until_s, plan
+        (self._fencing.add if fences else self._fencing.discard)(loss.state.id)
 
     def plan(self, wall: datetime) -> Answer | None:
         """Return the plan for the loss of a node, if that is all that has changed."""
         for loss, since, until_s, plan in self._plans.values():
-            if self.is_news(loss):
+            if self.is_news(loss) or self._is_fenced(loss):
                 valid = since <= wall and (until_s is None or wall.timestamp() < until_s)
                 return plan if valid else None
         return None

@@ -18,6 +18,9 @@ FEATURES: Final[Range] = (1, 2)
 REMOTE_NODES: Final = 2
 """From this level on, log entries and messages about remote nodes are sent."""
 
+SHORT_STATUS: Final = 2
+"""Programs that speak this level read a `ShortStatus`, whichever level is active."""
+
 ON_DEMAND: Final[dict[int, str]] = {REMOTE_NODES: "remote_nodes"}
 """Levels that become active only if the quorum option with this name is on.
 

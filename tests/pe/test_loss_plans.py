@@ -4,7 +4,7 @@ from dataclasses import replace
 from datetime import timedelta
 
 from pcsx.cib.planning_updates import DraftWritten
-from pcsx.cib.status import NodeStateRecord, Situation
+from pcsx.cib.status import NodeStateRecord, ResourceHistory, Situation
 from pcsx.pe.loss_plans import LossPlans
 from tests.pe import small
 from tests.pe.small import NOON
@@ -28,14 +28,14 @@ def lost(id: str, situation: Situation = RESTING) -> Situation:
 class Told:
     """Plans that are told each situation as the worker is."""
 
-    def __init__(self) -> None:
+    def __init__(self, resting: Situation = RESTING, *, fences: bool = True) -> None:
         self.plans: LossPlans[str] = LossPlans()
         self._written = DraftWritten()
-        self.tell(RESTING)
+        self.tell(resting)
         self.plans.rest()
         while (loss := self.plans.missing()) is not None:
             until_s = LATER.timestamp() if loss.state.id == "3" else None
-            self.plans.keep(loss, NOON, until_s, f"without n{loss.state.id}")
+            self.plans.keep(loss, NOON, until_s, f"without n{loss.state.id}", fences=fences)
 
     def tell(self, situation: Situation) -> None:
         for part in self._written.parts(situation):
@@ -47,6 +47,21 @@ def test_the_plan_for_the_lost_node_is_ready():
         told = Told()
         told.tell(lost(id))
         assert told.plans.plan(NOON) == f"without n{id}"
+
+
+def test_the_plan_for_a_loss_serves_after_the_fencing_only_if_it_fences_the_node():
+    history = (ResourceHistory("db", ("ocf", "pcsx", "dummy"), ()),)
+    running = replace(STATES[0], attributes=(("pingd", "1"),), resources=history)
+    down = NodeStateRecord("1", "n1", in_ccm=False, online=False, join="down", expected="down")
+    left = replace(down, resources=history)
+    for state, fences, plan in (
+        (down, True, "without n1"),
+        (down, False, None),
+        (left, True, None),
+    ):
+        told = Told(replace(RESTING, states=(running, *STATES[1:])), fences=fences)
+        told.tell(replace(RESTING, states=(state, *STATES[1:])))
+        assert told.plans.plan(NOON) == plan
 
 
 def test_no_plan_is_ready_if_anything_else_has_changed_too():

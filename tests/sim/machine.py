@@ -10,7 +10,7 @@ from pcsx.daemon.effects import PrepareLoss
 from pcsx.daemon.events import BootRecord
 from pcsx.daemon.node import Brain
 from pcsx.ring.config import RingConfig
-from pcsx.ring.feature_levels import ON_DEMAND, Range
+from pcsx.ring.feature_levels import FEATURES, ON_DEMAND, Range
 from pcsx.ring.log.entries import Entries
 from pcsx.ring.port import Damage, HardState, LogEntry, Persist, Recovered, Snapshot, SoloIntent
 from pcsx.ring.transport.direct import DirectPath
@@ -152,7 +152,7 @@ class Machine:
     quits: list[int] = field(default_factory=list)
     prepared: PrepareLoss | None = None
     """The last loss of a leader that was planned in advance."""
-    features: Range = (1, 1)
+    features: Range = FEATURES
     """What the program that is installed here speaks: its next start goes by it."""
 
     @property

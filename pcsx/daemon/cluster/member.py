@@ -32,7 +32,7 @@ from pcsx.daemon.cluster.forwards import Forwards
 from pcsx.daemon.cluster.leader_wait import LeaderWait
 from pcsx.daemon.cluster.ledger import Ledger
 from pcsx.daemon.cluster.message_dispatch import MessageDispatch
-from pcsx.daemon.cluster.messages import NodeStatus, ViewMessage
+from pcsx.daemon.cluster.messages import NodeStatus, ShortStatus, ViewMessage
 from pcsx.daemon.cluster.proposals import Proposals
 from pcsx.daemon.cluster.shutdown import Shutdown
 from pcsx.daemon.cluster.state_bytes import States
@@ -74,7 +74,7 @@ from pcsx.daemon.services.services import Services
 from pcsx.daemon.services.store import entries_of
 from pcsx.ring import port
 from pcsx.ring.config import RingConfig
-from pcsx.ring.feature_levels import FEATURES, Range
+from pcsx.ring.feature_levels import FEATURES, SHORT_STATUS, Range, speaks
 from pcsx.ring.log.reconfiguration import without_leaver
 from pcsx.ring.quorum import Voters, keep_ms
 from pcsx.ring.ring import Ring
@@ -554,7 +554,7 @@ class Member:
 
     def _regular(self, regular: port.Regular, now: Now) -> list[Effect]:
         cluster_state, wall_s = self.cluster_state, int(now.wall.timestamp())
-        old = cluster_state.members
+        old, were_heard = cluster_state.members, cluster_state.all_heard
         cluster_state.view = regular.view
         cluster_state.left_out = ""
         self.fences.pair.view_changed(now)
@@ -579,7 +579,10 @@ class Member:
         effects += self.run(executor.Anew(), now)
         effects += self.mending.say_log(now)
         self.remotes.disconnect({gone.node for gone in regular.left})
-        effects += self.tell(self._my_status(now), now)
+        is_short = were_heard and self._may_be_short(regular.view)
+        cluster_state.node_table.knows_more = False
+        status = self._my_status(now, whole=not is_short)
+        effects += self.tell(ShortStatus(regular.view.id, status) if is_short else status, now)
         effects += self.remotes.view_changed(now)
         effects += self.keys.view_changed(now)
         together = [*self._together, self.me]
@@ -588,17 +591,27 @@ class Member:
         effects += self.telling.of_view(old, regular.view.nodes, now)
         return effects + self.control(dc.Came("the view changed", view=True), now)
 
-    def _my_status(self, now: Now) -> NodeStatus:
+    def _may_be_short(self, view: port.View) -> bool:
+        """Return whether all members of the new *view* have the records that this node has.
+
+        The records of a node that is leaving may be replaced from the log, so it sends them again.
+        """
+        if self.cluster_state.node_table.knows_more or self.halting.is_going:
+            return False
+        together, spoken = {*self._together, self.me}, self.machine.log.spoken
+        return all(
+            id in together and id in spoken and speaks(spoken[id], SHORT_STATUS)
+            for id in view.nodes
+        )
+
+    def _my_status(self, now: Now, *, whole: bool) -> NodeStatus:
+        lost = self.cluster_state.node_table.lost() if whole else ()
         return NodeStatus(
             boot=self.boot,
             wall_s=int(now.wall.timestamp()),
             attributes=tuple(sorted(self.local.attributes.items())),
-            records=self.local.history.records(),
-            lost=tuple(
-                lost
-                for lost in self.cluster_state.node_table.lost()
-                if lost.node not in self.cluster_state.members
-            ),
+            records=self.local.history.records() if whole else (),
+            lost=tuple(each for each in lost if each.node not in self.cluster_state.members),
             fencing=tuple(case for case in self.fences.fencer.unanswered if case > 0),
             fenced=self.fences.results,
             devices=self.local.executor.devices,

@@ -59,7 +59,10 @@ class MessageDispatch:
             return [port.Note("node", f"a message of {name} is not valid: {error}")]
         known = self.cluster_state.node_table.nodes.get(sender)
         if isinstance(message, NodeStatus):
-            return self._status(sender, message, now)
+            self.cluster_state.node_table.take(sender, message, int(now.wall.timestamp()))
+            return self._status(sender, message, [lost.node for lost in message.lost], now)
+        if isinstance(message, messages.ShortStatus):
+            return self._short_status(sender, message, now)
         if isinstance(message, messages.Served):
             return self.served(sender, message.word, place)
         if isinstance(message, messages.KeyHeld):
@@ -185,8 +188,21 @@ class MessageDispatch:
                 effects += self.hands.run(executor.Obey(order), now)
         return effects
 
-    def _status(self, sender: int, status: NodeStatus, now: Now) -> list[Effect]:
-        self.cluster_state.node_table.take(sender, status, int(now.wall.timestamp()))
+    def _short_status(self, sender: int, short: messages.ShortStatus, now: Now) -> list[Effect]:
+        """Store a status without records. A whole one follows one that is late for its view."""
+        state = self.cluster_state
+        if state.view is None or short.view != state.view.id:
+            return []
+        state.node_table.renew(sender, short.status, int(now.wall.timestamp()))
+        lost = [
+            id
+            for id, known in state.node_table.nodes.items()
+            if not known.present and id not in state.members
+        ]
+        return self._status(sender, short.status, lost, now)
+
+    def _status(self, sender: int, status: NodeStatus, lost: list[int], now: Now) -> list[Effect]:
+        """Follow a *status* that was stored. Its sender knows of the nodes *lost*."""
         for number, carrier in self.cluster_state.ordered.items():
             if carrier == sender:
                 self.fences.is_at(sender, number)
@@ -195,8 +211,8 @@ class MessageDispatch:
         self.cluster_state.skew_s[sender] = status.wall_s - int(now.wall.timestamp())
         self.cluster_state.committed[sender] = status.applied
         self.takeover.heard(sender, up_to_date=status.applied >= self.cluster_state.ledger.index)
-        for lost in status.lost:  # it may keep the present configuration, whatever follows
-            self.takeover.heard(lost.node, up_to_date=False)
+        for node in lost:  # it may keep the present configuration, whatever follows
+            self.takeover.heard(node, up_to_date=False)
         self.cluster_state.order_terms[sender] = status.term
         self.cluster_state.last_transition = max(
             self.cluster_state.last_transition, status.transition

@@ -60,6 +60,17 @@ class NodeStatus:
 
 
 @dataclass(frozen=True, slots=True)
+class ShortStatus:
+    """A node's *status* in *view*, without records and lost nodes: all members have those.
+
+    It is sent if all members come from one view, in which each had sent its status.
+    """
+
+    view: ViewId
+    status: NodeStatus
+
+
+@dataclass(frozen=True, slots=True)
 class Ran:
     """The result of an operation on the sender, with the attributes that it changed."""
 
@@ -309,6 +320,7 @@ class Relayed:
 
 ViewMessage = (
     NodeStatus
+    | ShortStatus
     | Ran
     | AttributesChanged
     | Forgot
@@ -364,6 +376,8 @@ _CODEC: Final[Codec[ViewMessage]] = Codec(
         41: RemoteGone,
         42: RemoteBack,
         43: Relayed,
+        # Sent if all members speak that level:
+        44: ShortStatus,
     },
 )
 

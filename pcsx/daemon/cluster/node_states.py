@@ -174,15 +174,21 @@ class NodeHistory:
 
         One that failed may have done so, too.
         """
-        for id, slots in self._slots.items():
-            done = [record for record in slots.values() if not record.interval_ms]
+        for id in self._with(lambda record: record.task == "migrate_to"):
+            done = [record for record in self._slots[id].values() if not record.interval_ms]
             last = max(done, key=lambda record: record.call, default=None)
             if resource in ("", id) and last is not None and last.task == "migrate_to":
                 yield last
 
+    def _with(self, fits: Callable[[OpRecord], object]) -> list[str]:
+        """Return the resources with a record that *fits*. Few have one, so this comes first."""
+        found = [each for slots in self._slots.values() for each in slots.values() if fits(each)]
+        return list(dict.fromkeys(record.resource for record in found))
+
     def locked(self) -> tuple[OpRecord, ...]:
         """Return the records that lock resources to this node, as if from an earlier boot."""
-        newest = (max(slots.values(), key=lambda r: r.call) for slots in self._slots.values())
+        locking = self._with(lambda record: record.lock_s)
+        newest = (max(self._slots[id].values(), key=lambda r: r.call) for id in locking)
         return tuple(replace(record, call=0) for record in newest if record.lock_s)
 
     def take_locks(self, records: Iterable[OpRecord]) -> None:
@@ -190,6 +196,12 @@ class NodeHistory:
         for record in NodeHistory(records).locked():
             if record.resource not in self._slots:
                 self.take(record)
+
+    def reuse(self, other: NodeHistory) -> None:
+        """Use what *other* has encoded for `xml`, for the resources whose records are equal."""
+        for id, slots in self._slots.items():
+            if id in other._xml and other._slots[id] == slots:
+                self._xml[id] = other._xml[id]
 
     def _forget_xml(self, resource: str) -> None:
         self._xml.pop(resource, None)
@@ -490,7 +502,8 @@ class NodeStatusTable:
         left it running. That is impossible if the node has left in order, or if the resource runs
         elsewhere. Also a resource that was migrating to the node may run there.
         """
-        last = max((record.call for record in self.history.records()), default=0)
+        records = self.history.records() if self._unanswered else ()
+        last = max((record.call for record in records), default=0)
         for call, order in enumerate(self._unanswered.values(), last + 1):
             if _is_probe(order):
                 if self.why is ReachReason.LEFT or runs_elsewhere(order.resource):
@@ -529,6 +542,8 @@ class NodeTable:
 
     def __init__(self) -> None:
         self.nodes: dict[int, NodeStatusTable] = {}
+        self.knows_more = False
+        """Whether a lost node has records here that other members may lack: of an earlier boot."""
         self._booted_s: int | None = None
         """The boot time of this machine, by the clock with which the times here were written."""
 
@@ -556,6 +571,8 @@ class NodeTable:
         history = NodeHistory(status.records)
         if before is not None and before.boot < status.boot:
             history.take_locks(before.history.records())
+        elif before is not None:
+            history.reuse(before.history)
         earlier = before.earlier if before is not None else ()
         if before is not None and before.boot < status.boot:
             before.look_elsewhere()
@@ -580,6 +597,7 @@ class NodeTable:
             elif known is None or (not known.present and known.boot < lost.boot):
                 # A boot that was lost before it was probed may run what an earlier one started.
                 earlier = known.history.records() if known is not None else ()
+                self.knows_more |= bool(earlier)
                 self.nodes[lost.node] = NodeStatusTable(
                     lost.boot,
                     NodeHistory((*earlier, *lost.records)),
@@ -588,6 +606,12 @@ class NodeTable:
                     since_s=lost.since_s,
                 )
                 self.nodes[lost.node].look_elsewhere()
+
+    def renew(self, node: int, status: NodeStatus, wall_s: int) -> None:
+        """Store the *status* of *node*, which has no records: those that are known still hold."""
+        history = self.nodes[node].history
+        self.take(node, status, wall_s)
+        self.nodes[node].history = history
 
     def gone(self, node: int, boot: Boot, why: ReachReason, wall_s: int) -> None:
         """Mark *node* as outside the view. Its state stays until the boot is known to be over."""
@@ -598,7 +622,9 @@ class NodeTable:
             known.fencing = ()
             known.look_elsewhere()
             known.give_up(wall_s, self._runs)
+            count = known.history.count()
             known.recall()
+            self.knows_more |= known.history.count() > count or bool(known.history.locked())
             if why is ReachReason.LEFT:
                 known.history = known.history.without_devices()
 

@@ -26,8 +26,11 @@ _PRIORITY: Final = 19
 _PAUSE: Final = 1.0
 """The pause after each plan, as a multiple of the time that it took."""
 
-Made = tuple[Any, float | None] | None
-"""A plan, and until when it is valid in seconds since 1970; None: the scheduler failed."""
+Made = tuple[Any, float | None, bool] | None
+"""A plan, until when it is valid in seconds since 1970, and whether it fences the lost node.
+
+None: the scheduler failed.
+"""
 
 
 def end_with(parent: int) -> None:
@@ -128,8 +131,8 @@ class LossPlanning:
         ended_s = time.monotonic()
         self._due_s = ended_s + _PAUSE * (ended_s - began_s)
         made: Made = pickle.loads(written) if written else None
-        plan, until_s = made or (None, None)
-        self._plans.keep(loss, wall, until_s, plan)
+        plan, until_s, fences = made or (None, None, False)
+        self._plans.keep(loss, wall, until_s, plan, fences=fences)
 
     def _leave(self) -> None:
         assert self._process is not None

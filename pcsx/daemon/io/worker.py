@@ -84,7 +84,14 @@ def _serve(sock: socket.socket, state_of: StateOf) -> None:
     def plan_loss(loss: NodeChanged, wall: datetime) -> Made:
         draft.take(loss)
         answer, until_s = _answer(draft, replanner, packer, wall, ())
-        return None if answer[-1] else (answer, until_s)
+        if answer[-1]:
+            return None
+        actions, name = Transition.from_bytes(answer[0]).actions, loss.state.uname
+        return (
+            answer,
+            until_s,
+            any(each.task == "stonith" and each.node == name for each in actions),
+        )
 
     planning, took_s = LossPlanning(plans, plan_loss), 0.0
     while True:
