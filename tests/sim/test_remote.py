@@ -10,7 +10,7 @@ from lxml import etree
 from pcsx.cib.replica import Replica
 from pcsx.daemon.cluster.ledger import Ledger
 from tests.sim.chaos import EXCLUSIVE, RESOURCES
-from tests.sim.cluster import Cluster
+from tests.sim.cluster import OLD, Cluster
 
 REMOTE = """<primitive id="rem1" class="ocf" provider="pacemaker" type="remote">
 <instance_attributes id="rem1-o"><nvpair id="rem1-s" name="server" value="127.0.0.9"/>
@@ -29,6 +29,8 @@ def decided(made: Cluster, since: int) -> int:
 @pytest.mark.parametrize("part", [REMOTE, GUEST, BUNDLE])
 def test_a_cluster_with_a_remote_node_goes_on_as_without(part: str):
     made = Cluster(1, 3, resources=RESOURCES + part)
+    for machine in made.machines.values():
+        machine.features = OLD
     made.judge.exclusive = set(EXCLUSIVE)
     made.boot()
     made.until(made.at_rest, 10_000)

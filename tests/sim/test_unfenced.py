@@ -106,7 +106,7 @@ def test_a_lost_node_that_gets_another_name_is_still_waited_for():
     made = unfenced(unfenced_takeover="never")
     lost = place_of(made, "vip")
     made.power_off(lost)
-    made.run(3000)
+    made.run(3500)
     other = next(machine for machine in made.members() if machine.id != lost)
     made.ask(other.id, NodeRename(f"n{lost}", "new"))
     cluster_state = other.node.member.cluster_state

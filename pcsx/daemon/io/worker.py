@@ -87,11 +87,8 @@ def _serve(sock: socket.socket, state_of: StateOf) -> None:
         if answer[-1]:
             return None
         actions, name = Transition.from_bytes(answer[0]).actions, loss.state.uname
-        return (
-            answer,
-            until_s,
-            any(each.task == "stonith" and each.node == name for each in actions),
-        )
+        fences = any(each.task == "stonith" and each.node == name for each in actions)
+        return answer, until_s, fences
 
     planning, took_s = LossPlanning(plans, plan_loss), 0.0
     while True:

@@ -139,8 +139,8 @@ def test_the_loss_of_a_node_is_planned_before_it_happens(
     log.touch()
 
     class Logged(LossPlans[Any]):
-        def keep(self, loss: NodeChanged, *made: Any) -> None:
-            super().keep(loss, *made)
+        def keep(self, loss: NodeChanged, *made: Any, **more: Any) -> None:
+            super().keep(loss, *made, **more)
             log.write_text(f"{log.read_text()}kept {loss.state.uname}\n")
 
         def plan(self, wall: datetime) -> Any:
