@@ -58,7 +58,7 @@ test-live: compiled
 
 test-machines: compiled
 	./.ci/install-live
-	./.ci/install user-mode-linux mmdebstrap dlm-controld gfs2-utils ansible-core python3-apt
+	./.ci/install user-mode-linux mmdebstrap dlm-controld gfs2-utils ocfs2-tools ansible-core python3-apt
 	$(BIN)/python -m pytest -n0 -m live tests/machines --durations=10
 
 # What failed last time alone: on a shared machine a stall may look like a fault; twice it is one.

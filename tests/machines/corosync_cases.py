@@ -128,12 +128,11 @@ def _allowed(name: str, text: str) -> list[str]:
     return [re.sub(r"mtu: \d+", "mtu: N", line) for line in lines]
 
 
-def lose_last(cluster: BareCluster) -> float:
-    """Cut the power of the last node, and wait until the lock manager knows that it is fenced.
+def lose(cluster: BareCluster, lost: str) -> float:
+    """Cut the power of a node, and wait until the lock manager knows that it is fenced.
 
     Return the seconds that it took.
     """
-    lost = cluster.nodes[-1]
     with cluster.machines.unplugged(lost):
         return wait_for_fencing(cluster, lost)
 
@@ -148,6 +147,20 @@ def wait_for_fencing(cluster: BareCluster, lost: str) -> float:
     )  # fmt: skip
 
 
+def compared(size: str) -> dict[str, list[str]]:
+    """Return the differences in each case of a new cluster of *size*, also after a loss."""
+    with Machines(SIZES[size], "corosync", bare=True) as machines:
+        cluster = BareCluster(machines)
+        cluster.boot()
+        cluster.found()
+        cluster.share_disk()
+        found = {size: differences(cluster, size)}
+        if size != "one":
+            lose(cluster, cluster.nodes[-1])
+            found[f"{size}-lost"] = differences(cluster, f"{size}-lost")
+    return found
+
+
 def main(names: list[str]) -> int:
     """Compare the cases that are named, or all."""
     if reason := missing():
@@ -157,17 +170,9 @@ def main(names: list[str]) -> int:
         return 0
     failed = 0
     for name in names or SIZES:
-        with Machines(SIZES[name], "corosync", bare=True) as machines:
-            cluster = BareCluster(machines)
-            cluster.boot()
-            cluster.found()
-            cluster.share_disk()
-            for case in (name, f"{name}-lost") if name != "one" else (name,):
-                if case == f"{name}-lost":
-                    lose_last(cluster)
-                found = differences(cluster, case)
-                print(f"{case}: {'as recorded' if not found else ''}", *found, sep="\n")
-                failed += bool(found)
+        for case, found in compared(name).items():
+            print(f"{case}: {'as recorded' if not found else ''}", *found, sep="\n")
+            failed += bool(found)
     return bool(failed)
 
 

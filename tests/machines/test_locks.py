@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import re
 import time
 from collections.abc import Callable, Iterator
@@ -25,7 +24,7 @@ for count in range(10**6):
     os.write(file, b"%d\n" % count)
     os.fsync(file)
     os.pwrite(synced, b"%9d" % (count + 1), 0)
-    time.sleep(0.05)
+    time.sleep(0.1)
 """
 """Writes numbered lines; the file `told` outside of the machine has the number of synced ones."""
 
@@ -48,30 +47,43 @@ def cluster() -> Iterator[BareCluster]:
         yield made
 
 
-def write(cluster: BareCluster, place: str, told: str) -> None:
-    """Have all machines write to files of their own in *place*, without end."""
-    for node in cluster.nodes:
+def write(cluster: BareCluster, place: str, nodes: list[str]) -> None:
+    """Have *nodes* write to files of their own in *place*, without end."""
+    told = Path(place).name
+    for node in nodes:
         (cluster.machines.folder(node) / "writer.py").write_text(WRITER)
         (cluster.machines.folder(node) / told).unlink(missing_ok=True)
     line = f"python3 /mnt/writer.py {place} {told}"
-    cluster.everywhere(f"(setsid {line} >/mnt/{told}.log 2>&1 </dev/null &)")
-    for node in cluster.nodes:
-        until(lambda node=node: synced(cluster, node, told) > 20, 60, f"{node} writes")
+    cluster.everywhere(f"(setsid {line} >/mnt/{told}.log 2>&1 </dev/null &)", nodes)
+    for node in nodes:
+        until(lambda node=node: synced(cluster, node, place) > 20, 60, f"{node} writes")
 
 
-def synced(cluster: BareCluster, node: str, told: str) -> int:
+def synced(cluster: BareCluster, node: str, place: str) -> int:
     """Return how many lines of a writer are on the disk for certain."""
-    file = Path(cluster.machines.folder(node), told)
+    file = Path(cluster.machines.folder(node), Path(place).name)
     return int((file.exists() and file.read_text()) or 0)
 
 
-def check_lines(cluster: BareCluster, place: str, told: str, reader: str) -> None:
-    """Check on one machine that every line that any machine has synced is there."""
+def check_that_writing_goes_on(
+    cluster: BareCluster, place: str, nodes: list[str], name: str
+) -> None:
+    """Check that *nodes* make a file, whose locks a lost node may have had, and still write."""
+    for node in nodes:
+        cluster.run(f"echo {node} >{place}/{name}-{node} && sync {place}/{name}-{node}", node)
+        count = synced(cluster, node, place)
+        until(lambda n=node, c=count: synced(cluster, n, place) > c, 60, f"{node} writes on")
+
+
+def check_return(cluster: BareCluster, place: str, lost: str) -> None:
+    """Check that *lost* mounts, reads every line that any machine has synced, and writes again."""
+    until(lambda: cluster.mounts(lost, place), 180, f"{lost} mounts {place}")
     for node in cluster.nodes:
-        count = synced(cluster, node, told)
+        count = synced(cluster, node, place)
         assert count > 20
-        lines = cluster.run(f"head -n {count} {place}/{told}-{node}", reader).split()
+        lines = cluster.run(f"head -n {count} {place}/{Path(place).name}-{node}", lost).split()
         assert lines == [str(number) for number in range(count)]
+    write(cluster, place, [lost])
 
 
 def check_that_locks_wait(cluster: BareCluster, lost: str) -> float:
@@ -119,7 +131,7 @@ def kill_lock_manager(
 def test_file_system_goes_on_after_the_fencing_of_a_lost_node(
     cluster: BareCluster, took: Callable[[str, str, float], None]
 ):
-    write(cluster, PLACE, "first")
+    write(cluster, PLACE, cluster.nodes)
     assert corosync_cases.differences(cluster, "three") == []
 
     *others, lost = cluster.nodes
@@ -130,45 +142,38 @@ def test_file_system_goes_on_after_the_fencing_of_a_lost_node(
         cluster.run(f"pcsx stonith enable power-{lost}")
         seconds = corosync_cases.wait_for_fencing(cluster, lost)
     took("power cut with a GFS2", "the lock manager goes on once fencing works", seconds)
-    for node in others:
-        # A new file needs locks that the lost node may have had.
-        cluster.run(f"echo {node} >{PLACE}/after-{node} && sync {PLACE}/after-{node}", node)
+    check_that_writing_goes_on(cluster, PLACE, others, "after")
     assert corosync_cases.differences(cluster, "three-lost") == []
 
     cluster.wait_for_boot(lost)
-    until(lambda: cluster.mounts(lost), 180, "it mounts")
-    check_lines(cluster, PLACE, "first", lost)
+    check_return(cluster, PLACE, lost)
 
 
-def test_file_systems_go_on_after_the_leader_lost_its_network(
+def test_both_file_systems_go_on_after_the_leader_lost_its_network_or_its_power(
     cluster: BareCluster, took: Callable[[str, str, float], None]
 ):
-    """With PCSX_TEST_OCFS2=1 there is an OCFS2 beside the GFS2, which takes some minutes more."""
-    places = {PLACE: "second"}
-    if os.environ.get("PCSX_TEST_OCFS2"):
-        cluster.share_second_disk()
-        places[SECOND_PLACE] = "ocfs2"
-    for place, told in places.items():
-        write(cluster, place, told)
-    lost = cluster.status()["cluster"]["dc"]
-    others = [node for node in cluster.nodes if node != lost]
-    cluster.machines.cut_cable(lost)
-    seconds = corosync_cases.wait_for_fencing(cluster, lost)
-    took("the leader's cable with a GFS2", "the lock manager goes on", seconds)
-    for node in others:
-        for place in places:
-            cluster.run(f"echo {node} >{place}/again-{node} && sync {place}/again-{node}", node)
-
-    cluster.machines.mend_cable(lost)
-    cluster.wait_for_boot(lost)
-    for place, told in places.items():
-        until(lambda place=place: cluster.mounts(lost, place), 180, "it mounts")
-        check_lines(cluster, place, told, lost)
+    cluster.share_second_disk()
+    write(cluster, SECOND_PLACE, cluster.nodes)
+    for loss in ("cable", "power"):
+        lost = cluster.status()["cluster"]["dc"]
+        others = [node for node in cluster.nodes if node != lost]
+        if loss == "cable":
+            cluster.machines.cut_cable(lost)
+            seconds = corosync_cases.wait_for_fencing(cluster, lost)
+        else:
+            seconds = corosync_cases.lose(cluster, lost)
+        took(f"the leader's {loss} with a GFS2 and an OCFS2", "the lock manager goes on", seconds)
+        for place in (PLACE, SECOND_PLACE):
+            check_that_writing_goes_on(cluster, place, others, loss)
+        if loss == "cable":
+            cluster.machines.mend_cable(lost)
+        cluster.wait_for_boot(lost)
+        for place in (PLACE, SECOND_PLACE):
+            check_return(cluster, place, lost)
 
     kill_lock_manager(cluster, others, took)
 
     # This ends the writers, too.
-    cluster.run(f"pcsx resource disable data {'more' * (len(places) - 1)} --wait=180")
+    cluster.run("pcsx resource disable data more --wait=180")
     assert complaints(cluster.run(f"fsck.gfs2 -n {DISK}; true")) == []
-    if SECOND_PLACE in places:
-        assert "clean" in cluster.run(f"fsck.ocfs2 -fn {SECOND_DISK} && echo clean")
+    assert "All passes succeeded" in cluster.run(f"fsck.ocfs2 -fn {SECOND_DISK}")

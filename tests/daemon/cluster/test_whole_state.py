@@ -14,10 +14,9 @@ def test_whole_state_asked_for_between_entries_that_were_committed_together(lead
     made = Cluster(1, 3)
     made.boot()
     made.until(made.at_rest, 60_000)
-    made.run(1000)  # until the feature level has risen
     members = [machine.node.member for machine in made.machines.values()]
     member = next(each for each in members if each.cluster_state.leading is leads)
-    given, first = [], member.ledger.index + 1
+    given, first = [], member.machine.log.commit_index + 1
 
     def give() -> list:
         return member.whole_state(lambda state, _: given.append(state) or [])
