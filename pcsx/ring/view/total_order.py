@@ -253,7 +253,11 @@ class TotalOrder:
         if not full and (self._out.batching or now_ms < from_ms):
             self._batch_due_ms = from_ms
             return
-        self._send_new(self._sent.keys() if full else self._batch_for, now_ms)
+        self._end_batch(self._sent.keys() if full else self._batch_for, now_ms)
+
+    def _end_batch(self, nodes: Set[int], now_ms: int) -> None:
+        """Send *nodes* what they lack, and plan when the other members get it."""
+        self._send_new(nodes, now_ms)
         count, size = self._lag(self._sent.keys() - self._busy.held.keys())
         if not count:
             self._unread_due_ms = None
@@ -487,7 +491,7 @@ class TotalOrder:
             self._unread_due_ms = None
             self._send_new(self._sent.keys(), now_ms)
         if late := self._busy.overdue(now_ms):
-            self._send_new(late | self._batch_for, now_ms)
+            self._end_batch(late | self._batch_for, now_ms)
         if self._resend.is_due(now_ms):
             self._resend_unordered(now_ms)
         if self._ack_due_ms is not None and now_ms >= self._ack_due_ms:
