@@ -293,10 +293,15 @@ class Judge:
             elif held is not None and held[0] == machine.node_id and machine.powered:
                 del self._held[resource]
 
-    def moved(self, target: Machine, resource: str) -> None:
-        """Take notice that *resource* has migrated to *target*, whose daemon may not know it."""
+    def moved(self, source: Machine, target: Machine, resource: str) -> None:
+        """Take notice that *resource* has migrated to *target*, whose daemon may not know it.
+
+        Nobody can know of a later boot there that is in no view with the source.
+        """
+        member = _member(source)
+        known = member.cluster_state.newest_boot(target.node_id) if member is not None else 0
         if resource in self.exclusive:
-            self._held[resource] = (target.node_id, target.disk.hard.boot_counter)
+            self._held[resource] = (target.node_id, known or target.disk.hard.boot_counter)
 
     def fenced(self, by: Machine, target: Machine, action: str) -> None:
         """Judge a fencing at the moment it happens: a quorum must have intended it.

@@ -42,7 +42,7 @@ def move(cluster: Cluster, machine: Machine, invocation: Invocation) -> Exit:
         if resource not in machine.services or target is None or not is_open or not target.powered:
             return Exit(code=1, stderr=b"it cannot be moved", took_ms=50)
         target.services[resource] = machine.services.pop(resource)
-        cluster.judge.moved(target, resource)
+        cluster.judge.moved(machine, target, resource)
         cluster.moved += 1
         return Exit(code=0, took_ms=50)
     return Exit(code=0 if resource in machine.services else 1, took_ms=50)
