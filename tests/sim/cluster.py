@@ -652,6 +652,8 @@ class Cluster:
         target = self._addresses.get(address)
         if target is None or address not in self._sources[target]:
             return
+        if link >= len(self._sources[sender.id]):
+            return  # the machine has no such link
         source = self._sources[sender.id][link]
         for receiver in self._receivers[target]:
             path = (sender.id, receiver.id)
@@ -667,8 +669,7 @@ class Cluster:
         """Send what the brain can send itself; return the frames for the heart."""
         datagrams, frames = machine.direct.send(frame)
         for each in datagrams:
-            if each.link < len(self._sources[machine.id]):
-                self._send(machine, each.link, each.address, each.data)
+            self._send(machine, each.link, each.address, each.data)
         return frames
 
     def _receive_direct(self, machine: Machine, event: heart_port.Datagram) -> None:
