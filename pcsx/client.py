@@ -168,13 +168,13 @@ class Client:
 
     def write(self, data: bytes) -> None:
         """Send *data*, one or more packed requests, without waiting for answers."""
-        with contextlib.suppress(BrokenPipeError, ConnectionResetError):
-            try:
-                # Unlike `sendall`, this does not first ask the kernel whether there is room.
-                sent = os.write(self._socket.fileno(), data)
-            except BlockingIOError:
-                sent = 0
-            if sent < len(data):
+        try:
+            # Unlike `sendall`, this does not first ask the kernel whether there is room.
+            sent = os.write(self._socket.fileno(), data)
+        except (BlockingIOError, BrokenPipeError, ConnectionResetError):
+            sent = 0
+        if sent < len(data):
+            with contextlib.suppress(BrokenPipeError, ConnectionResetError):
                 self._socket.sendall(data[sent:])
 
     @property

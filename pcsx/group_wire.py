@@ -54,10 +54,14 @@ def is_json(body: bytes | bytearray) -> bool:
 
 def pack_send(id: int, request: GroupSend) -> bytes:
     """Return *request* in its binary format."""
-    group = request.group.encode()
-    head = _SEND_HEAD.pack(_SEND, id, request.safe, len(group))
-    size = len(head) + len(group) + len(request.message)
-    return b"".join((HEADER.pack(size), head, group, request.message))
+    head = send_head(id, request.group, safe=request.safe)
+    return b"".join((HEADER.pack(len(head) + len(request.message)), head, request.message))
+
+
+def send_head(id: int, group: str, *, safe: bool = False) -> bytes:
+    """Return the bytes of a `GroupSend` between its length and its message."""
+    name = group.encode()
+    return _SEND_HEAD.pack(_SEND, id, safe, len(name)) + name
 
 
 def read_send(body: bytes) -> tuple[int, GroupSend]:

@@ -42,14 +42,14 @@ from pcsx.corosync.quorum import QuorumService, VotequorumService
 from pcsx.corosync.service import CallDaemon, CorosyncService, SendAnswer, SendEvent, ServiceEffect
 from pcsx.corosync.wire import HEAD, CsError, Invalid, answer, number
 from pcsx.errors import PcsxError
-from pcsx.group_wire import NO_ANSWER, pack_send, read_arrived
+from pcsx.group_wire import NO_ANSWER, read_arrived, send_head
 from pcsx.priority import be_prompt
 from pcsx.protocol import (
+    HEADER,
     FenceHistory,
     GetStatus,
     GroupJoin,
     GroupLeave,
-    GroupSend,
     NodeStop,
     QuorumExpect,
     QuorumInfo,
@@ -68,6 +68,8 @@ RETRY_S: Final = 1.0
 SLOW_S: Final = 0.002
 """Seconds until events are sent again to a program whose buffer was full."""
 EXIT_KILLED: Final = 3
+_TO_ALL: Final = send_head(NO_ANSWER, GROUP)
+_TO_MEMBERS: Final = send_head(NO_ANSWER, DATA_GROUP)
 
 
 class Ended(Exception):
@@ -106,11 +108,11 @@ class Members(Stream):
         No answers are requested, because the messages themselves come back.
         """
         self.under_way += len(messages)
-        requests = []
+        parts: list[bytes] = []
         for text in messages:
-            group = DATA_GROUP if is_for_members(text) else GROUP
-            requests.append(pack_send(NO_ANSWER, GroupSend(group, text)))
-        self.client.write(b"".join(requests))
+            head = _TO_MEMBERS if is_for_members(text) else _TO_ALL
+            parts += (HEADER.pack(len(head) + len(text)), head, text)
+        self.client.write(b"".join(parts))
 
 
 class Bridge:
@@ -135,6 +137,8 @@ class Bridge:
         """The last fencing case of each node at the time when it joined the view."""
         self._outgoing: list[bytes] = []
         self._servers: dict[str, libqb.Server] = {}
+        self._is_paused = False
+        """Whether so many messages are outgoing that programs must wait."""
         self._retry_at = 0.0
         self._alone_at = time.monotonic() + ALONE_S
         self._must_end = False
@@ -274,7 +278,7 @@ class Bridge:
         self._tell_facts()
 
     def _read_members(self) -> None:
-        members, groups = self._members, self._groups
+        members, groups, send = self._members, self._groups, self._servers["cpg"].event
         assert members is not None
         try:
             for body in members.client.arrived():
@@ -282,7 +286,11 @@ class Bridge:
                     name, key, payload = arrived
                     node = self._ids.get(name, 0)
                     members.under_way -= node == groups.me
-                    self._told(groups.receive((node, key), payload))
+                    for effect in groups.receive((node, key), payload):
+                        if effect.__class__ is Delivered:  # by far the most frequent
+                            self._cpg.deliver(effect, send)
+                        else:
+                            self._told([effect])
                 elif (line := members.line_in(body)) is not None:
                     self._take(line)
         except PcsxError:
@@ -312,9 +320,6 @@ class Bridge:
     def _told(self, effects: Iterable[ProcessEffect]) -> None:
         """Carry out the effects of the process groups, and send events to programs."""
         for effect in effects:
-            if effect.__class__ is Delivered:  # by far the most frequent, and patterns are slow
-                self._cpg.deliver(effect, self._servers["cpg"].event)
-                continue
             match effect:
                 case SendToBridges(message):
                     self._outgoing.append(message)
@@ -334,8 +339,9 @@ class Bridge:
             if now := outgoing[: max(0, UNDER_WAY_MAX - members.under_way)]:
                 del outgoing[: len(now)]
                 members.send_all(now)
-        if self._servers:
-            self._servers["cpg"].pause(on=len(outgoing) > UNDER_WAY_MAX)
+        if self._is_paused != (len(outgoing) > UNDER_WAY_MAX):
+            self._is_paused = not self._is_paused
+            self._servers["cpg"].pause(on=self._is_paused)
 
     def _perform(self, name: str, effects: Iterable[ServiceEffect]) -> None:
         for effect in effects:

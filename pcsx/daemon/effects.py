@@ -136,6 +136,14 @@ class Reply:
 
 
 @dataclass(frozen=True, slots=True)
+class PackedReply:
+    """A `Reply` with a message for a group's member, already in the format of `group_wire.py`."""
+
+    client: int
+    data: bytes
+
+
+@dataclass(frozen=True, slots=True)
 class StoreFounding:
     """Store a new cluster's state (keys, first snapshot) on this disk, completely or not at all.
 
@@ -386,6 +394,7 @@ Effect = (
     | ReadState
     | KeepDecision
     | Reply
+    | PackedReply
     | StoreFounding
     | KeepKeys
     | Forget

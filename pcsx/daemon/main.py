@@ -242,10 +242,12 @@ def run_brain(
 
 
 def _run(world: World, node: Brain | RemoteNode, cluster: str) -> int:
+    from pcsx.daemon.io.prompt_loop import PromptLoop
     from pcsx.daemon.io.world import log
 
     try:
-        return asyncio.run(world.run(node, cluster))
+        with asyncio.Runner(loop_factory=PromptLoop) as runner:
+            return runner.run(world.run(node, cluster))
     except OSError as error:
         # Only errors of opening the local socket or the lobby's port arrive here.
         log("main", f"{error}")

@@ -50,6 +50,7 @@ from pcsx.daemon.joining.start_stop import NodeAnswers, StartStop
 from pcsx.daemon.joining.visitors import Visitors
 from pcsx.daemon.owners import Owners, Take
 from pcsx.daemon.requests.dispatch import RequestDispatch
+from pcsx.daemon.shortcut import Shortcut
 from pcsx.errors import Failed, NoCluster
 from pcsx.ring.config import RingConfig, RingNode
 from pcsx.ring.port import FetchSnapshot, Note, ToWitness
@@ -110,7 +111,8 @@ class Brain:
         """The steps once this node has left the ring; None: the usual ones."""
         self._calm: bool | None = None
         """The last value of `_is_calm`, if no step since could have changed it."""
-
+        self.shortcut: Shortcut | None = None
+        """Takes messages of groups, as long as nothing else has happened since a quiet step."""
         self._look_ms = 0
         """From this time on, a `Tick` has the idle parts check their state."""
         self.owners = Owners()
@@ -168,6 +170,10 @@ class Brain:
         *more*: another event is already queued, so messages that can be sent together wait for it.
         The next `Tick` sends them at the latest, and `deadline_ms` then asks for a `Tick` at once.
         """
+        if self.shortcut is not None:
+            if (short := self.shortcut.step(event, now.ms, more)) is not None:
+                return short
+            self.shortcut = None
         self.now = now
         member = self.member
         if member is not None:
@@ -179,6 +185,10 @@ class Brain:
             work = self._take(event, now)
         is_due = event.__class__ is Tick and now.ms >= self._look_ms
         if member is not None and member.unmoved and not is_due and self._is_calm:
+            if not member.services.groups.table.is_empty and (
+                order := member.machine.settled_order
+            ):
+                self.shortcut = Shortcut(member, order)
             return work
         self._calm, self._look_ms = None, now.ms + LOOK_MS
         effects = self._outside(work, now)

@@ -16,9 +16,20 @@ import struct
 from collections.abc import Callable, Mapping
 from dataclasses import fields, is_dataclass
 from enum import Enum, IntEnum, StrEnum
+from functools import cache
 from types import NoneType, UnionType
-from typing import Any, Final, Generic, NewType, TypeVar, Union, cast, get_args, get_origin
-from typing import get_type_hints as _hints
+from typing import (
+    Any,
+    Final,
+    Generic,
+    NewType,
+    TypeVar,
+    Union,
+    cast,
+    get_args,
+    get_origin,
+    get_type_hints,
+)
 
 from pcsx.ring.transport import frames
 
@@ -29,6 +40,8 @@ SMALL: Final = 224
 _WIDEST: Final = 15
 _DOUBLE: Final = struct.Struct(">d")
 _TWO_BYTES: Final = struct.Struct(">BH")
+_FOUR_BYTES: Final = struct.Struct(">I")
+_hints: Final = cache(get_type_hints)
 
 
 class Malformed(Exception):
@@ -54,6 +67,10 @@ class Codec(Generic[Message]):
         for cls, number in self._numbers.items():
             assert self._writers[cls] and self._readers[number]
 
+    def head(self, cls: type) -> bytes:
+        """Return the first bytes of every message of the class *cls*."""
+        return self._heads[cls]
+
     def encode(self, message: Message) -> bytes:
         """Return *message* as bytes."""
         cls = message.__class__
@@ -66,12 +83,13 @@ class Codec(Generic[Message]):
         try:
             if data[0] != self._version:
                 raise Malformed(f"version {data[0]}, not {self._version}")
+            message: Message
             message, end = self._readers[data[1]](data, 2)
         except (IndexError, KeyError, ValueError) as error:
             raise Malformed(f"not a message: {error}") from None
         if end != len(data):
             raise Malformed("bytes are left over" if end < len(data) else "cut short")
-        return cast(Message, message)
+        return message
 
 
 class _Made(dict[Any, Any]):
@@ -161,6 +179,7 @@ class _Build:
         self._names: dict[str, Any] = {
             "put_int": put_int,
             "two_bytes": _TWO_BYTES.pack,
+            "four_bytes": _FOUR_BYTES.pack,
             "long_int": long_int,
             "put_float": put_float,
             "some_float": some_float,
@@ -198,20 +217,28 @@ class _Build:
         if not is_dataclass(cls) or not all(field.init for field in fields(cls)):
             raise TypeError(f"{cls!r} is no dataclass that is built from all its fields")
         self._done[cls] = False
-        hints = _hints(cls)
-        write = [f"def write_{name}(o, w):", "    pass"]
-        read = [f"def read_{name}(d, p):"]
-        values = []
-        for field in fields(cls):
-            local = self._local()
-            values.append(local)
-            write.append(f"    {local} = o.{field.name}")
-            write += self._write(hints[field.name], local, "    ")
-            read += self._read(hints[field.name], local, "    ")
-        read.append(f"    return {name}({', '.join(values)}), p")
+        write = [f"def write_{name}(o, w):", "    pass", *self._write_fields(cls, "o", "    ")]
+        read = [f"def read_{name}(d, p):", *self._read_fields(cls, "o", "    "), "    return o, p"]
         exec("\n".join(write + read), self._names)  # generated above from types alone
         self._done[cls] = True
         return name
+
+    def _write_fields(self, cls: type, v: str, pad: str) -> list[str]:
+        hints, lines = _hints(cls), []
+        for field in fields(cls):
+            local = self._local()
+            lines += [
+                f"{pad}{local} = {v}.{field.name}",
+                *self._write(hints[field.name], local, pad),
+            ]
+        return lines
+
+    def _read_fields(self, cls: type, v: str, pad: str) -> list[str]:
+        hints, lines, values = _hints(cls), [], []
+        for field in fields(cls):
+            values.append(self._local())
+            lines += self._read(hints[field.name], values[-1], pad)
+        return [*lines, f"{pad}{v} = {self._name(cls, 'class_')}({', '.join(values)})"]
 
     def _write(self, hint: Any, v: str, pad: str) -> list[str]:
         """Return the lines that append the value *v*, of type *hint*, to `w`."""
@@ -230,6 +257,8 @@ class _Build:
             return [f"{pad}n = len({v})", *_write_int("n", pad), f"{pad}w += {v}"]
         if hint is str or issubclass(hint, StrEnum):
             return [f"{pad}{v} = {v}.encode()", *self._write(bytes, v, pad)]
+        if _is_flat(hint):
+            return self._write_fields(hint, v, pad)
         return [f"{pad}write_{self._function(hint)}({v}, w)"]
 
     def _read(self, hint: Any, v: str, pad: str) -> list[str]:
@@ -267,6 +296,8 @@ class _Build:
             ]
         if hint is str:
             return [*self._read(bytes, v, pad), f"{pad}{v} = {v}.decode()"]
+        if _is_flat(hint):
+            return self._read_fields(hint, v, pad)
         return [f"{pad}{v}, p = read_{self._function(hint)}(d, p)"]
 
     def _write_tuple(self, hint: Any, v: str, pad: str) -> list[str]:
@@ -297,7 +328,9 @@ class _Build:
             raise TypeError(f"a tuple of {args[0]!r}, which takes no bytes")
         item, count = self._local(), self._local()
         return [
-            f"{pad}{count}, p = count_at(d, p)",
+            f"{pad}{count} = d[p]",
+            f"{pad}if {count} < {SMALL} and p + {count} < len(d): p += 1",
+            f"{pad}else: {count}, p = count_at(d, p)",
             f"{pad}{v} = []",
             f"{pad}for _ in range({count}):",
             *self._read(args[0], item, pad + "    "),
@@ -347,6 +380,7 @@ def _write_int(v: str, pad: str) -> list[str]:
     return [
         f"{pad}if 0 <= {v} < {SMALL}: w.append({v})",
         f"{pad}elif 255 < {v} < 65536: w += two_bytes({SMALL + 2}, {v})",
+        f"{pad}elif 65535 < {v} < 16777216: w += four_bytes({(SMALL + 3) << 24} | {v})",
         f"{pad}else: put_int(w, {v})",
     ]
 
@@ -357,6 +391,8 @@ def _read_int(v: str, pad: str) -> list[str]:
         f"{pad}{v} = d[p]; p += 1",
         f"{pad}if {v} >= {SMALL}:",
         f"{pad}    if {v} == {SMALL + 2} and d[p]: {v} = d[p] << 8 | d[p + 1]; p += 2",
+        f"{pad}    elif {v} == {SMALL + 3} and d[p]:",
+        f"{pad}        {v} = d[p] << 16 | d[p + 1] << 8 | d[p + 2]; p += 3",
         f"{pad}    else: {v}, p = long_int(d, p, {v})",
     ]
 
@@ -366,6 +402,13 @@ def _plain(hint: Any) -> Any:
     while isinstance(hint, NewType):
         hint = hint.__supertype__
     return hint
+
+
+def _is_flat(hint: Any) -> bool:
+    """Return whether *hint* is a class of a few plain fields, which is not worth a call."""
+    if not is_dataclass(hint) or not 0 < len(fields(hint)) <= 4:
+        return False
+    return all(field.init and field.type in ("int", "bool", "bytes") for field in fields(hint))
 
 
 def _takes_nothing(hint: Any) -> bool:

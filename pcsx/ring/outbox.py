@@ -13,7 +13,7 @@ from dataclasses import replace
 
 from pcsx.lean import dataclass
 from pcsx.ring.config import WITNESS
-from pcsx.ring.messages import Message, encode
+from pcsx.ring.messages import MESSAGES, Message, encode
 from pcsx.ring.port import (
     HardState,
     LogEntry,
@@ -82,7 +82,10 @@ class Outbox:
 
     def send(self, nodes: Iterable[int], message: Message, *, direct: bool = False) -> None:
         """Send *message* with this step; *direct*: it may take the direct path."""
-        self._effects += _carried(nodes, message, direct)
+        if direct:  # never for the witness
+            self._effects.append(SendFrame(Transmit(tuple(nodes), MESSAGES.encode(message), True)))
+        else:
+            self._effects += _carried(nodes, message)
 
     def send_durable(self, nodes: Iterable[int], message: Message) -> None:
         """Send *message* once everything given to the disk so far is written."""
@@ -188,10 +191,10 @@ class Outbox:
         return persist
 
 
-def _carried(nodes: Iterable[int], message: Message, direct: bool = False) -> list[MachineEffect]:
+def _carried(nodes: Iterable[int], message: Message) -> list[MachineEffect]:
     """Return the effects that send *message* to *nodes*, among them maybe the witness."""
     targets = tuple(nodes)
     if WITNESS in targets:
         others = [node for node in targets if node != WITNESS]
         return [ToWitness(encode(message)), *_carried(others, message)]
-    return [SendFrame(Transmit(targets, encode(message), direct))] if targets else []
+    return [SendFrame(Transmit(targets, encode(message)))] if targets else []

@@ -90,6 +90,7 @@ from pcsx.ring.transport.frames import (
 )
 from pcsx.ring.view.damping import HOLD_MS, HOLD_MS_MAX
 from pcsx.ring.view.membership import Views
+from pcsx.ring.view.total_order import TotalOrder
 from pcsx.values import Now, Tick, earlier
 
 ASK_MS: Final = 4000
@@ -201,6 +202,16 @@ class Ring:
             return None
         return earlier(self.views.deadline_ms, self._log_due_ms)
 
+    @property
+    def other_deadline_ms(self) -> int | None:
+        """Return when a `Tick` is due for anything but the order of messages."""
+        return earlier(self.views.members_due_ms, self._log_due_ms)
+
+    @property
+    def settled_order(self) -> TotalOrder | None:
+        """Return `Views.settled_order`, unless this node has left the ring."""
+        return None if self._left else self.views.settled_order
+
     # --- settings that do not come from the log ---------------------------------------------------
 
     def require_fencing(self, required: bool) -> None:
@@ -285,7 +296,7 @@ class Ring:
         # No `match` here: patterns are slow, and every ordered message passes.
         if event.__class__ is Multicast:
             assert len(event.payload) <= PAYLOAD_MAX, "the message is too large"
-            self.views.multicast(event.payload, safe=event.safe, now=now)
+            self.views.multicast(event.payload, safe=event.safe, now_ms=now.ms)
         elif event.__class__ is FromHeart and event.frame.__class__ is PeerMessage:
             if self._receive(event.frame, now):
                 self._settle(now)

@@ -15,7 +15,7 @@ from pcsx.daemon.cluster import messages as view_messages
 from pcsx.daemon.services import services
 from pcsx.ring import codec as codec_module
 from pcsx.ring import messages
-from pcsx.ring.codec import FRAMES, Codec, Malformed, decode, encode
+from pcsx.ring.codec import FRAMES, Codec, Malformed, decode, encode, put_int
 from pcsx.ring.transport import death_notice, frames, packets
 
 Name = NewType("Name", str)
@@ -200,3 +200,15 @@ FAMILIES = [
 @pytest.mark.parametrize("codec", FAMILIES)
 def test_each_message_of_each_family_has_bytes(codec: Codec[Any]) -> None:
     codec.complete()
+
+
+@pytest.mark.parametrize("bits", [8, 16, 24, 32])
+def test_integers_have_one_encoding_where_their_length_changes(bits: int) -> None:
+    for value in (2**bits - 1, 2**bits):
+        expected = bytearray()
+        put_int(expected, value)
+        data = encode(frames.Transmit((value,), b""))
+        assert data[3:-2] == expected
+        assert decode(data) == frames.Transmit((value,), b"")
+        with pytest.raises(Malformed):
+            decode(data[:3] + bytes([data[3] + 1, 0]) + data[4:])

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
 from pcsx.daemon.cluster.message_dispatch import MessageDispatch
-from pcsx.ring.port import Deliver, Multicast, Regular, Transitional, View
+from pcsx.ring.port import Deliver, Regular, Transitional, View
 
 if TYPE_CHECKING:
     from pcsx.ring.ring import Ring as Ring
@@ -47,14 +47,16 @@ class Chronicle:
         ring, life = node.member.machine, _Life()
         life.said = [offer.payload for offer in ring.views._waiting]
         self._lives[machine.node_id] = (ring, life)
-        honest = ring.step
+        honest_multicast, honest_take = ring.views.multicast, ring.out.take
 
-        def step(event: Any, now: Any) -> Any:
-            if event.__class__ is Multicast:
-                life.said.append(event.payload)
-                if event.safe:
-                    self._safe.add(event.payload)
-            effects = honest(event, now)
+        def multicast(payload: bytes, *, safe: bool, now_ms: int) -> None:
+            life.said.append(payload)
+            if safe:
+                self._safe.add(payload)
+            honest_multicast(payload, safe=safe, now_ms=now_ms)
+
+        def take() -> Any:
+            effects = honest_take()
             for effect in effects:
                 match effect:
                     case Deliver():
@@ -65,7 +67,8 @@ class Chronicle:
                         self._entered(machine.node_id, life, view)
             return effects
 
-        ring.step = step  # type: ignore[method-assign]
+        # Not `ring.step`, which the shortcut of groups' messages does not call.
+        ring.views.multicast, ring.out.take = multicast, take  # type: ignore[method-assign]
         self._follow_handling(machine.node_id, node.member.hearing)
 
     def _follow_handling(self, me: int, hearing: MessageDispatch) -> None:

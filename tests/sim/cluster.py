@@ -479,6 +479,11 @@ class Cluster:
                 self._give(machine, 20, self._node, planned)
             case out.PrepareLoss():
                 machine.prepared = effect
+            case out.PackedReply(client, data):
+                (size,), body = HEADER.unpack_from(data), data[HEADER.size :]
+                assert size == len(body)
+                told = read_reply(body)
+                self._perform_one(machine, out.Reply(client, told["id"], told, False))
             case out.Reply(client, id, reply, last):
                 call = self.calls[(client, id)]
                 told = reply
@@ -667,9 +672,10 @@ class Cluster:
 
     def _send_direct(self, machine: Machine, frame: Transmit) -> list[ToHeart]:
         """Send what the brain can send itself; return the frames for the heart."""
-        datagrams, frames = machine.direct.send(frame)
-        for each in datagrams:
-            self._send(machine, each.link, each.address, each.data)
+        messages, frames = machine.direct.send(frame)
+        for link, address, sealed in messages:
+            for packet in sealed:
+                self._send(machine, link, address, packet)
         return frames
 
     def _receive_direct(self, machine: Machine, event: heart_port.Datagram) -> None:

@@ -231,9 +231,18 @@ class Member:
     @property
     def deadline_ms(self) -> int | None:
         """Return when the next part wants a `Tick`."""
+        return earlier(self.machine.deadline_ms, self._parts_deadline_ms)
+
+    @property
+    def other_deadline_ms(self) -> int | None:
+        """Return when a `Tick` is due for anything but the order of messages."""
+        return earlier(self.machine.other_deadline_ms, self._parts_deadline_ms)
+
+    @property
+    def _parts_deadline_ms(self) -> int | None:
         if not self._others_known:
             self._others_known, self._others_ms = True, self._others_deadline_ms()
-        return earlier(self.machine.deadline_ms, self._others_ms)
+        return self._others_ms
 
     def wake(self, now: Now) -> None:
         """Begin a step of the node at *now*."""

@@ -3,16 +3,18 @@
 from __future__ import annotations
 
 import asyncio
+import select
 import socket
 from collections.abc import Callable
+from functools import partial
 from typing import Final
 
 from pcsx.daemon.io.children import boottime_ms
-from pcsx.daemon.io.link import DATAGRAM_MAX, send_to
+from pcsx.daemon.io.link import DATAGRAM_MAX, send_to, send_together
+from pcsx.daemon.io.prompt_loop import read_promptly
 from pcsx.ring.port import FromHeart
-from pcsx.ring.transport.direct import DirectPath
+from pcsx.ring.transport.direct import DirectPath, Packets
 from pcsx.ring.transport.frames import DirectSessions, ToHeart, Transmit
-from pcsx.ring.transport.heart_port import SendDatagram
 
 BUDGET: Final = 64
 """Most datagrams read from each link in one turn of the loop."""
@@ -28,7 +30,9 @@ class DirectSockets:
         self.path = DirectPath()
         self._feed, self._then = feed, then
         self._links: dict[int, socket.socket] = {}
-        self._unsent: list[SendDatagram] = []
+        self._readers: dict[int, tuple[Callable[[int], bytes], Callable[[int], object]]] = {}
+        """By link: the calls that read a datagram, and that look for one."""
+        self._unsent: list[Packets] = []
 
     def use(self, frame: DirectSessions, descriptors: list[int]) -> None:
         """Use the sessions of *frame*, and the sockets *descriptors* of its links."""
@@ -38,15 +42,21 @@ class DirectSockets:
         for link, descriptor in zip(frame.links, descriptors, strict=False):
             self._links[link] = socket.socket(fileno=descriptor)
             self._links[link].setblocking(False)
+            poll = select.poll()
+            poll.register(descriptor, select.POLLIN)
+            self._readers[link] = self._links[link].recv, poll.poll
             loop.add_reader(descriptor, self._read, link)
+            read_promptly(descriptor, partial(self._read, link))
         self.path.use(frame)
 
     def close(self) -> None:
         """Close the sockets."""
         for each in self._links.values():
             asyncio.get_running_loop().remove_reader(each.fileno())
+            read_promptly(each.fileno(), None)
             each.close()
         self._links.clear()
+        self._readers.clear()
 
     def put(self, frame: Transmit) -> list[ToHeart]:
         """Queue the packets of *frame* for the next `flush`; return the frames for the heart."""
@@ -56,15 +66,18 @@ class DirectSockets:
 
     def flush(self) -> None:
         """Send the queued packets. One that cannot be sent is repeated through the heart."""
-        for packet in self._unsent:
+        for link, address, packets in self._unsent:
             try:
-                send_to(self._links[packet.link], packet.data, packet.address)
+                bound = self._links[link]
+                if len(packets) == 1 or not send_together(bound, packets, address):
+                    for packet in packets:
+                        send_to(bound, packet, address)
             except (KeyError, OSError):
                 continue
         self._unsent.clear()
 
     def _read(self, link: int) -> None:
-        receive, now_ms = self._links[link].recv, boottime_ms()
+        (receive, has_more), now_ms = self._readers[link], boottime_ms()
         for _ in range(BUDGET):
             try:
                 data = receive(DATAGRAM_MAX)
@@ -73,4 +86,6 @@ class DirectSockets:
             message = self.path.receive(link, data, now_ms)
             if message is not None:
                 self._feed(FromHeart(message))
+                if not has_more(0):  # cheaper than the error of another read
+                    break
         self._then()

@@ -34,6 +34,8 @@ _IP_FREEBIND: Final = 15
 _IPV6_MTU_DISCOVER: Final = 23
 _IPV6_FREEBIND: Final = 78
 _PMTUDISC_PROBE: Final = 3
+_UDP_SEGMENT: Final = 103
+_SEGMENT_SIZE: Final = struct.Struct("@H")
 _TIMESPEC: Final = struct.Struct("@ll")
 _NO_SORTING: Final = (errno.ENOPROTOOPT, errno.EINVAL, errno.EPERM, errno.EOPNOTSUPP)
 _ANCILLARY: Final = socket.CMSG_SPACE(_TIMESPEC.size)
@@ -113,6 +115,19 @@ def send_to(bound: socket.socket, data: bytes, to: Address) -> None:
     A link-local address names the interface of the node that has it, so the interface is removed.
     """
     bound.sendto(data, (to.host.partition("%")[0], to.port))
+
+
+def send_together(bound: socket.socket, packets: Sequence[bytes], to: Address) -> bool:
+    """Send *packets* in one call; return False if the kernel or the device cannot do that.
+
+    All but the last have the same size. On the wire they are datagrams as any others.
+    """
+    size = [(socket.IPPROTO_UDP, _UDP_SEGMENT, _SEGMENT_SIZE.pack(len(packets[0])))]
+    try:
+        bound.sendmsg(packets, size, 0, (to.host.partition("%")[0], to.port))
+    except OSError:
+        return False
+    return True
 
 
 def _on(address: Address, *, shared: bool = False) -> socket.socket:

@@ -17,6 +17,7 @@ from typing import Any, Final
 
 from pcsx.daemon.events import Caller, ClientGone, Requested
 from pcsx.daemon.io.journal import line
+from pcsx.daemon.io.prompt_loop import read_promptly
 from pcsx.group_wire import Arrived, Placed, is_json, pack_reply, read_send
 from pcsx.protocol import HEADER, MAX_MESSAGE
 from pcsx.ring.port import Priority
@@ -121,12 +122,16 @@ class Listener:
 
     def reply(self, client: int, id: int, reply: dict[str, Any] | Arrived | Placed) -> None:
         """Queue *reply* to the request *id* of *client* for the next `flush`."""
+        if client in self._clients:
+            self.write(client, pack_reply(id, reply))
+
+    def write(self, client: int, data: bytes) -> None:
+        """Queue the packed reply *data* for the next `flush`."""
         connection = self._clients.get(client)
-        if connection is None or connection.transport.is_closing():
-            return
-        if not connection.unsent:
-            self._answered.append(connection)
-        connection.unsent.append(pack_reply(id, reply))
+        if connection is not None:
+            if not connection.unsent:
+                self._answered.append(connection)
+            connection.unsent.append(data)
 
     def flush(self) -> None:
         """Send the queued answers, with one call for each client."""
@@ -176,6 +181,9 @@ class _Connection(asyncio.BufferedProtocol):
         self._caller: Caller | None = None
         self._read = bytearray()
         self._is_lost = False
+        self._descriptor = -1
+        self._is_prompt = False
+        """Whether the client has sent to a group, and is read by `_read_promptly`."""
         self._writable: asyncio.Future[None] | None = None
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
@@ -186,6 +194,7 @@ class _Connection(asyncio.BufferedProtocol):
             transport.close()
             return
         transport.set_write_buffer_limits(high=0)
+        self._descriptor = transport.get_extra_info("socket").fileno()
         pid, uid, gid = _peer(transport.get_extra_info("socket"))
         if uid == 0:
             self._caller = Caller(uid, gid, pid, "root")
@@ -219,6 +228,18 @@ class _Connection(asyncio.BufferedProtocol):
 
     def buffer_updated(self, size: int) -> None:
         self._received(bytes(self._listener.buffer[:size]))
+
+    def _read_promptly(self) -> None:
+        """Read in place of the transport, which still sees errors and the end."""
+        try:
+            size = os.readv(self._descriptor, (self._listener.buffer,))
+        except OSError:
+            size = 0
+        if size:
+            self._received(bytes(self._listener.buffer[:size]))
+        else:
+            self._is_prompt = False
+            read_promptly(self._descriptor, None)
 
     def _received(self, data: bytes) -> None:
         if self._caller is None:
@@ -263,6 +284,9 @@ class _Connection(asyncio.BufferedProtocol):
                 self._listener.asked(Requested(self._client, message.pop("id"), message, caller))
             else:
                 id, request = read_send(body)
+                if not self._is_prompt and not self._is_lost:
+                    self._is_prompt = True
+                    read_promptly(self._descriptor, self._read_promptly)
                 take = self._listener.hurry if at == len(read) else self._listener.asked
                 take(Requested(self._client, id, request, caller))
         return at
@@ -271,6 +295,7 @@ class _Connection(asyncio.BufferedProtocol):
         if self._writable is not None and not self._writable.done():
             self._writable.set_result(None)
         self._is_lost = True
+        read_promptly(self._descriptor, None)
         if self._caller is None and self._read:
             asyncio.get_running_loop().call_later(LOOK_UP_S, self._leave)
         else:
@@ -283,8 +308,19 @@ class _Connection(asyncio.BufferedProtocol):
 
     def flush(self) -> None:
         """Write the queued answers. A client that does not read them is disconnected."""
-        unsent, self.unsent = self.unsent, []
-        self.transport.write(b"".join(unsent))
+        data = b"".join(self.unsent)
+        self.unsent.clear()
+        if self.transport.is_closing():
+            return
+        if self._writable is None:  # the transport holds nothing, and is slower
+            try:
+                sent = os.write(self._descriptor, data)
+            except OSError:
+                sent = 0
+            if sent == len(data):
+                return
+            data = data[sent:]
+        self.transport.write(data)
         if self.transport.get_write_buffer_size() > MAX_UNSENT:
             self.transport.abort()
 
@@ -294,6 +330,7 @@ class _Connection(asyncio.BufferedProtocol):
     def resume_writing(self) -> None:
         if self._writable is not None and not self._writable.done():
             self._writable.set_result(None)
+        self._writable = None
 
     async def drained(self) -> None:
         """Wait until all written data is sent or the client is gone."""

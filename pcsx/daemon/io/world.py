@@ -132,7 +132,7 @@ class World:
         self._place = asyncio.Lock()
         """Lock for changes of the stored state, so that they happen in order."""
         self._queue: deque[events.Event] = deque()
-        self._direct = DirectSockets(self._queue.append, self._turn)
+        self._direct = DirectSockets(self._queue.append, self._short_turn)
         self._asked: deque[events.Event] = deque()
         """Requests of clients. They wait for all other events, and so never delay the ring."""
         self._refusing = False
@@ -168,7 +168,7 @@ class World:
             self._feed_asked(event)
         else:
             self._asked.append(event)
-            self._turn()
+            self._short_turn()
 
     def _feed_asked(self, event: events.Requested | events.ClientGone) -> None:
         """Queue a client's request, or refuse it if too many wait."""
@@ -305,6 +305,31 @@ class World:
         if self._status is not None:
             self._ended.set_result(None)
 
+    def _short_turn(self) -> None:
+        """Give the waiting events to the node's shortcut, and those that it leaves to `_turn`."""
+        node, queue, asked = self._node, self._queue, self._asked
+        shortcut = node.shortcut if isinstance(node, Brain) else None
+        if shortcut is None or self._turn_comes or self._status is not None:
+            self._turn()
+            return
+        try:
+            now_ms = boottime_ms()
+            while waiting := queue or asked:
+                effects = shortcut.step(waiting[0], now_ms, len(queue) + len(asked) > 1)
+                if effects is None:
+                    break
+                waiting.popleft()
+                self._perform_all(effects)
+            self._let_go()
+            self._due_ms = due_ms = shortcut.deadline_ms
+        except BaseException as fault:
+            self._fail(fault)
+            return
+        if queue or asked or (due_ms is not None and due_ms <= now_ms):
+            self._turn()
+        elif due_ms is not None and due_ms < self._timer_ms:
+            self._sleep()
+
     def _take_turn(self, node: Brain | RemoteNode) -> None:
         now = self._read_now()
         if self._queue or self._asked:
@@ -378,7 +403,9 @@ class World:
 
     def _perform_all(self, effects: list[out.Effect]) -> None:
         for effect in effects:
-            if effect.__class__ is out.Reply:  # these two are nearly all effects under load
+            if effect.__class__ is out.PackedReply:  # these three are nearly all under load
+                self._listener.write(effect.client, effect.data)
+            elif effect.__class__ is out.Reply:
                 self._reply(effect)
             elif effect.__class__ is out.TellHeart:
                 frame = effect.frame

@@ -12,6 +12,7 @@ from pcsx.daemon.requests.context import RequestContext, of
 from pcsx.daemon.requests.refusals import note
 from pcsx.daemon.requests.rights import require_right
 from pcsx.daemon.requests.table import TABLE
+from pcsx.daemon.services.service import Answerer
 from pcsx.errors import NoCluster, PcsxError
 from pcsx.group_wire import NO_ANSWER, Arrived, Placed
 from pcsx.protocol import (
@@ -41,6 +42,26 @@ _OF_THE_NODE: Final = (
     Accept, ClusterDiscover, ClusterJoin, ClusterRejoin, ClusterSetup, Destroy, NodeStart, NodeStop,
 )  # fmt: skip
 """Requests that go on while this node is in no cluster."""
+
+
+def answerer_of(sent: events.Requested) -> Answerer:
+    """Return the function that answers the message to a group *sent*."""
+
+    def answer(reply: PcsxError | Placed, _last: bool) -> list[Effect]:
+        if isinstance(reply, Placed):
+            return [Reply(sent.client, sent.id, reply)] if sent.id != NO_ANSWER else []
+        assert isinstance(sent.request, GroupSend)
+        error = reply.to_json()
+        notes = note(sent.request, sent.caller.user, error)
+        return [*notes, Reply(sent.client, sent.id, {"error": error})]
+
+    return answer
+
+
+def require_right_to_send(member: Member, caller: events.Caller) -> None:
+    """Raise `NotAuthorised` if *caller* may not send messages to groups."""
+    document = member.cluster_state.document
+    require_right(document, _SEND_RIGHT, GroupSend.do, caller.user, caller.groups)
 
 
 class RequestDispatch:
@@ -86,20 +107,11 @@ class RequestDispatch:
     def _send(
         self, event: events.Requested, request: GroupSend, member: Member, now: Now
     ) -> list[Effect]:
-        """Serve a message to a group with as little work as possible, because there are so many."""
-        client, id, caller = event.client, event.id, event.caller
-
-        def answer(reply: PcsxError | Placed, _last: bool) -> list[Effect]:
-            if isinstance(reply, PcsxError):
-                error = reply.to_json()
-                return [*note(request, caller.user, error), Reply(client, id, {"error": error})]
-            return [Reply(client, id, reply)] if id != NO_ANSWER else []
-
-        effects = member.follow(now)
+        """Serve a message to a group, which needs no `RequestContext`."""
+        answer, effects = answerer_of(event), member.follow(now)
         try:
-            document = member.cluster_state.document
-            require_right(document, _SEND_RIGHT, request.do, caller.user, caller.groups)
-            return effects + member.services.ask(client, caller.pid, request, answer)
+            require_right_to_send(member, event.caller)
+            return effects + member.services.ask(event.client, event.caller.pid, request, answer)
         except PcsxError as error:
             return effects + answer(error, True)
 

@@ -59,6 +59,11 @@ class GroupService(Service):
         clients = self._clients.values()
         return tuple(sorted((group, each.process) for each in clients for group in each.groups))
 
+    def has_joined(self, key: int, group: str) -> bool:
+        """Return whether the client *key* of this node may send to *group*."""
+        client = self._clients.get(key)
+        return client is not None and group in client.groups
+
     def ask(self, client: Process, request: Request, answer: Answerer) -> list[Effect]:
         """Serve a request to join, leave, send or list."""
         match request:
@@ -155,8 +160,7 @@ class GroupService(Service):
 
     def _send(self, process: Process, said: GroupSend, answer: Answerer) -> list[Effect]:
         """Send a message to a group. *answer* gets its place once it is delivered here."""
-        client = self._clients.get(process.key)
-        if client is None or said.group not in client.groups:
+        if not self.has_joined(process.key, said.group):
             raise Failed(f"this connection is not in the group {said.group}", "Join it first.")
         size = len(said.message)
         if size > MESSAGE_MAX:

@@ -50,9 +50,14 @@ class ServicePlace:
         """Return *process* in the form that clients receive."""
         return {"node": self.name_of(process.node), "pid": process.pid, "key": process.key}
 
+    @property
+    def is_full(self) -> bool:
+        """Return whether too many messages of this node wait for their order."""
+        return len(self._waiting) >= UNORDERED_MAX
+
     def check_room(self) -> None:
-        """Raise `Failed` if too many messages of this node wait for their order."""
-        if len(self._waiting) >= UNORDERED_MAX:
+        """Raise `Failed` if this place `is_full`."""
+        if self.is_full:
             raise Failed("too many messages wait to be ordered here", "Try again in a moment.")
 
     def wait(self, answer: Answerer) -> int:

@@ -57,7 +57,7 @@ class Services:
     ) -> None:
         place = ServicePlace(me, name_of, lambda word, safe: send(CODEC.encode(word), safe))
         life = f"{boot.counter}.{boot.nonce:x}"
-        self._place = place
+        self.place = place
         self.groups = GroupService(place)
         self.store = StoreService(place, life)
         self.locks = LockService(place)
@@ -81,18 +81,18 @@ class Services:
         The nodes *together* got the same messages before it.
         """
         effects = self.groups.view_begins(view, nodes, together)
-        self._place.epoch = view.epoch
+        self.place.epoch = view.epoch
         for each in self._all:
             effects += each.view_changed(nodes)
         state = ServiceState(
-            self._place.quorate,
+            self.place.quorate,
             self.groups.own_state,
             self.store.own_state,
             self.store.table.triples(store.SHARED),
             self.locks.own_state,
             self.locks.table.of_others(),
         )
-        return effects + self._place.say(state, False)
+        return effects + self.place.say(state, False)
 
     def quorum_changed(self, quorum: dict[str, Any]) -> list[Effect]:
         """Pass a changed state of quorum to the services."""
@@ -100,7 +100,7 @@ class Services:
             return []
         self._quorum = quorum
         effects = [effect for each in self._all for effect in each.quorum_changed(quorum)]
-        self._place.quorate = bool(quorum["quorate"])
+        self.place.quorate = bool(quorum["quorate"])
         return effects
 
     def readers_of(self, data: bytes) -> frozenset[int] | None:
@@ -116,7 +116,7 @@ class Services:
         """Handle an ordered message, delivered at *place* in the view's order."""
         try:
             if is_sent(data):
-                is_wanted = sender == self._place.me or self.groups.is_used
+                is_wanted = sender == self.place.me or self.groups.is_used
                 return self.groups.deliver(sender, read_sent(data), place) if is_wanted else []
             message = CODEC.decode(data)
         except Malformed as error:
@@ -132,7 +132,7 @@ class Services:
         """Serve a request of the client whose connection is *key*, or raise `PcsxError`."""
         client = self._clients.get(key)
         if client is None:
-            client = self._clients[key] = Process(self._place.me, key, pid)
+            client = self._clients[key] = Process(self.place.me, key, pid)
         return self._asked[request.__class__].ask(client, request, answer)
 
     def gone(self, key: int) -> list[Effect]:
@@ -144,4 +144,4 @@ class Services:
         """Fail all open requests, because this node leaves the ring."""
         effects = [effect for each in self._all for effect in each.ended(error)]
         self._clients.clear()
-        return effects + self._place.end(error)
+        return effects + self.place.end(error)

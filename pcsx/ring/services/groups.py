@@ -55,6 +55,11 @@ class Groups:
         """Return the groups that have members, sorted."""
         return sorted(self._members)
 
+    @property
+    def is_empty(self) -> bool:
+        """Return whether no group has a member."""
+        return not self._members
+
     def members(self, group: str) -> tuple[Process, ...]:
         """Return the members of *group*, sorted."""
         return tuple(sorted(self._members.get(group, {}).values()))

@@ -122,20 +122,20 @@ class ServiceState:
     """Locks held by clients of nodes that are not in this view."""
 
 
-_SENT_MARK: Final = b"\x02"
+SENT_MARK: Final = b"\x02"
 """First byte of a `Sent`. It has fixed fields, because there are so many."""
-_SENT_HEAD: Final = struct.Struct(">cQQB")
+SENT_HEAD: Final = struct.Struct(">cQQB")
 """The mark, the key of the sending process, its node's ticket, the length of the group's name."""
 
 
 def is_sent(data: bytes) -> bool:
     """Return whether *data* is an encoded `Sent`."""
-    return data.startswith(_SENT_MARK)
+    return data.startswith(SENT_MARK)
 
 
 def group_of(data: bytes) -> str:
     """Return the group of an encoded `Sent`."""
-    start = _SENT_HEAD.size
+    start = SENT_HEAD.size
     return data[start : start + data[start - 1]].decode()
 
 
@@ -150,7 +150,7 @@ class ServiceCodec(Codec[Any]):
         if message.__class__ is Sent:
             assert isinstance(message, Sent)
             group = message.group.encode()
-            head = _SENT_HEAD.pack(_SENT_MARK, message.key, message.ticket, len(group))
+            head = SENT_HEAD.pack(SENT_MARK, message.key, message.ticket, len(group))
             return b"".join((head, group, message.payload))
         return super().encode(message)
 
@@ -162,9 +162,9 @@ class ServiceCodec(Codec[Any]):
 def read_sent(data: bytes) -> Sent:
     """Return the `Sent` in *data*, or raise `codec.Malformed`."""
     try:
-        _, key, ticket, length = _SENT_HEAD.unpack_from(data)
-        end = _SENT_HEAD.size + length
-        group = data[_SENT_HEAD.size : end].decode()
+        _, key, ticket, length = SENT_HEAD.unpack_from(data)
+        end = SENT_HEAD.size + length
+        group = data[SENT_HEAD.size : end].decode()
     except (struct.error, UnicodeDecodeError) as error:
         raise Malformed(f"not a message to a group: {error}") from None
     if end > len(data):

@@ -23,12 +23,14 @@ from pcsx.ring.transport.frames import (
     ToHeart,
     Transmit,
 )
-from pcsx.ring.transport.heart_port import SendDatagram
 from pcsx.ring.transport.packets import DIRECT, FRAGMENT, HEADER, OVERHEAD, Dropped
 from pcsx.ring.transport.seal import SUITES, SealedChannel, Suites
 
 DIRECT_MAX: Final = 48 * 1024
 """Largest message on this path, in bytes. The heart spreads the packets of larger ones in time."""
+
+Packets = tuple[int, Address, list[bytes]]
+"""The link, the address, and the packets of one message. All but the last have the same size."""
 
 
 @dataclass(slots=True)
@@ -77,30 +79,29 @@ class DirectPath:
         channel.sent = self._sent  # above every nonce of this process, whatever the heart reports
         return channel
 
-    def send(self, frame: Transmit) -> tuple[list[SendDatagram], list[ToHeart]]:
+    def send(self, frame: Transmit) -> tuple[list[Packets], list[ToHeart]]:
         """Return the packets of *frame*, and the frames for the heart, which does the rest."""
         if not self._has_asked:
             self._has_asked = True
             return [], [frame, AskDirect()]
         payload = frame.payload
-        packets: list[SendDatagram] = []
+        found: list[Packets] = []
         rest: list[int] = []
         for node in frame.nodes:
             route = self._to.get(node)
             if route is None or len(payload) > DIRECT_MAX:
                 rest.append(node)
-            elif len(payload) + OVERHEAD <= route.session.size:
-                packets.append(self._sealed(route, payload, 0))
+                continue
+            session, seal = route.session, route.channel.seal
+            if len(payload) + OVERHEAD <= session.size:
+                packets = [seal(DIRECT, payload)]
             else:
-                for part in cut(payload, self._sent, route.session.size):
-                    packets.append(self._sealed(route, part, FRAGMENT))
-        return packets, [Transmit(tuple(rest), payload)] if rest else []
-
-    def _sealed(self, route: _Route, plain: bytes, flags: int) -> SendDatagram:
-        data, session = route.channel.seal(DIRECT, plain, flags), route.session
-        self._sent += 1
-        self._sent_bytes[session.node, session.link] += len(data)
-        return SendDatagram(session.link, route.address, data)
+                parts = cut(payload, self._sent, session.size)
+                packets = [seal(DIRECT, part, FRAGMENT) for part in parts]
+            self._sent += len(packets)
+            self._sent_bytes[node, session.link] += sum(map(len, packets))
+            found.append((session.link, route.address, packets))
+        return found, [Transmit(tuple(rest), payload)] if rest else []
 
     def receive(self, link: int, data: bytes, now_ms: int) -> PeerMessage | None:
         """Return the message that the packet *data* completes. An invalid one is only counted."""

@@ -154,10 +154,11 @@ class Views:
     def deadline_ms(self) -> int | None:
         """Return when `tick` is due."""
         if self.order is not None and not self._stopped:
-            return earlier(self._members_due_ms(), self.order.deadline_ms)
-        return self._members_due_ms()
+            return earlier(self.members_due_ms, self.order.deadline_ms)
+        return self.members_due_ms
 
-    def _members_due_ms(self) -> int | None:
+    @property
+    def members_due_ms(self) -> int | None:
         """Return when `tick` is due for other reasons than the order of messages."""
         due_ms, state = self.peers.review_ms, self._state
         for held_ms in self.peers.held.values():
@@ -173,6 +174,12 @@ class Views:
         elif isinstance(state, Committing):
             due_ms = earlier(due_ms, earlier(state.due_ms, state.resend_ms))
         return due_ms
+
+    @property
+    def settled_order(self) -> TotalOrder | None:
+        """Return the order of the view if it goes on, and holds nothing undelivered."""
+        order = self.order
+        return order if order is not None and not self._stopped and order.is_settled else None
 
     # --- events -----------------------------------------------------------------------------------
 
@@ -220,12 +227,12 @@ class Views:
         if self.peers.take_rows(frame.rows):
             self._review("the rows changed", now, self._timers.beat_ms)
 
-    def multicast(self, payload: bytes, *, safe: bool, now: Now) -> None:
+    def multicast(self, payload: bytes, *, safe: bool, now_ms: int) -> None:
         """Send *payload* in total order, in this view or the next."""
         if self.order is None or self._stopped:
             self._waiting.append(UnorderedMessage(safe, payload))
         else:
-            self.order.multicast(payload, safe=safe, now_ms=now.ms)
+            self.order.multicast(payload, safe=safe, now_ms=now_ms)
 
     def hear(self, sender: int, boot: Boot, message: ViewMessage, now: Now) -> None:
         """Handle a message about views."""
@@ -269,7 +276,7 @@ class Views:
     def tick_order(self, now: Now) -> bool:
         """Handle the timers of the total order if nothing else needs a `tick`; return if so."""
         order = self.order
-        if order is None or self._stopped or order.has_paused or self._members_due_ms() is not None:
+        if order is None or self._stopped or order.has_paused or self.members_due_ms is not None:
             return False
         due_ms = order.deadline_ms
         if due_ms is None or due_ms > now.ms:
@@ -681,7 +688,7 @@ class Views:
         self.view = view
         self.peers.inside = view.nodes
         self._failed_attempts = 0
-        self.order = TotalOrder(self._me, view, self._out, lambda text: self.readers_of(text))
+        self.order = TotalOrder(self._me, view, self._out, self.readers_of)
         self._stopped = False
         self.peers.delay_invitations(view, now)
         self.peers.joins.clear()

@@ -142,6 +142,12 @@ class TotalOrder:
                 found = due_ms
         return found
 
+    @property
+    def is_settled(self) -> bool:
+        """Return whether no message waits here, to be sent or to be delivered."""
+        is_whole = len(self._items) == self._delivered - self._kept_from + 1
+        return is_whole and not self._queue and not self._early
+
     # --- sending ----------------------------------------------------------------------------------
 
     def multicast(self, payload: bytes, *, safe: bool, now_ms: int) -> None:
@@ -387,6 +393,9 @@ class TotalOrder:
         """Store ordered messages, deliver the next ones, and plan requests for missing ones."""
         if self._me == self.coordinator:
             return
+        is_next = message.first - 1 == self._delivered == self._highest
+        if is_next and message.items and self._take_next(message, now_ms):
+            return
         is_poke = not message.items and message.stable <= self._stable < self._received_upto
         placed, acked, upto = self._ordered_upto, self._acked, self._received_upto
         self._store_items(message)
@@ -406,6 +415,33 @@ class TotalOrder:
         ):
             self._ack()
         self._send_waiting(now_ms)
+
+    def _take_next(self, message: Ordered, now_ms: int) -> bool:
+        """Do all of `on_ordered` when nothing is missing; return False for a SAFE message."""
+        for item in message.items:
+            if item.safe:
+                return False
+        place, items, emit, view = self._delivered, self._items, self._out.emit, self.view.id
+        for item in message.items:
+            place += 1
+            items[place] = item
+            if item.sender == self._me:
+                if item.number > self._ordered_upto:
+                    self._mark_ordered(item.number)
+                    self._resend.stop()
+                self._unordered.pop(item.number, None)
+            emit(Deliver(view, place, item.sender, item.payload))
+        self._received_upto = self._highest = self._delivered = place
+        if self._ordered_upto < self._number - 1:
+            self._resend.start(now_ms)
+        if message.stable > self._stable:
+            self._stable = min(message.stable, place)
+            self._forget()
+        if self._ack_due_ms is None or place - self._acked >= ACK_EVERY:
+            self._plan_ack(now_ms)
+        if self._queue:
+            self._send_waiting(now_ms)
+        return True
 
     def _store_items(self, message: Ordered) -> None:
         items = self._items
@@ -431,13 +467,10 @@ class TotalOrder:
                 self._safe_waiting = True
                 return
             self._delivered += 1
-            self._deliver_one(self._delivered, item)
+            if item.sender == self._me:
+                self._unordered.pop(item.number, None)
+            self._out.emit(Deliver(self.view.id, self._delivered, item.sender, item.payload))
         self._safe_waiting = False
-
-    def _deliver_one(self, place: int, item: OrderedMessage) -> None:
-        if item.sender == self._me:
-            self._unordered.pop(item.number, None)
-        self._out.emit(Deliver(self.view.id, place, item.sender, item.payload))
 
     def _forget(self) -> None:
         """Drop the messages that all members hold and this one has delivered."""

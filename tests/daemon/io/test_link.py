@@ -11,9 +11,9 @@ from collections.abc import Iterator
 import pytest
 
 from pcsx.daemon.io.heart import boottime_ms
-from pcsx.daemon.io.link import BoundLink
+from pcsx.daemon.io.link import BoundLink, send_together
 from pcsx.ring.config import Address
-from pcsx.ring.transport.packets import BEAT, HEADER, MAGIC, QUIET, WHOLE
+from pcsx.ring.transport.packets import BEAT, DIRECT, HEADER, MAGIC, QUIET, WHOLE
 
 
 @pytest.fixture(params=["127.0.0.1", "::1"])
@@ -77,7 +77,7 @@ def test_an_address_that_another_daemon_has_is_refused(link: BoundLink) -> None:
 
 LOCAL = """
 import select, subprocess
-from pcsx.daemon.io.link import BoundLink
+from pcsx.daemon.io.link import BoundLink, send_together
 from pcsx.ring.config import Address
 from pcsx.ring.transport.packets import HEADER, MAGIC, WHOLE
 
@@ -102,3 +102,12 @@ def test_a_link_may_be_on_a_link_local_address() -> None:
         pytest.skip("no network namespaces here")
     said = subprocess.check_output((*unshare, sys.executable, "-c", LOCAL), text=True)
     assert said == "True fe80::7\n"
+
+
+def test_packets_that_are_sent_together_arrive_as_datagrams_of_their_own(link: BoundLink) -> None:
+    heads = [HEADER.pack(MAGIC, DIRECT, 0, 0, 7, number) for number in range(43)]
+    packets = [head.ljust(1200, b"x") for head in heads[:-1]] + heads[-1:]
+    assert send_together(link.socket, packets, link.address)
+    link.direct.settimeout(5)
+    assert [link.direct.recv(9000) for _ in packets] == packets
+    assert not send_together(link.socket, packets * 2, link.address)

@@ -36,7 +36,9 @@ def path_with(session: DirectSession) -> DirectPath:
 def packets_of(path: DirectPath, payload: bytes = b"hello") -> list[bytes]:
     packets, rest = path.send(Transmit((2,), payload, True))
     assert not rest
-    return [each.data for each in packets]
+    ((_link, _address, of_message),) = packets
+    assert len({len(each) for each in of_message[:-1]}) <= 1
+    return of_message
 
 
 @seed(1)

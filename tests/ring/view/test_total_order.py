@@ -451,3 +451,20 @@ def test_all_deliver_the_same_order_whoever_reads(seed: int) -> None:
     party.run(2000)
     assert len(party.sent) == quiet
     assert all(order.deadline_ms is None for order in party.orders.values())
+
+
+@pytest.mark.parametrize("seed", range(6))
+def test_messages_without_a_gap_are_handled_as_all_others(seed: int, monkeypatch) -> None:
+    def story():
+        party, chance = Party(loss=0.05 * (seed % 3), seed=seed, readers=_some), Random(seed)
+        for number in range(600):
+            text = b"%d:%d" % (chance.randint(1, 3), number)
+            party.say(chance.randint(1, 3), text, safe=chance.random() < 0.03)
+            party.run(chance.choice((0, 0, 1, 30)) if number > 300 else 0)
+        party.run(3000)
+        kept = [(order.have(), order.deadline_ms) for order in party.orders.values()]
+        return party.sent, party.delivered, kept
+
+    short = story()
+    monkeypatch.setattr(TotalOrder, "_take_next", lambda *_: False)
+    assert story() == short

@@ -1,0 +1,126 @@
+"""The shortcut of groups' messages changes nothing that a client can see."""
+
+from __future__ import annotations
+
+from random import Random
+
+import pytest
+
+from pcsx.daemon import events, node
+from pcsx.daemon.cluster.packing import PACK_FROM
+from pcsx.daemon.services.service import UNORDERED_MAX
+from pcsx.daemon.shortcut import Shortcut
+from pcsx.protocol import GroupJoin, GroupLeave, GroupSend, StoreSet
+from tests.sim.chaos import RESOURCES
+from tests.sim.cluster import Call, Cluster
+from tests.sim.faults import Faults
+
+
+def cluster(seed: int = 1) -> Cluster:
+    made = Cluster(seed, 3, resources=RESOURCES)
+    made.boot()
+    made.until(made.at_rest, 40_000)
+    return made
+
+
+def talk(seed: int) -> list[list[dict]]:
+    """Return all replies to clients that join, leave, send and end at random."""
+    made, chance = cluster(seed), Random(seed)
+    made.faults = Faults(loss=0.02 * (seed % 2), duplicate=0.02)
+    clients = []
+    for id in (1, 1, 2, 2, 3):
+        made.ask(id, GroupJoin("a"))
+        clients.append((id, made._clients))
+    for number in range(600):
+        id, client = chance.choice(clients)
+        group, draw = chance.choice("aaab"), chance.random()
+        if draw < 0.05:
+            made.say(id, client, chance.choice((GroupJoin, GroupJoin, GroupLeave))(group))
+        elif draw < 0.06:
+            made.say(id, client, StoreSet("view.shared.x", "str", str(number)))
+        elif draw < 0.07:
+            made.hand(made.machines[id], events.ClientGone(client))
+            clients.remove((id, client))
+            made.ask(id, GroupJoin("a"))
+            clients.append((id, made._clients))
+        else:
+            size = chance.choices((0, 200, 3000, PACK_FROM - 30, PACK_FROM), (5, 20, 5, 1, 1))[0]
+            text = b"%d" % number + bytes(size)
+            made.say(id, client, GroupSend(group, text, safe=draw > 0.97))
+        if number == 500:
+            made.power_off(1 + seed % 3)
+            clients = [each for each in clients if each[0] != 1 + seed % 3]
+        made.run(chance.choice((0, 0, 1, 1, 3, 30)))
+    made.run(10_000)
+    return [
+        [{key: value for key, value in reply.items() if key != "id"} for reply in call.replies]
+        for call in made.calls.values()
+    ]
+
+
+@pytest.mark.parametrize("seed", range(6))
+def test_clients_get_the_same_replies_with_and_without_it(seed, monkeypatch):
+    taken, step = [], Shortcut.step
+
+    def counted(*arguments):
+        effects = step(*arguments)
+        taken.extend(effects or ())
+        return effects
+
+    monkeypatch.setattr(Shortcut, "step", counted)
+    short = talk(seed)
+    assert len(taken) > 300
+    monkeypatch.setattr(node, "Shortcut", lambda *_: None)
+    assert talk(seed) == short
+
+
+def sender(made: Cluster, id: int, caller: events.Caller):
+    """Return a function that sends to a group as *caller*, once the shortcut is in use."""
+    made.ask(id, GroupJoin("g"))
+    client, machine = made._clients, made.machines[id]
+
+    def send() -> Call:
+        number, request = len(made.calls) + 2, GroupSend("g", b"x")
+        call = made.calls[client, number] = Call(id, request.to_json())
+        made._node(machine, events.Requested(client, number, request, caller))
+        return call
+
+    for _ in range(3):
+        made.run(100)
+        send()
+    assert machine.node.shortcut is not None
+    return send
+
+
+def test_access_lists_apply_to_the_next_message():
+    made = cluster()
+    send = sender(made, 2, events.Caller(1000, 1000, 7, "app"))
+
+    def enable(tree) -> None:
+        options = tree.find("configuration/crm_config")
+        pairs = options.makeelement("cluster_property_set", {"id": "acl"})
+        pair = {"id": "acl-on", "name": "enable-acl", "value": "true"}
+        pairs.append(pairs.makeelement("nvpair", pair))
+        options.append(pairs)
+
+    before, change = send(), made.commit(1, enable)
+    made.run(1000)
+    assert before.ok and change.ok
+    assert made.machines[2].node.shortcut is not None
+    assert send().replies[0]["error"]["code"] == "not-authorised"
+
+
+def test_messages_beyond_the_bound_are_refused():
+    made = cluster()
+    send = sender(made, 2, events.Caller(0, 0, 1, "root"))
+    made.run(100)
+    calls = [send() for _ in range(UNORDERED_MAX + 1)]
+    assert "too many messages" in calls.pop().replies[0]["error"]["message"]
+    made.run(1000)
+    assert all(call.ok for call in calls)
+
+
+def test_a_node_without_groups_makes_none():
+    made = cluster()
+    made.run(2000)
+    assert all(machine.node.shortcut is None for machine in made.machines.values())
