@@ -589,7 +589,7 @@ class Member:
         effects += self.mending.say_log(now)
         self.remotes.disconnect({gone.node for gone in regular.left})
         is_short = were_heard and self._may_be_short(regular.view)
-        cluster_state.node_table.knows_more = False
+        cluster_state.node_table.has_unshared_records = False
         status = self._my_status(now, whole=not is_short)
         effects += self.tell(ShortStatus(regular.view.id, status) if is_short else status, now)
         effects += self.remotes.view_changed(now)
@@ -605,7 +605,7 @@ class Member:
 
         The records of a node that is leaving may be replaced from the log, so it sends them again.
         """
-        if self.cluster_state.node_table.knows_more or self.halting.is_going:
+        if self.cluster_state.node_table.has_unshared_records or self.halting.is_going:
             return False
         together, spoken = {*self._together, self.me}, self.machine.log.spoken
         return all(

@@ -542,7 +542,7 @@ class NodeTable:
 
     def __init__(self) -> None:
         self.nodes: dict[int, NodeStatusTable] = {}
-        self.knows_more = False
+        self.has_unshared_records = False
         """Whether a lost node has records here that other members may lack: of an earlier boot."""
         self._booted_s: int | None = None
         """The boot time of this machine, by the clock with which the times here were written."""
@@ -597,7 +597,7 @@ class NodeTable:
             elif known is None or (not known.present and known.boot < lost.boot):
                 # A boot that was lost before it was probed may run what an earlier one started.
                 earlier = known.history.records() if known is not None else ()
-                self.knows_more |= bool(earlier)
+                self.has_unshared_records |= bool(earlier)
                 self.nodes[lost.node] = NodeStatusTable(
                     lost.boot,
                     NodeHistory((*earlier, *lost.records)),
@@ -624,7 +624,9 @@ class NodeTable:
             known.give_up(wall_s, self._runs)
             count = known.history.count()
             known.recall()
-            self.knows_more |= known.history.count() > count or bool(known.history.locked())
+            self.has_unshared_records |= known.history.count() > count or bool(
+                known.history.locked()
+            )
             if why is ReachReason.LEFT:
                 known.history = known.history.without_devices()
 

@@ -117,7 +117,7 @@ class Controller:
         self._cases = Cases(cluster_state, executors)
         self._waiting: dict[int, list[int]] = {}
         """Target -> actions of the run that wait until it is fenced."""
-        self._of_strangers: list[int] = []
+        self._fencing_non_members: list[int] = []
         """Actions that fence a node outside of the ring's configuration, such as a removed one.
 
         They hold up only what waits for them, and fail at their time limit or with their run.
@@ -257,7 +257,7 @@ class Controller:
         self.waits.end()
         self._cases.clear()
         self._waiting.clear()
-        self._of_strangers.clear()
+        self._fencing_non_members.clear()
         self._admitting.clear()
         self._ending.clear()
         self._intending.clear()
@@ -372,7 +372,7 @@ class Controller:
         count, self.run = len(self.run.done), None
         self._ordered.clear()
         self._waiting.clear()
-        self._of_strangers.clear()
+        self._fencing_non_members.clear()
         self._going.clear()
         self._parting.clear()
         effects: list[ControllerEffect] = [*self.decisions.ended(self.number, aborted)]
@@ -434,7 +434,7 @@ class Controller:
         if action.task == "stonith" and target:
             return self._perform_fence(action, target, effects, now)
         if node is None and action.task == "stonith":
-            self._of_strangers.append(action.id)
+            self._fencing_non_members.append(action.id)
             return []
         if node is None:
             return self.run.step(Fail(action.id, f"node {action.node} does not exist"), now)
@@ -669,8 +669,8 @@ class Controller:
     def _resume(self, now: Now) -> list[ControllerEffect]:
         """Fence nodes whose wait after a failure is over. An aborted run does not wait for that."""
         effects: list[ControllerEffect] = []
-        while self._of_strangers and self.run is not None and self.run.aborted:
-            failed = Fail(self._of_strangers.pop(), "the node is not in the cluster")
+        while self._fencing_non_members and self.run is not None and self.run.aborted:
+            failed = Fail(self._fencing_non_members.pop(), "the node is not in the cluster")
             effects += self._of_run(self.run.step(failed, now), now)
         for target in self._paused() if self._waiting and self._may_fence else ():
             if self.run is None:
