@@ -275,14 +275,14 @@ def test_a_node_without_members_of_a_group_is_sent_its_messages_later_and_togeth
     for id in (2, 3):
         member = made.machines[id].node.member  # type: ignore[union-attr]
         assert member is not None
-        hear = member.machine.views.hear_order
+        hear = member.machine.views.order.on_ordered
 
-        def hearing(sender: int, message: Any, now: Any, id: int = id, hear: Any = hear) -> None:
-            if isinstance(message, Ordered) and message.items:
+        def hearing(message: Ordered, now_ms: int, id: int = id, hear: Any = hear) -> None:
+            if message.items:
                 sent.append(id)
-            hear(sender, message, now)
+            hear(message, now_ms)
 
-        member.machine.views.hear_order = hearing  # type: ignore[method-assign]
+        member.machine.views.order.on_ordered = hearing  # type: ignore[method-assign]
     client = next(number for number, call in made.calls.items() if call is streams[1])[0]
     for _ in range(5):
         made.say(1, client, GroupSend("g", b"hello"))
