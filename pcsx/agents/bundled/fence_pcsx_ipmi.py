@@ -16,9 +16,9 @@ if TYPE_CHECKING:
     from collections.abc import Mapping
     from typing import Any
 
-    from pcsx.agents.bundled.fence_protocol import FenceAgent, Trouble
+    from pcsx.agents.bundled.fence_protocol import FenceAgent, Trouble, wait_at_most
 else:
-    from fence_protocol import FenceAgent, Trouble
+    from fence_protocol import FenceAgent, Trouble, wait_at_most
 
 LEVELS = {"user": 2, "operator": 3, "administrator": 4, "admin": 4}
 LOGOUT_S = 0.1
@@ -51,11 +51,7 @@ class Bmc:
 
     def close(self) -> None:
         """End the session: a BMC has few, and keeps an abandoned one for a minute."""
-        from threading import Thread
-
-        worker = Thread(target=self._log_out, daemon=True)
-        worker.start()
-        worker.join(LOGOUT_S)
+        wait_at_most(LOGOUT_S, self._log_out)
 
     def _log_out(self) -> None:
         try:

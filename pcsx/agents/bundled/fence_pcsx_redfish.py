@@ -17,9 +17,9 @@ if TYPE_CHECKING:
     from collections.abc import Mapping
     from typing import Any
 
-    from pcsx.agents.bundled.fence_protocol import FenceAgent, Trouble
+    from pcsx.agents.bundled.fence_protocol import FenceAgent, Trouble, wait_at_most
 else:
-    from fence_protocol import FenceAgent, Trouble
+    from fence_protocol import FenceAgent, Trouble, wait_at_most
 
 TRUE = ("1", "true", "yes", "on")
 
@@ -46,12 +46,8 @@ class Sessions:
 
     def close(self) -> None:
         """End all sessions; give up after `LOGOUT_S`."""
-        from threading import Thread
-
         if self._open:
-            worker = Thread(target=self._log_out, daemon=True)
-            worker.start()
-            worker.join(LOGOUT_S)
+            wait_at_most(LOGOUT_S, self._log_out)
 
     def _log_out(self) -> None:
         from urllib.parse import urlsplit

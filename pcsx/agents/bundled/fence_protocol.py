@@ -287,6 +287,15 @@ def turn(
             time.sleep(0.02 if seen else _EVERY_S)
 
 
+def wait_at_most(seconds: float, work: Callable[[], None]) -> None:
+    """Call *work*, which may never return, and wait for it no longer than *seconds*."""
+    from threading import Thread
+
+    worker = Thread(target=work, daemon=True)
+    worker.start()
+    worker.join(seconds)
+
+
 def _plug_in(options: Mapping[str, str]) -> str:
     return options.get("plug") or options.get("nodename", "")
 
