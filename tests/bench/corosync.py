@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import select
 import shlex
 import subprocess
 import sys
@@ -71,7 +72,15 @@ def bridged_ring(count: int) -> Iterator[tuple[list[Enter], list[str]]]:
 def say(nodes: Sequence[Enter], seconds: float, size: int, window: int) -> list[list[float]]:
     """Have a client of libcpg on each of *nodes* say messages; return as `ring._run`."""
     words = [sys.executable, str(CPG), f"{seconds}", f"{size}", f"{window}"]
-    clients = [subprocess.Popen(enter(words), stdout=subprocess.PIPE, text=True) for enter in nodes]
+    pipes: dict[str, Any] = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "bufsize": 0}
+    clients = [subprocess.Popen(enter(words), **pipes) for enter in nodes]
+    for _ in ("joined", "done"):
+        for client in clients:
+            if not select.select([client.stdout], [], [], seconds + 60)[0]:
+                raise TimeoutError("a client of libcpg does not go on")
+            client.stdout.readline()
+        for client in clients:
+            client.stdin.write(b"\n")
     return [json.loads(client.communicate(timeout=seconds + 60)[0]) for client in clients]
 
 

@@ -2,6 +2,9 @@
 
 `python3 cpg.py SECONDS SIZE WINDOW` prints a JSON list: how long it ran, then each latency, in
 seconds. It stands alone, so that it runs in a namespace with nothing but Python and the library.
+
+So that no sender is measured while another one is still loading or already ending, it prints an
+empty line when it has joined and when it is done, and goes on at a line of its input.
 """
 
 from __future__ import annotations
@@ -68,6 +71,7 @@ def say(seconds: float, size: int, window: int) -> list[float]:
     group = Name(5, b"bench")
     _must(library.cpg_join(handle, ctypes.byref(group)), "join")
     dispatch, multicast = library.cpg_dispatch, library.cpg_mcast_joined
+    _wait_for_the_others()
     began, sent = time.monotonic(), 0
     while time.monotonic() - began < seconds or said:
         while len(said) < window and time.monotonic() - began < seconds:
@@ -82,8 +86,14 @@ def say(seconds: float, size: int, window: int) -> list[float]:
             sent += 1
         _must(dispatch(handle, ONE if said else ALL), "dispatch")
     took = time.monotonic() - began
+    _wait_for_the_others()
     library.cpg_finalize(handle)
     return [took, *found]
+
+
+def _wait_for_the_others() -> None:
+    print(flush=True)
+    sys.stdin.readline()
 
 
 def _must(ended: int, what: str) -> None:
