@@ -56,17 +56,17 @@ class Shortcut:
     def step(self, event: events.Event, now_ms: int, more: bool) -> list[Effect] | None:
         """Return the effects of *event*, as `Brain.step`; None if it must go the long way."""
         self._out.batching = more
-        if event.__class__ is events.HeartSays:
-            if event.frame.__class__ is not PeerMessage or not self._hear(event.frame, now_ms):
+        if type(event) is events.HeartSays:
+            if type(event.frame) is not PeerMessage or not self._hear(event.frame, now_ms):
                 return None
-        elif event.__class__ is events.Requested:
-            if event.request.__class__ is not GroupSend or not self._send(event, now_ms):
+        elif type(event) is events.Requested:
+            if type(event.request) is not GroupSend or not self._send(event, now_ms):
                 return None
-        elif event.__class__ is not Tick or not self._tick(now_ms):
+        elif type(event) is not Tick or not self._tick(now_ms):
             return None
         effects: list[Effect] = []
         for effect in self._out.take():
-            if effect.__class__ is not Deliver:
+            if type(effect) is not Deliver:
                 effects.append(effect)  # type: ignore[arg-type]
                 continue
             data, sender = effect.payload, effect.sender

@@ -10,10 +10,10 @@ from functools import partial
 from typing import Final
 
 from pcsx.daemon.io.children import boottime_ms
-from pcsx.daemon.io.link import DATAGRAM_MAX, send_to, send_together
+from pcsx.daemon.io.link import DATAGRAM_MAX, send_all
 from pcsx.daemon.io.prompt_loop import read_promptly
 from pcsx.ring.port import FromHeart
-from pcsx.ring.transport.direct import DirectPath, Packets
+from pcsx.ring.transport.direct import DirectPath
 from pcsx.ring.transport.frames import DirectSessions, ToHeart, Transmit
 
 BUDGET: Final = 64
@@ -32,7 +32,6 @@ class DirectSockets:
         self._links: dict[int, socket.socket] = {}
         self._readers: dict[int, tuple[Callable[[int], bytes], Callable[[int], object]]] = {}
         """By link: the calls that read a datagram, and that look for one."""
-        self._unsent: list[Packets] = []
 
     def use(self, frame: DirectSessions, descriptors: list[int]) -> None:
         """Use the sessions of *frame*, and the sockets *descriptors* of its links."""
@@ -58,23 +57,18 @@ class DirectSockets:
         self._links.clear()
         self._readers.clear()
 
-    def put(self, frame: Transmit) -> list[ToHeart]:
-        """Queue the packets of *frame* for the next `flush`; return the frames for the heart."""
-        packets, frames = self.path.send(frame)
-        self._unsent += packets
-        return frames
+    def send(self, frame: Transmit) -> list[ToHeart]:
+        """Send the packets of *frame*; return the frames for the heart.
 
-    def flush(self) -> None:
-        """Send the queued packets. One that cannot be sent is repeated through the heart."""
-        for link, address, packets in self._unsent:
+        A packet that cannot be sent is repeated through the heart.
+        """
+        messages, frames = self.path.send(frame)
+        for link, address, packets in messages:
             try:
-                bound = self._links[link]
-                if len(packets) == 1 or not send_together(bound, packets, address):
-                    for packet in packets:
-                        send_to(bound, packet, address)
+                send_all(self._links[link], packets, address)
             except (KeyError, OSError):
                 continue
-        self._unsent.clear()
+        return frames
 
     def _read(self, link: int) -> None:
         (receive, has_more), now_ms = self._readers[link], boottime_ms()

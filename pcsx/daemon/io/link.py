@@ -117,17 +117,22 @@ def send_to(bound: socket.socket, data: bytes, to: Address) -> None:
     bound.sendto(data, (to.host.partition("%")[0], to.port))
 
 
-def send_together(bound: socket.socket, packets: Sequence[bytes], to: Address) -> bool:
-    """Send *packets* in one call; return False if the kernel or the device cannot do that.
+def send_all(bound: socket.socket, packets: Sequence[bytes], to: Address) -> None:
+    """Send *packets* as `send_to` does, in one call if the kernel and the device can do that.
 
     All but the last have the same size. On the wire they are datagrams as any others.
     """
-    size = [(socket.IPPROTO_UDP, _UDP_SEGMENT, _SEGMENT_SIZE.pack(len(packets[0])))]
-    try:
-        bound.sendmsg(packets, size, 0, (to.host.partition("%")[0], to.port))
-    except OSError:
-        return False
-    return True
+    place = (to.host.partition("%")[0], to.port)
+    if len(packets) > 1:
+        size = [(socket.IPPROTO_UDP, _UDP_SEGMENT, _SEGMENT_SIZE.pack(len(packets[0])))]
+        try:
+            bound.sendmsg(packets, size, 0, place)
+        except OSError:
+            pass
+        else:
+            return
+    for packet in packets:
+        bound.sendto(packet, place)
 
 
 def _on(address: Address, *, shared: bool = False) -> socket.socket:

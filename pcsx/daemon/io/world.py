@@ -371,7 +371,6 @@ class World:
 
     def _let_go(self) -> None:
         """Send all queued answers and frames, then pass the queued items to the disk."""
-        self._direct.flush()
         self._listener.flush()  # before the heart, which takes this core as soon as it gets a frame
         if self._has_said:
             self._flush()
@@ -410,7 +409,7 @@ class World:
             elif effect.__class__ is out.TellHeart:
                 frame = effect.frame
                 if frame.__class__ is Transmit and frame.direct:
-                    for rest in self._direct.put(frame):
+                    for rest in self._direct.send(frame):
                         self._say(rest)
                 else:
                     self._say(frame)

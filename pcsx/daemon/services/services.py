@@ -105,10 +105,9 @@ class Services:
 
     def readers_of(self, data: bytes) -> frozenset[int] | None:
         """Return the nodes with clients that get the message *data*; None: all nodes need it."""
-        if not is_sent(data):
-            return None
         try:
-            return self.groups.table.nodes(group_of(data))
+            group = group_of(data)
+            return self.groups.table.nodes(group) if group is not None else None
         except (IndexError, UnicodeDecodeError):  # `receive` says so, on all nodes
             return None
 

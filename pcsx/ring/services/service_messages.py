@@ -133,10 +133,10 @@ def is_sent(data: bytes) -> bool:
     return data.startswith(SENT_MARK)
 
 
-def group_of(data: bytes) -> str:
-    """Return the group of an encoded `Sent`."""
+def group_of(data: bytes) -> str | None:
+    """Return the group of an encoded `Sent`, or None for another message."""
     start = SENT_HEAD.size
-    return data[start : start + data[start - 1]].decode()
+    return data[start : start + data[start - 1]].decode() if data[:1] == SENT_MARK else None
 
 
 class ServiceCodec(Codec[Any]):

@@ -11,7 +11,7 @@ from collections.abc import Iterator
 import pytest
 
 from pcsx.daemon.io.heart import boottime_ms
-from pcsx.daemon.io.link import BoundLink, send_together
+from pcsx.daemon.io.link import BoundLink, send_all
 from pcsx.ring.config import Address
 from pcsx.ring.transport.packets import BEAT, DIRECT, HEADER, MAGIC, QUIET, WHOLE
 
@@ -77,7 +77,7 @@ def test_an_address_that_another_daemon_has_is_refused(link: BoundLink) -> None:
 
 LOCAL = """
 import select, subprocess
-from pcsx.daemon.io.link import BoundLink, send_together
+from pcsx.daemon.io.link import BoundLink
 from pcsx.ring.config import Address
 from pcsx.ring.transport.packets import HEADER, MAGIC, WHOLE
 
@@ -107,7 +107,7 @@ def test_a_link_may_be_on_a_link_local_address() -> None:
 def test_packets_that_are_sent_together_arrive_as_datagrams_of_their_own(link: BoundLink) -> None:
     heads = [HEADER.pack(MAGIC, DIRECT, 0, 0, 7, number) for number in range(43)]
     packets = [head.ljust(1200, b"x") for head in heads[:-1]] + heads[-1:]
-    assert send_together(link.socket, packets, link.address)
     link.direct.settimeout(5)
-    assert [link.direct.recv(9000) for _ in packets] == packets
-    assert not send_together(link.socket, packets * 2, link.address)
+    for sent in (packets, packets[:1], packets[:-1] * 2):  # the last are too many for one call
+        send_all(link.socket, sent, link.address)
+        assert [link.direct.recv(9000) for _ in sent] == sent
