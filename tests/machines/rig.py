@@ -143,8 +143,11 @@ class Ran:
 class Machines:
     """See the module's paragraph."""
 
-    def __init__(self, count: int, name: str, *, bare: bool = False, light: bool = False) -> None:
+    def __init__(
+        self, count: int, name: str, *, bare: bool = False, light: bool = False, memory: str = ""
+    ) -> None:
         self.bare = bare
+        self._memory = ("--mem", memory) if memory else ()
         self._program = LIGHT_RIG if light else RIG
         self.nodes = [f"n{number}" for number in range(1, count + 1)]
         self.place = Path(f"/var/tmp/machines-{name}")
@@ -160,7 +163,7 @@ class Machines:
         words = ("--disk", "256M") if self.bare else ("--image", str(image()), "--disk", "0")
         self._rig("down")
         try:
-            self._boot(words)
+            self._boot((*words, *self._memory))
             self._start_bmcs()
         except BaseException:
             self._rig("down")

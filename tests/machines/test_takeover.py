@@ -36,7 +36,8 @@ OPTIONS = """<crm_config><cluster_property_set id="cib-bootstrap-options">
 @pytest.fixture(scope="module")
 def site(deb: Path) -> Iterator[Cluster]:
     """Three machines: Pacemaker runs a web service, our daemons wait in their lobbies."""
-    with Machines(3, "takeover") as machines:
+    # Corosync locks 170 MB. Beside it and both managers, the rig's 384 MB run out now and then.
+    with Machines(3, "takeover", memory="640M") as machines:
         made = Cluster(machines)
         if not machines.kept:
             made.install(deb)

@@ -65,7 +65,8 @@ case $1 in
         systemctl start "$service.service" || fail 1 "$service did not start: journalctl -u $service" ;;
     stop)
         if [ "$service" = pacemaker ] && is_active; then
-            is_in_maintenance || fail 1 "Pacemaker is not in maintenance mode: its resources would stop"
+            is_in_maintenance ||
+                fail 1 "Pacemaker is not in maintenance mode, or does not answer: its resources could stop"
         fi
         if [ "$service" = corosync ] && systemctl is-active --quiet pacemaker.service; then
             fail 1 "Pacemaker still runs"
