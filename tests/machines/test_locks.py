@@ -31,7 +31,7 @@ for count in range(10**6):
 EXPECTED = (
     r"Initializing fsck|Validating resource group index\.|Reconciling bitmaps\.|\(level 1 passed\)|"
     r"Level 1 resource group check: Checking if all rgrp and rindex values are good\.|"
-    r"Starting pass\w+|\w+ completed in [\d.]+s|"
+    r"Starting pass\w+|\d+ percent complete\.|\w+ completed in [\d.]+s|"
 )
 """Each line that fsck.gfs2 prints about a file system without faults, up to its last step."""
 
