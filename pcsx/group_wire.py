@@ -16,12 +16,14 @@ from pcsx.protocol import HEADER, GroupSend, pack
 NO_ANSWER: Final = 0
 """The id of a `GroupSend` that is answered only if it fails."""
 
-_SEND: Final = 1
+SEND: Final = 1
 _ARRIVED: Final = 2
 _PLACED: Final = 3
 
 _SEND_HEAD: Final = struct.Struct(">BQBB")
 """The type byte, the request's id, 1 for a safe message, the length of the group's name."""
+SEND_START: Final = struct.Struct(HEADER.format + _SEND_HEAD.format[1:])
+"""The same after the length of the whole request."""
 _ARRIVED_HEAD: Final = struct.Struct(">BQQIB")
 """The type byte, the id of the join request, the sender's key and pid, its node name's length."""
 _PLACED_ALL: Final = struct.Struct(">BQQQ")
@@ -61,7 +63,7 @@ def pack_send(id: int, request: GroupSend) -> bytes:
 def send_head(id: int, group: str, *, safe: bool = False) -> bytes:
     """Return the bytes of a `GroupSend` between its length and its message."""
     name = group.encode()
-    return _SEND_HEAD.pack(_SEND, id, safe, len(name)) + name
+    return _SEND_HEAD.pack(SEND, id, safe, len(name)) + name
 
 
 def read_send(body: bytes) -> tuple[int, GroupSend]:
@@ -71,7 +73,7 @@ def read_send(body: bytes) -> tuple[int, GroupSend]:
     except struct.error as error:
         raise ValueError(str(error)) from None
     start = _SEND_HEAD.size + length
-    if mark != _SEND or safe > 1 or start > len(body):
+    if mark != SEND or safe > 1 or start > len(body):
         raise ValueError("not a message to a group")
     return id, GroupSend(body[_SEND_HEAD.size : start].decode(), body[start:], safe == 1)
 

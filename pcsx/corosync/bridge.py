@@ -84,13 +84,13 @@ class Members(Stream):
         super().__init__(GroupJoin(GROUP, views=True))
         self.under_way = 0
         """How many of our messages were sent but have not come back yet."""
-        self._gets_data = False
+        self.gets_data = False
         """Whether this bridge is in `DATA_GROUP`."""
 
     def get_data(self, *, on: bool) -> None:
         """Join or leave `DATA_GROUP`, but do not leave before our own messages are back."""
-        if on != self._gets_data and (on or not self.under_way):
-            self._gets_data = on
+        if on or not self.under_way:
+            self.gets_data = on
             self.client.send(GroupJoin(DATA_GROUP) if on else GroupLeave(DATA_GROUP))
 
     def line_in(self, body: bytes) -> dict[str, Any] | None:
@@ -137,8 +137,8 @@ class Bridge:
         """The last fencing case of each node at the time when it joined the view."""
         self._outgoing: list[bytes] = []
         self._servers: dict[str, libqb.Server] = {}
-        self._is_paused = False
-        """Whether so many messages are outgoing that programs must wait."""
+        self._slow: list[set[int]] = []
+        """`Server.slow` of each."""
         self._retry_at = 0.0
         self._alone_at = time.monotonic() + ALONE_S
         self._must_end = False
@@ -170,12 +170,15 @@ class Bridge:
             raise Ended(0)
         if self._members is None:
             self._find_daemon()
-        self._send_on()
-        is_slow = False
-        for server in self._servers.values():
-            if server.slow:
-                is_slow |= server.flush_all()
-        self._loop.turn(SLOW_S if is_slow else RETRY_S)
+        members = self._members
+        if self._outgoing or (members is not None and members.gets_data != self._cpg.is_used):
+            self._send_on()
+        wait_s = RETRY_S
+        if any(self._slow):
+            for server in self._servers.values():
+                if server.flush_all():
+                    wait_s = SLOW_S
+        self._loop.turn(wait_s)
 
     def _find_daemon(self) -> None:
         now = time.monotonic()
@@ -213,6 +216,8 @@ class Bridge:
         self._outgoing.clear()
         if self._servers:
             self._groups.disconnect()
+            self._cpg.forget_routes()
+            self._servers["cpg"].pause(on=False)
         self._alone_at = time.monotonic() + ALONE_S
 
     def _serve(self, me: int) -> None:
@@ -231,6 +236,7 @@ class Bridge:
             self._servers[name] = libqb.Server(
                 self._library, self._loop, name, self._handlers(name, service)
             )
+        self._slow = [server.slow for server in self._servers.values()]
 
     def _handlers(self, name: str, service: CorosyncService) -> libqb.Handlers:
         def accept(uid: int, gid: int) -> int:
@@ -278,23 +284,38 @@ class Bridge:
         self._tell_facts()
 
     def _read_members(self) -> None:
-        members, groups, send = self._members, self._groups, self._servers["cpg"].event
+        members, send = self._members, self._servers["cpg"].event
         assert members is not None
+        deliver_routed, me = self._cpg.deliver_routed, self._groups.me
         try:
             for body in members.client.arrived():
-                if (arrived := read_arrived(body)) is not None:
-                    name, key, payload = arrived
-                    node = self._ids.get(name, 0)
-                    members.under_way -= node == groups.me
-                    for effect in groups.receive((node, key), payload):
-                        if effect.__class__ is Delivered:  # by far the most frequent
-                            self._cpg.deliver(effect, send)
-                        else:
-                            self._told([effect])
-                elif (line := members.line_in(body)) is not None:
-                    self._take(line)
+                node = deliver_routed(body, send)
+                if node is None:
+                    self._read_body(members, body)
+                elif node == me:
+                    members.under_way -= 1
         except PcsxError:
             self._disconnect()
+
+    def _read_body(self, members: Members, body: bytes) -> None:
+        """Handle any message of the daemon. All but programs' own may change the groups."""
+        if (arrived := read_arrived(body)) is None:
+            self._cpg.forget_routes()
+            if (line := members.line_in(body)) is not None:
+                self._take(line)
+            return
+        name, key, payload = arrived
+        node = self._ids.get(name, 0)
+        members.under_way -= node == self._groups.me
+        if not is_for_members(payload):
+            self._cpg.forget_routes()
+        for effect in self._groups.receive((node, key), payload):
+            if isinstance(effect, Delivered):
+                if is_for_members(payload):
+                    self._cpg.learn_route(body, effect)
+                self._cpg.deliver(effect, self._servers["cpg"].event)
+            else:
+                self._told([effect])
 
     def _take(self, line: dict[str, Any]) -> None:
         if "view" in line:
@@ -334,14 +355,13 @@ class Bridge:
     def _send_on(self) -> None:
         """Send waiting messages while the ring has room; pause the programs if too many wait."""
         members, outgoing = self._members, self._outgoing
-        if members is not None and (outgoing or not members.under_way):
-            members.get_data(on=self._cpg.is_used)
+        if members is not None:
+            if members.gets_data != self._cpg.is_used:
+                members.get_data(on=self._cpg.is_used)
             if now := outgoing[: max(0, UNDER_WAY_MAX - members.under_way)]:
                 del outgoing[: len(now)]
                 members.send_all(now)
-        if self._is_paused != (len(outgoing) > UNDER_WAY_MAX):
-            self._is_paused = not self._is_paused
-            self._servers["cpg"].pause(on=self._is_paused)
+        self._servers["cpg"].pause(on=len(outgoing) > UNDER_WAY_MAX)
 
     def _perform(self, name: str, effects: Iterable[ServiceEffect]) -> None:
         for effect in effects:

@@ -40,6 +40,8 @@ _SEND: Final = struct.pack("<i", 2)
 """How a request to send a message begins."""
 _DELIVER: Final = struct.Struct("<i4xi4xi4xI4x128sI4xI4xI4x")
 """The event of a message: id, size and error; the group's name; the payload's length, node, pid."""
+_DELIVER_SIZE: Final = _DELIVER.size
+_pack_deliver = _DELIVER.pack
 
 
 @dataclass(slots=True)
@@ -52,6 +54,10 @@ class _Connection:
     handles: dict[int, list[tuple[bytes, Member]]] | None = None
 
 
+_Route = tuple[int, bytes, int, int, tuple[int, ...]]
+"""Where a message's payload begins; its group, node and pid; the connections that get it."""
+
+
 class CpgService:
     """The connections of libcpg, and the events for each of them."""
 
@@ -59,14 +65,11 @@ class CpgService:
         self.groups = groups
         self._connections: dict[int, _Connection] = {}
         self._handle = 0
-
-    @property
-    def is_used(self) -> bool:
-        """Return whether a program of this node is in a group, joins one or leaves one."""
-        for client in self._connections.values():  # noqa: SIM110 (a generator is slow)
-            if client.group is not None:
-                return True
-        return False
+        self.is_used = False
+        """Whether a program of this node is in a group, joins one or leaves one."""
+        self._routes: dict[bytes, _Route] = {}
+        """By the bytes before a message's payload."""
+        self._head_sizes: set[int] = set()
 
     def opened(self, connection: int, pid: int) -> list[ServiceEffect]:
         """Accept a new connection of the process *pid*."""
@@ -76,19 +79,26 @@ class CpgService:
     def closed(self, connection: int) -> list[ServiceEffect]:
         """Remove the process from its group, as if it had died."""
         client = self._connections.pop(connection, None)
+        self._connections_changed()
         if client is None or client.group is None or client.leaving:
             return []
         return [*self.groups.leave(client.group, client.pid, died=True)]
 
-    def request(self, connection: int, message: bytes) -> list[ServiceEffect]:
+    def request(self, connection: int, message: bytes) -> Sequence[ServiceEffect]:
         """Handle a request of libcpg."""
         client = self._connections[connection]
         if message.startswith(_SEND):  # by far the most frequent one, and it has no answer
             if client.group is None or client.leaving:
                 return []
             payload = message[40 : 40 + number(message, 32)]
-            return [*self.groups.send(client.group, client.pid, payload)]
-        return self._answer(client, connection, number(message, 0, "i"), message)
+            return self.groups.send(client.group, client.pid, payload)
+        effects = self._answer(client, connection, number(message, 0, "i"), message)
+        self._connections_changed()
+        return effects
+
+    def _connections_changed(self) -> None:
+        self.is_used = any(client.group is not None for client in self._connections.values())
+        self.forget_routes()
 
     def _answer(
         self, client: _Connection, connection: int, id: int, message: bytes
@@ -192,12 +202,44 @@ class CpgService:
 
     def deliver(self, message: Delivered, send: Callable[[int, bytes], None]) -> None:
         """Call *send* with each connection and event that bring *message* to a member here."""
-        events: list[bytes] = []
-        for id, client in tuple(self._connections.items()):  # *send* may close a connection
-            if client.group == message.group and client.joined:
-                events = events or _messages(message.group, message.sender, message.payload)
+        if readers := self._readers(message.group):
+            events = _messages(message.group, message.sender, message.payload)
+            for id in readers:
                 for event in events:
                     send(id, event)
+
+    def _readers(self, group: bytes) -> tuple[int, ...]:
+        clients = self._connections.items()
+        return tuple(id for id, client in clients if client.group == group and client.joined)
+
+    def learn_route(self, body: bytes, message: Delivered) -> None:
+        """Remember that the daemon's *body* came to be *message*, whose payload is its end.
+
+        The bytes before the payload name sender, configuration and group, and their own length.
+        """
+        size = len(body) - len(message.payload)
+        route = (size, message.group, *message.sender, self._readers(message.group))
+        self._routes[body[:size]] = route
+        self._head_sizes.add(size)
+
+    def forget_routes(self) -> None:
+        """Forget all routes, because the groups may have changed."""
+        self._routes.clear()
+        self._head_sizes.clear()
+
+    def deliver_routed(self, body: bytes, send: Callable[[int, bytes], None]) -> int | None:
+        """Deliver the daemon's *body* if it begins like a learned one; return its sender's node."""
+        for size in self._head_sizes:
+            if (route := self._routes.get(body[:size])) is not None:
+                break
+        else:
+            return None
+        start, group, node, pid, readers = route
+        size = len(body) - start
+        head = _pack_deliver(5, _DELIVER_SIZE + size, _OK, len(group), group, size, node, pid)
+        for id in readers:
+            send(id, head + body[start:])
+        return node
 
     def _of_change(self, change: MembersChanged, event: bytes) -> list[ServiceEffect]:
         effects: list[ServiceEffect] = []
@@ -211,6 +253,7 @@ class CpgService:
                 effects.append(SendEvent(id, event))
             if me in change.left:
                 client.group, client.joined, client.leaving = None, False, False
+        self._connections_changed()
         return effects
 
 

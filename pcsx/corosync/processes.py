@@ -155,6 +155,9 @@ class ProcessGroups:
     def send(self, group: bytes, pid: int, payload: bytes) -> list[ProcessEffect]:
         """Send *payload* from the process *pid* to all members of *group*."""
         if len(payload) <= PART_MAX:
+            if self.settled:  # the same as below, in fewer calls
+                head = _PROCESS_HEAD.pack(_DATA, self._digest, pid, 0, len(group))
+                return [SendToBridges(head + group + payload)]
             return self._send(_DATA, _process(group, pid) + payload)
         effects: list[ProcessEffect] = []
         parts = [payload[at : at + PART_MAX] for at in range(0, len(payload), PART_MAX)]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Protocol
 
 from pcsx.corosync.processes import ProcessEffect
@@ -43,7 +44,7 @@ class CorosyncService(Protocol):
         """Accept a new connection of the process *pid*."""
         ...
 
-    def request(self, connection: int, message: bytes) -> list[ServiceEffect]:
+    def request(self, connection: int, message: bytes) -> Sequence[ServiceEffect]:
         """Handle a request; raises `Invalid` if it is too short."""
         ...
 

@@ -136,8 +136,8 @@ class Reply:
 
 
 @dataclass(frozen=True, slots=True)
-class PackedReply:
-    """A `Reply` with a message for a group's member, already in the format of `group_wire.py`."""
+class PackedReplies:
+    """Replies to a member of groups, already in the format of `group_wire.py`."""
 
     client: int
     data: bytes
@@ -394,7 +394,7 @@ Effect = (
     | ReadState
     | KeepDecision
     | Reply
-    | PackedReply
+    | PackedReplies
     | StoreFounding
     | KeepKeys
     | Forget

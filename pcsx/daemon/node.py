@@ -173,6 +173,7 @@ class Brain:
         if self.shortcut is not None:
             if (short := self.shortcut.step(event, now.ms, more)) is not None:
                 return short
+            self.shortcut.close()
             self.shortcut = None
         self.now = now
         member = self.member

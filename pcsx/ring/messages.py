@@ -9,7 +9,9 @@ from __future__ import annotations
 from typing import Final
 
 from pcsx.lean import dataclass
+from pcsx.ring import fixed_format
 from pcsx.ring.codec import Codec
+from pcsx.ring.fixed_format import OrderedMessage, UnorderedMessage
 from pcsx.ring.port import LogEntry, View, ViewId
 from pcsx.ring.transport.frames import Reachability
 
@@ -124,30 +126,12 @@ class ViewInstalled:
 
 
 @dataclass(frozen=True, slots=True)
-class UnorderedMessage:
-    """A message without a sequence number."""
-
-    safe: bool
-    payload: bytes
-
-
-@dataclass(frozen=True, slots=True)
 class Data:
     """Messages for the coordinator to order, with the sender's numbers from *first* on."""
 
     view: ViewId
     first: int
     offers: tuple[UnorderedMessage, ...]
-
-
-@dataclass(frozen=True, slots=True)
-class OrderedMessage:
-    """An ordered message; *number* is the sender's."""
-
-    sender: int
-    number: int
-    safe: bool
-    payload: bytes
 
 
 @dataclass(frozen=True, slots=True)
@@ -383,5 +367,18 @@ def encode(message: Message) -> bytes:
 
 
 def decode(data: bytes) -> Message:
-    """Return the message that `encode` wrote, or raise `codec.Malformed`."""
+    """Return the message of `encode` or `fixed_format` in *data*, or raise `codec.Malformed`."""
+    kind = data[:1]
+    if kind == fixed_format.DATA:
+        first, offers = fixed_format.read_data(data)
+        return Data(fixed_format.view_of(data), first, tuple(offers))
+    if kind == fixed_format.ORDERED:
+        first, stable, items = fixed_format.read_ordered(data)
+        return Ordered(fixed_format.view_of(data), first, stable, tuple(items))
     return MESSAGES.decode(data)
+
+
+def for_heart(data: bytes) -> bytes:
+    """Return the message *data* of the direct path in the format that all releases read."""
+    is_fixed = data.startswith((fixed_format.DATA, fixed_format.ORDERED))
+    return encode(decode(data)) if is_fixed else data

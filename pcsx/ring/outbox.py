@@ -57,7 +57,8 @@ class Outbox:
         """Index and term of the last committed entry; the next write stores them."""
         self.failed = False
         """Whether the disk has failed: nothing more is written, and effects held back are lost."""
-        self._effects: list[MachineEffect] = []
+        self.effects: list[MachineEffect] = []
+        """Those of the present step that wait for nothing. Only `take` removes them."""
         self._held: list[MachineEffect] = []
         self._dirty = False
         self._truncate_from = 0
@@ -74,7 +75,7 @@ class Outbox:
 
     def emit(self, effect: MachineEffect) -> None:
         """Emit *effect* with this step."""
-        self._effects.append(effect)
+        self.effects.append(effect)
 
     def emit_durable(self, effect: MachineEffect) -> None:
         """Emit *effect* once everything given to the disk so far is written."""
@@ -83,9 +84,9 @@ class Outbox:
     def send(self, nodes: Iterable[int], message: Message, *, direct: bool = False) -> None:
         """Send *message* with this step; *direct*: it may take the direct path."""
         if direct:  # never for the witness
-            self._effects.append(SendFrame(Transmit(tuple(nodes), MESSAGES.encode(message), True)))
+            self.effects.append(SendFrame(Transmit(tuple(nodes), MESSAGES.encode(message), True)))
         else:
-            self._effects += _carried(nodes, message)
+            self.effects += _carried(nodes, message)
 
     def send_durable(self, nodes: Iterable[int], message: Message) -> None:
         """Send *message* once everything given to the disk so far is written."""
@@ -138,7 +139,7 @@ class Outbox:
         done = []
         while self._waiting and self._waiting[0].ticket <= ticket:
             waiting = self._waiting.popleft()
-            self._effects += waiting.held
+            self.effects += waiting.held
             done.append(waiting.durable)
         return done
 
@@ -150,7 +151,7 @@ class Outbox:
 
     def take(self) -> list[MachineEffect]:
         """Return the step's effects, the disk's first, and begin the next step."""
-        effects = self._effects
+        effects = self.effects
         if self.failed:
             self._dirty, self._truncate_from, self._snapshot = False, 0, None
             self._entries.clear()
@@ -164,7 +165,7 @@ class Outbox:
         elif self._held:
             effects += self._held
             self._held = []
-        self._effects = []
+        self.effects = []
         return effects
 
     def _persist(self) -> Persist:

@@ -10,7 +10,8 @@ from pcsx.daemon import events, node
 from pcsx.daemon.cluster.packing import PACK_FROM
 from pcsx.daemon.services.service import UNORDERED_MAX
 from pcsx.daemon.shortcut import Shortcut
-from pcsx.protocol import GroupJoin, GroupLeave, GroupSend, StoreSet
+from pcsx.group_wire import NO_ANSWER, pack_send
+from pcsx.protocol import GroupJoin, GroupLeave, GroupList, GroupSend, StoreSet, pack
 from tests.sim.chaos import RESOURCES
 from tests.sim.cluster import Call, Cluster
 from tests.sim.faults import Faults
@@ -118,6 +119,30 @@ def test_messages_beyond_the_bound_are_refused():
     assert "too many messages" in calls.pop().replies[0]["error"]["message"]
     made.run(1000)
     assert all(call.ok for call in calls)
+
+
+def test_a_client_s_bytes_are_taken_up_to_the_first_request_for_the_long_way():
+    made, root = cluster(), events.Caller(0, 0, 1, "root")
+    send = sender(made, 2, root)
+    client, joined, machine = made._clients, made.calls[made._clients, 1], made.machines[2]
+    plain = pack_send(NO_ANSWER, GroupSend("g", b"plain"))
+    rests = [
+        *(plain[:end] for end in range(len(plain))),
+        pack({"id": 9, **GroupList().to_json()}) + plain,
+        pack_send(9, GroupSend("g", b"x", safe=True)) + plain,
+        pack_send(9, GroupSend("other", b"x")) + plain,
+        pack_send(9, GroupSend("g", bytes(PACK_FROM))) + plain,
+        plain.replace(b"\x01g", b"\x01\xff"),
+        plain.replace(b"\x01g", b"\x7fg"),
+    ]
+    for rest in rests:
+        assert (
+            machine.node.shortcut.send(client, root, plain * 2 + rest, machine.node.now.ms) == rest
+        )
+    last = send()
+    made.run(1000)
+    lines = [reply["progress"].get("message") for reply in joined.replies]
+    assert last.ok and lines.count(b"plain") == 2 * len(rests)
 
 
 def test_a_node_without_groups_makes_none():

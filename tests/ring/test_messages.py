@@ -17,7 +17,6 @@ from pcsx.ring.messages import (
     LogState,
     Message,
     Ordered,
-    OrderedMessage,
     decode,
     encode,
 )
@@ -32,7 +31,7 @@ EXAMPLES: list[Message] = [
     ),
     Flush(VIEW.id, NO_VIEW, 0, 0, ((1, 2), (4, 4))),
     Install(VIEW, (Cut(ViewId(6, 2), 3, 2, (1, 2)),)),
-    Ordered(VIEW.id, 5, 4, (OrderedMessage(2, 1, True, b"x" * 300),)),
+    Ordered(VIEW.id, 5, 4, ((2, 1, True, b"x" * 300),)),
     App(3, 4, 2, 4, 17, 2400, ((2, 10**12),), (LogEntry(5, 3, EntryKind.JOINT, b"\0"),)),
 ]  # fmt: skip
 

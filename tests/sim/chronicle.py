@@ -45,7 +45,7 @@ class Chronicle:
         if node is None or node.member is None:
             return
         ring, life = node.member.machine, _Life()
-        life.said = [offer.payload for offer in ring.views._waiting]
+        life.said = [payload for _, payload in ring.views._waiting]
         self._lives[machine.node_id] = (ring, life)
         honest_multicast, honest_take = ring.views.multicast, ring.out.take
 
@@ -70,6 +70,21 @@ class Chronicle:
         # Not `ring.step`, which the shortcut of groups' messages does not call.
         ring.views.multicast, ring.out.take = multicast, take  # type: ignore[method-assign]
         self._follow_handling(machine.node_id, node.member.hearing)
+
+    def follow_shortcut(self, machine: Machine) -> None:
+        """Listen to the shortcut of *machine*, if it has a new one: it delivers without effects."""
+        shortcut = getattr(machine.node, "shortcut", None)
+        if shortcut is None or "deliver" in vars(shortcut) or machine.node_id not in self._lives:
+            return
+        (_, life), honest_deliver = self._lives[machine.node_id], shortcut.deliver
+
+        def deliver(first: int, items: Any) -> None:
+            for place, (sender, _, _, payload) in enumerate(items, first):
+                told = Deliver(shortcut.order.view.id, place, sender, payload)
+                self._delivered(machine.node_id, life, told)
+            honest_deliver(first, items)
+
+        shortcut.deliver = deliver
 
     def _follow_handling(self, me: int, hearing: MessageDispatch) -> None:
         """Judge that the node handles the messages of a view in their order."""
@@ -145,5 +160,5 @@ class Chronicle:
 def _on_its_way(ring: Ring) -> int:
     """Return how many of its own messages a ring still waits to have ordered."""
     order = ring.views.order
-    placed = 0 if order is None else len(order._queue) + len(order._unordered)
+    placed = 0 if order is None else len(order._queue) + len(order._undelivered)
     return placed + len(ring.views._waiting)

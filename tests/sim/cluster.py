@@ -479,11 +479,11 @@ class Cluster:
                 self._give(machine, 20, self._node, planned)
             case out.PrepareLoss():
                 machine.prepared = effect
-            case out.PackedReply(client, data):
-                (size,), body = HEADER.unpack_from(data), data[HEADER.size :]
-                assert size == len(body)
-                told = read_reply(body)
-                self._perform_one(machine, out.Reply(client, told["id"], told, False))
+            case out.PackedReplies(client, data):
+                while data:
+                    end = HEADER.size + HEADER.unpack_from(data)[0]
+                    told, data = read_reply(data[HEADER.size : end]), data[end:]
+                    self._perform_one(machine, out.Reply(client, told["id"], told, "ok" in told))
             case out.Reply(client, id, reply, last):
                 call = self.calls[(client, id)]
                 told = reply
@@ -672,7 +672,7 @@ class Cluster:
 
     def _send_direct(self, machine: Machine, frame: Transmit) -> list[ToHeart]:
         """Send what the brain can send itself; return the frames for the heart."""
-        messages, frames = machine.direct.send(frame)
+        messages, frames = machine.direct.send(frame.nodes, frame.payload)
         for link, address, sealed in messages:
             for packet in sealed:
                 self._send(machine, link, address, packet)

@@ -119,6 +119,7 @@ class Judge:
 
     def after(self, machine: Machine) -> None:
         """Judge what a step of *machine* left behind."""
+        self._chronicle.follow_shortcut(machine)
         member = _member(machine)
         if member is None:
             return

@@ -3,35 +3,32 @@
 from __future__ import annotations
 
 import asyncio
-import select
 import socket
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Final
 
 from pcsx.daemon.io.children import boottime_ms
 from pcsx.daemon.io.link import DATAGRAM_MAX, send_all
-from pcsx.daemon.io.prompt_loop import read_promptly
-from pcsx.ring.port import FromHeart
+from pcsx.daemon.io.quick_loop import read_quickly
 from pcsx.ring.transport.direct import DirectPath
-from pcsx.ring.transport.frames import DirectSessions, ToHeart, Transmit
+from pcsx.ring.transport.frames import DirectSessions, PeerMessage, ToHeart
 
 BUDGET: Final = 64
 """Most datagrams read from each link in one turn of the loop."""
 
 
 class DirectSockets:
-    """Carries the packets of `DirectPath`. *feed* gets each message that arrives.
+    """Carries the packets of `DirectPath`.
 
-    *then* is called after the messages that have arrived together.
+    *take* gets each message that arrives, and the time. It returns whether it has handled the
+    message; if it has only queued it, the messages behind it are read too.
     """
 
-    def __init__(self, feed: Callable[[FromHeart], None], then: Callable[[], None]) -> None:
+    def __init__(self, take: Callable[[PeerMessage, int], bool]) -> None:
         self.path = DirectPath()
-        self._feed, self._then = feed, then
+        self._take = take
         self._links: dict[int, socket.socket] = {}
-        self._readers: dict[int, tuple[Callable[[int], bytes], Callable[[int], object]]] = {}
-        """By link: the calls that read a datagram, and that look for one."""
 
     def use(self, frame: DirectSessions, descriptors: list[int]) -> None:
         """Use the sessions of *frame*, and the sockets *descriptors* of its links."""
@@ -41,28 +38,25 @@ class DirectSockets:
         for link, descriptor in zip(frame.links, descriptors, strict=False):
             self._links[link] = socket.socket(fileno=descriptor)
             self._links[link].setblocking(False)
-            poll = select.poll()
-            poll.register(descriptor, select.POLLIN)
-            self._readers[link] = self._links[link].recv, poll.poll
-            loop.add_reader(descriptor, self._read, link)
-            read_promptly(descriptor, partial(self._read, link))
+            read = partial(self._read, link, self._links[link].recv)
+            loop.add_reader(descriptor, lambda read=read: read(boottime_ms()))  # type: ignore[misc]
+            read_quickly(descriptor, read)
         self.path.use(frame)
 
     def close(self) -> None:
         """Close the sockets."""
         for each in self._links.values():
             asyncio.get_running_loop().remove_reader(each.fileno())
-            read_promptly(each.fileno(), None)
+            read_quickly(each.fileno(), None)
             each.close()
         self._links.clear()
-        self._readers.clear()
 
-    def send(self, frame: Transmit) -> list[ToHeart]:
-        """Send the packets of *frame*; return the frames for the heart.
+    def send(self, nodes: Sequence[int], payload: bytes) -> list[ToHeart]:
+        """Send *payload* to *nodes*; return the frames for the heart.
 
         A packet that cannot be sent is repeated through the heart.
         """
-        messages, frames = self.path.send(frame)
+        messages, frames = self.path.send(nodes, payload)
         for link, address, packets in messages:
             try:
                 send_all(self._links[link], packets, address)
@@ -70,16 +64,12 @@ class DirectSockets:
                 continue
         return frames
 
-    def _read(self, link: int) -> None:
-        (receive, has_more), now_ms = self._readers[link], boottime_ms()
+    def _read(self, link: int, receive: Callable[[int], bytes], now_ms: int) -> None:
         for _ in range(BUDGET):
             try:
                 data = receive(DATAGRAM_MAX)
             except OSError:
-                break
+                return
             message = self.path.receive(link, data, now_ms)
-            if message is not None:
-                self._feed(FromHeart(message))
-                if not has_more(0):  # cheaper than the error of another read
-                    break
-        self._then()
+            if message is not None and self._take(message, now_ms):
+                return

@@ -16,8 +16,9 @@ from collections.abc import Callable
 from typing import Any, Final
 
 from pcsx.daemon.events import Caller, ClientGone, Requested
+from pcsx.daemon.io.children import boottime_ms
 from pcsx.daemon.io.journal import line
-from pcsx.daemon.io.prompt_loop import read_promptly
+from pcsx.daemon.io.quick_loop import read_quickly
 from pcsx.group_wire import Arrived, Placed, is_json, pack_reply, read_send
 from pcsx.protocol import HEADER, MAX_MESSAGE
 from pcsx.ring.port import Priority
@@ -25,6 +26,8 @@ from pcsx.ring.port import Priority
 _CREDENTIALS: Final = struct.Struct("3i")
 MAX_CLIENTS: Final = 256
 READ_MAX: Final = 256 << 10
+QUICK_READ_MAX: Final = 96 << 10
+"""So small that the memory for a read comes without a call of the kernel."""
 MAX_UNSENT: Final = 96 << 20
 """Most bytes of unread answers. A client with more is disconnected."""
 LOOK_UP_S: Final = 60
@@ -40,13 +43,14 @@ class Listener:
         group: str,
         feed: Callable[[Requested | ClientGone], None],
         needs_groups: Callable[[], bool] = lambda: True,
-        hurry: Callable[[Requested], None] | None = None,
+        hurry: Callable[[int, Caller, bytes, int], bytes] = lambda _c, _w, data, _ms: data,
     ) -> None:
         """Prepare to listen at *path*. *needs_groups* returns whether ACLs are on.
 
-        *hurry* gets a message to a group in place of *feed*, if nothing follows it.
+        *hurry* is the first to see the bytes of a client that has sent to a group. It gets client,
+        caller, bytes and time, and returns the requests that it leaves to *feed*.
         """
-        self.hurry = hurry or feed
+        self.hurry = hurry
         self._path, self._group, self._feed = path, group, feed
         self.needs_groups = needs_groups
         self._clients: dict[int, _Connection] = {}
@@ -133,6 +137,14 @@ class Listener:
                 self._answered.append(connection)
             connection.unsent.append(data)
 
+    def send(self, client: int, data: bytes | bytearray) -> None:
+        """Send the packed replies *data* now."""
+        connection = self._clients.get(client)
+        if connection is not None:
+            if connection.unsent:
+                connection.flush()
+            connection.send(data)
+
     def flush(self) -> None:
         """Send the queued answers, with one call for each client."""
         if not self._answered:
@@ -182,8 +194,8 @@ class _Connection(asyncio.BufferedProtocol):
         self._read = bytearray()
         self._is_lost = False
         self._descriptor = -1
-        self._is_prompt = False
-        """Whether the client has sent to a group, and is read by `_read_promptly`."""
+        self._is_quick = False
+        """Whether the client has sent to a group, and is read by `_read_quickly`."""
         self._writable: asyncio.Future[None] | None = None
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
@@ -227,19 +239,29 @@ class _Connection(asyncio.BufferedProtocol):
         return self._listener.buffer
 
     def buffer_updated(self, size: int) -> None:
-        self._received(bytes(self._listener.buffer[:size]))
+        data = bytes(self._listener.buffer[:size])
+        if self._is_quick:
+            self._hurry(data, boottime_ms())
+        else:
+            self._received(data)
 
-    def _read_promptly(self) -> None:
+    def _read_quickly(self, now_ms: int) -> None:
         """Read in place of the transport, which still sees errors and the end."""
         try:
-            size = os.readv(self._descriptor, (self._listener.buffer,))
+            data = os.read(self._descriptor, QUICK_READ_MAX)
         except OSError:
-            size = 0
-        if size:
-            self._received(bytes(self._listener.buffer[:size]))
+            data = b""
+        if data:
+            self._hurry(data, now_ms)
         else:
-            self._is_prompt = False
-            read_promptly(self._descriptor, None)
+            self._is_quick = False
+            read_quickly(self._descriptor, None)
+
+    def _hurry(self, data: bytes, now_ms: int) -> None:
+        if not self._read and self._caller is not None:
+            data = self._listener.hurry(self._client, self._caller, data, now_ms)
+        if data:
+            self._received(data)
 
     def _received(self, data: bytes) -> None:
         if self._caller is None:
@@ -284,18 +306,17 @@ class _Connection(asyncio.BufferedProtocol):
                 self._listener.asked(Requested(self._client, message.pop("id"), message, caller))
             else:
                 id, request = read_send(body)
-                if not self._is_prompt and not self._is_lost:
-                    self._is_prompt = True
-                    read_promptly(self._descriptor, self._read_promptly)
-                take = self._listener.hurry if at == len(read) else self._listener.asked
-                take(Requested(self._client, id, request, caller))
+                if not self._is_quick and not self._is_lost:
+                    self._is_quick = True
+                    read_quickly(self._descriptor, self._read_quickly)
+                self._listener.asked(Requested(self._client, id, request, caller))
         return at
 
     def connection_lost(self, _fault: Exception | None) -> None:
         if self._writable is not None and not self._writable.done():
             self._writable.set_result(None)
         self._is_lost = True
-        read_promptly(self._descriptor, None)
+        read_quickly(self._descriptor, None)
         if self._caller is None and self._read:
             asyncio.get_running_loop().call_later(LOOK_UP_S, self._leave)
         else:
@@ -307,9 +328,13 @@ class _Connection(asyncio.BufferedProtocol):
             self._listener.left(client)
 
     def flush(self) -> None:
-        """Write the queued answers. A client that does not read them is disconnected."""
+        """Write the queued answers."""
         data = b"".join(self.unsent)
         self.unsent.clear()
+        self.send(data)
+
+    def send(self, data: bytes | bytearray) -> None:
+        """Write *data*. A client that does not read is disconnected."""
         if self.transport.is_closing():
             return
         if self._writable is None:  # the transport holds nothing, and is slower

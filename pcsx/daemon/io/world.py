@@ -29,11 +29,12 @@ from pcsx.daemon import events
 from pcsx.daemon.io import faults, journal, remote, states
 from pcsx.daemon.io.children import Children, boottime_ms
 from pcsx.daemon.io.containers import PLACE, ContainerDoors
-from pcsx.daemon.io.direct import DirectSockets
 from pcsx.daemon.io.discovery import LobbyDiscovery
 from pcsx.daemon.io.disk import Disk
 from pcsx.daemon.io.frame_socket import FrameSocket
 from pcsx.daemon.io.listener import Listener
+from pcsx.daemon.io.quick_loop import QuickLoop
+from pcsx.daemon.io.short_turns import ShortTurns
 from pcsx.daemon.io.state import StateDirectory, read_bootstrap_key
 from pcsx.daemon.io.streams import Streams
 from pcsx.daemon.io.units import Units
@@ -118,7 +119,7 @@ class World:
         self._planner = Planner(planner, self.feed, self._idle_situation)
         self._listener = Listener(
             settings.socket_path, settings.group, self._feed_asked, self._needs_groups,
-            self._take_asked,
+            self._hurry,
         )  # fmt: skip
         self._streams = Streams(self.feed)
         pipes = Path(settings.run_dir, PLACE)
@@ -132,14 +133,15 @@ class World:
         self._place = asyncio.Lock()
         """Lock for changes of the stored state, so that they happen in order."""
         self._queue: deque[events.Event] = deque()
-        self._direct = DirectSockets(self._queue.append, self._short_turn)
+        self._short = ShortTurns(self._listener, self.feed, self._perform_now, fail)
+        self._direct = self._short.direct
         self._asked: deque[events.Event] = deque()
         """Requests of clients. They wait for all other events, and so never delay the ring."""
         self._refusing = False
         """Whether a request was refused since the queue was last empty."""
         self._node: Brain | RemoteNode | None = None
         self._due_ms: int | None = None
-        """When the node needs a `Tick`."""
+        """When the node needs a `Tick`. The timers of a shortcut are not counted."""
         self._turn_comes = False
         """Whether the loop will call `_turn` soon."""
         self._timer: asyncio.TimerHandle | None = None
@@ -162,13 +164,9 @@ class World:
         self._queue.append(event)
         self._turn()
 
-    def _take_asked(self, event: events.Requested) -> None:
-        """Pass a client's request to the node in this turn, unless others wait before it."""
-        if self._asked:
-            self._feed_asked(event)
-        else:
-            self._asked.append(event)
-            self._short_turn()
+    def _hurry(self, client: int, caller: events.Caller, data: bytes, now_ms: int) -> bytes:
+        """Offer a client's requests to the shortcut, unless others wait before them."""
+        return data if self._asked else self._short.send(client, caller, data, now_ms)
 
     def _feed_asked(self, event: events.Requested | events.ClientGone) -> None:
         """Queue a client's request, or refuse it if too many wait."""
@@ -192,6 +190,8 @@ class World:
     async def run(self, node: Brain | RemoteNode, cluster: str) -> int:
         """Run *node* until it ends. *cluster* is the UUID of the cluster on disk, or ""."""
         loop = asyncio.get_running_loop()
+        assert isinstance(loop, QuickLoop)
+        loop.use_alarm(self._short.alarm)
         loop.set_exception_handler(self._callback_failed)
         threading.excepthook = self._thread_failed
         self._ended = loop.create_future()
@@ -272,6 +272,7 @@ class World:
             await self._ended
         finally:
             self._node = None
+            self._short.use(None)
             if self._timer is not None:
                 self._timer.cancel()
 
@@ -298,37 +299,13 @@ class World:
         if self._node is None or self._ended.done():
             return
         try:
+            self._short.use(None)
             self._take_turn(self._node)
         except BaseException as fault:
             self._fail(fault)
             return
         if self._status is not None:
             self._ended.set_result(None)
-
-    def _short_turn(self) -> None:
-        """Give the waiting events to the node's shortcut, and those that it leaves to `_turn`."""
-        node, queue, asked = self._node, self._queue, self._asked
-        shortcut = node.shortcut if isinstance(node, Brain) else None
-        if shortcut is None or self._turn_comes or self._status is not None:
-            self._turn()
-            return
-        try:
-            now_ms = boottime_ms()
-            while waiting := queue or asked:
-                effects = shortcut.step(waiting[0], now_ms, len(queue) + len(asked) > 1)
-                if effects is None:
-                    break
-                waiting.popleft()
-                self._perform_all(effects)
-            self._let_go()
-            self._due_ms = due_ms = shortcut.deadline_ms
-        except BaseException as fault:
-            self._fail(fault)
-            return
-        if queue or asked or (due_ms is not None and due_ms <= now_ms):
-            self._turn()
-        elif due_ms is not None and due_ms < self._timer_ms:
-            self._sleep()
 
     def _take_turn(self, node: Brain | RemoteNode) -> None:
         now = self._read_now()
@@ -357,6 +334,10 @@ class World:
             self.feed(read_load())
             if self._disk is not None and self._disk.full:
                 self._spawn_task(self._look_for_room(self._disk))
+        shortcut = node.shortcut if isinstance(node, Brain) and self._status is None else None
+        if shortcut is not None:
+            self._short.use(shortcut)
+            self._due_ms = shortcut.other_deadline_ms
         if self._queue or self._asked:
             self._turn_soon()
             return
@@ -400,16 +381,20 @@ class World:
         self._timer = None
         self._turn()
 
+    def _perform_now(self, effects: list[out.Effect]) -> None:
+        self._perform_all(effects)
+        self._let_go()
+
     def _perform_all(self, effects: list[out.Effect]) -> None:
         for effect in effects:
-            if effect.__class__ is out.PackedReply:  # these three are nearly all under load
+            if effect.__class__ is out.PackedReplies:  # these three are nearly all under load
                 self._listener.write(effect.client, effect.data)
             elif effect.__class__ is out.Reply:
                 self._reply(effect)
             elif effect.__class__ is out.TellHeart:
                 frame = effect.frame
                 if frame.__class__ is Transmit and frame.direct:
-                    for rest in self._direct.send(frame):
+                    for rest in self._direct.send(frame.nodes, frame.payload):
                         self._say(rest)
                 else:
                     self._say(frame)

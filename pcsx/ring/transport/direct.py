@@ -8,11 +8,13 @@ take it, and each repetition of a lost one, goes through the heart.
 from __future__ import annotations
 
 import json
-from collections import Counter
+from collections import Counter, defaultdict
+from collections.abc import Sequence
 from typing import Final
 
 from pcsx.lean import dataclass
 from pcsx.ring.config import Address
+from pcsx.ring.messages import for_heart
 from pcsx.ring.transport.fragments import Reassembly, cut
 from pcsx.ring.transport.frames import (
     AskDirect,
@@ -52,8 +54,8 @@ class DirectPath:
         self._to: dict[int, _Route] = {}
         """By node; only those whose brains read this path."""
         self._sent = self._received = 0
-        self._sent_bytes: Counter[tuple[int, int]] = Counter()
-        self._received_bytes: Counter[tuple[int, int]] = Counter()
+        self._sent_bytes: dict[tuple[int, int], int] = defaultdict(int)
+        self._received_bytes: dict[tuple[int, int], int] = defaultdict(int)
         """Both by node and link."""
         self._drops: Counter[str] = Counter()
 
@@ -79,29 +81,31 @@ class DirectPath:
         channel.sent = self._sent  # above every nonce of this process, whatever the heart reports
         return channel
 
-    def send(self, frame: Transmit) -> tuple[list[Packets], list[ToHeart]]:
-        """Return the packets of *frame*, and the frames for the heart, which does the rest."""
-        if not self._has_asked:
-            self._has_asked = True
-            return [], [frame, AskDirect()]
-        payload = frame.payload
+    def send(self, nodes: Sequence[int], payload: bytes) -> tuple[list[Packets], list[ToHeart]]:
+        """Return the packets for *nodes*, and the frames for the heart, which does the rest."""
         found: list[Packets] = []
         rest: list[int] = []
-        for node in frame.nodes:
+        for node in nodes:
             route = self._to.get(node)
             if route is None or len(payload) > DIRECT_MAX:
                 rest.append(node)
                 continue
-            session, seal = route.session, route.channel.seal
-            if len(payload) + OVERHEAD <= session.size:
-                packets = [seal(DIRECT, payload)]
+            session = route.session
+            size = len(payload) + OVERHEAD
+            if size <= session.size:
+                packets = [route.channel.seal(DIRECT, payload)]
             else:
                 parts = cut(payload, self._sent, session.size)
-                packets = [seal(DIRECT, part, FRAGMENT) for part in parts]
+                packets = [route.channel.seal(DIRECT, part, FRAGMENT) for part in parts]
+                size = sum(map(len, packets))
             self._sent += len(packets)
-            self._sent_bytes[node, session.link] += sum(map(len, packets))
+            self._sent_bytes[node, session.link] += size
             found.append((session.link, route.address, packets))
-        return found, [Transmit(tuple(rest), payload)] if rest else []
+        frames: list[ToHeart] = [Transmit(tuple(rest), for_heart(payload))] if rest else []
+        if not self._has_asked:
+            self._has_asked = True
+            frames.append(AskDirect())
+        return found, frames
 
     def receive(self, link: int, data: bytes, now_ms: int) -> PeerMessage | None:
         """Return the message that the packet *data* completes. An invalid one is only counted."""

@@ -15,6 +15,7 @@ from typing import Final
 
 from pcsx.lean import dataclass
 from pcsx.ring.config import RingConfig
+from pcsx.ring.fixed_format import UnorderedMessage
 from pcsx.ring.messages import (
     NO_VIEW,
     Complete,
@@ -29,7 +30,6 @@ from pcsx.ring.messages import (
     OrderMessage,
     Prepare,
     RecoveryPlan,
-    UnorderedMessage,
     ViewInstalled,
     ViewMessage,
 )
@@ -38,6 +38,8 @@ from pcsx.ring.outbox import Outbox
 from pcsx.ring.port import Departed, Note, Regular, Transitional, Verdict, View, ViewId
 from pcsx.ring.quorum import weights
 from pcsx.ring.transport.frames import Boot, PeerState, Reach, ReachReason, Rows
+from pcsx.ring.view.coordinator_order import CoordinatorOrder
+from pcsx.ring.view.member_order import MemberOrder
 from pcsx.ring.view.peers import Peers
 from pcsx.ring.view.recovery import copies_of, cuts_of
 from pcsx.ring.view.total_order import Readers, TotalOrder
@@ -230,7 +232,7 @@ class Views:
     def multicast(self, payload: bytes, *, safe: bool, now_ms: int) -> None:
         """Send *payload* in total order, in this view or the next."""
         if self.order is None or self._stopped:
-            self._waiting.append(UnorderedMessage(safe, payload))
+            self._waiting.append((safe, payload))
         else:
             self.order.multicast(payload, safe=safe, now_ms=now_ms)
 
@@ -261,13 +263,13 @@ class Views:
             return
         if self._stopped:
             if isinstance(message, Ordered):
-                order.store(message)
+                order.store(message.first, message.items)
                 self._report_complete()
             return
         if isinstance(message, Ordered):  # patterns are slow
-            order.on_ordered(message, now.ms)
+            order.on_ordered(message.first, message.stable, message.items, now.ms)
         elif isinstance(message, Data):
-            order.on_data(sender, message, now.ms)
+            order.on_data(sender, message.first, message.offers, now.ms)
         elif isinstance(message, OrderAck):
             order.on_ack(sender, message, now.ms)
         else:
@@ -688,7 +690,8 @@ class Views:
         self.view = view
         self.peers.inside = view.nodes
         self._failed_attempts = 0
-        self.order = TotalOrder(self._me, view, self._out, self.readers_of)
+        role = CoordinatorOrder if view.id.coordinator == self._me else MemberOrder
+        self.order = role(self._me, view, self._out, self.readers_of)
         self._stopped = False
         self.peers.delay_invitations(view, now)
         self.peers.joins.clear()
@@ -712,8 +715,8 @@ class Views:
         self._report_exclusion(view)
         self.fresh_view = True
         waiting, self._waiting = [*unsent, *self._waiting], []
-        for offer in waiting:
-            self.order.multicast(offer.payload, safe=offer.safe, now_ms=now.ms)
+        for safe, payload in waiting:
+            self.order.multicast(payload, safe=safe, now_ms=now.ms)
 
     def _finish_old_view(self, install: Install) -> list[UnorderedMessage]:
         if self.order is None:

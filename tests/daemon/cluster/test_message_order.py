@@ -22,7 +22,7 @@ def join_while_the_view_changes() -> None:
     made.boot()
     made.until(made.at_rest, 40_000)
     member = made.machines[1].node.member
-    assert member.machine.views.order.coordinator == member.me
+    assert member.machine.views.view.id.coordinator == member.me
     made.partition((3,), (1, 2))
     made.until(lambda: member.machine.views._stopped, 10_000, 1)
     made.ask(1, GroupJoin("g"))

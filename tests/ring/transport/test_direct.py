@@ -27,14 +27,14 @@ TO_1 = DirectSession(1, Boot(1, 1), 20, 10, DirectKeys(1, B, A), True, 0, "10.0.
 
 
 def path_with(session: DirectSession) -> DirectPath:
-    path, first = DirectPath(), Transmit((session.node,), b"first", True)
-    assert path.send(first) == ([], [first, AskDirect()])
+    path, first = DirectPath(), Transmit((session.node,), b"first")
+    assert path.send(first.nodes, first.payload) == ([], [first, AskDirect()])
     path.use(DirectSessions((session,)))
     return path
 
 
 def packets_of(path: DirectPath, payload: bytes = b"hello") -> list[bytes]:
-    packets, rest = path.send(Transmit((2,), payload, True))
+    packets, rest = path.send((2,), payload)
     assert not rest
     ((_link, _address, of_message),) = packets
     assert len({len(each) for each in of_message[:-1]}) <= 1
@@ -83,10 +83,10 @@ def test_no_nonce_repeats_if_a_session_is_reported_anew():
 
 def test_the_heart_gets_large_messages_and_those_for_nodes_that_do_not_read_the_path():
     sender, large = path_with(TO_2), bytes(DIRECT_MAX + 1)
-    assert sender.send(Transmit((2,), large, True)) == ([], [Transmit((2,), large)])
-    assert sender.send(Transmit((2, 3), b"x", True))[1] == [Transmit((3,), b"x")]
+    assert sender.send((2,), large) == ([], [Transmit((2,), large)])
+    assert sender.send((2, 3), b"x")[1] == [Transmit((3,), b"x")]
     sender.use(DirectSessions((replace(TO_2, is_read=False),)))
-    assert sender.send(Transmit((2,), b"x", True)) == ([], [Transmit((2,), b"x")])
+    assert sender.send((2,), b"x") == ([], [Transmit((2,), b"x")])
 
 
 def test_its_bytes_count_for_their_link():

@@ -12,30 +12,22 @@ from pcsx.ring.messages import (
     Message,
     Nack,
     Ordered,
-    OrderedMessage,
-    UnorderedMessage,
     decode,
 )
 from pcsx.ring.outbox import Outbox
 from pcsx.ring.port import Deliver, HardState, SendFrame, View, ViewId, ViewMember
 from pcsx.ring.transport.frames import Boot, Transmit
-from pcsx.ring.view.busy_senders import BUSY_MS
-from pcsx.ring.view.total_order import (
-    ACK_EVERY,
-    ACK_MS,
+from pcsx.ring.view.batches import (
     BATCH_FROM,
-    BATCH_MESSAGES,
     BATCH_MS,
-    LAG_MAX,
-    NACK_MS,
-    NACK_RANGES,
+    BUSY_MS,
     UNREAD_BYTES,
     UNREAD_MESSAGES,
     UNREAD_MS,
-    WINDOW_MESSAGES,
-    Readers,
-    TotalOrder,
 )
+from pcsx.ring.view.coordinator_order import LAG_MAX, CoordinatorOrder
+from pcsx.ring.view.member_order import ACK_EVERY, ACK_MS, NACK_MS, NACK_RANGES, MemberOrder
+from pcsx.ring.view.total_order import BATCH_MESSAGES, WINDOW_MESSAGES, Readers
 
 VIEW = View(ViewId(3, 1), tuple(ViewMember(n, Boot(1, n)) for n in (1, 2, 3)))
 
@@ -50,7 +42,8 @@ class Party:
     def __init__(self, loss: float = 0.0, seed: int = 0, readers: Readers = _all) -> None:
         self.outs = {node: Outbox(HardState()) for node in VIEW.nodes}
         self.orders = {
-            node: TotalOrder(node, VIEW, self.outs[node], readers) for node in VIEW.nodes
+            node: (CoordinatorOrder if node == 1 else MemberOrder)(node, VIEW, out, readers)
+            for node, out in self.outs.items()
         }
         self.delivered: dict[int, list[bytes]] = {node: [] for node in VIEW.nodes}
         self.sent: list[tuple[int, int, Message]] = []
@@ -84,9 +77,11 @@ class Party:
         order = self.orders[receiver]
         match message:
             case Data():
-                order.on_data(sender, message, self.now_ms)
-            case Ordered():
-                order.on_ordered(message, self.now_ms)
+                order.on_data(sender, message.first, message.offers, self.now_ms)
+            case Ordered(_, first, stable, items) if any(safe for _, _, safe, _ in items):
+                order.on_ordered(first, stable, items, self.now_ms)
+            case Ordered(_, first, stable, items):
+                order.on_agreed(first, stable, items, self.now_ms)
             case Ack():
                 order.on_ack(sender, message, self.now_ms)
             case Nack():
@@ -186,7 +181,7 @@ def test_end_of_a_view_returns_unordered_messages() -> None:
     order = party.orders[2]
     assert order.upto == 1
     assert order.finish(1, 1) == []
-    assert [offer.payload for offer in order.unsent()] == [b"not placed"]
+    assert [offer[-1] for offer in order.unsent()] == [b"not placed"]
 
 
 def test_partly_held_safe_message_follows_the_transitional_configuration() -> None:
@@ -208,7 +203,7 @@ def test_many_large_messages_are_sent_in_pieces_that_a_packet_can_hold() -> None
         party.say(1, b"%d" % number * 200_000)
     party.run(10)
     sizes = [
-        sum(len(item.payload) for item in message.items)
+        sum(len(item[-1]) for item in message.items)
         for _, _, message in party.sent
         if isinstance(message, Ordered)
     ]
@@ -231,7 +226,7 @@ def test_messages_are_batched_while_more_events_are_queued():
         assert [type(message) for message in sent] == [kind]
         (message,) = sent
         said = message.items if isinstance(message, Ordered) else message.offers
-        assert [each.payload for each in said] == [b"0", b"1", b"2", b"3", b"4"]
+        assert [each[-1] for each in said] == [b"0", b"1", b"2", b"3", b"4"]
 
 
 def test_single_messages_are_sent_at_once_and_many_are_batched():
@@ -240,8 +235,8 @@ def test_single_messages_are_sent_at_once_and_many_are_batched():
 
     def fanned_out(count: int) -> int:
         nonlocal placed
-        offers = tuple(UnorderedMessage(False, b"x") for _ in range(count))
-        order.on_data(2, Data(VIEW.id, placed + 1, offers), 7)
+        offers = tuple((False, b"x") for _ in range(count))
+        order.on_data(2, placed + 1, offers, 7)
         placed += count
         return sum(
             len(m.items) for _, to, m in party.collect() if to == 3 and isinstance(m, Ordered)
@@ -263,7 +258,7 @@ def test_the_coordinator_delivers_its_own_message_at_once():
 
     def fanned_out() -> list[bytes]:
         said = (message for _, to, message in party.collect() if to == 3)
-        return [item.payload for m in said if isinstance(m, Ordered) for item in m.items]
+        return [item[-1] for m in said if isinstance(m, Ordered) for item in m.items]
 
     order.multicast(b"a", safe=False, now_ms=7)
     assert fanned_out() == [b"a"]
@@ -273,7 +268,7 @@ def test_the_coordinator_delivers_its_own_message_at_once():
     order.tick(7 + BATCH_MS)
     assert fanned_out() == [b"b"]
     order.multicast(b"c", safe=False, now_ms=7 + BATCH_MS)
-    order.on_data(2, Data(VIEW.id, 1, (UnorderedMessage(False, b"d"),)), 7 + BATCH_MS)
+    order.on_data(2, 1, ((False, b"d"),), 7 + BATCH_MS)
     assert fanned_out() == [b"c", b"d"]
     order.multicast(b"e", safe=True, now_ms=7 + BATCH_MS)
     assert fanned_out() == [b"e"] and b"e" not in party.delivered[1]
@@ -285,8 +280,8 @@ def test_many_messages_are_acknowledged_at_once_and_few_later():
 
     def acknowledged(count: int) -> list[int]:
         nonlocal place
-        items = tuple(OrderedMessage(1, place + n, False, b"x") for n in range(count))
-        member.on_ordered(Ordered(VIEW.id, place, 0, items), 7)
+        items = tuple((1, place + n, False, b"x") for n in range(count))
+        member.on_ordered(place, 0, items, 7)
         place += count
         return [message.upto for _, _, message in party.collect() if isinstance(message, Ack)]
 
@@ -304,9 +299,7 @@ def test_missing_ranges_are_requested_together():
     member, last = party.orders[2], 2 * (NACK_RANGES + 3)
 
     def hear(place: int, now_ms: int) -> None:
-        member.on_ordered(
-            Ordered(VIEW.id, place, 0, (OrderedMessage(1, place, False, b"x"),)), now_ms
-        )
+        member.on_ordered(place, 0, ((1, place, False, b"x"),), now_ms)
 
     def tick(now_ms: int) -> list[tuple[int, int]]:
         member.tick(now_ms)
@@ -337,7 +330,7 @@ def _some(payload: bytes) -> set[int]:
 
 def _items(party: Party, to: int) -> list[bytes]:
     said = (message for _, target, message in party.collect() if target == to)
-    return [item.payload for m in said if isinstance(m, Ordered) for item in m.items]
+    return [item[-1] for m in said if isinstance(m, Ordered) for item in m.items]
 
 
 def test_members_where_nobody_reads_get_messages_later_and_together():
@@ -355,10 +348,10 @@ def test_members_where_nobody_reads_get_messages_later_and_together():
 def test_only_the_sender_and_readers_get_a_message_at_once():
     party = Party(readers=_some)
     order = party.orders[1]
-    order.on_data(2, Data(VIEW.id, 1, (UnorderedMessage(False, b"1:a"),)), 7)
+    order.on_data(2, 1, ((False, b"1:a"),), 7)
     sent = party.collect()
     assert [to for _, to, _ in sent] == [2], "it waits for the order of its own message"
-    order.on_data(2, Data(VIEW.id, 2, (UnorderedMessage(False, b"3:b"),)), 7)
+    order.on_data(2, 2, ((False, b"3:b"),), 7)
     sent = party.collect()
     assert {to: len(m.items) for _, to, m in sent if isinstance(m, Ordered)} == {2: 1, 3: 2}
 
@@ -392,8 +385,7 @@ def test_members_where_nobody_reads_get_small_batches(size: int, count: int):
 
 def _sends(party: Party, node: int, number: int, now_ms: int) -> dict[int, int]:
     """Have the coordinator hear a message for all; return how many each member is sent."""
-    data = Data(VIEW.id, number, (UnorderedMessage(False, b"123:x"),))
-    party.orders[1].on_data(node, data, now_ms)
+    party.orders[1].on_data(node, number, ((False, b"123:x"),), now_ms)
     return {to: len(m.items) for _, to, m in party.collect() if isinstance(m, Ordered)}
 
 
@@ -426,6 +418,16 @@ def test_members_that_answer_each_other_are_seldom_kept_waiting():
         party.collect()
         now_ms += 1
     assert 0 < len(waits) < 20 and max(waits) <= BUSY_MS
+
+
+def test_a_member_that_loses_the_last_unread_messages_is_reminded():
+    party = Party(readers=_some)
+    party.deaf = {2, 3}
+    party.say(1, b"1:a")
+    party.run(UNREAD_MS + 1)
+    party.deaf = set()
+    party.run(1000)
+    assert party.delivered[2] == party.delivered[3] == [b"1:a"]
 
 
 def test_unread_messages_never_exceed_one_batch():
@@ -466,5 +468,5 @@ def test_messages_without_a_gap_are_handled_as_all_others(seed: int, monkeypatch
         return party.sent, party.delivered, kept
 
     short = story()
-    monkeypatch.setattr(TotalOrder, "_take_next", lambda *_: False)
+    monkeypatch.setattr(MemberOrder, "on_agreed", MemberOrder.on_ordered)
     assert story() == short

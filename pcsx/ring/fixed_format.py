@@ -1,0 +1,99 @@
+"""`Data` and `Ordered` with fields of fixed width, for AGREED messages on the direct path.
+
+The codec takes five times as long for them. Its format is the one that all releases read, so a
+message that goes through the heart after all is converted (`messages.for_heart`).
+
+A message has a head with its kind and view, then its numbers, then each payload after its length.
+"""
+
+from __future__ import annotations
+
+import struct
+from collections.abc import Iterable
+from typing import Final
+
+from pcsx.ring.codec import Malformed
+from pcsx.ring.port import ViewId
+
+UnorderedMessage = tuple[bool, bytes]
+"""Whether the message is SAFE, and its payload."""
+OrderedMessage = tuple[int, int, bool, bytes]
+"""The sender, the sender's number of the message, whether it is SAFE, and its payload."""
+
+DATA: Final = b"\x80"
+ORDERED: Final = b"\x81"
+"""First bytes. Messages of the codec begin with their version instead."""
+
+_HEAD: Final = struct.Struct(">cQQ")
+_FIRST: Final = struct.Struct(">Q")
+_FIRST_AND_STABLE: Final = struct.Struct(">QQ")
+_OFFER: Final = struct.Struct(">I")
+_ITEM: Final = struct.Struct(">QQI")
+_NUMBERS_AT: Final = _HEAD.size
+_OFFERS_AT: Final = _HEAD.size + _FIRST.size
+_ITEMS_AT: Final = _HEAD.size + _FIRST_AND_STABLE.size
+_OFFER_SIZE: Final = _OFFER.size
+_ITEM_SIZE: Final = _ITEM.size
+# Python looks up a method of a compiled class anew at each call.
+_pack_offer, _read_offer = _OFFER.pack, _OFFER.unpack_from
+_pack_item, _read_item = _ITEM.pack, _ITEM.unpack_from
+
+
+def head_of(kind: bytes, view: ViewId) -> bytes:
+    """Return the first bytes of all messages of this *kind* in *view*."""
+    return _HEAD.pack(kind, view.epoch, view.coordinator)
+
+
+def view_of(data: bytes) -> ViewId:
+    """Return the view of the message *data*, which one of the readers has accepted."""
+    _, epoch, coordinator = _HEAD.unpack_from(data)
+    return ViewId(epoch, coordinator)
+
+
+def pack_data(head: bytes, first: int, offers: Iterable[UnorderedMessage]) -> bytes:
+    """Return the message with *offers*, whose sender numbers them from *first* on."""
+    parts = [head, _FIRST.pack(first)]
+    for _, payload in offers:
+        parts += (_pack_offer(len(payload)), payload)
+    return b"".join(parts)
+
+
+def read_data(data: bytes) -> tuple[int, list[UnorderedMessage]]:
+    """Return the first number and the offers in *data*, or raise `Malformed`."""
+    offers, at, size = [], _OFFERS_AT, len(data)
+    try:
+        (first,) = _FIRST.unpack_from(data, _NUMBERS_AT)
+        while at < size:
+            start = at + _OFFER_SIZE
+            at = start + _read_offer(data, at)[0]
+            offers.append((False, data[start:at]))
+    except struct.error:
+        raise Malformed("cut short") from None
+    if at != size:
+        raise Malformed("cut short")
+    return first, offers
+
+
+def pack_ordered(head: bytes, first: int, stable: int, items: Iterable[OrderedMessage]) -> bytes:
+    """Return the message with *items*, which have the sequence numbers from *first* on."""
+    parts = [head, _FIRST_AND_STABLE.pack(first, stable)]
+    for sender, number, _, payload in items:
+        parts += (_pack_item(sender, number, len(payload)), payload)
+    return b"".join(parts)
+
+
+def read_ordered(data: bytes) -> tuple[int, int, list[OrderedMessage]]:
+    """Return the first and the stable sequence number and the items, or raise `Malformed`."""
+    items, at, size = [], _ITEMS_AT, len(data)
+    try:
+        first, stable = _FIRST_AND_STABLE.unpack_from(data, _NUMBERS_AT)
+        while at < size:
+            sender, number, length = _read_item(data, at)
+            start = at + _ITEM_SIZE
+            at = start + length
+            items.append((sender, number, False, data[start:at]))
+    except struct.error:
+        raise Malformed("cut short") from None
+    if at != size:
+        raise Malformed("cut short")
+    return first, stable, items

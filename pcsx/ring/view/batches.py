@@ -1,0 +1,180 @@
+"""When the coordinator sends each member the messages that it has numbered.
+
+A member where somebody waits for a message gets it at once, or under load with a few more. A
+member where nobody reads gets several messages together, later.
+
+A member is *busy* if it sends so often that the messages of groups can wait for the answer to its
+next one. Then its processes wake once for all of them. A member that lets messages wait in vain may
+itself be waiting for them, so it is sent everything at once for a while.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence, Set
+from typing import Final
+
+from pcsx.lean import dataclass
+from pcsx.ring.view.total_order import BATCH_BYTES, BATCH_MESSAGES
+
+BATCH_MS: Final = 1
+"""Longest time for which the coordinator collects messages before it sends them."""
+LOCAL_BATCH_MS: Final = 2
+"""The same time for several messages to groups all from the coordinator's own clients."""
+BATCH_FROM: Final = 4
+"""Collect messages only if other nodes waited for at least this many in the previous batch."""
+UNREAD_MS: Final = 10
+"""Longest time for which a member whose programs get none of the new messages waits for them."""
+UNREAD_MESSAGES: Final = 8
+UNREAD_BYTES: Final = 5000
+"""A member waits for no more than this: a larger batch would hold up the next messages."""
+BUSY_MS: Final = 4
+"""A member is busy if it sends again within this time. Messages wait no longer for it."""
+AT_ONCE_MS: Final = (10, 1000)
+"""Time in which nothing waits for a member after a vain wait: at first, and after many in a row."""
+
+Sends = dict[tuple[int, bool], list[int]]
+"""Who is sent the messages up to the last: by the first, and whether they can go direct."""
+
+
+@dataclass(slots=True, eq=False)
+class _Member:
+    node: int
+    sent: int = 0
+    """Highest sequence number that it was sent."""
+    sent_size: int = 0
+    """Bytes of all messages up to that one."""
+    heard_ms: int = -BUSY_MS
+    expected_ms: int = 0
+    """By when it will send again; 0 if it is not busy."""
+    is_answered: bool = True
+    """Whether it was sent the order of its last message."""
+    held_until_ms: int | None = None
+    """Until when messages wait for its next one."""
+    at_once_ms: int = AT_ONCE_MS[0]
+    at_once_until_ms: int = 0
+
+
+class Batches:
+    """What the members *nodes* of a view were sent. The *batch* is what nobody was sent yet."""
+
+    def __init__(self, nodes: Iterable[int]) -> None:
+        self._by_node = {node: _Member(node) for node in nodes}
+        self._members = tuple(self._by_node.values())
+        self._last = 0
+        self._size = 0
+        """Bytes of all numbered messages."""
+        self._last_for_all = 0
+        """Highest sequence number of a message that all members need."""
+        self._count = 0
+        """Number of messages in the batch."""
+        self._awaited = 0
+        """Number of those for whose order another node than this one waits."""
+        self._waiting: set[int] = set()
+        """Nodes where somebody waits for the batch."""
+        self._ended_ms = -BATCH_MS
+        self._was_large = False
+        """Whether the last batch was so large that it is worth collecting the next one."""
+        self._unread_due_ms: int | None = None
+        """When members where nobody waits are sent what they lack."""
+        self.deadline_ms: int | None = None
+        """When to call `overdue`."""
+
+    def sent(self, node: int) -> int:
+        """Return the highest sequence number that *node* was sent."""
+        return self._by_node[node].sent
+
+    def heard(self, node: int, now_ms: int) -> None:
+        """Note that *node* has sent new messages, and waits for their order."""
+        member = self._by_node[node]
+        is_busy = now_ms - member.heard_ms < BUSY_MS and now_ms >= member.at_once_until_ms
+        member.heard_ms, member.is_answered = now_ms, False
+        member.expected_ms = now_ms + BUSY_MS if is_busy else 0
+        if member.held_until_ms is not None:
+            member.at_once_ms = AT_ONCE_MS[0]
+        self._waiting.add(node)
+
+    def add(self, size: int, readers: Set[int] | None, is_awaited: bool) -> None:
+        """Add a message for *readers*, or for all. *is_awaited*: others wait for its order."""
+        self._last += 1
+        self._size += size
+        self._count += 1
+        self._awaited += is_awaited
+        if readers is None:
+            self._last_for_all = self._last
+            readers = self._by_node.keys()
+        self._waiting.update(readers)
+
+    def take(self, now_ms: int, more: bool) -> Sends:
+        """End the batch, or go on collecting under load or while *more* events are queued.
+
+        Collecting is also worth it while only clients of this node wait, which have their messages
+        by now.
+        """
+        count, last = self._count, self._last
+        of_groups, is_full = self._last_for_all <= last - count, count >= BATCH_MESSAGES
+        ready = []
+        for member in self._members:
+            if last - member.sent >= BATCH_MESSAGES or self._size - member.sent_size >= BATCH_BYTES:
+                is_full = True
+            if member.node not in self._waiting:
+                continue
+            if not (of_groups and member.is_answered and now_ms < member.expected_ms):
+                ready.append(member)
+            elif member.held_until_ms is None:
+                member.held_until_ms = member.expected_ms
+        if is_full:
+            return self._end(self._members, now_ms)
+        from_ms = now_ms
+        if ready and (self._was_large or not self._awaited):
+            is_local = of_groups and not self._awaited and count > 1
+            from_ms = max(now_ms, self._ended_ms + (LOCAL_BATCH_MS if is_local else BATCH_MS))
+        if not more and now_ms == from_ms:
+            return self._end(ready, now_ms)
+        held = [each.held_until_ms for each in self._members]
+        self.deadline_ms = min(ms for ms in (from_ms, self._unread_due_ms, *held) if ms is not None)
+        return {}
+
+    def overdue(self, now_ms: int) -> Sends:
+        """Send what has waited long enough."""
+        late = []
+        for member in self._members:
+            if member.held_until_ms is not None and member.held_until_ms <= now_ms:
+                member.expected_ms, member.at_once_until_ms = 0, now_ms + member.at_once_ms
+                member.at_once_ms = min(4 * member.at_once_ms, AT_ONCE_MS[1])
+                late.append(member.node)
+        if self._unread_due_ms is not None and self._unread_due_ms <= now_ms:
+            return self._end(self._members, now_ms)
+        if not late:
+            return self.take(now_ms, False)
+        self._waiting.update(late)
+        return self._end([each for each in self._members if each.node in self._waiting], now_ms)
+
+    def _end(self, ready: Sequence[_Member], now_ms: int) -> Sends:
+        """Send the members *ready* what they lack, and plan when the others get it."""
+        last, size = self._last, self._size
+        sends: Sends = {}
+        for member in ready:
+            if (sent := member.sent) < last:
+                is_small = last - sent <= BATCH_MESSAGES and size - member.sent_size <= BATCH_BYTES
+                is_direct = is_small and sent >= self._last_for_all
+                sends.setdefault((sent + 1, is_direct), []).append(member.node)
+                member.sent, member.sent_size = last, size
+            member.is_answered, member.held_until_ms = True, None
+        if ready and self._count:
+            self._was_large, self._ended_ms = self._awaited >= BATCH_FROM, now_ms
+        self._count = self._awaited = 0
+        self._waiting.clear()
+        due_ms = unread_ms = None
+        for member in self._members:
+            if (until_ms := member.held_until_ms) is None:
+                if member.sent == last:
+                    continue
+                if last - member.sent >= UNREAD_MESSAGES or size - member.sent_size >= UNREAD_BYTES:
+                    self._unread_due_ms = now_ms  # after the answers of this step
+                elif self._unread_due_ms is None:
+                    self._unread_due_ms = now_ms + UNREAD_MS
+                until_ms = unread_ms = self._unread_due_ms
+            if due_ms is None or until_ms < due_ms:
+                due_ms = until_ms
+        self._unread_due_ms, self.deadline_ms = unread_ms, due_ms
+        return sends

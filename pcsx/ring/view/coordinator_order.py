@@ -1,0 +1,237 @@
+"""Total order at the coordinator: it numbers messages, sends them, and finds what is stable."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from typing import Final
+
+from pcsx.ring.fixed_format import ORDERED, UnorderedMessage, head_of, pack_ordered
+from pcsx.ring.messages import Ack, Ordered
+from pcsx.ring.outbox import Outbox
+from pcsx.ring.port import View
+from pcsx.ring.retry import RetryTimer
+from pcsx.ring.view.batches import Batches, Sends
+from pcsx.ring.view.total_order import (
+    BATCH_MESSAGES,
+    REMINDER_MS,
+    WINDOW_MESSAGES,
+    Readers,
+    TotalOrder,
+)
+
+LAG_MAX: Final = 1024
+"""The coordinator pauses when the slowest member is this many messages behind."""
+STABLE_EVERY: Final = 256
+
+
+class CoordinatorOrder(TotalOrder):
+    """The order of a view whose coordinator is this node."""
+
+    def __init__(self, me: int, view: View, out: Outbox, readers: Readers) -> None:
+        super().__init__(me, view, out, readers)
+        self._others = tuple(node for node in view.nodes if node != me)
+        self._head = head_of(ORDERED, view.id)
+        self._queue_due_ms: int | None = None
+        self._next_numbers = dict.fromkeys(self._others, 1)
+        self._early: dict[tuple[int, int], UnorderedMessage] = {}
+        """Messages that have passed an earlier one of their sender, by sender and number."""
+        self._batches = Batches(self._others)
+        self._acks = dict.fromkeys(self._others, 0)
+        self._reminder = RetryTimer(*REMINDER_MS)
+        self._paused_ms: int | None = None
+        self._stable_sent = 0
+        self._highest_safe = 0
+
+    @property
+    def deadline_ms(self) -> int | None:
+        """Return when `tick` is due."""
+        found = self._batches.deadline_ms
+        for due_ms in (self._reminder.due_ms, self._queue_due_ms):
+            if due_ms is not None and (found is None or due_ms < found):
+                found = due_ms
+        return found
+
+    def tick(self, now_ms: int) -> None:
+        """Handle expired timers."""
+        if self._queue_due_ms is not None and now_ms >= self._queue_due_ms:
+            self._number_own(now_ms)
+        if self._batches.deadline_ms is not None and now_ms >= self._batches.deadline_ms:
+            self._send(self._batches.overdue(now_ms), now_ms)
+        if self._reminder.is_due(now_ms):
+            self._remind_slow(now_ms)
+
+    @property
+    def is_settled(self) -> bool:
+        """Return whether no message waits here, to be numbered or to be delivered."""
+        return super().is_settled and not self._early
+
+    # --- numbering --------------------------------------------------------------------------------
+
+    def multicast(self, payload: bytes, *, safe: bool, now_ms: int) -> None:
+        """Send *payload* in total order."""
+        self._queue.append((safe, payload))
+        self._number_own(now_ms)
+
+    def _number_own(self, now_ms: int) -> None:
+        """Number the waiting messages of this node, as many as the slowest member allows."""
+        queue = self._queue
+        if queue and self._out.batching and len(queue) < BATCH_MESSAGES:
+            self._queue_due_ms = now_ms
+            return
+        self._queue_due_ms = None
+        while queue and (room := self._room(now_ms)):
+            first, offers = self._own_number, [queue.popleft()]
+            while queue and len(offers) < room:
+                offers.append(queue.popleft())
+            self._own_number += len(offers)
+            self._number(self._me, first, offers, now_ms)
+
+    def on_data(
+        self, sender: int, first: int, offers: Sequence[UnorderedMessage], now_ms: int
+    ) -> None:
+        """Number the messages of a member: each once, in the order of its sender."""
+        wanted = self._next_numbers.get(sender)
+        if wanted is None or not self._room(now_ms):
+            return
+        if first != wanted or self._early:
+            offers = self._in_order(sender, first, offers)
+        if offers:
+            self._next_numbers[sender] = wanted + len(offers)
+            self._batches.heard(sender, now_ms)
+            self._number(sender, wanted, offers, now_ms)
+
+    def _in_order(
+        self, sender: int, first: int, offers: Sequence[UnorderedMessage]
+    ) -> list[UnorderedMessage]:
+        """Keep the new ones of *offers*; return the messages of *sender* that are next."""
+        early, wanted = self._early, self._next_numbers[sender]
+        for number, offer in enumerate(offers, first):
+            if wanted <= number < wanted + WINDOW_MESSAGES:
+                early[sender, number] = offer
+        found: list[UnorderedMessage] = []
+        while (sender, wanted + len(found)) in early:
+            found.append(early.pop((sender, wanted + len(found))))
+        return found
+
+    def _number(
+        self, sender: int, number: int, offers: Sequence[UnorderedMessage], now_ms: int
+    ) -> None:
+        """Give *offers* the next sequence numbers, and deliver and send what need not wait."""
+        batches, is_own = self._batches, sender == self._me
+        before = place = self._received_upto
+        items = []
+        for safe, payload in offers:
+            place += 1
+            self._items[place] = item = (sender, number, safe, payload)
+            items.append(item)
+            if safe:
+                self._highest_safe = place
+                batches.add(len(payload), None, True)
+            else:
+                batches.add(len(payload), self._readers(payload), not is_own)
+            if is_own and self._highest_safe > self._delivered:
+                self._undelivered[number] = safe, payload
+            number += 1
+        self._received_upto = place
+        if self._highest_safe <= self._delivered:
+            self._delivered = place
+            self.outlet.deliver(before + 1, items)
+        else:
+            self._deliver()
+        if sends := batches.take(now_ms, self._out.batching):
+            self._send(sends, now_ms)
+        if not self._others:  # else acknowledgements make messages stable
+            self._update_stable()
+
+    def _send(self, sends: Sends, now_ms: int) -> None:
+        items, last = self._items, self._received_upto
+        for (first, is_direct), nodes in sends.items():
+            if is_direct:
+                new = map(items.__getitem__, range(first, last + 1))
+                self.outlet.send_direct(nodes, pack_ordered(self._head, first, self._stable, new))
+            else:
+                self._send_items(nodes, first, last)
+            self._stable_sent = self._stable
+            self._reminder.start(now_ms)
+
+    # --- stability --------------------------------------------------------------------------------
+
+    def on_ack(self, sender: int, message: Ack, now_ms: int) -> None:
+        """Record how many messages a member has."""
+        if sender not in self._acks:
+            return
+        if message.asks:
+            self._tell_stable((sender,))
+        if message.upto <= self._acks[sender]:
+            return
+        self._acks[sender] = min(message.upto, self._batches.sent(sender))
+        self._reminder.stop()
+        if self._behind():
+            self._reminder.start(now_ms)
+        self._update_stable()
+        self._number_own(now_ms)
+
+    def _update_stable(self) -> None:
+        """Find the messages that all members hold, and report that if a member waits for it."""
+        stable = min(self._acks.values(), default=self._received_upto)
+        if stable <= self._stable:
+            return
+        wanted = self._is_safe_waited_for(stable) or stable - self._stable_sent >= STABLE_EVERY
+        self._stable = stable
+        if self._others and wanted:
+            self._stable_sent = stable
+            self._tell_stable(self._others)
+        self._deliver()
+        self._forget()
+
+    def _is_safe_waited_for(self, stable: int) -> bool:
+        """Return whether members wait to deliver a SAFE message up to *stable*."""
+        if self._highest_safe <= self._stable_sent:
+            return False
+        places = range(self._stable_sent + 1, stable + 1)
+        items = (self._items[place] for place in places if place in self._items)
+        return any(safe for _, _, safe, _ in items)
+
+    def _tell_stable(self, nodes: Iterable[int]) -> None:
+        """Tell *nodes* what is stable, and with it the highest sequence number each was sent."""
+        by_sent: dict[int, list[int]] = {}
+        for node in nodes:
+            by_sent.setdefault(self._batches.sent(node), []).append(node)
+        for sent, targets in by_sent.items():
+            self._out.send(targets, Ordered(self.view.id, sent + 1, self._stable, ()))
+
+    def _behind(self) -> list[int]:
+        """Return the members that have not acknowledged all that they were sent."""
+        return [node for node, upto in self._acks.items() if upto < self._batches.sent(node)]
+
+    def _remind_slow(self, now_ms: int) -> None:
+        """Send the highest sequence number to the members that are behind."""
+        if behind := self._behind():
+            self._tell_stable(behind)
+            self._reminder.back_off(now_ms)
+        else:
+            self._reminder.stop()
+
+    # --- flow control -----------------------------------------------------------------------------
+
+    def _room(self, now_ms: int) -> int:
+        """Return how many messages may be numbered now. With none, a pause begins or goes on."""
+        room = LAG_MAX - self._received_upto + self._stable
+        if room > 0:
+            self._paused_ms = None
+            return room
+        if self._paused_ms is None:
+            self._paused_ms = now_ms
+        return 0
+
+    @property
+    def has_paused(self) -> bool:
+        """Return whether the coordinator waits for a member that is far behind."""
+        return self._paused_ms is not None
+
+    def slow(self, now_ms: int, patience_ms: int) -> tuple[int, ...]:
+        """Return the members that have kept all others waiting for *patience_ms*."""
+        if self._paused_ms is None or self._room(now_ms) or now_ms - self._paused_ms < patience_ms:
+            return ()
+        last = self._received_upto
+        return tuple(node for node, upto in self._acks.items() if last - upto >= LAG_MAX)

@@ -1,0 +1,128 @@
+"""The routes that a bridge remembers change nothing that a program can see."""
+
+from __future__ import annotations
+
+import json
+import struct
+from collections import deque
+from random import Random
+from types import SimpleNamespace
+
+import pytest
+
+from pcsx.corosync import libqb
+from pcsx.corosync.bridge import Bridge
+from pcsx.corosync.cpg import CpgService
+from pcsx.corosync.wire import pack_name, spaced
+from pcsx.group_wire import Arrived, pack_reply
+from pcsx.protocol import HEADER
+
+NAMES = {1: "a", 2: "b", 3: "a-longer-name"}
+JOIN, LEAVE, SEND, FINALIZE = 0, 1, 2, 8
+
+
+class Server:
+    """Stands in for libqb, and keeps what programs are sent."""
+
+    def __init__(self, _library, _loop, _name, handlers):
+        self.handlers, self.slow, self.open, self.sent = handlers, set(), set(), []
+
+    def event(self, connection, message):
+        if connection in self.open:
+            self.sent.append((connection, message))
+
+    answer = event
+
+    def pause(self, *, on):
+        assert not on
+
+
+class Node:
+    """A bridge whose messages go into *order*."""
+
+    def __init__(self, id, order):
+        self.unread = []
+
+        def send_all(messages):
+            self.members.under_way += len(messages)
+            order.extend((id, message) for message in messages)
+
+        self.members = SimpleNamespace(
+            client=SimpleNamespace(arrived=self._arrived), line_in=json.loads, under_way=0,
+            send_all=send_all, gets_data=True, get_data=lambda on: None,
+        )  # fmt: skip
+        self.bridge = Bridge()
+        self.bridge._serve(id)
+        self.bridge._members = self.members
+        self.cpg = self.bridge._servers["cpg"]
+
+    def _arrived(self):
+        bodies, self.unread = self.unread, []
+        return bodies
+
+    def turn(self):
+        self.bridge._read_members()
+        self.bridge._send_on()
+
+    def act(self, chance):
+        """Have a program do something. A connection's number is used again, as libqb does."""
+        connection, handlers = chance.randrange(3), self.cpg.handlers
+        kind = chance.choices((JOIN, LEAVE, SEND, FINALIZE, None), (12, 2, 80, 1, 2))[0]
+        if connection not in self.cpg.open:
+            self.cpg.open.add(connection)
+            handlers.opened(connection, 100 + connection)
+        elif kind is None:
+            self.cpg.open.remove(connection)
+            handlers.closed(connection)
+        else:
+            text = chance.randbytes(chance.choice((0, 1, 30)))
+            body = spaced(0, 2, len(text)) + text
+            if kind != SEND:
+                group = chance.choice((b"g", b"g", b"group"))
+                body = pack_name(group) + spaced(100 + connection, 0)
+            handlers.message(connection, struct.pack("<i4xi4x", kind, 16 + len(body)) + body)
+
+
+def story(seed):
+    """Return what the programs of each node got, while they and a bridge come and go."""
+    chance, order = Random(seed), deque()
+    nodes = {id: Node(id, order) for id in NAMES}
+
+    def tell(line):
+        for node in nodes.values():
+            node.unread.append(json.dumps(line).encode())
+
+    def pass_on(count):
+        for _ in range(min(count, len(order))):
+            id, message = order.popleft()
+            for node in nodes.values():
+                node.unread.append(pack_reply(1, Arrived(NAMES[id], 7, 70, message))[HEADER.size :])
+
+    for step in range(3000):
+        if step % 300 == 0:
+            names = {name: id for id, name in NAMES.items()}
+            tell({"view": [1 + step, 1], "nodes": names, "together": [*NAMES]})
+        if step % 100 == 0:
+            here = [name for id, name in NAMES.items() if id != 3 or step % 500 != 400]
+            tell({"members": [{"node": name, "key": 7} for name in here]})
+        chance.choice([*nodes.values()]).act(chance)
+        pass_on(chance.randrange(4))
+        chance.choice([*nodes.values()]).turn()
+    return [(node.cpg.sent, node.members.under_way) for node in nodes.values()]
+
+
+@pytest.mark.parametrize("seed", range(5))
+def test_programs_get_the_same_with_and_without_routes(seed, monkeypatch):
+    monkeypatch.setattr(libqb, "load", lambda: None)
+    monkeypatch.setattr(libqb, "Server", Server)
+    routed, deliver_routed = [], CpgService.deliver_routed
+
+    def counted(*arguments):
+        routed.append(deliver_routed(*arguments))
+        return routed[-1]
+
+    monkeypatch.setattr(CpgService, "deliver_routed", counted)
+    short = story(seed)
+    assert len([node for node in routed if node is not None]) > 500
+    monkeypatch.setattr(CpgService, "learn_route", lambda *_: None)
+    assert story(seed) == short
