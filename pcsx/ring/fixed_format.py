@@ -1,6 +1,6 @@
 """`Data` and `Ordered` with fields of fixed width, for AGREED messages on the direct path.
 
-The codec takes five times as long for them. Its format is the one that all releases read, so a
+The codec is slower. But its format is the one that all releases read, so a
 message that goes through the heart after all is converted (`messages.for_heart`).
 
 A message has a head with its kind and view, then its numbers, then each payload after its length.
@@ -34,7 +34,7 @@ _OFFERS_AT: Final = _HEAD.size + _FIRST.size
 _ITEMS_AT: Final = _HEAD.size + _FIRST_AND_STABLE.size
 _OFFER_SIZE: Final = _OFFER.size
 _ITEM_SIZE: Final = _ITEM.size
-# Python looks up a method of a compiled class anew at each call.
+# Bound once, which saves a look-up at each call.
 _pack_offer, _read_offer = _OFFER.pack, _OFFER.unpack_from
 _pack_item, _read_item = _ITEM.pack, _ITEM.unpack_from
 

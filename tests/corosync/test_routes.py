@@ -63,11 +63,14 @@ class Node:
     def turn(self):
         self.bridge._read_members()
         self.bridge._send_on()
+        service = self.bridge._cpg
+        assert service.is_used == any(each.group for each in service._connections.values())
 
     def act(self, chance):
         """Have a program do something. A connection's number is used again, as libqb does."""
         connection, handlers = chance.randrange(3), self.cpg.handlers
         kind = chance.choices((JOIN, LEAVE, SEND, FINALIZE, None), (12, 2, 80, 1, 2))[0]
+        service = self.bridge._cpg
         if connection not in self.cpg.open:
             self.cpg.open.add(connection)
             handlers.opened(connection, 100 + connection)
@@ -81,6 +84,7 @@ class Node:
                 group = chance.choice((b"g", b"g", b"group"))
                 body = pack_name(group) + spaced(100 + connection, 0)
             handlers.message(connection, struct.pack("<i4xi4x", kind, 16 + len(body)) + body)
+        assert service.is_used == any(each.group for each in service._connections.values())
 
 
 def story(seed):

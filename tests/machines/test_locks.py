@@ -152,6 +152,8 @@ def test_file_system_goes_on_after_the_fencing_of_a_lost_node(
 def test_both_file_systems_go_on_after_the_leader_lost_its_network_or_its_power(
     cluster: BareCluster, took: Callable[[str, str, float], None]
 ):
+    if not synced(cluster, cluster.nodes[0], PLACE):  # this test runs alone
+        write(cluster, PLACE, cluster.nodes)
     cluster.share_second_disk()
     write(cluster, SECOND_PLACE, cluster.nodes)
     for loss in ("cable", "power"):

@@ -350,8 +350,8 @@ def test_what_is_said_to_a_group_moves_no_other_part_of_a_node():
             log_due_ms = member.machine.log.deadline_ms
             due_ms = earlier(log_due_ms, member.machine._quorum_until_ms)
             assert member.machine.deadline_ms == earlier(member.machine.views.deadline_ms, due_ms)
-            if member._others_known:
-                assert member._others_ms == member._others_deadline_ms()
+            if member._parts_known:
+                assert member._parts_ms == member._find_parts_deadline_ms()
     assert quiet > 200
     assert len(watcher.replies) == 101
 

@@ -206,8 +206,8 @@ class Member:
         self._wishes = 0
         self.unmoved = False
         """Whether the last step concerned only the ring, the heart and group members."""
-        self._others_known = False
-        self._others_ms: int | None = None
+        self._parts_known = False
+        self._parts_ms: int | None = None
         """The next deadline of the other parts, if known. Rounds of the log do not change it."""
         self._others_calm: bool | None = None
         """Whether no other part depends on the log's rounds, if known."""
@@ -240,9 +240,9 @@ class Member:
 
     @property
     def _parts_deadline_ms(self) -> int | None:
-        if not self._others_known:
-            self._others_known, self._others_ms = True, self._others_deadline_ms()
-        return self._others_ms
+        if not self._parts_known:
+            self._parts_known, self._parts_ms = True, self._find_parts_deadline_ms()
+        return self._parts_ms
 
     def wake(self, now: Now) -> None:
         """Begin a step of the node at *now*."""
@@ -251,9 +251,9 @@ class Member:
 
     def moved(self) -> None:
         """Note that the deadlines of other parts may have changed."""
-        self._others_known, self._others_calm = False, None
+        self._parts_known, self._others_calm = False, None
 
-    def _others_deadline_ms(self) -> int | None:
+    def _find_parts_deadline_ms(self) -> int | None:
         due_ms: int | None = None
         for moment_ms in (
             self.local.executor.deadline_ms,
@@ -384,7 +384,7 @@ class Member:
         return self._others_calm
 
     def _tick(self, now: Now) -> list[Effect]:
-        if self._others_known and not _due(self._others_ms, now):
+        if self._parts_known and not _due(self._parts_ms, now):
             effects = self._quietly(self.machine.step(Tick(), now), now)
             return effects if self.unmoved else [*effects, *self.waiters.serve(now)]
         effects = []

@@ -110,17 +110,15 @@ class BoundLink:
 
 
 def send_to(bound: socket.socket, data: bytes, to: Address) -> None:
-    """Send one datagram from *bound*; raise `OSError` if that fails.
-
-    A link-local address names the interface of the node that has it, so the interface is removed.
-    """
-    bound.sendto(data, (to.host.partition("%")[0], to.port))
+    """Send one datagram from *bound*; raise `OSError` if that fails."""
+    send_all(bound, (data,), to)
 
 
 def send_all(bound: socket.socket, packets: Sequence[bytes], to: Address) -> None:
     """Send *packets* as `send_to` does, in one call if the kernel and the device can do that.
 
-    All but the last have the same size. On the wire they are datagrams as any others.
+    All but the last have the same size. On the wire they are datagrams as any others. A link-local
+    address names the interface of the node that has it, so the interface is removed.
     """
     place = (to.host.partition("%")[0], to.port)
     if len(packets) > 1:
