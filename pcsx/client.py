@@ -341,7 +341,8 @@ class Stream:
 class Group(Stream):
     """Membership of a process group, and its messages, in the same order for all members.
 
-    ```python with Group("workers") as group:
+    ```python
+    with Group("workers") as group:
         group.send(b"hello")
         for line in group:
             if "message" in line:
@@ -400,7 +401,8 @@ class Lock(Stream):
     important step. Pass the `token`, which only increases, to every system that is changed on
     behalf of the holder, so that it can refuse an older token.
 
-    ```python with Lock("backup") as lock:
+    ```python
+    with Lock("backup") as lock:
         run_backup(fencing_token=lock.token)
     ```
     """
@@ -456,7 +458,9 @@ class Lock(Stream):
 class Instance:
     """The facts that a program under `pcsx sam` knows about itself, and can report.
 
-    ```python sam = Instance() print("instance", sam.number, "left by the last one:", sam.data)
+    ```python
+    sam = Instance()
+    print("instance", sam.number, "left by the last one:", sam.data)
     while True:
         work()
         sam.healthy()

@@ -16,7 +16,7 @@ import tempfile
 import time
 from pathlib import Path
 
-from tests.machines.test_upgrade import RELEASED
+from tests.released.tree import RELEASED
 
 HERE = Path(__file__).parents[2]
 

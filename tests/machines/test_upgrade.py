@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import subprocess
 import sys
 import time
 from collections.abc import Callable, Iterator
@@ -10,13 +9,13 @@ from pathlib import Path
 
 import pytest
 
-from tests.machines.cluster import ROOT, WEB, Cluster
+from tests.machines.cluster import WEB, Cluster
 from tests.machines.rig import Machines, image, sh, until
 from tests.machines.watch import Client
+from tests.released.tree import unpack_released
 
 pytestmark = pytest.mark.live
 
-RELEASED = "0d1a84d"
 NEEDS = ("click", "prompt-toolkit", "lxml", "cryptography", "pyghmi", "tabulate", "zeroconf")
 PATIENCE_S = 300
 START = '#!/bin/sh\nPYTHONPATH=/host/released exec /usr/bin/python3 -m pcsx "$@"\n'
@@ -26,11 +25,7 @@ START = '#!/bin/sh\nPYTHONPATH=/host/released exec /usr/bin/python3 -m pcsx "$@"
 def released(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """The released version's tree, with the packages that it needs."""
     place = tmp_path_factory.mktemp("released")
-    archive = subprocess.run(["git", "-C", ROOT, "archive", RELEASED, "pcsx", "contrib"],
-                             capture_output=True, check=False)  # fmt: skip
-    if archive.returncode:
-        pytest.skip(f"needs commit {RELEASED}: a clone with its history")
-    subprocess.run(["tar", "-C", place, "-x"], input=archive.stdout, check=True)
+    unpack_released(place)
     sh(sys.executable, "-m", "pip", "install", "--quiet", "--target", place, "--only-binary=:all:",
        "--python-version=3.11", *NEEDS)  # fmt: skip
     return place
