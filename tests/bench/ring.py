@@ -48,7 +48,7 @@ def main() -> None:
     parser.add_argument("--runs", type=int, default=2)
     parser.add_argument("--peer", choices=("", "corosync"), default="")
     parser.add_argument("--seconds", type=float, default=SECONDS)
-    parser.add_argument("--turns", type=int, default=5, help="turns for each figure of messages")
+    parser.add_argument("--turns", type=int, default=9, help="turns for each figure of messages")
     parser.add_argument("--messages", action="store_true", help="only messages beside the peer")
     given = parser.parse_args()
     reason = absent() if given.peer else "not asked for"
