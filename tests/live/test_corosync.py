@@ -76,3 +76,15 @@ def test_killed_programs_and_bridges_leave_their_group(lab: Lab):
     until(lambda: nodes_in(first) == [1, 2, 3], 30, "both are back")
     for machine in (first, second):
         until(lambda m=machine: sum(line.get("node") == 3 for line in told(m)) == 5, 10, "messages")
+
+
+def test_libsam_restarts_a_program_that_hangs(lab: Lab):
+    machine = lab.machines[0]
+    machine.spawn(f"{sys.executable} {CLIENT.with_name('sam_client.py')}", "sam.log")
+    log = machine.place / "sam.log"
+    until(lambda: len(log.read_text().splitlines()) >= 2, 30, "the second instance runs")
+    assert log.read_text().splitlines() == ["1 ", "2 kept"]
+    until(
+        lambda: ".state (str) = running" in machine.run("corosync-cmapctl resources.process").out,
+        10, "its state is in the cmap",
+    )  # fmt: skip
