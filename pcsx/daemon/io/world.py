@@ -299,7 +299,6 @@ class World:
         if self._node is None or self._ended.done():
             return
         try:
-            self._short.use(None)
             self._take_turn(self._node)
         except BaseException as fault:
             self._fail(fault)
@@ -308,6 +307,7 @@ class World:
             self._ended.set_result(None)
 
     def _take_turn(self, node: Brain | RemoteNode) -> None:
+        self._short.use(None)
         now = self._read_now()
         if self._queue or self._asked:
             until_ms = now.ms + TURN_MS

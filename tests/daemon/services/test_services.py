@@ -25,7 +25,6 @@ from pcsx.protocol import (
     StoreGet,
     StoreSet,
 )
-from pcsx.ring.messages import Ordered
 from pcsx.ring.port import ViewId
 from pcsx.ring.ring import PAYLOAD_MAX
 from pcsx.ring.services import groups, locks, store
@@ -275,14 +274,16 @@ def test_a_node_without_members_of_a_group_is_sent_its_messages_later_and_togeth
     for id in (2, 3):
         member = made.machines[id].node.member  # type: ignore[union-attr]
         assert member is not None
-        hear = member.machine.views.order.on_ordered
+        order = member.machine.views.order
 
-        def hearing(message: Ordered, now_ms: int, id: int = id, hear: Any = hear) -> None:
-            if message.items:
+        def hearing(*message: Any, id: int = id, hear: Any = order.on_ordered) -> None:
+            _, _, items, _ = message
+            if items:
                 sent.append(id)
-            hear(message, now_ms)
+            hear(*message)
 
-        member.machine.views.order.on_ordered = hearing  # type: ignore[method-assign]
+        order.on_ordered = hearing  # type: ignore[method-assign]
+        order.on_agreed = hearing  # type: ignore[method-assign]
     client = next(number for number, call in made.calls.items() if call is streams[1])[0]
     for _ in range(5):
         made.say(1, client, GroupSend("g", b"hello"))
