@@ -18,6 +18,7 @@ from pcsx.cib.change_check import check_cib
 from pcsx.cib.document import SECTIONS, Cib
 from pcsx.cib.options import CLUSTER
 from pcsx.cib.patch import diff
+from pcsx.cib.scsi_keys import use_names, with_numbered_keys
 from pcsx.cib.unsupported_agents import missing_for
 from pcsx.cib.upgrade import upgraded
 from pcsx.errors import Severity
@@ -54,6 +55,10 @@ def take_over(cib: Cib) -> tuple[Cib, list[TakeoverRow]]:
     lifted = upgraded(cib)
     bare = lifted.edited(_drop_status)
     rows = [*_kept(bare), *_lifted(cib, lifted), *_idle(bare), *_unsupported(bare), *_faults(bare)]
+    if numbered := with_numbered_keys(bare.tree):
+        why = "key_value=hash: keys made from numbers differ from those that Pacemaker has left"
+        rows += [TakeoverRow(f"{each.tag} {each.get('id')}", CHANGED, why) for each in numbered]
+        bare = bare.edited(use_names)
     if cib.tree.find("status/node_state") is not None:
         rows.append(TakeoverRow("status", CHANGED, "left out: nodes are probed again"))
     return bare, rows

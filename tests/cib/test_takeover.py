@@ -70,3 +70,16 @@ def _ids(cib: Cib) -> set[str]:
 
 def _values(cib: Cib) -> Counter[str | None]:
     return Counter(pair.get("value") for pair in cib.tree.iterfind("configuration//nvpair"))
+
+
+@pytest.mark.parametrize("value", ["", "id", "hash"])
+def test_keys_on_disks_are_made_from_names(value: str) -> None:
+    pair = f'<nvpair id="s-keys" name="{"key_value" if value else "aptpl"}" value="{value}"/>'
+    device = (
+        '<primitive id="s" class="stonith" type="fence_scsi">'
+        f'<instance_attributes id="s-i">{pair}</instance_attributes></primitive></resources>'
+    )
+    cib, rows = take_over(Cib.from_bytes(OLD.replace(b"</resources>", device.encode())))
+    assert cib.tree.xpath("//primitive[@id='s']//nvpair[@name='key_value']/@value") == ["hash"]
+    assert max(Counter(cib.tree.xpath("//@id")).values()) == 1
+    assert any("key_value=hash" in row.why for row in rows) == (value != "hash")

@@ -167,3 +167,10 @@ def test_progress_outlives_the_command(tmp_path, monkeypatch):
     assert kept.stat().st_mode & 0o777 == 0o600
     TakeoverProgress.read().forget()
     assert TakeoverProgress.read().done == []
+
+
+@pytest.mark.parametrize(("value", "codes"), [("id", ["takeover-keys"]), ("hash", [])])
+def test_keys_on_disks_must_be_the_same_for_both_clusters(value: str, codes: list[str]):
+    device = f"""<primitive id="s" class="stonith" type="fence_scsi"><instance_attributes id="s-i">
+    <nvpair id="s-k" name="key_value" value="{value}"/></instance_attributes></primitive>"""
+    assert [finding.code for finding in compare.not_ready(with_resource(device))] == codes

@@ -151,6 +151,7 @@ class Member:
             sees_lease=self.machine.log.sees_lease,
             is_heard=lambda case, target: self.fences.is_heard(case, target),
             is_elsewhere=lambda case, target: self.fences.is_elsewhere(case, target),
+            is_described_soon=lambda agent: self.describer.is_coming(("stonith", "", agent)),
         )
         fencer.silence_ms = 2 * self.cluster_state.config.timers.down_ms
         pair = Pair(self.cluster_state, self.machine, fencer, recovered.intents)

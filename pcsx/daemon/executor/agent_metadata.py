@@ -48,6 +48,7 @@ class MetadataReader:
         self._wanted: dict[Key, int] = {}
         """Agents to ask for metadata, and the earliest time to ask each."""
         self._asked: dict[int, Key] = {}
+        self._failures: set[Key] = set()
 
     @property
     def deadline_ms(self) -> int | None:
@@ -56,10 +57,15 @@ class MetadataReader:
             return None
         return min(self._wanted.values(), default=None)
 
+    def is_coming(self, key: Key) -> bool:
+        """Return whether the agent *key* is asked, or will be, and has not failed before."""
+        return key not in self._failures and (key in self._wanted or key in self._asked.values())
+
     def want(self, agents: Iterable[Key], now: Now) -> list[DescriberEffect]:
         """Ask those of *agents* whose metadata is unknown; cancel waiting questions to others."""
         wanted = [key for key in agents if key[0] in _SPEAKING and key not in self._metadata]
         busy = set(self._asked.values())
+        self._failures.intersection_update(wanted)
         self._wanted = {key: self._wanted.get(key, now.ms) for key in wanted if key not in busy}
         return self._go(now)
 
@@ -83,6 +89,7 @@ class MetadataReader:
 
     def _failed(self, key: Key, why: str, now: Now) -> list[DescriberEffect]:
         self._wanted[key] = now.ms + AGAIN_MS
+        self._failures.add(key)
         return [Note("describer", f"{AgentName(*key)} has no valid metadata: {why}")]
 
     def _go(self, now: Now) -> list[DescriberEffect]:

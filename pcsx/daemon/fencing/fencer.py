@@ -43,6 +43,7 @@ from pcsx.daemon.fencing.power_watch import (
     PowerWatch,
     WellNodes,
 )
+from pcsx.daemon.fencing.unfencing import levels_to_switch_on, levels_to_unfence
 from pcsx.lean import dataclass
 from pcsx.ring.port import Note
 from pcsx.values import Now, Tick, earlier
@@ -80,6 +81,7 @@ class FenceTarget:
     *delay_ms* is added to the devices' own delays; below zero there is no delay at all. If *term*
     is given, no agent is called until this node sees the leader's lease in that term. *boot* is the
     last boot of the target if no member hears it, so that reports of its power can be used.
+    *is_member*: the target is in the cluster, so that `on` unfences it.
     """
 
     case: int
@@ -89,6 +91,7 @@ class FenceTarget:
     delay_ms: int = 0
     term: int = 0
     boot: int = 0
+    is_member: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -151,6 +154,8 @@ class _Case:
     fence: FenceTarget
     began_ms: int
     levels: list[tuple[str, ...]]
+    has_chosen: bool = False
+    """Whether *levels* were narrowed to those that suit the action."""
     steps: list[_Step] = field(default_factory=list)
     level: tuple[str, ...] = ()
     child: int = 0
@@ -178,7 +183,8 @@ class Fencer:
     *children* yields child numbers. *metadata* may be filled while agents are asked. *sees_lease*
     returns whether this node sees the leader's lease in a term. *is_heard* returns, for a case and
     its target, whether the boot that must end is still heard. *is_elsewhere* returns whether
-    another member may be fencing the target too; then this node begins nothing.
+    another member may be fencing the target too; then this node begins nothing. *is_described_soon*
+    returns whether the metadata of an agent is still being read.
     """
 
     def __init__(
@@ -190,12 +196,14 @@ class Fencer:
         sees_lease: Callable[[int, Now], bool] | None = None,
         is_heard: Callable[[int, str], bool] | None = None,
         is_elsewhere: Callable[[int, str], bool] | None = None,
+        is_described_soon: Callable[[str], bool] = lambda _agent: False,
     ) -> None:
         self._host = host
         self.known = KnownDevices(host, children, metadata)
         self._sees_lease = sees_lease
         self._is_heard = is_heard
         self._is_elsewhere = is_elsewhere
+        self._is_described_soon = is_described_soon
         self.silence_ms = SILENCE_MS
         self._cases: dict[int, _Case] = {}
         self._done: dict[int, FenceDone] = {}
@@ -387,10 +395,13 @@ class Fencer:
             elif case.contradicted:
                 effects += self._give_up(case, case.contradicted)
             elif case.levels:
-                if self._awaits_power(case, now):
+                if self._awaits_power(case, now) or self._awaits_metadata(case):
                     case.wake_ms = now.ms + LISTEN_MS
                     break
-                effects += self._next_level(case, now)
+                if case.fence.action == "on" and not case.has_chosen:
+                    self._choose_for_on(case)
+                else:
+                    effects += self._next_level(case, now)
             else:
                 effects.append(self._fail(number, now))
         return effects
@@ -446,6 +457,26 @@ class Fencer:
             if Power.SILENT not in powers:
                 return False
         return False
+
+    def _awaits_metadata(self, case: _Case) -> bool:
+        """Return whether the case would call `on` of an agent that is not described yet."""
+        action = case.fence.action
+        return any(
+            (device := self.known.devices.get(id)) and self._is_described_soon(device.agent)
+            for level in case.levels
+            if action == "on" or (action == "reboot" and len(level) > 1)
+            for id in level
+        )
+
+    def _choose_for_on(self, case: _Case) -> None:
+        target, case.has_chosen = case.fence.target, True
+        if case.fence.is_member:
+            is_here = target == self._host.node
+            case.levels = levels_to_unfence(self.known, case.levels, is_here=is_here)
+        else:
+            case.levels = levels_to_switch_on(self.known, case.levels)
+        if not case.levels:
+            case.failures.append(f"only {target} itself can do that, as a member of the cluster")
 
     def _next_level(self, case: _Case, now: Now) -> list[FencerEffect]:
         """Begin the next level. Levels whose devices answer come first."""

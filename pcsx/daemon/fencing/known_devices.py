@@ -135,15 +135,11 @@ class KnownDevices:
             and self.reaches(device, target, now, node=node) is not False
         )
 
-    def is_done_by_target(self, devices: Iterable[str]) -> bool:
-        """Return whether the agent of one of *devices* must run its `on` on the target itself."""
-        found = [self.metadata_of(id) for id in devices]
-        return any(
-            action.name == "on" and action.on_target
-            for metadata in found
-            if metadata is not None
-            for action in metadata.actions
-        )
+    def is_done_by_target(self, id: str) -> bool:
+        """Return whether the device's agent must run its `on` on the target itself."""
+        metadata = self.metadata_of(id)
+        let_in = metadata.action("on") if metadata is not None else None
+        return let_in is not None and let_in.on_target
 
     def is_power(self, target: str) -> bool:
         """Return whether all devices for *target* are known to switch power, not storage."""
@@ -340,11 +336,12 @@ class KnownDevices:
     def cuts_storage(self, id: str) -> bool:
         """Return whether the device cuts a node off from storage, not from power.
 
-        Such an agent has an automatic `on`, which gives access back when the node joins.
+        Such an agent has an automatic `on`, or one that the target runs: it gives access back when
+        the node joins.
         """
         metadata = self.metadata_of(id)
         let_in = metadata.action("on") if metadata is not None else None
-        return let_in is not None and let_in.automatic
+        return let_in is not None and (let_in.automatic or let_in.on_target)
 
     def metadata_of(self, id: str) -> AgentDescription | None:
         device = self.devices.get(id)

@@ -24,6 +24,7 @@ from pcsx.daemon.fencing.pair import Pair
 from pcsx.daemon.fencing.pair_duel import SoloEffect
 from pcsx.daemon.fencing.silent_nodes import SilentNodes
 from pcsx.daemon.fencing.switch_on import CASE as SWITCH_ON
+from pcsx.daemon.fencing.unfencing import unfencers
 from pcsx.ring import port
 from pcsx.ring.ring import Ring
 from pcsx.ring.transport.frames import Reach
@@ -62,8 +63,7 @@ class Fences:
     def executors(self, target: int, action: str) -> list[int]:
         """Return the members that could do *action* to *target*, those with a device first.
 
-        A node does not fence itself. But if an agent's `on` must run on the target, only the target
-        can do it.
+        A node does not fence itself, but it may have to unfence itself.
         """
         name = self._cluster_state.name_of(target)
         devices = set(self.fencer.known.somebodys(name))
@@ -71,9 +71,6 @@ class Fences:
             return []
         known = [each for id in devices if (each := self.fencer.known.devices.get(id))]
         barred = set[str]() if not known else set.intersection(*(set(d.banned) for d in known))
-        if action == "on" and self.fencer.known.is_done_by_target(devices):
-            return [target] if target in self._cluster_state.members else []
-
         is_ready = self.fencer.is_ready(name)
 
         def order(id: int) -> tuple[bool, bool, int]:
@@ -87,7 +84,10 @@ class Fences:
             for id in self._cluster_state.members
             if id != target and self._cluster_state.name_of(id) not in barred
         ]
-        return sorted(able, key=order)
+        able.sort(key=order)
+        if action == "on" and target in self._cluster_state.members:
+            return unfencers(self.fencer.known, devices, target, able)
+        return able
 
     def is_heard(self, case: int, target: str) -> bool:
         """Return whether the boot of *target* that *case* must end is still heard here."""
@@ -146,9 +146,16 @@ class Fences:
         ):
             return self._hands.tell(FenceResult(order.case, False, "void", "", 0), now)
         boot = case.boot if case is not None else 0
+        if target is not None:
+            is_member = target.id in self._cluster_state.members
+        else:
+            remote = self._cluster_state.node_table.nodes.get(
+                self._cluster_state.id_of(order.target)
+            )
+            is_member = remote is not None and remote.present
         fence = FenceTarget(
             order.case, order.target, order.action, order.timeout_ms, order.delay_ms, order.term,
-            boot,
+            boot, is_member,
         )  # fmt: skip
         return self.step(self._heard_by_none(fence), now)
 

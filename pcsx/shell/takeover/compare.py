@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Final
 from pcsx.cib import attributes
 from pcsx.cib.document import Cib
 from pcsx.cib.remote import NodeKind, implied_nodes
+from pcsx.cib.scsi_keys import with_numbered_keys
 from pcsx.errors import Finding
 from pcsx.pe.report import shown_role
 from pcsx.shell.output.running import read_now
@@ -70,6 +71,7 @@ def not_ready(cib: Cib) -> Iterator[Finding]:
             yield Finding.error("takeover-node", node.name, text, hint=hint)
     yield from _remote(work, cib)
     yield from _locked(work)
+    yield from _keyed(cib)
     yield from _blocked(work)
 
 
@@ -118,6 +120,16 @@ def _locked(work: WorkingSet) -> Iterator[Finding]:
             hint = f"Stop it, and file systems on it, until pcsx runs: crm_resource -r {top.id} -m "
             hint += "-p target-role -v Stopped"
             yield Finding.error("takeover-locks", top.id, text, hint=hint)
+
+
+def _keyed(cib: Cib) -> Iterator[Finding]:
+    """Yield an error for each `fence_scsi` to which the two clusters would give different keys."""
+    for device in with_numbered_keys(cib.tree):
+        id = device.get("id", "")
+        text = f"{id} makes keys from the numbers of nodes, which differ in pcsx"
+        hint = "Have it use their names; Pacemaker then restarts what needs the disks: "
+        hint += f"crm_resource -r {id} -p key_value -v hash"
+        yield Finding.error("takeover-keys", id, text, hint=hint)
 
 
 def _blocked(work: WorkingSet) -> Iterator[Finding]:

@@ -1,0 +1,37 @@
+"""Who carries out the action `on`, and by which devices.
+
+For a member of the cluster, `on` unfences: every device that can cut it off from storage must let
+it in. Some agents do that for the machine on which they run, whichever node they are told. Run
+elsewhere, `fence_scsi` gives the wrong machine the target's key, and a later fencing cuts off the
+wrong one. For any other node, `on` switches the power on.
+"""
+
+from __future__ import annotations
+
+from pcsx.daemon.fencing.known_devices import KnownDevices
+
+Levels = list[tuple[str, ...]]
+
+
+def unfencers(known: KnownDevices, devices: set[str], target: int, others: list[int]) -> list[int]:
+    """Return who may unfence the member *target* with *devices*, the best first."""
+    if any(map(known.is_done_by_target, devices)):
+        return [target]
+    is_unknown = any(known.metadata_of(id) is None for id in devices)
+    return [target, *others] if is_unknown else others
+
+
+def levels_to_unfence(known: KnownDevices, levels: Levels, *, is_here: bool) -> Levels:
+    """Return the levels that unfence a member, whose fencing has *levels*; none if only it can."""
+    devices = dict.fromkeys(id for level in levels for id in level)
+    needs_target = (known.is_done_by_target(id) or known.metadata_of(id) is None for id in devices)
+    if not is_here and any(needs_target):
+        return []
+    storage = tuple(filter(known.cuts_storage, devices))
+    return [storage] if storage else levels
+
+
+def levels_to_switch_on(known: KnownDevices, levels: Levels) -> Levels:
+    """Return *levels* without the devices that only the target itself can use for `on`."""
+    usable = (tuple(id for id in level if not known.is_done_by_target(id)) for level in levels)
+    return [level for level in usable if level]
