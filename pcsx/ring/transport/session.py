@@ -380,19 +380,25 @@ class Association:
         return proven_key(self.local, data, proofs)
 
     def asked(self, data: bytes, now_ms: int, *, silent: bool) -> bool:
-        """Return whether to call the peer now, as it requests."""
-        psk = self.psk_of(data)
+        """Return whether to call the peer now, as it requests.
+
+        A peer that asks by another key of this node than that of the session has dropped it.
+        """
+        psk, identity = self.keys_of(data)
         if len(data) != HEADER_SIZE + _CALL.size + 2 * _MAC:
             raise Dropped("malformed")
         _, _, counter, nonce = _CALL.unpack_from(data, HEADER_SIZE)
         if not self.calls:
             return False
         known = self.current is not None and self.current.boot == Boot(counter, nonce)
-        if known and not silent:
+        if known and not silent and identity[1] == self._shown:
             return False
-        if self._attempts and now_ms < self._next_try_ms and psk == self._calling_key:
+        since = self.current.seq if self.current is not None else 0
+        is_calling = any(attempt.seq > since for attempt in self._attempts.values())
+        if is_calling and now_ms < self._next_try_ms and psk == self._calling_key:
             return False
-        self._tries, self._asked_by = 0, psk
+        # The number of tries chooses the key of the call.
+        self._tries, self._asked_by = self.local.identities.index(identity), psk
         return True
 
     def answer(self, data: bytes, header: Header, now_ms: int) -> CallReply:

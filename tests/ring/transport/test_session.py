@@ -136,6 +136,30 @@ def test_caller_renews_its_session_after_its_key_changed() -> None:
     assert one.wants(300, silent=False) and not one.outdated
 
 
+def test_a_peer_is_called_at_once_with_the_key_by_which_it_asks() -> None:
+    one, two = association(1), association(2)
+    former, new = (one.local.private, one.local.public), public_of(secret_of(9))
+    one.local = replace(one.local, private=identity_of(9), public=new, others=(former,))
+    assert one.asked(two.attempt(0), 0, silent=True)
+    joined(one, two)
+    assert not one.asked(two.attempt(1), 1, silent=False)
+
+    informed = Association(two.local, replace(two.peer, key=new), {}, count(1))
+    informed.succeed(two)
+    assert one.asked(informed.attempt(2), 2, silent=False)
+    joined(one, informed)
+    assert not one.asked(informed.attempt(3), 3, silent=False)
+
+
+def test_a_call_from_before_the_session_holds_up_no_new_one() -> None:
+    one, two = association(1), association(2)
+    one.attempt(0)
+    joined(one, two)
+    assert one.asked(two.attempt(10), 10, silent=True)
+    one.attempt(10)
+    assert not one.asked(two.attempt(11), 11, silent=True)
+
+
 def test_missing_common_suite_is_reported() -> None:
     one = association(1, suites={1: SUITES[1]})
     two = association(2, suites={2: SUITES[2]})
