@@ -105,7 +105,11 @@ class AbsentRemotes:
         return effects
 
     def _release_again(self, now: Now) -> list[ConnectionEffect]:
-        self._releases = [each for each in self._releases if each.stream or now.ms < each.until_ms]
+        self._releases = [
+            each
+            for each in self._releases
+            if each.stream or (now.ms < each.until_ms and not self._is_added_again(each.remote))
+        ]
         effects: list[ConnectionEffect] = []
         if self._again_ms <= now.ms:
             self._again_ms = now.ms + AGAIN_MS
@@ -116,6 +120,10 @@ class AbsentRemotes:
                     )
                     effects += called
         return effects
+
+    def _is_added_again(self, removed: RemoteEntry) -> bool:
+        entries = self._cluster_state.ledger.remotes.by_id.values()
+        return any(each.key == removed.key and each.id != removed.id for each in entries)
 
     def _call(
         self, remote: RemoteEntry, address: Address, ask: str, over: int, numbers: Iterator[int]
@@ -146,6 +154,7 @@ class AbsentRemotes:
             effects += call.close()
             for each in [each for each in self._releases if each.stream == event.stream]:
                 each.stream = 0
-                if heard.message is not None:
+                # A machine that was just added may still answer from its lobby.
+                if heard.message is not None and "error" not in heard.message:
                     self._releases.remove(each)
         return effects

@@ -7,7 +7,8 @@ from typing import Any
 import pytest
 from lxml import etree
 
-from pcsx.protocol import RemoteRemove, Tool
+from pcsx.daemon.remote.remote_node import RemoteNode
+from pcsx.protocol import RemoteRecord, RemoteRemove, Tool
 from tests.sim.chaos import EXCLUSIVE, RESOURCES
 from tests.sim.remotes.world import RemoteCluster
 
@@ -152,6 +153,27 @@ def test_a_remote_node_that_is_deleted_goes_back_to_its_lobby():
     assert call.ok == {"removed": "n4"}
     made.until(lambda: 4 not in made.seats, 10_000)
     assert not made.judge.fencings
+
+
+@pytest.mark.parametrize("is_added_again", [False, True])
+def test_a_removed_machine_that_answers_from_its_lobby_is_called_again(is_added_again, monkeypatch):
+    made = served()
+    key = made.machines[1].node.member.ledger.remotes.named("n4").key
+    made.edit(lambda tree: _remove(tree, "n4"))
+    made.until(lambda: made.active("db") not in ([], ["n4"]), 20_000)
+    made.until(made.at_rest, 20_000)
+    with monkeypatch.context() as lobby:
+        lobby.setattr(RemoteNode, "_release", lambda node, to, _: node._say(to, {"error": "no"}))
+        made.ask(1, RemoteRemove("n4", "10.0.0.4"))
+        made.run(1000)
+        if is_added_again:
+            made.ask(1, RemoteRecord("n4", key.hex()))
+            made.run(1000)
+    if is_added_again:
+        made.run(10_000)
+        assert 4 in made.seats
+    else:
+        made.until(lambda: 4 not in made.seats, 10_000)
 
 
 def _remove(tree: etree._Element, id: str) -> None:
