@@ -10,6 +10,8 @@ from __future__ import annotations
 
 from lxml import etree
 
+from pcsx.cib.edit.tree import free_id
+
 _PAIRS = "instance_attributes/nvpair[@name='key_value']"
 
 
@@ -25,14 +27,12 @@ def with_numbered_keys(tree: etree._Element) -> list[etree._Element]:
 
 def use_names(tree: etree._Element) -> None:
     """Have all those devices make their keys from the names of nodes."""
-    used = set(tree.xpath("//@id"))  # type: ignore[arg-type]
     for element in with_numbered_keys(tree):
         pairs = element.findall(_PAIRS)
         if not pairs:
-            id = f"{element.get('id')}-keys"
-            while {id, f"{id}-key_value"} & used:
-                id += "-1"
+            id = free_id(tree, f"{element.get('id')}-keys")
             values = etree.SubElement(element, "instance_attributes", id=id)
-            pairs = [etree.SubElement(values, "nvpair", id=f"{id}-key_value", name="key_value")]
+            id = free_id(tree, f"{id}-key_value")
+            pairs = [etree.SubElement(values, "nvpair", id=id, name="key_value")]
         for pair in pairs:
             pair.set("value", "hash")

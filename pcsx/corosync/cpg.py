@@ -55,7 +55,7 @@ class _Connection:
 
 
 _Route = tuple[int, bytes, int, int, tuple[int, ...]]
-"""Where a message's payload begins; its group, node and pid; the connections that get it."""
+"""A message's payload offset, group, node and pid, and the connections that get it."""
 
 
 class CpgService:

@@ -35,7 +35,7 @@ from pcsx.values import Tick
 _OF_THE_ORDER: Final = tuple(MESSAGES.head(kind) for kind in (Ordered, Data, Ack))
 _NAME_AT: Final = SENT_HEAD.size
 _GROUP_AT: Final = _NAME_AT - 1
-"""Where the length of the group's name is."""
+"""Offset of the byte with the length of the group's name."""
 _LARGE_FROM: Final = PACK_FROM - SENT_HEAD.size
 """Size of name and message from which the long way compresses them."""
 _LENGTH_SIZE: Final = HEADER.size

@@ -1,4 +1,4 @@
-"""Who carries out the action `on`, and by which devices.
+"""The nodes and the devices that carry out the action `on`.
 
 For a member of the cluster, `on` unfences: every device that can cut it off from storage must let
 it in. Some agents do that for the machine on which they run, whichever node they are told. Run
@@ -14,7 +14,7 @@ Levels = list[tuple[str, ...]]
 
 
 def unfencers(known: KnownDevices, devices: set[str], target: int, others: list[int]) -> list[int]:
-    """Return who may unfence the member *target* with *devices*, the best first."""
+    """Return the nodes that may unfence *target* with *devices*, the best first."""
     if any(map(known.is_done_by_target, devices)):
         return [target]
     is_unknown = any(known.metadata_of(id) is None for id in devices)

@@ -100,7 +100,7 @@ class BoundLink:
 
     def send(self, data: bytes, to: Address) -> None:
         """Send one datagram; raise `OSError` if that fails."""
-        send_to(self.socket, data, to)
+        send_all(self.socket, (data,), to)
 
     def close(self) -> None:
         """Close the sockets."""
@@ -109,13 +109,8 @@ class BoundLink:
                 each.close()
 
 
-def send_to(bound: socket.socket, data: bytes, to: Address) -> None:
-    """Send one datagram from *bound*; raise `OSError` if that fails."""
-    send_all(bound, (data,), to)
-
-
 def send_all(bound: socket.socket, packets: Sequence[bytes], to: Address) -> None:
-    """Send *packets* as `send_to` does, in one call if the kernel and the device can do that.
+    """Send *packets* from *bound*, in one call if kernel and device can; raise `OSError`.
 
     All but the last have the same size. On the wire they are datagrams as any others. A link-local
     address names the interface of the node that has it, so the interface is removed.

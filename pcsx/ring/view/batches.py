@@ -1,4 +1,4 @@
-"""When the coordinator sends each member the messages that it has numbered.
+"""The times at which the coordinator sends each member the messages that it has numbered.
 
 A member where somebody waits for a message gets it at once, or under load with a few more. A
 member where nobody reads gets several messages together, later.
@@ -33,7 +33,7 @@ AT_ONCE_MS: Final = (10, 1000)
 """Time in which nothing waits for a member after a vain wait: at first, and after many in a row."""
 
 Sends = dict[tuple[int, bool], list[int]]
-"""Who is sent the messages up to the last: by the first, and whether they can go direct."""
+"""The members to send to, by the first message that they lack and whether it can go direct."""
 
 
 @dataclass(slots=True, eq=False)
@@ -55,7 +55,7 @@ class _Member:
 
 
 class Batches:
-    """What the members *nodes* of a view were sent. The *batch* is what nobody was sent yet."""
+    """The progress of sending to the members *nodes*. The *batch* is what none was sent yet."""
 
     def __init__(self, nodes: Iterable[int]) -> None:
         self._by_node = {node: _Member(node) for node in nodes}

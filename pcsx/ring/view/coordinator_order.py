@@ -31,7 +31,6 @@ class CoordinatorOrder(TotalOrder):
         super().__init__(me, view, out, readers)
         self._others = tuple(node for node in view.nodes if node != me)
         self._head = head_of(ORDERED, view.id)
-        self._queue_due_ms: int | None = None
         self._next_numbers = dict.fromkeys(self._others, 1)
         self._early: dict[tuple[int, int], UnorderedMessage] = {}
         """Messages that have passed an earlier one of their sender, by sender and number."""
@@ -54,7 +53,7 @@ class CoordinatorOrder(TotalOrder):
     def tick(self, now_ms: int) -> None:
         """Handle expired timers."""
         if self._queue_due_ms is not None and now_ms >= self._queue_due_ms:
-            self._number_own(now_ms)
+            self._send_waiting(now_ms)
         if self._batches.deadline_ms is not None and now_ms >= self._batches.deadline_ms:
             self._send(self._batches.overdue(now_ms), now_ms)
         if self._reminder.is_due(now_ms):
@@ -67,12 +66,7 @@ class CoordinatorOrder(TotalOrder):
 
     # --- numbering --------------------------------------------------------------------------------
 
-    def multicast(self, payload: bytes, *, safe: bool, now_ms: int) -> None:
-        """Send *payload* in total order."""
-        self._queue.append((safe, payload))
-        self._number_own(now_ms)
-
-    def _number_own(self, now_ms: int) -> None:
+    def _send_waiting(self, now_ms: int) -> None:
         """Number the waiting messages of this node, as many as the slowest member allows."""
         queue = self._queue
         if queue and self._out.batching and len(queue) < BATCH_MESSAGES:
@@ -169,7 +163,7 @@ class CoordinatorOrder(TotalOrder):
         if self._behind():
             self._reminder.start(now_ms)
         self._update_stable()
-        self._number_own(now_ms)
+        self._send_waiting(now_ms)
 
     def _update_stable(self) -> None:
         """Find the messages that all members hold, and report that if a member waits for it."""

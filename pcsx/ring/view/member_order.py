@@ -38,7 +38,6 @@ class MemberOrder(TotalOrder):
         self._ordered_upto = 0
         """Highest own number that was seen ordered."""
         self._window_bytes = 0
-        self._queue_due_ms: int | None = None
         self._resend = RetryTimer(*RESEND_MS)
         # as a receiver
         self._highest = 0
@@ -79,11 +78,6 @@ class MemberOrder(TotalOrder):
             self._request_missing(now_ms)
 
     # --- sending ----------------------------------------------------------------------------------
-
-    def multicast(self, payload: bytes, *, safe: bool, now_ms: int) -> None:
-        """Send *payload* in total order."""
-        self._queue.append((safe, payload))
-        self._send_waiting(now_ms)
 
     def _send_waiting(self, now_ms: int) -> None:
         """Send the waiting messages, as many as the window allows."""

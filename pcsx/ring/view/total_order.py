@@ -72,6 +72,7 @@ class TotalOrder(ABC):
         self._out = out
         self._readers = readers
         self._queue: deque[UnorderedMessage] = deque()
+        self._queue_due_ms: int | None = None
         self._own_number = 1
         self._undelivered: dict[int, UnorderedMessage] = {}
         """Own messages by their number, from sending to delivery."""
@@ -91,9 +92,14 @@ class TotalOrder(ABC):
     def tick(self, now_ms: int) -> None:
         """Handle expired timers."""
 
-    @abstractmethod
     def multicast(self, payload: bytes, *, safe: bool, now_ms: int) -> None:
         """Send *payload* in total order."""
+        self._queue.append((safe, payload))
+        self._send_waiting(now_ms)
+
+    @abstractmethod
+    def _send_waiting(self, now_ms: int) -> None:
+        """Send as many of this node's waiting messages as may be sent now."""
 
     @property
     def is_settled(self) -> bool:

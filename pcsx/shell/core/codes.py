@@ -373,8 +373,8 @@ quorum-lost: The change would leave too few votes for quorum, and all resources 
 --force if that is intended.
 takeover-failed: A resource has failed in Pacemaker. Clean it up there before the takeover, or use \
 --force to take it over as it is.
-takeover-keys: By default fence_scsi makes a node's key from its number, which is another in pcsx \
-than in Corosync. A fencing could cut the wrong node off. Set key_value=hash in Pacemaker first.
+takeover-keys: By default fence_scsi makes a node's key from its number, which is not the same in \
+pcsx as in Corosync, so the wrong node could be fenced. Set key_value=hash in Pacemaker first.
 takeover-locks: The lock manager cannot be taken over while it runs: each node with a mounted GFS2 \
 or OCFS2 would have to be reset. Stop these resources, take over, and start them again.
 takeover-lost: The configuration has a part that pcsx does not support. Remove it first, or use \
