@@ -9,12 +9,19 @@ from typing import Any
 
 from pcsx.daemon.cluster import messages
 from pcsx.daemon.cluster.cluster_state import ClusterState
-from pcsx.daemon.cluster.context import Answerer, MemberContext, MemberLost, carried
+from pcsx.daemon.cluster.context import (
+    AGAIN,
+    Answerer,
+    MemberContext,
+    MemberLost,
+    NotLeading,
+    carried,
+)
 from pcsx.daemon.cluster.direct_requests import DirectRequests
 from pcsx.daemon.cluster.leader_requests import LeaderRequests
 from pcsx.daemon.cluster.proposals import Proposals
 from pcsx.daemon.effects import Effect, ServeForward
-from pcsx.errors import Failed
+from pcsx.errors import Failed, PcsxError, from_json
 from pcsx.ring import port
 from pcsx.ring.transport.frames import Boot
 from pcsx.values import Now, earlier
@@ -128,7 +135,7 @@ class Forwards:
         if last:
             del self._waiting[ticket]
             self._errands.end(ticket)
-        reply = json.loads(text)
+        reply = _reply_in(text)
         then = known[0]
         return list(self._proposals.after(index, lambda: then(reply, last)))
 
@@ -163,3 +170,12 @@ class Forwards:
         view = self._cluster_state.view
         members = view.members if view is not None else ()
         return next((member.boot for member in members if member.node == node), None)
+
+
+def _reply_in(text: bytes) -> dict[str, Any] | PcsxError:
+    """Return another member's reply. A refusal becomes an error, like one of this node."""
+    reply: dict[str, Any] = json.loads(text)
+    if not isinstance(reply.get("error"), dict):
+        return reply
+    error = from_json(reply["error"])
+    return NotLeading(str(error)) if reply.get(AGAIN) is True else error

@@ -13,9 +13,9 @@ from functools import partial
 from typing import Any, Final
 
 from pcsx.daemon.cluster.cluster_state import ClusterState
-from pcsx.daemon.cluster.context import AGAIN, Answerer, MemberLost, NotLeading
+from pcsx.daemon.cluster.context import Answerer, MemberLost, NotLeading
 from pcsx.daemon.effects import Effect
-from pcsx.errors import NoQuorum, PcsxError, from_json
+from pcsx.errors import NoQuorum, PcsxError
 from pcsx.lean import dataclass
 from pcsx.protocol import Request
 from pcsx.values import Now
@@ -132,9 +132,6 @@ class LeaderRequests:
     ) -> list[Effect]:
         error = reply if isinstance(reply, PcsxError) else None
         undone = isinstance(reply, NotLeading)
-        if isinstance(reply, dict) and isinstance(reply.get("error"), dict):
-            error = from_json(reply["error"])
-            undone = reply.pop(AGAIN, False) is True
         if not last or error is None:
             return request.answer(reply, last)
         if undone or (request.repeatable and isinstance(error, NoQuorum | MemberLost)):

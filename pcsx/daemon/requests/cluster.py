@@ -20,7 +20,7 @@ from pcsx.daemon.joining.port import describe
 from pcsx.daemon.joining.start_stop import NodeAnswers, as_answer
 from pcsx.daemon.requests.context import RequestContext, who
 from pcsx.daemon.requests.reading import node_named
-from pcsx.errors import Failed, Finding, NoCluster, PcsxError, Refused
+from pcsx.errors import Failed, Finding, NoCluster, NotAuthorised, PcsxError, Refused
 from pcsx.protocol import (
     Accept,
     AcceptAnswer,
@@ -180,6 +180,9 @@ def _one(context: RequestContext, told: dict[str, Any]) -> list[Effect]:
 def destroy(context: RequestContext, request: Destroy, now: Now) -> list[Effect]:
     """Leave the cluster for good. The request must have its name, to prevent mistakes."""
     name = context.node.cluster_name
+    if request.cluster != name:
+        text = f"this node is in the cluster {name!r}, not {request.cluster!r}"
+        raise Refused([Finding.error("other-cluster", request.cluster, text)])
     if request.node and request.node != context.node.own.me.name:
         member = context.member
         node = member.cluster_state.config.named(request.node)
@@ -189,10 +192,12 @@ def destroy(context: RequestContext, request: Destroy, now: Now) -> list[Effect]
         caller = who(context.user, context.groups)
         done = {"destroying": request.node}
 
-        def left(_told: Any, _last: bool) -> list[Effect]:
+        def left(told: Any, _last: bool) -> list[Effect]:
             """Answer once the node has left the ring and deleted the cluster's state."""
             if not request.wait:
                 return []
+            if isinstance(told, Refused | NotAuthorised):
+                return context.fail(told)
             return context.node.ask_others(
                 "forgotten",
                 (request.node,),
@@ -202,9 +207,6 @@ def destroy(context: RequestContext, request: Destroy, now: Now) -> list[Effect]
 
         asked = member.forwards.send(node.id, wish, caller, left, now)
         return [*asked, *([] if request.wait else context.ok(done))]
-    if request.cluster != name:
-        text = f"this node is in the cluster {name!r}, not {request.cluster!r}"
-        raise Refused([Finding.error("other-cluster", request.cluster, text)])
     return context.node.destroy(context.answer, now)
 
 

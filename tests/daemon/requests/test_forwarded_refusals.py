@@ -1,0 +1,38 @@
+"""A refusal reaches its caller, whichever node was asked."""
+
+from __future__ import annotations
+
+import pytest
+
+from pcsx.protocol import Destroy, Tool
+from tests.daemon.requests.asking import asked, code_of
+from tests.sim.cluster import Cluster
+
+
+@pytest.fixture(scope="module")
+def made():
+    made = Cluster(1, 3, properties=(("stonith-enabled", "false"),))
+    made.boot()
+    made.until(made.at_rest, 20_000)
+    return made
+
+
+@pytest.mark.parametrize(
+    "call",
+    [
+        Tool("stonith_admin", ("--fence", "n2")),
+        Tool("stonith_admin", ("--confirm", "n2")),
+        Tool("crm_resource", ("--fail", "-r", "nothing", "-N", "n2")),
+        Tool("crm_attribute", ("-n", "no-quorum-policy", "-v", "perhaps")),
+        Tool("cibadmin", ("--delete", "-X", '<node id="2" uname="n2"/>')),
+    ],
+    ids=lambda call: " ".join((call.tool, *call.words[:2])),
+)
+def test_a_tool_fails_alike_on_every_node(made, call):
+    first, *others = [asked(made, at, call) for at in (1, 2, 3)]
+    assert code_of(first) != 0
+    assert others == [first, first]
+
+
+def test_destroying_another_node_needs_the_name_of_the_cluster(made):
+    assert code_of(asked(made, 1, Destroy("other", "n2"))) == "refused"
