@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
 from typing import Any, Final
 
 from pcsx.daemon.effects import Effect
@@ -14,6 +14,7 @@ from pcsx.lean import dataclass
 from pcsx.protocol import GroupJoin, GroupLeave, GroupList, GroupSend, Request
 from pcsx.ring.port import ViewId
 from pcsx.ring.services import groups
+from pcsx.ring.services.group_merge import GroupMerge, Heard, Merged
 from pcsx.ring.services.groups import Groups
 from pcsx.ring.services.service_messages import Entered, Exited, Process, Sent
 
@@ -41,6 +42,7 @@ class GroupService(Service):
         """Begin without groups."""
         super().__init__(place)
         self.table = Groups()
+        self.merge = GroupMerge(place.me)
         self._clients: dict[int, JoinedClient] = {}
         self._view_line: dict[str, Any] = {}
 
@@ -84,22 +86,37 @@ class GroupService(Service):
 
         The nodes *together* got the same messages before it.
         """
+        effects = self._apply(self.merge.view_ends())
+        self.merge.view_begins(nodes, together)
         names = {self._place.name_of(node): node for node in sorted(nodes)}
         line = {"view": [view.epoch, view.coordinator], "nodes": names}
         self._view_line = {**line, "together": [self._place.me]}
         told = {"progress": {**line, "together": sorted(together)}}
         answers = [answer for client in self._clients.values() for answer in client.views]
-        return [effect for answer in answers for effect in answer(told, False)]
+        return effects + [effect for answer in answers for effect in answer(told, False)]
 
     def view_changed(self, nodes: Collection[int]) -> list[Effect]:
-        """Drop the members on other nodes."""
-        return self._told(self.table.view_changed(nodes))
+        """Drop the members on other nodes, and on nodes that were in another view meanwhile."""
+        return self._told(self.table.view_changed(self.merge.partition))
 
     def hear(self, sender: int, message: Any, place: int) -> list[Effect]:
-        """Apply a change of the members."""
-        return self._told(self.table.hear(sender, message))
+        """Apply an ordered message, unless a merge of partitions holds it back or drops it."""
+        if message.__class__ is Sent and not self.merge.is_under_way:
+            return self._deliver(sender, message, place)
+        return self._apply(self.merge.hear(Heard(sender, message, place)))
 
-    def deliver(self, sender: int, message: Sent, place: int) -> list[Effect]:
+    def _apply(self, due: Iterable[Heard | Merged]) -> list[Effect]:
+        effects: list[Effect] = []
+        for each in due:
+            if isinstance(each, Merged):
+                effects += self._told(self.table.take_reports(each.reports))
+            elif isinstance(each.message, Sent):
+                effects += self._deliver(each.sender, each.message, each.place)
+            else:
+                effects += self._told(self.table.hear(each.sender, each.message))
+        return effects
+
+    def _deliver(self, sender: int, message: Sent, place: int) -> list[Effect]:
         """Pass *message* to the members of its group, if its sender is one."""
         effects: list[Effect] = []
         process = self.table.member(message.group, sender, message.key)

@@ -105,6 +105,8 @@ class Services:
 
     def readers_of(self, data: bytes) -> frozenset[int] | None:
         """Return the nodes with clients that get the message *data*; None: all nodes need it."""
+        if self.groups.merge.is_under_way:
+            return None
         try:
             group = group_of(data)
             return self.groups.table.nodes(group) if group is not None else None
@@ -116,7 +118,7 @@ class Services:
         try:
             if is_sent(data):
                 is_wanted = sender == self.place.me or self.groups.is_used
-                return self.groups.deliver(sender, read_sent(data), place) if is_wanted else []
+                return self.groups.hear(sender, read_sent(data), place) if is_wanted else []
             message = CODEC.decode(data)
         except Malformed as error:
             return [port.Note("services", f"a message of node {sender} is not valid: {error}")]

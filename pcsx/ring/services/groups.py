@@ -6,7 +6,7 @@ each of its groups, at the end of the view, which is at the same message for all
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from enum import IntEnum
 from typing import Final
 
@@ -102,8 +102,8 @@ class Groups:
     def hear(self, sender: int, word: Entered | Exited | ServiceState) -> list[GroupChanged]:
         """Handle an ordered message. A node can speak only for its own processes."""
         match word:
-            case ServiceState(groups=groups):
-                return self._replace_state(sender, groups)
+            case ServiceState():
+                return self.take_reports({sender: word})
             case Entered(group, process):
                 if process.node != sender or self._has(group, process):
                     return []
@@ -114,13 +114,16 @@ class Groups:
                 reason = GroupChangeReason.PROCDOWN if died else GroupChangeReason.LEAVE
                 return [self._change(group, (), (process,), reason)]
 
-    def _replace_state(
-        self, sender: int, reported: tuple[tuple[str, Process], ...]
-    ) -> list[GroupChanged]:
-        """Replace the processes of *sender* by those that it reports."""
+    def take_reports(self, reports: Mapping[int, ServiceState]) -> list[GroupChanged]:
+        """Replace the processes of each node in *reports* by those that it reports."""
         effects: list[GroupChanged] = []
-        own = {(group, process) for group, process in reported if process.node == sender}
-        known = set(self.of_node(sender))
+        own = {
+            (group, process)
+            for node, state in reports.items()
+            for group, process in state.groups
+            if process.node == node
+        }
+        known = {each for node in reports for each in self.of_node(node)}
         for group in sorted({group for group, _ in own ^ known}):
             gone = sorted(process for name, process in known - own if name == group)
             come = sorted(process for name, process in own - known if name == group)

@@ -1,7 +1,7 @@
 """Ordered messages of the services, and their bytes.
 
-Each member sends its whole `ServiceState` first in every view, and then its changes. So all members
-store the same tables without any request.
+Each member sends its whole `ServiceState` in every view, after the messages that its last view did
+not order, and then its changes. So all members store the same tables without any request.
 """
 
 from __future__ import annotations
