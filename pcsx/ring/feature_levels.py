@@ -7,13 +7,14 @@ neighbouring releases run in one cluster, and a new feature becomes active on al
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import Final
 
 Range = tuple[int, int]
 """The lowest and the highest level that a program speaks."""
 
-FEATURES: Final[Range] = (1, 2)
-"""Levels that this program speaks."""
+FEATURES: Final[Range] = (1, 3)
+"""Levels that this program speaks. Release 0.1 speaks 1, 0.2 up to 2, and 0.3 up to 3."""
 
 REMOTE_NODES: Final = 2
 """From this level on, log entries and messages about remote nodes are sent."""
@@ -21,16 +22,26 @@ REMOTE_NODES: Final = 2
 SHORT_STATUS: Final = 2
 """Programs that speak this level read a `ShortStatus`, whichever level is active."""
 
-ON_DEMAND: Final[dict[int, str]] = {REMOTE_NODES: "remote_nodes"}
-"""Levels that become active only if the quorum option with this name is on.
+NOISE: Final = 3
+"""From this level on, the handshakes of release 0.2 are neither made nor answered."""
 
-A cluster that does not need such a level stays open to nodes of older releases.
+ON_DEMAND: Final[dict[int, str]] = {REMOTE_NODES: "remote_nodes"}
+"""Levels that become active only if the quorum option with this name is on, or on the way up.
+
+A cluster that does not need such a level stays open to nodes of older releases, until all its nodes
+speak the level after it.
 """
 
 
 def speaks(features: Range, level: int) -> bool:
     """Return whether a program with the levels *features* can take part at *level*."""
     return features[0] <= level <= features[1]
+
+
+def first_level(founder: Range, others: Iterable[Range]) -> int:
+    """Return the level at which a new cluster starts: the highest that all its nodes speak."""
+    level = min(highest for _, highest in (founder, *others))
+    return max(founder[0], level - 1 if level in ON_DEMAND else level)
 
 
 def misfit(features: Range, level: int) -> str:

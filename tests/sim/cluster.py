@@ -62,8 +62,9 @@ OPERATOR_MS: Final = 5_000
 """When an operator switches on a machine that an abandoned fencing left without power."""
 Take = Callable[[Machine, Any], None]
 OLD: Final[Range] = (1, 1)
-NEW: Final[Range] = (1, 2)
-"""What an old program speaks, and what the next one does."""
+RELEASED: Final[Range] = (1, 2)
+NEW: Final[Range] = (1, 3)
+"""What the programs of the releases 0.1, 0.2 and 0.3 speak."""
 HOST: Final = Host(ocf_root="/nowhere", python="python3")
 
 
@@ -270,7 +271,7 @@ class Cluster:
             self._later_start(machine, 1000)
             return
         if self.upgrading is not None:
-            machine.features = self.upgrading.choice((OLD, NEW, NEW))
+            machine.features = self.upgrading.choice((OLD, RELEASED, NEW, NEW))
         machine.hung_ms.clear()
         machine.children.clear()
         machine.pending.clear()

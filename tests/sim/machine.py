@@ -10,7 +10,7 @@ from pcsx.daemon.effects import PrepareLoss
 from pcsx.daemon.events import BootRecord
 from pcsx.daemon.node import Brain
 from pcsx.ring.config import RingConfig
-from pcsx.ring.feature_levels import FEATURES, ON_DEMAND, Range
+from pcsx.ring.feature_levels import FEATURES, Range
 from pcsx.ring.log.entries import Entries
 from pcsx.ring.port import Damage, HardState, LogEntry, Persist, Recovered, Snapshot, SoloIntent
 from pcsx.ring.transport.direct import DirectPath
@@ -18,8 +18,6 @@ from pcsx.ring.transport.frames import Boot
 from pcsx.ring.transport.heart import Heart
 from pcsx.ring.transport.heart_port import StoreDeathNotices
 from tests.sim.clock import Clock
-
-ON_DEMAND.clear()  # here the next program differs in its level alone, and all step up at once
 
 
 @dataclass

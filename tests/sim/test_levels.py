@@ -7,7 +7,7 @@ import pytest
 from pcsx.daemon.cluster.member import Member
 from pcsx.protocol import GetStatus, RingStatus
 from pcsx.ring.feature_levels import Range
-from tests.sim.cluster import NEW, OLD, Cluster, set_property
+from tests.sim.cluster import NEW, OLD, RELEASED, Cluster, set_property
 from tests.sim.faults import Faults
 
 POWER = '<primitive id="power" class="stonith" type="fence_pcsx_demo"/>'
@@ -59,8 +59,8 @@ def test_all_step_up_once_the_last_node_is_upgraded_and_not_before(seed: int) ->
         install(made, id, NEW)
         made.until(made.at_rest, 20_000)
         write(made, id, f"after {id}")
-    made.until(lambda: levels(made) == {2}, 5000)
-    write(made, 1, "at level 2")
+    made.until(lambda: levels(made) == {3}, 5000)
+    write(made, 1, "at level 3")
     made.until(made.at_rest, 10_000)
 
 
@@ -75,6 +75,15 @@ def test_steps_are_made_one_at_a_time() -> None:
         seen += [voters.newest.level for voters in entries.voters_after(1)]
     made.until(lambda: levels(made) == {3}, 5000)
     assert 2 in seen and seen.index(2) < seen.index(3)
+
+
+def test_one_node_of_the_last_release_keeps_a_cluster_without_remote_nodes_at_level_one() -> None:
+    made = old_cluster()
+    for id, features in ((1, NEW), (2, RELEASED), (3, NEW)):
+        install(made, id, features)
+        made.until(made.at_rest, 20_000)
+    write(made, 2, "mixed")
+    assert levels(made) == {1}
 
 
 def test_before_the_step_a_node_goes_back_to_the_old_program() -> None:
@@ -93,19 +102,19 @@ def upgraded() -> Cluster:
     for id in made.machines:
         install(made, id, NEW)
         made.until(made.at_rest, 20_000)
-    made.until(lambda: levels(made) == {2}, 5000)
+    made.until(lambda: levels(made) == {3}, 5000)
     return made
 
 
 def test_who_goes_back_after_the_step_is_refused_and_comes_back_when_it_is_upgraded() -> None:
     made = upgraded()
-    install(made, 3, OLD)
+    install(made, 3, RELEASED)
     made.until(lambda: _is_told(made, 3), 20_000)
     call = made.ask(3, GetStatus())
     made.run(500)
-    assert "speaks feature level 1 at most, and the cluster is at 2" in str(call.replies[-1])
+    assert "speaks feature level 2 at most, and the cluster is at 3" in str(call.replies[-1])
     write(made, 1, "without it")
-    assert levels(made) == {2}
+    assert levels(made) == {3}
     install(made, 3, NEW)
     made.until(made.at_rest, 30_000)
     assert len(made.members()) == 3
@@ -135,13 +144,13 @@ def test_who_refuses_one_that_missed_the_step_tells_why() -> None:
     disk = made.machines[3].disk
     made.kill(3)
     # It has missed the step: the log on its disk ends before it.
-    disk.entries = [entry for entry in disk.entries if b'"level":2' not in entry.payload]
+    disk.entries = [entry for entry in disk.entries if b'"level":' not in entry.payload]
     made.machines[3].features = OLD
     made.boot(3)
     made.until(lambda: _is_told(made, 3), 20_000)
     made.run(5000)
     held_out = [member_of(made, id).machine.held_out.get(3, "") for id in (1, 2)]
-    text = "refused: its pcsx speaks feature level 1 at most, and the cluster is at 2"
+    text = "refused: its pcsx speaks feature level 1 at most, and the cluster is at 3"
     assert any(each.startswith(text) for each in held_out)
     assert f"n3 is {text}" in made.tail(60)
 

@@ -42,6 +42,7 @@ from pcsx.errors import Failed, Finding, PcsxError, Refused, Severity, TimedOut
 from pcsx.lean import dataclass
 from pcsx.protocol import ClusterSetup, SetupNode
 from pcsx.ring.config import LINEAGE_BYTES, Address, RingConfig, RingNode
+from pcsx.ring.feature_levels import first_level
 from pcsx.ring.port import Snapshot
 from pcsx.ring.transport.first_trust import public_of
 from pcsx.values import NodeName, Now, Tick
@@ -422,11 +423,12 @@ class Founder:
 
     def _surveyed(self, peer: _Peer, answer: dict[str, Any], now: Now) -> list[Effect | Outcome]:
         try:
+            lowest, highest = answer.get("features", (1, 1))
             peer.survey = Survey(
                 str(answer["name"]), str(answer["version"]), int(answer["protocol"]),
                 str(answer["cluster"]), str(answer["key"]), int(answer["wall_ms"]),
                 (peer.asked_ms + int(now.wall.timestamp() * 1000)) // 2,
-                tuple(map(str, answer.get("managers", ()))),
+                tuple(map(str, answer.get("managers", ()))), (int(lowest), int(highest)),
             )  # fmt: skip
         except (KeyError, ValueError, TypeError):
             return self._fail(Failed(f"{peer.node.name}: its answer is incomplete"))
@@ -471,7 +473,9 @@ class Founder:
             lineage=int.from_bytes(self._own.entropy(LINEAGE_BYTES), "big"),
             nodes=nodes,
             profile=self.request.profile,
-            level=self.me.features[0],
+            level=first_level(
+                self.me.features, (p.survey.features for p in self._peers.values() if p.survey)
+            ),
         )
         document = first_document(
             config.name,

@@ -14,6 +14,7 @@ from pcsx.errors import Finding
 from pcsx.lean import dataclass
 from pcsx.protocol import ClusterSetup
 from pcsx.ring.config import MAX_NODES, PROFILES, Address
+from pcsx.ring.feature_levels import Range
 from pcsx.ring.transport.first_trust import public_of
 from pcsx.values import Now
 
@@ -170,6 +171,8 @@ class Survey:
     asked_ms: int
     managers: tuple[str, ...] = ()
     """Other cluster managers on its machine."""
+    features: Range = (1, 1)
+    """The feature levels that it speaks. Before release 0.3 a node did not say."""
 
 
 def survey_of(me: Me, cluster: str, wall: datetime) -> dict[str, Any]:
@@ -182,4 +185,5 @@ def survey_of(me: Me, cluster: str, wall: datetime) -> dict[str, Any]:
         "key": public_of(me.identity).hex(),
         "wall_ms": int(wall.timestamp() * 1000),
         "managers": me.managers,
+        "features": me.features,
     }

@@ -144,10 +144,12 @@ def automatic_change(config: RingConfig, facts: LeaderFacts) -> tuple[RingConfig
     if nodes != config.nodes:
         return replace(config, nodes=nodes), "new boots are admitted"
     wish = ON_DEMAND.get(config.level + 1)
-    is_wanted = wish is None or is_on(config, wish)
+    above = replace(config, level=config.level + 1)
+    is_wanted = (
+        wish is None or is_on(config, wish) or not held_back(above, facts.boots, facts.speaks)
+    )
     if is_wanted and not held_back(config, facts.boots, facts.speaks):
-        level = config.level + 1
-        return replace(config, level=level), f"all nodes speak feature level {level}: it is active"
+        return above, f"all nodes speak feature level {above.level}: it is active"
     return None
 
 

@@ -314,13 +314,16 @@ def test_a_node_that_never_comes_into_the_ring_undoes_all():
     assert error.hint.startswith("Is the UDP port of n2 open in both directions?")
 
 
-def test_a_cluster_is_founded_at_the_lowest_level_that_its_founder_speaks():
+@pytest.mark.parametrize(
+    ("founder", "last", "level"), [((1, 3), (1, 3), 3), ((3, 4), (1, 3), 3), ((1, 3), (1, 2), 1)]
+)
+def test_a_cluster_is_founded_at_the_highest_level_that_all_speak(founder, last, level):
     made = town()
-    home = next(iter(made.houses.values())).own
-    home.me = replace(home.me, features=(3, 4))
+    first, *_, other = (house.own for house in made.houses.values())
+    first.me, other.me = replace(first.me, features=founder), replace(other.me, features=last)
     made.found()
     made.stand()
-    assert made.founded is not None and made.founded.config.level == 3
+    assert made.founded is not None and made.founded.config.level == level
 
 
 def test_ring_that_no_node_reached_is_told_as_a_whole():

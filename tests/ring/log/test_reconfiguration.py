@@ -4,9 +4,6 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-import pytest
-
-from pcsx.ring.feature_levels import ON_DEMAND
 from pcsx.ring.log.reconfiguration import (
     LMS_WINDOW_MS,
     LeaderFacts,
@@ -74,10 +71,7 @@ def test_last_man_standing_window_is_ten_seconds_by_default() -> None:
     assert lms_window_ms(config_of(2, options=(LMS, window))) == 2500
 
 
-def test_the_feature_level_rises_by_one_when_all_nodes_speak_the_next(
-    monkeypatch: pytest.MonkeyPatch,
-) -> None:
-    monkeypatch.delitem(ON_DEMAND, 2, raising=False)
+def test_the_feature_level_rises_by_one_when_all_nodes_speak_the_next() -> None:
     all_speak = replace(REST, boots={1: 1, 2: 1, 3: 1}, speaks=dict.fromkeys((1, 2, 3), (1, 3)))
     admitted = replace(CONFIG, nodes=tuple(replace(node, boot=1) for node in CONFIG.nodes))
     wanted = automatic_change(admitted, all_speak)
@@ -99,8 +93,7 @@ def test_old_silent_or_absent_nodes_hold_the_feature_level_back() -> None:
     assert held_back(learner, (1, 2), {1: (1, 2), 2: (1, 2)}) == {}
 
 
-def test_a_level_on_demand_waits_for_its_option(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setitem(ON_DEMAND, 2, "remote_nodes")
+def test_a_level_on_demand_waits_for_its_option() -> None:
     speaks = dict.fromkeys((1, 2, 3), (1, 2))
     facts = replace(REST, boots=dict.fromkeys(speaks, 0), speaks=speaks)
     assert automatic_change(config_of(3), facts) is None
