@@ -19,6 +19,8 @@ LAYERS = {
     "pcsx.values": 1,
     "pcsx.errors": 1,
     "pcsx.redact": 1,
+    "pcsx.json_input": 1,
+    "pcsx.patterns": 1,
     "pcsx.cib": 2,
     "pcsx.ring": 2,
     "pcsx.agents": 2,

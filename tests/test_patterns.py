@@ -1,0 +1,68 @@
+"""Laws of users' patterns: the results of `re`, in a bounded number of steps."""
+
+from __future__ import annotations
+
+import re
+from random import Random
+
+import pytest
+
+from pcsx import patterns
+from pcsx.patterns import BadPattern, Pattern, compiled
+
+LONG = "production_database_server_primary_address1"
+
+
+@pytest.mark.parametrize(
+    ("pattern", "text", "found"),
+    [
+        (r"^(\w+_?)+-ip$", LONG, None),
+        (r"^(\w+_?)+-ip$", f"{LONG}-ip", (f"{LONG}-ip", LONG)),
+        ("(a|a)*b", "a" * 200, None),
+        ("(a|aa)+$", "a" * 200 + "!", None),
+        (".*.*.*.*.*.*.*.*.*.*x", "a" * 200, None),
+        ("a?" * 60 + "a" * 60, "a" * 60, ("a" * 60,)),
+        ("^(?!db)([a-z]+-?)+(x)?$", "web-" * 20, ("web-" * 20, "web-", "")),
+        (r"^(.)\1$", "aa", ("aa", "a")),
+        ("^ip[[:digit:]]+$", "ip12", ("ip12",)),
+        ("(?i)(A+)+b", "a" * 50 + "B", ("a" * 50 + "B", "a" * 50)),
+    ],
+)
+def test_patterns_with_very_many_ways_are_answered(pattern, text, found):
+    assert compiled(pattern).search(text) == found
+
+
+@pytest.mark.parametrize(
+    "pattern",
+    ["(", "a{99999999999}", "(" * 600 + ")" * 600, "(" * 60 + ")" * 60, "a" * 20_000,
+     "(?i)" + "[\0-\uffff]" * 1000, r"(a*)*\1b", "(?=(a+)+b)", "((){9999}){9999}", "(?au)x"],
+    ids=range(10),
+)  # fmt: skip
+def test_other_patterns_are_refused(pattern):
+    with pytest.raises(BadPattern):
+        compiled(pattern).search("a" * 60)
+
+
+def random_pattern(chance: Random, depth: int = 0) -> str:
+    """Return a pattern in which no repeated part can be empty."""
+    parts = []
+    for _ in range(chance.randint(1, 3)):
+        atom = chance.choice(("a", "b", ".", "[ab]", "[^a]", r"\w", "-"))
+        if depth < 2 and chance.random() < 0.4:
+            inside = "|".join(
+                random_pattern(chance, depth + 1) for _ in range(chance.randint(1, 2))
+            )
+            atom = f"({chance.choice(('', '?:'))}{inside})"
+        optional = ("*", "?", "*?", "{0,2}") if parts else ()
+        parts.append(atom + chance.choice(("", "", "+", "+?", "{2}", "{1,2}", *optional)))
+    return chance.choice(("", "", "^", r"\b")) + "".join(parts) + chance.choice(("", "", "$"))
+
+
+def test_both_matchers_find_the_same():
+    chance = Random(1)
+    for _ in range(400):
+        pattern = random_pattern(chance)
+        text = "".join(chance.choices("aab-", k=chance.randrange(9)))
+        match = re.search(pattern, text)
+        wanted = match and (match[0], *match.groups(""))
+        assert patterns._Program(Pattern(pattern)._tree).search(text) == wanted, (pattern, text)
