@@ -285,6 +285,13 @@ class SendStream:
 
 
 @dataclass(frozen=True, slots=True)
+class TrustStream:
+    """The other end of the incoming *stream* is known, so the limits for strangers end for it."""
+
+    stream: int
+
+
+@dataclass(frozen=True, slots=True)
 class CloseStream:
     """Close *stream* once all sent data has left."""
 
@@ -408,6 +415,7 @@ Effect = (
     | ReadKey
     | OpenStream
     | SendStream
+    | TrustStream
     | CloseStream
     | Resolve
     | Announce

@@ -102,8 +102,8 @@ class Brain:
         """Why the cluster no longer accepts this node; empty if no reason is known."""
         self.misfit = ""
         """Why the cluster refuses this release of pcsx; empty if no reason is known."""
-        self.forgetting = False
-        """Whether the state of a cluster is being moved away."""
+        self.forgetting: RingConfig | None = None
+        """The last configuration of the cluster whose state is being moved away, or None."""
         self._opening = False
         """Whether the next boot is being read from the disk."""
         self._quitting = False
@@ -415,7 +415,7 @@ class Brain:
         """Stop the resources here, leave the ring, and move the cluster's state away."""
 
         def then(failure: str, _now: Now) -> list[Effect]:
-            self.forgetting = False
+            self.forgetting = None
             waiting = self.visitors.forgotten(failure)
             if failure:
                 return [*answer(Failed(failure), True), *waiting, *self._quit_if_asked()]
@@ -423,8 +423,10 @@ class Brain:
             back = [*self.announce(on=True), RunsHere("waiting in the lobby")]
             return [*done, *back, *self._quit_if_asked()]
 
+        config = self.last_config
+
         def forget(_now: Now) -> list[Effect]:
-            self.forgetting = True
+            self.forgetting = config
             return self._forget(then)
 
         if self.member is None:

@@ -6,10 +6,12 @@ Every change of the configuration is an entry of the log. Files never hold a cop
 from __future__ import annotations
 
 import json
+import re
 from dataclasses import asdict, replace
 from functools import cache
-from typing import Any, Final
+from typing import Final
 
+from pcsx.json_input import json_object, natural
 from pcsx.lean import dataclass
 from pcsx.values import NodeName
 
@@ -188,7 +190,7 @@ class RingConfig:
     @classmethod
     def from_bytes(cls, data: bytes) -> RingConfig:
         """Return the result of `to_bytes` decoded; raise ValueError, KeyError or TypeError."""
-        plain: dict[str, Any] = json.loads(data)
+        plain = json_object(data)
         nodes = tuple(
             RingNode(
                 **{
@@ -209,4 +211,29 @@ class RingConfig:
         config = cls(**{**plain, "nodes": nodes, "options": options, "witness": witness})
         if type(config.level) is not int or config.level < 1:
             raise ValueError("a feature level is a number from 1 on")
+        _check_fields(config)
         return config
+
+
+def _check_fields(config: RingConfig) -> None:
+    """Raise ValueError or TypeError if a field of the decoded *config* has an unusable value."""
+    if re.fullmatch("[0-9a-f]{32}", config.cluster) is None:
+        raise ValueError("the cluster's UUID is not 32 hex digits")
+    if config.profile not in PROFILES:
+        raise ValueError(f"the profile {config.profile!r:.40} is unknown")
+    texts: list[object] = [config.name, *(word for pair in config.options for word in pair)]
+    numbers = [config.lineage]
+    for node in config.nodes:
+        texts.append(node.name)
+        numbers += (node.id, node.boot, node.over)
+    voters: list[RingNode | WitnessSeat] = [*config.nodes]
+    if config.witness is not None:
+        voters.append(config.witness)
+        numbers.append(config.witness.nonce)
+    for voter in voters:
+        texts += (address.host for address in voter.addresses)
+        numbers += (voter.votes, *(address.port for address in voter.addresses))
+    for number in numbers:
+        natural(number)
+    if not all(isinstance(text, str) for text in texts):
+        raise TypeError("a name, an option or an address is not a text")

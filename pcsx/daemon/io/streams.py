@@ -1,7 +1,8 @@
 """TCP streams of whole messages, for the lobby, joining and bulk transfer.
 
-Peers are not trusted here: this file reads bytes up to a bound, and the callers check them. Each
-message has a length of four bytes, then its data.
+Each message has a length of four bytes, then its data. This file reads bytes up to a bound, and the
+callers check them. The other end of an incoming stream is a stranger until `TrustStream`. Strangers
+have their own places and memory, so they cannot use up those of known machines.
 """
 
 from __future__ import annotations
@@ -9,27 +10,29 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import errno
+from collections import Counter
 from collections.abc import Callable
+from itertools import count
 from typing import Final
 
-from pcsx.daemon.effects import CloseStream, OpenStream, SendStream
+from pcsx.daemon.effects import CloseStream, OpenStream, SendStream, TrustStream
 from pcsx.daemon.events import StreamClosed, StreamData, StreamOpened
 from pcsx.protocol import HEADER
 
 MAX_MESSAGE: Final = 64 << 20
-MAX_STREAMS: Final = 128
-"""Most streams that other machines may have opened."""
+STRANGERS_MAX: Final = 128
+"""Most streams of strangers. One more closes the oldest of the address that has the most."""
+STRANGER_MESSAGES_MAX: Final = 8
+"""Most messages of a stranger on one stream: enough for a handshake and a refused question."""
+KNOWN_MAX: Final = 512
+"""Most streams of known machines from one address. Further ones count as those of strangers."""
 IDLE_S: Final = 300.0
 FIRST_S: Final = 20.0
 """Longest time in seconds until the first message of an incoming stream."""
 SMALL: Final = 16 << 10
-"""Incoming messages up to this many bytes are always read. A handshake needs less than 1 KiB."""
+"""Strangers' messages up to this many bytes are always read. A handshake needs under 1 KiB."""
 INCOMING_MAX: Final = 4 << 20
-"""Most bytes of all larger incoming messages that are being read.
-
-Any host can send such messages before it is authenticated. Large data uses streams that this node
-opened.
-"""
+"""Most bytes of all larger messages of strangers that are being read."""
 
 Feed = Callable[[StreamOpened | StreamData | StreamClosed], None]
 
@@ -44,11 +47,15 @@ class Streams:
         self._feed = feed
         self._message_max = message_max
         self._writers: dict[int, asyncio.StreamWriter] = {}
+        self._strangers: dict[int, str] = {}
+        """The address of each stranger by its stream, the oldest first."""
+        self._known: dict[int, str] = {}
+        """The address of the other end of each other incoming stream."""
         self._tasks: set[asyncio.Task[None]] = set()
         self._server: asyncio.Server | None = None
         self._next = 1
         self._incoming = 0
-        """Total size of the incoming messages over `SMALL` that are being read."""
+        """Total size of strangers' messages over `SMALL` that are being read."""
 
     async def listen(self, host: str, port: int) -> None:
         """Accept streams at (*host*, *port*); raise OSError if that cannot be bound."""
@@ -68,8 +75,8 @@ class Streams:
         for stream in list(self._writers):
             self.perform(CloseStream(stream))
 
-    def perform(self, effect: OpenStream | SendStream | CloseStream) -> None:
-        """Open, write to or close a stream, without waiting."""
+    def perform(self, effect: OpenStream | SendStream | TrustStream | CloseStream) -> None:
+        """Open, write to, trust or close a stream, without waiting."""
         match effect:
             case OpenStream():
                 task = asyncio.get_running_loop().create_task(self._open(effect))
@@ -78,9 +85,21 @@ class Streams:
             case SendStream(stream, data):
                 if (writer := self._writers.get(stream)) is not None:
                     writer.write(HEADER.pack(len(data)) + data)
+                    if writer.transport.get_write_buffer_size() > 2 * self._message_max:
+                        self._abort(stream)  # the other end does not read
+            case TrustStream(stream):
+                host = self._strangers.get(stream)
+                if host is not None and Counter(self._known.values())[host] < KNOWN_MAX:
+                    self._known[stream] = self._strangers.pop(stream)
             case CloseStream(stream):
                 if (writer := self._writers.pop(stream, None)) is not None:
                     writer.close()
+
+    def _abort(self, stream: int) -> None:
+        """Close *stream* at once, without its unsent data."""
+        self._strangers.pop(stream, None)
+        if (writer := self._writers.pop(stream, None)) is not None:
+            writer.transport.abort()
 
     async def _open(self, order: OpenStream) -> None:
         try:
@@ -93,16 +112,17 @@ class Streams:
             reason = errno.errorcode.get(error.errno or 0, str(error))
             self._feed(StreamClosed(order.stream, reason))
             return
-        except (OverflowError, UnicodeError):  # a port above 65535, an invalid name
+        except (OverflowError, ValueError):  # a port above 65535, an invalid name
             self._feed(StreamClosed(order.stream, "EINVAL"))
             return
         await self._serve(order.stream, reader, writer, incoming=False)
 
     async def _accepted(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        if sum(stream % 2 for stream in self._writers) >= MAX_STREAMS:
-            writer.close()
-            return
+        if len(self._strangers) >= STRANGERS_MAX:
+            counts = Counter(self._strangers.values())
+            self._abort(max(self._strangers, key=lambda each: counts[self._strangers[each]]))
         stream, self._next = self._next, self._next + 2
+        self._strangers[stream] = _host_of(writer)
         await self._serve(stream, reader, writer, incoming=True)
 
     async def _serve(
@@ -114,14 +134,17 @@ class Streams:
         incoming: bool,
     ) -> None:
         self._writers[stream] = writer
-        peer = writer.get_extra_info("peername") or ("?",)
-        self._feed(StreamOpened(stream, str(peer[0]), incoming))
+        self._feed(StreamOpened(stream, _host_of(writer), incoming))
         reason, idle_s = "", FIRST_S if incoming else IDLE_S
         try:
-            while True:
+            for number in count(1):
                 async with asyncio.timeout(idle_s):
                     (length,) = HEADER.unpack(await reader.readexactly(HEADER.size))
-                    reserved = length if incoming and length > SMALL else 0
+                    is_stranger = incoming and stream not in self._known
+                    reserved = length if is_stranger and length > SMALL else 0
+                    if is_stranger and number > STRANGER_MESSAGES_MAX:
+                        reason = "EACCES"
+                        break
                     if length > self._message_max or self._incoming + reserved > INCOMING_MAX:
                         reason = "EMSGSIZE"
                         break
@@ -136,10 +159,16 @@ class Streams:
             pass
         except TimeoutError:
             reason = "ETIMEDOUT"
+            writer.transport.abort()
         except OSError as error:  # such as an unreachable host
             reason = errno.errorcode.get(error.errno or 0, "")
         finally:
-            self._writers.pop(stream, None)
+            for streams in (self._writers, self._strangers, self._known):
+                streams.pop(stream, None)
             writer.close()
             with contextlib.suppress(RuntimeError):
                 self._feed(StreamClosed(stream, reason))
+
+
+def _host_of(writer: asyncio.StreamWriter) -> str:
+    return str((writer.get_extra_info("peername") or ("?",))[0])

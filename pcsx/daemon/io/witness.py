@@ -19,7 +19,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any, Final
 
-from pcsx.daemon.effects import CloseStream, SendStream
+from pcsx.daemon.effects import CloseStream, SendStream, TrustStream
 from pcsx.daemon.events import StreamClosed, StreamData, StreamOpened
 from pcsx.daemon.io.state import StateDirectory, sync_directories, write_secret
 from pcsx.daemon.io.streams import Streams
@@ -214,7 +214,7 @@ class WitnessDaemon:
 
     def _perform(self, effect: HubEffect, streams: Streams) -> None:
         match effect:
-            case SendStream() | CloseStream():
+            case SendStream() | TrustStream() | CloseStream():
                 streams.perform(effect)
             case KeepSeat():
                 task = asyncio.get_running_loop().create_task(self._keep(effect))

@@ -435,7 +435,7 @@ class World:
                 self._spawn_task(self._keep_decision(effect))
             case Note(who, text, priority):
                 log(who, text, priority)
-            case out.OpenStream() | out.SendStream() | out.CloseStream():
+            case out.OpenStream() | out.SendStream() | out.TrustStream() | out.CloseStream():
                 self._streams.perform(effect)
             case out.StoreFounding() | out.Forget() | out.Disown() | out.Reopen():
                 self._spawn_task(self._store(effect))

@@ -17,6 +17,7 @@ from typing import Any
 from pcsx.daemon.effects import CloseStream, Effect, OpenStream, SendStream
 from pcsx.daemon.events import StreamClosed, StreamData, StreamOpened
 from pcsx.daemon.joining.port import Me
+from pcsx.json_input import json_object
 from pcsx.lean import dataclass
 from pcsx.ring.config import Address
 from pcsx.ring.transport.first_trust import Token, TrustChannel, TrustMethod
@@ -173,7 +174,7 @@ class Dialogue:
         if payload is None or not payload.startswith(b"{"):
             return DialogueStep(effects, payload=payload)
         try:
-            return DialogueStep(effects, message=json.loads(payload))
+            return DialogueStep(effects, message=json_object(payload))
         except ValueError:
             return self._end(effects, DialogueEnd.REFUSED, "its answer is invalid")
 

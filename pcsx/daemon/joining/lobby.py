@@ -16,12 +16,14 @@ from pcsx.daemon.effects import (
     SendStream,
     StoreFounding,
     StoreRemote,
+    TrustStream,
 )
 from pcsx.daemon.events import KeyRead, Stored, StreamClosed, StreamData, StreamOpened
 from pcsx.daemon.joining.dialogue import Credentials
 from pcsx.daemon.joining.port import AskSurvey, Compare, Ignite, Newcomer, Outcome, Returning
 from pcsx.daemon.joining.survey import survey_of
 from pcsx.daemon.remote.seat import RemoteSeat
+from pcsx.json_input import json_object, natural
 from pcsx.lean import dataclass
 from pcsx.ring.config import RingConfig
 from pcsx.ring.port import Note, Snapshot
@@ -66,6 +68,8 @@ class Lobby:
         self._store_tickets: dict[int, int] = {}
         self.tokens: Callable[[bytes, Now], bytes | None] = lambda _id, _now: None
         """Returns the shared key of the valid token with that id, if this node is a member."""
+        self.is_node: Callable[[bytes], bool] = lambda _key: False
+        """Returns whether a public key is that of a node of this node's cluster."""
         self.looks = False
         """Whether this machine is checked (`AskSurvey`) before a survey is answered."""
         self.accepting = False
@@ -117,7 +121,7 @@ class Lobby:
             if channel is not None and channel.open and channel.digits == code:
                 visitor.accepted = same
                 if same:
-                    return [*self.say(stream, {"accepted": True})]
+                    return [TrustStream(stream), *self.say(stream, {"accepted": True})]
                 return [*self.say(stream, {"error": "the codes differ"}), CloseStream(stream)]
         return []
 
@@ -138,6 +142,9 @@ class Lobby:
         self, stream: int, visitor: _Visitor, data: bytes, now: Now
     ) -> list[Effect | Outcome]:
         if visitor.channel is None:
+            if visitor.first or not data:  # it has not waited for the answer to its first message
+                del self._visitors[stream]
+                return [CloseStream(stream)]
             visitor.first = data
             if (id := token_id(data)) is not None:
                 return self._greet(stream, visitor, self.tokens(id, now))
@@ -150,11 +157,20 @@ class Lobby:
         effects: list[Effect | Outcome] = [SendStream(stream, each) for each in answers]
         if visitor.channel.failure:
             return [*effects, CloseStream(stream)]
-        if visitor.channel.open and payload is None and visitor.channel.way is TrustMethod.CODE:
-            effects.append(Compare(visitor.peer, visitor.channel.digits))
         if payload is not None:
             effects += self._asked(stream, visitor, payload, now)
+        elif visitor.channel.open and visitor.channel.way is TrustMethod.CODE:
+            effects.append(Compare(visitor.peer, visitor.channel.digits))
+        elif visitor.channel.open and self._is_known(visitor):
+            effects.append(TrustStream(stream))
         return effects
+
+    def _is_known(self, visitor: _Visitor) -> bool:
+        """Return whether the open channel of *visitor* proves more than that it has some key."""
+        assert visitor.channel is not None
+        if visitor.channel.way is TrustMethod.NODE:
+            return self.is_node(visitor.channel.peer_key)
+        return visitor.channel.way is not TrustMethod.CODE or visitor.accepted
 
     def _greet(self, stream: int, visitor: _Visitor, key: bytes | None) -> list[Effect | Outcome]:
         # A member does not read the bootstrap key. It only answers that it is a member.
@@ -174,10 +190,12 @@ class Lobby:
     ) -> list[Effect | Outcome]:
         assert visitor.channel is not None
         try:
-            message = json.loads(payload)
+            # The question of a stranger is not read: it gets the same answer whatever it asks.
+            message = json_object(payload) if self._is_known(visitor) else {"ask": ""}
             ask = message["ask"]
-        except (ValueError, KeyError, TypeError):
-            return [CloseStream(stream)]
+        except (ValueError, KeyError) as error:
+            refusal = self.say(stream, {"error": f"the question is invalid: {error}"})
+            return [*refusal, CloseStream(stream)]
         if visitor.channel.way is TrustMethod.NODE:
             cluster = (cluster_of(visitor.first) or b"").hex()
             return [Returning(stream, cluster, visitor.channel.peer_key, message, visitor.peer)]
@@ -219,7 +237,7 @@ class Lobby:
     def _adopt(self, stream: int, message: dict[str, Any]) -> list[Effect | Outcome]:
         try:
             config = RingConfig.from_bytes(bytes.fromhex(message["config"]))
-            me, psk = int(message["me"]), bytes.fromhex(message["psk"])
+            me, psk = natural(message["me"]), bytes.fromhex(message["psk"])
             state = bytes.fromhex(message["state"])
             mine = config.node(me)
             if mine.key != public_of(self._own.me.identity) or len(psk) != 32:

@@ -12,6 +12,7 @@ from typing import Any, Final
 
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.joining.dialogue import Credentials, Dialogue, StreamEvent
+from pcsx.json_input import json_object, natural
 from pcsx.lean import dataclass
 from pcsx.ring.config import RingConfig
 from pcsx.ring.port import FetchSnapshot, Snapshot
@@ -120,9 +121,9 @@ def of_spelled(payload: bytes) -> Snapshot:
     end = start + int.from_bytes(payload[len(_MARK) : start], "big")
     if not payload.startswith(_MARK) or end > len(payload):
         raise ValueError("no snapshot")
-    head = json.loads(payload[start:end])
+    head = json_object(payload[start:end])
     config = RingConfig.from_bytes(bytes.fromhex(head["config"]))
-    return Snapshot(int(head["index"]), int(head["term"]), config, payload[end:])
+    return Snapshot(natural(head["index"]), natural(head["term"]), config, payload[end:])
 
 
 def snapshot_of(plain: dict[str, Any]) -> Snapshot:
@@ -131,4 +132,5 @@ def snapshot_of(plain: dict[str, Any]) -> Snapshot:
     Raise ValueError, KeyError or TypeError if the object is invalid.
     """
     config = RingConfig.from_bytes(bytes.fromhex(plain["config"]))
-    return Snapshot(int(plain["index"]), int(plain["term"]), config, bytes.fromhex(plain["state"]))
+    index, term = natural(plain["index"]), natural(plain["term"])
+    return Snapshot(index, term, config, bytes.fromhex(plain["state"]))

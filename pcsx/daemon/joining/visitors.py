@@ -44,6 +44,7 @@ class Visitors:
         self._node = node
         self.lobby = Lobby(node.own, node.owners.numbers(self.take))
         self.lobby.tokens = self._token
+        self.lobby.is_node = self._is_node
         self.lobby.looks = node.is_the_machines
         self._tokens: dict[bytes, TokenMade] = {}
         """Tokens with which nodes began to join here. An interrupted node may use its again."""
@@ -165,6 +166,11 @@ class Visitors:
         return member.whole_state(lambda here, _now: self._say(stream, message | snapshot_as(here)))
 
     # --- nodes of the cluster ---------------------------------------------------------------------
+
+    def _is_node(self, key: bytes) -> bool:
+        """Return whether *key* is in the last configuration, also while its state is moved away."""
+        config = self._node.last_config or self._node.forgetting
+        return config is not None and any(node.key == key for node in config.nodes)
 
     def _returned(self, asks: port.Returning, now: Now) -> list[Effect]:
         """Answer a node that has authenticated with its own key."""

@@ -28,6 +28,7 @@ from pcsx.daemon.effects import (
     SendStream,
     Spawn,
     StoreRemote,
+    TrustStream,
 )
 from pcsx.daemon.executor.agent_metadata import MetadataReader
 from pcsx.daemon.executor.executor import (
@@ -48,6 +49,7 @@ from pcsx.daemon.remote.remote_containers import ContainerHost, RemoteContainers
 from pcsx.daemon.remote.seat import RemoteSeat
 from pcsx.daemon.remote.words import Claim, RemoteRules, claim_of, orders_of, unwrapped, wrapped
 from pcsx.errors import Failed, NoCluster, PcsxError
+from pcsx.json_input import json_object
 from pcsx.lean import dataclass
 from pcsx.ring.codec import Malformed
 from pcsx.ring.config import RingConfig
@@ -262,19 +264,21 @@ class RemoteNode:
         effects: list[Effect] = [SendStream(stream, each) for each in answers]
         if channel.failure or (channel.open and channel.way is not TrustMethod.NODE):
             return [*effects, CloseStream(stream)]
+        is_known = channel.open and any(
+            node.key == channel.peer_key for node in self.seat.config.nodes
+        )
         if payload is None:
-            return effects
+            return [*effects, TrustStream(stream)] if is_known else effects
+        if not is_known:
+            return self._say(stream, {"error": "this node does not know the caller's key"})
         try:
-            said = json.loads(payload)
-            return [*effects, *self._heard(stream, channel.peer_key, said, now)]
+            return [*effects, *self._heard(stream, json_object(payload), now)]
         except (ValueError, KeyError, TypeError, Malformed) as error:
             text = f"a message from {caller.peer} is invalid: {error!r}"
             return [*effects, Note("remote", text, Priority.WARNING), CloseStream(stream)]
 
-    def _heard(self, stream: int, key: bytes, said: dict[str, Any], now: Now) -> list[Effect]:
+    def _heard(self, stream: int, said: dict[str, Any], now: Now) -> list[Effect]:
         ask = said["ask"]
-        if all(node.key != key for node in self.seat.config.nodes):
-            return self._say(stream, {"error": "this node does not know the caller's key"})
         if "inside" in said:
             return self.inside.attend(stream, said, now)
         if name := self.inside.name_of(stream):

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from dataclasses import replace
 
+from pcsx.json_input import json_object, natural
 from pcsx.lean import dataclass
 from pcsx.ring.config import RingConfig
 
@@ -41,7 +42,8 @@ class RemoteSeat:
     @classmethod
     def from_bytes(cls, data: bytes) -> RemoteSeat:
         """Return the seat that `to_bytes` wrote; raise ValueError, KeyError or TypeError."""
-        plain = json.loads(data)
-        config = RingConfig.from_bytes(plain["config"].encode())
+        plain = json_object(data)
+        config = RingConfig.from_bytes(str(plain["config"]).encode())
         fencing = plain.get("fencing") is not False
-        return cls(str(plain["name"]), config, int(plain["index"]), int(plain["boot"]), fencing)
+        index, boot = natural(plain["index"]), natural(plain["boot"])
+        return cls(str(plain["name"]), config, index, boot, fencing)

@@ -14,8 +14,9 @@ from collections.abc import Callable, Mapping
 from dataclasses import field
 from typing import Any, Final
 
-from pcsx.daemon.effects import CloseStream, SendStream
+from pcsx.daemon.effects import CloseStream, SendStream, TrustStream
 from pcsx.daemon.events import StreamClosed, StreamData, StreamOpened
+from pcsx.json_input import json_object, natural
 from pcsx.lean import dataclass
 from pcsx.ring.codec import Malformed
 from pcsx.ring.config import RingConfig
@@ -60,7 +61,7 @@ class SeatKept:
 
 
 HubEvent = StreamOpened | StreamData | StreamClosed | SeatKept
-HubEffect = SendStream | CloseStream | KeepSeat | UseToken | Note
+HubEffect = SendStream | TrustStream | CloseStream | KeepSeat | UseToken | Note
 
 
 @dataclass(slots=True)
@@ -75,6 +76,7 @@ class _Guest:
     node: int = 0
     """The node's id in its cluster, once it has said that it stays connected."""
     life: int = 0
+    has_enrolled: bool = False
 
 
 @dataclass(slots=True)
@@ -134,11 +136,28 @@ class Hub:
         effects: list[HubEffect] = [SendStream(stream, each) for each in answers]
         if guest.channel.failure:
             return [*effects, *self._end(stream)]
+        refusal = self._refusal(guest) if guest.channel.open else ""
         if payload is None:
-            return effects
+            return (
+                [*effects, TrustStream(stream)] if guest.channel.open and not refusal else effects
+            )
+        if refusal:
+            return [*effects, *self._say(stream, {"error": refusal}), *self._end(stream)]
         if payload.startswith(b"{"):
             return [*effects, *self._asked(stream, guest, payload, now_ms)]
         return [*effects, *self._message(stream, guest, payload, now_ms)]
+
+    def _refusal(self, guest: _Guest) -> str:
+        """Return why the messages of *guest* are not read; empty if it is known here."""
+        assert guest.channel is not None
+        if guest.channel.way is TrustMethod.TOKEN:
+            return "a token enrolls only one cluster" if guest.has_enrolled else ""
+        table = self._tables.get(guest.named.hex())
+        if table is None:
+            return "this witness does not know that cluster"
+        if all(node.key != guest.channel.peer_key for node in table.witness.seat.config.nodes):
+            return "this witness does not know that node"
+        return ""
 
     def _greet(self, stream: int, guest: _Guest, first: bytes) -> list[HubEffect]:
         token, cluster = token_id(first), cluster_of(first)
@@ -166,7 +185,7 @@ class Hub:
     def _asked(self, stream: int, guest: _Guest, payload: bytes, now_ms: int) -> list[HubEffect]:
         assert guest.channel is not None
         try:
-            message = json.loads(payload)
+            message = json_object(payload)
             match message["ask"]:
                 case "enroll" if guest.channel.way is TrustMethod.TOKEN:
                     return self._enroll(stream, guest, message, now_ms)
@@ -184,17 +203,18 @@ class Hub:
         self, stream: int, guest: _Guest, message: dict[str, Any], now_ms: int
     ) -> list[HubEffect]:
         config = RingConfig.from_bytes(bytes.fromhex(message["config"]))
-        bytes.fromhex(config.cluster)
+        index = natural(message["index"])
         if all(node.key != guest.channel.peer_key for node in config.nodes):  # type: ignore[union-attr]
             return [*self._say(stream, {"error": "this node is not in that cluster"})]
         known = self._tables.get(config.cluster)
         if known is None:
             # A new seat: it has made no promise and given no vote.
             nonce = int.from_bytes(self._entropy(7), "big")
-            seat = Seat(nonce, config, int(message["index"]))
+            seat = Seat(nonce, config, index)
             self._tables[config.cluster] = known = _Table(Witness(seat, now_ms), seat)
         else:
-            known.witness.reseat(config, int(message["index"]))
+            known.witness.reseat(config, index)
+        guest.has_enrolled = True
         told = {"key": public_of(self._identity).hex(), "nonce": known.witness.seat.nonce}
         return [
             Note("witness", f"cluster {config.name} ({config.cluster}) is enrolled"),
@@ -204,23 +224,17 @@ class Hub:
 
     def _attend(self, stream: int, guest: _Guest, message: dict[str, Any]) -> list[HubEffect]:
         cluster = guest.named.hex()
-        table = self._tables.get(cluster)
+        seat = self._tables[cluster].witness.seat
         assert guest.channel is not None
-        fault, node = "", None
-        if table is None:
-            fault = "this witness does not know that cluster"
-        else:
-            config = table.witness.seat.config
-            node = next((n for n in config.nodes if n.key == guest.channel.peer_key), None)
-            if int(message["nonce"]) != table.witness.seat.nonce:
-                fault = "this witness has lost its state of that cluster: add it again"
-            elif int(message["lineage"]) != config.lineage:
-                fault = "this witness knows another lineage of that cluster"
-            elif node is None:
-                fault = "this witness does not know that node"
-        if fault or node is None:
+        node = next(each for each in seat.config.nodes if each.key == guest.channel.peer_key)
+        fault = ""
+        if natural(message["nonce"]) != seat.nonce:
+            fault = "this witness has lost its state of that cluster: add it again"
+        elif natural(message["lineage"]) != seat.config.lineage:
+            fault = "this witness knows another lineage of that cluster"
+        if fault:
             return [*self._say(stream, {"error": fault}), *self._end(stream)]
-        guest.cluster, guest.node, guest.life = cluster, node.id, int(message["boot"])
+        guest.cluster, guest.node, guest.life = cluster, node.id, natural(message["boot"])
         return list(self._say(stream, {"attending": node.id}))
 
     def _configure(self, guest: _Guest, message: dict[str, Any], now_ms: int) -> list[HubEffect]:
@@ -228,7 +242,7 @@ class Hub:
         table = self._tables[guest.cluster]
         if config.cluster != guest.cluster:
             return []
-        table.witness.configure(config, int(message["index"]))
+        table.witness.configure(config, natural(message["index"]))
         effects = self._settle(guest.cluster, [])
         keys = {node.key for node in table.witness.seat.config.nodes}
         for stream, each in list(self._guests.items()):

@@ -5,9 +5,15 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Awaitable, Callable
 
-from pcsx.daemon.effects import OpenStream, SendStream
+from pcsx.daemon.effects import OpenStream, SendStream, TrustStream
 from pcsx.daemon.events import StreamClosed, StreamData, StreamOpened
-from pcsx.daemon.io.streams import INCOMING_MAX, SMALL, Streams
+from pcsx.daemon.io.streams import (
+    INCOMING_MAX,
+    SMALL,
+    STRANGER_MESSAGES_MAX,
+    STRANGERS_MAX,
+    Streams,
+)
 from pcsx.protocol import HEADER
 
 Event = StreamOpened | StreamData | StreamClosed
@@ -79,5 +85,30 @@ def test_a_stream_that_this_node_opened_brings_large_messages():
         await server.until(lambda: any(isinstance(event, StreamData) for event in other))
         assert StreamData(2, data) in other
         await client.stop()
+
+    serve(act)
+
+
+def test_strangers_take_no_place_of_known_machines_or_of_other_addresses():
+    async def act(server: Server) -> None:
+        async def connect(source: str) -> asyncio.StreamWriter:
+            before = len(server.of(StreamOpened))
+            _, writer = await asyncio.open_connection(
+                "127.0.0.1", server.port, local_addr=(source, 0)
+            )
+            await server.until(lambda: len(server.of(StreamOpened)) > before)
+            return writer
+
+        known, other = await connect("127.0.0.9"), await connect("127.0.0.2")
+        server.streams.perform(TrustStream(1))
+        idle = [await connect("127.0.0.9") for _ in range(STRANGERS_MAX + 1)]
+        await server.until(lambda: len(server.of(StreamClosed)) == 2)
+        assert {event.stream for event in server.of(StreamClosed)} == {5, 7}
+        known.write(HEADER.pack(2 * INCOMING_MAX) + b"x" * 2 * INCOMING_MAX)
+        other.write(HEADER.pack(0) * 1000)
+        await server.until(lambda: StreamClosed(3, "EACCES") in server.events)
+        await server.until(lambda: len(server.of(StreamData)) == STRANGER_MESSAGES_MAX + 1)
+        for writer in (known, other, *idle):
+            writer.close()
 
     serve(act)

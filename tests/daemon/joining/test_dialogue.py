@@ -26,6 +26,7 @@ class Call:
     def __init__(self, answers: str = "n2") -> None:
         chance = Random(1)
         self.lobby = Lobby(Credentials(me(answers), chance.randbytes), count(2, 2))
+        self.lobby.is_node = lambda _key: True
         self.dialogue = Dialogue(
             count(2, 2), PLACES, Credentials(me("n1"), chance.randbytes).by_node_key(THREE.cluster),
             believes=public_of(identity("n2")).__eq__, question={"ask": "anything"},

@@ -118,6 +118,7 @@ class Call:
         chance = Random(1)
         self.recall = KeyRecovery(Credentials(me("n3"), chance.randbytes), count(2, 2))
         self.lobby = Lobby(Credentials(me(answers), chance.randbytes), count(2, 2))
+        self.lobby.is_node = lambda _key: True
         self.known, self.quorate, self.answers, self.former = known, quorate, answers, former
         self.got: list[Any] = []
         self.opened: list[OpenStream] = []

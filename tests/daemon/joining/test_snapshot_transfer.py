@@ -38,6 +38,7 @@ class Trip:
         entropy = Random(1).randbytes
         self.fetcher = SnapshotFetcher(Credentials(me(asks), entropy), count(2, 2))
         self.lobby = Lobby(Credentials(me(answers), entropy), count(2, 2))
+        self.lobby.is_node = lambda _key: True
         self.got: list[Fetched] = []
         self.closed = 0
         self.raw = True

@@ -27,6 +27,8 @@ class Street:
             f"192.0.2.{id}": Lobby(Credentials(me(name), chance.randbytes), count(2, 2))
             for id, name in enumerate(there, 2)
         }
+        for lobby in self.lobbies.values():
+            lobby.is_node = lambda _key: True
         self.at: dict[int, str] = {}
         self.started: list[str] = []
         self.told: list[dict[str, dict[str, Any]]] = []
