@@ -2,8 +2,8 @@
 
 The number of changes is limited, and dropped ones cannot be undone. A command can make several
 changes, as a restart does, which are undone together. An undo is a normal change: the inverse of
-the patch is merged into the present CIB, so later changes to other parts remain. The daemon stores
-the history on disk.
+the patch is merged into the present CIB, so later changes to other parts remain. Undo skips what
+agents and the cluster itself wrote. The daemon stores the history on disk.
 """
 
 from __future__ import annotations
@@ -12,9 +12,11 @@ from collections import deque
 from collections.abc import Iterable
 from typing import Final
 
+from pcsx.cib.authors import is_person
 from pcsx.cib.document import Cib, Version
 from pcsx.cib.patch import Patch, diff, rebase
 from pcsx.cib.replica import Change
+from pcsx.cib.undoing import rebased_around
 from pcsx.errors import Failed
 from pcsx.lean import dataclass
 
@@ -40,6 +42,11 @@ class Record:
     def patch(self) -> Patch:
         """Return the patch of the change."""
         return Patch.from_bytes(self.change.patch)
+
+    @property
+    def is_by_person(self) -> bool:
+        """Return whether a person made the change, and not an agent or the cluster itself."""
+        return is_person(self.change.client_id)
 
     @property
     def turns(self) -> tuple[str, str]:
@@ -134,9 +141,9 @@ class ChangeHistory:
         return diff(before, after)
 
     def to_undo(self, before: Record | None = None) -> Record:
-        """Return the newest change that is not undone. Raise `Failed` if there is none.
+        """Return the newest change of a person that is not undone.
 
-        With *before*, return one that is older than that change.
+        With *before*, return one that is older than that change. Raise `Failed` if there is none.
         """
         standing, _ = self._stacks()
         if before is not None:
@@ -164,6 +171,8 @@ class ChangeHistory:
         for record in self._records:
             word, name = record.turns
             meant = by_name.get(name)
+            if not (meant or record).is_by_person:
+                continue
             if word == "undo" and meant is not None:
                 if meant in standing:
                     standing.remove(meant)
@@ -183,7 +192,14 @@ class ChangeHistory:
 
         Raise `Failed` if it is unknown, and `Conflict` if later changes affect the same places.
         """
-        return rebase(present, self.find(name).patch.inverse())
+        record = self.find(name)
+        return self.turned(present, record, record.patch.inverse())
+
+    def turned(self, present: Cib, record: Record, patch: Patch) -> Cib:
+        """Return *present* after *patch*, which undoes or repeats *record*. Agents' writes stay."""
+        later = (each for each in self._records if each.change.version > record.change.version)
+        of_agents = (each.patch for each in later if not each.is_by_person)
+        return rebased_around(present, patch, of_agents)
 
     def redone(self, present: Cib, name: str) -> Cib:
         """Return *present* with the change *name* made again. Raise as `undone` does."""

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pcsx.cib.history import REMARK
-from pcsx.errors import Failed
+from pcsx.errors import Failed, Finding
 from pcsx.redact import redacted_command
 from pcsx.shell.core import args
 from pcsx.shell.core.words import Command
@@ -83,11 +83,11 @@ def history_of(run: Run) -> ChangeHistory:
 
 def turn(run: Run, words: list[str], *, back: bool) -> None:
     """Undo or redo the command that made the change *words*; by default the next one in turn."""
-    from pcsx.cib.patch import rebase
-
+    run.cib()
+    run.require_newest()  # a node that is behind would find another change as the last one
     history = history_of(run)
     if words:
-        record = history.of_command(history.find(words[0]))[-1]
+        record = history.of_command(_named(run, history, words[0]))[-1]
     else:
         record = history.to_undo() if back else history.to_redo()
     run.argv = ["undo" if back else "redo", record.name]  # the history must name the change
@@ -98,13 +98,25 @@ def turn(run: Run, words: list[str], *, back: bool) -> None:
         _turn_what_left_nothing(run, history, record, back=back)
         return
     effect = effect.inverse() if back else effect
-    changed = run.change(lambda present: rebase(present, effect), shape=True)
+    changed = run.change(lambda present: history.turned(present, record, effect), shape=True)
     verb = "Undid" if back else "Repeated"
     if not run.flag("dry-run"):
         told = f"{verb} {record.name}: {command}"
         run.note(
             told if changed else f"Nothing changed: the effect of {record.name} is gone already."
         )
+
+
+def _named(run: Run, history: ChangeHistory, word: str) -> Record:
+    """Return the change *word*; `last` is that of a person. Others need --force."""
+    if word == "last" and (own := [each for each in history.newest() if each.is_by_person]):
+        return own[0]
+    record = history.find(word)
+    if not record.is_by_person:
+        command = redacted_command(record.change.command)
+        text = f"change {record.name} was made by an agent or by the cluster itself: {command}"
+        run.judge([Finding.error("not-by-person", record.name, text, force="not-by-person")])
+    return record
 
 
 def _turn_what_left_nothing(

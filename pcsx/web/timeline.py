@@ -58,7 +58,7 @@ def _of_change(record: Record, trials: Mapping[str, int]) -> dict[str, Any]:
         "who": change.user + (f"@{change.origin}" if change.origin else ""),
         "text": redacted_command(change.command),
         "trial_until": trials.get(record.name, 0) * 1000,
-        "can_undo": True,
+        "can_undo": record.is_by_person,
     }
 
 

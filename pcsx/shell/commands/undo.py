@@ -11,6 +11,8 @@ command = changes_command(
     Later changes at other places stay. If a later change touches the same place, nothing is changed
     and the place is named. The history keeps both changes. Repeat the undone one by pcsx redo.
 
+    What an agent wrote, such as the state of a replica, is skipped and stays.
+
     \b
     Example: undo the last change
         pcsx undo

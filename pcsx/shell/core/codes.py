@@ -174,6 +174,8 @@ operation-alike: The resource has such an operation already; --force adds it wit
 or role.
 operation-exclusive: Two of the options exclude each other.
 no-such-operation: The resource does not have this operation.
+not-by-person: The change to undo or repeat was made by an agent, or by the cluster itself. An old \
+value may mislead the agent, for example about which replica has the newest data. --force does it.
 not-safe: With --safe, a change that would affect other resources is refused. The message lists \
 the effects.
 no-monitor: No monitor is enabled, so failures of the managed resource are not noticed.
