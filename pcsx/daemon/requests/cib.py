@@ -12,6 +12,7 @@ from pcsx.daemon.cluster.waiters import Waiter
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.events import Depicted
 from pcsx.daemon.requests.context import RequestContext
+from pcsx.daemon.requests.newest import unchanged, when_newest
 from pcsx.errors import Failed, NoQuorum, PcsxError
 from pcsx.protocol import (
     Changes,
@@ -23,7 +24,7 @@ from pcsx.protocol import (
     NextChange,
     WaitIdle,
 )
-from pcsx.ring.port import Proposed, Readable
+from pcsx.ring.port import Proposed
 from pcsx.values import Now
 
 SETTLE_MS = 150
@@ -88,13 +89,7 @@ def cib(context: RequestContext, request: GetCib, now: Now) -> list[Effect]:
         told: dict[str, object] = {"cib": context.readable(document).to_bytes().decode()}
         return context.ok(told if machine.log.caught_up else told | {"behind": True})
 
-    def passed(told: Readable, _: Now) -> list[Effect]:
-        if told.refusal or cluster_state.diverged:
-            text = told.refusal or "its own state does not match the log"
-            return list(context.fail(NoQuorum(f"the newest configuration is unknown: {text}")))
-        return list(answer())
-
-    return list(context.member.proposals.when_fresh(passed, now)) if request.fresh else answer()
+    return when_newest(context, lambda _: answer(), now) if request.fresh else answer()
 
 
 def commit(context: RequestContext, request: Commit, now: Now) -> list[Effect]:
@@ -119,7 +114,8 @@ def commit(context: RequestContext, request: Commit, now: Now) -> list[Effect]:
         )
         judged = replica.judge(proposal)
         if isinstance(judged, ChangeCommitted):
-            return context.ok(_told(judged.version, judged.digest, changed=judged.changed))
+            told = _told(judged.version, judged.digest, changed=judged.changed)
+            return context.ok(told) if judged.changed else unchanged(context, told, now)
         change: Change = judged
         until_s = 0
         if request.confirm_ms:

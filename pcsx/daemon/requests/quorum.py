@@ -12,6 +12,7 @@ from pcsx.daemon.cluster.quorum_words import explained, foreseen, require_quorum
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.requests import witness
 from pcsx.daemon.requests.context import RequestContext
+from pcsx.daemon.requests.newest import unchanged
 from pcsx.daemon.requests.reading import node_named
 from pcsx.errors import Finding, NoQuorum, Refused, Severity
 from pcsx.protocol import PROFILES, QuorumExpect, QuorumInfo, QuorumUnblock, QuorumUpdate
@@ -154,9 +155,11 @@ def _answered(
 ) -> Callable[[Proposed, Now], list[Effect]]:
     """Return the function that answers the client with the result of a proposal."""
 
-    def then(proposed: Proposed, _: Now) -> list[Effect]:
+    def then(proposed: Proposed, now: Now) -> list[Effect]:
         if proposed.refusal:
             return context.fail(NoQuorum(f"not changed: {proposed.refusal}"))
-        return context.ok({**answer, "changed": bool(proposed.index)})
+        if not proposed.index:
+            return unchanged(context, answer, now)
+        return context.ok({**answer, "changed": True})
 
     return then

@@ -11,6 +11,7 @@ from pcsx.daemon.cluster.ledger import TicketDecided
 from pcsx.daemon.cluster.member import Member
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.requests.context import RequestContext
+from pcsx.daemon.requests.newest import unchanged
 from pcsx.errors import NoQuorum, Refused
 from pcsx.protocol import TicketSet
 from pcsx.ring.port import Proposed
@@ -28,7 +29,7 @@ def change(context: RequestContext, request: TicketSet, now: Now) -> list[Effect
         wall_s = int(now.wall.timestamp())
         state = wish.applied(known, wall_s)
         if state == known:
-            return context.ok({"changed": False, "state": state})
+            return unchanged(context, {"state": state}, now)
 
         def then(proposed: Proposed, _: Now) -> list[Effect]:
             if not proposed.index:

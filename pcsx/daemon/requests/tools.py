@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from functools import partial
 from typing import Any
 
 from pcsx.cib import Cib
 from pcsx.cib.attributes import is_promotable, lasting_attributes
+from pcsx.cib.authors import AGENT, is_agent
 from pcsx.cib.patch import diff
 from pcsx.cib.status import placed
 from pcsx.daemon.cluster.answers import fencing_of
@@ -20,6 +22,7 @@ from pcsx.daemon.executor.running import running_on
 from pcsx.daemon.remote.registry import RemoteEntry
 from pcsx.daemon.requests.cib import commit
 from pcsx.daemon.requests.context import RequestContext
+from pcsx.daemon.requests.newest import when_newest
 from pcsx.daemon.tools.port import ERROR, NodeFacts, Running, ToolFacts, ToolResult
 from pcsx.daemon.tools.table import answer
 from pcsx.errors import PcsxError
@@ -29,13 +32,23 @@ from pcsx.ring.config import RingNode
 from pcsx.values import Now, parse_bool
 
 
-def tool(context: RequestContext, request: Tool, now: Now) -> list[Effect]:
-    """Make the requested changes, then answer with `status`, `stdout` and `stderr`."""
+def tool(
+    context: RequestContext, request: Tool, now: Now, *, is_newest: bool = False
+) -> list[Effect]:
+    """Make the requested changes, then answer with `status`, `stdout` and `stderr`.
+
+    A write that changes nothing is tried again on the newest configuration, so it needs quorum. An
+    agent's is not: agents repeat their writes, and a stop must not fail for the lack of quorum.
+    """
     member = context.member
     facts = replace(facts_of(member), wall=now.wall)
     if context.origin:  # a remote node, whose tools speak of that node
         facts = replace(facts, me=context.origin)
     said = answer(request.tool, request.words, dict(request.env), facts)
+    if said.cib is not None and said.cib == facts.cib:
+        if not (is_newest or is_agent(dict(request.env))):
+            return when_newest(context, partial(tool, context, request, is_newest=True), now)
+        said = replace(said, cib=None)
     # The call itself needs the right to read. Each change needs its own right.
     for wish in ([Cleanup()] if said.transient else []) + ([said.then] if said.then else []):
         context.node.requests.check(member, wish, context)
@@ -177,12 +190,13 @@ def _commit(context: RequestContext, request: Tool, said: ToolResult, now: Now) 
         return context.answer(_told(said), True)
 
     version = base.version
+    author = AGENT if is_agent(dict(request.env)) else "tool-"
     wish = Commit(
         base=(version.admin_epoch, version.epoch, version.num_updates),
         base_digest=base.digest,
         patch=diff(base, said.cib).to_bytes().decode(),
         command=" ".join(redacted_words((request.tool, *request.words))),
-        client=f"tool-{member.me}-{member.boot.counter}-{member.next_wish()}",
+        client=f"{author}{member.me}-{member.boot.counter}-{member.next_wish()}",
         seq=1,
     )
     return commit(context.followed_by(wish, answer), wish, now)

@@ -169,11 +169,11 @@ def _lasting(options: Options, name: str, node: NodeFacts, facts: ToolFacts) -> 
     if "update" in options:
         value = grown(options["update"], present.get(name, ""))
         if present.get(name) == value:
-            return ToolResult()
+            return ToolResult(cib=facts.cib)
         return ToolResult(cib=with_attribute(facts.cib, node.name, name, value, kind, block=block))
     if "delete" in options:
         if name not in present:
-            return ToolResult()
+            return ToolResult(cib=facts.cib)
         return ToolResult(cib=with_attribute(facts.cib, node.name, name, None, kind, block=block))
     return _shown(options, name, "nodes", present.get(name))
 
@@ -184,7 +184,7 @@ def _property(options: Options, name: str, facts: ToolFacts, section: str) -> To
     if "update" in options or "delete" in options:
         value = options.get("update")
         new = with_property(facts.cib, name, value, block, section)
-        return ToolResult(cib=None if present == value else new)
+        return ToolResult(cib=facts.cib if present == value else new)
     return _shown(options, name, section, present)
 
 

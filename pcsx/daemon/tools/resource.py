@@ -251,7 +251,7 @@ def _parameter(resource: str, kind: str, options: Options, facts: ToolFacts) -> 
     told = f"Performing {verb} of '{name}' on '{owner}', the parent of '{id}'\n"
     return ToolResult(
         stdout=told if owner != id and "quiet" not in options else "",
-        cib=None if present.get(name) == value else cib,
+        cib=facts.cib if present.get(name) == value else cib,
     )
 
 

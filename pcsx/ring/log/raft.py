@@ -47,6 +47,8 @@ from pcsx.ring.quorum import waits_for_all, weights
 from pcsx.ring.transport.frames import Boot, FeatureOffer
 from pcsx.values import Now, earlier
 
+_STANDS_STILL = "this node does not apply the log: its disk failed, or its state differs"
+
 
 @dataclass(frozen=True, slots=True)
 class LogStatus:
@@ -284,6 +286,7 @@ class Log(RaftState):
             text = "the disk failed: whether the change was committed is not known"
             self.out.emit(Proposed(ticket, 0, text))
         self.tickets.clear()
+        self.reads.refuse_all(_STANDS_STILL)
 
     def tick(self, now: Now) -> None:
         """Handle expired timers of this node's role, its read barriers and its proposals."""
@@ -318,6 +321,8 @@ class Log(RaftState):
     def read_barrier(self, ticket: int, now: Now) -> None:
         """Answer *ticket* once everything that is committed now is applied here."""
         match self.role:
+            case _ if self.out.failed or self.diverged:
+                self.out.emit(Readable(ticket, _STANDS_STILL))
             case Leading() as leading:
                 self._replication.read(leading, 0, ticket, now)
             case Following(leader) if leader:

@@ -85,6 +85,7 @@ def _is_gone(code: str) -> bool:
 
 
 def _leave(run: Run, findings: list[Finding]) -> None:
+    run.require_newest()
     run.changed = bool(run.changed)
     for finding in findings:
         run.note(f"Nothing to do: {finding.text}", code=finding.code, subject=finding.subject)

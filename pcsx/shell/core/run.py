@@ -17,7 +17,7 @@ from dataclasses import replace
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
-from pcsx.errors import Failed, Finding, NoCluster, PcsxError, Refused, Severity, clipped
+from pcsx.errors import Conflict, Failed, Finding, NoCluster, PcsxError, Refused, Severity, clipped
 from pcsx.redact import redacted, redacted_value, redacted_words
 from pcsx.shell.core.envelope import SCHEMA, begun, ended
 
@@ -41,9 +41,14 @@ class Source(Protocol):
     live: bool
     old_schema: str
     """The original schema if the file was written for Pacemaker 1 and converted on reading."""
+    doubt: str
+    """Why the configuration that was read last may be out of date; empty if it was the newest."""
 
     def cib(self) -> Cib:
-        """Return the configuration."""
+        """Return the configuration, even if it may be out of date."""
+
+    def newest(self) -> Cib:
+        """Return the configuration with all acknowledged changes, or raise `NoQuorum`."""
 
     def commit(
         self,
@@ -242,12 +247,18 @@ class Run:
         wait_s = self.wait_s
         if wait_s is not None and not self.is_live:
             raise Failed("Cannot use '-f' together with '--wait'")
+        is_unread = self._cib is None
         base = self.cib()
+        newest = self.source.newest() if self._doubt and not self.flag("dry-run") else base
+        if is_unread:
+            base = self._cib = newest
         new = edit(base)
         if new != base:
             from pcsx.shell.change_check import checked
 
             new = checked(self, base, new, shape=shape)
+        if new == base:
+            _require_same(base, newest)
         self.changed = bool(self.changed) or new != base
         if self._before is None:
             self._before = base
@@ -264,6 +275,30 @@ class Run:
                     f"{self.file} was written for {old}; it was converted to the present schema"
                 )
         return new != base
+
+    @property
+    def _doubt(self) -> str:
+        """Return why the configuration that this command has read may be out of date, or ""."""
+        return self.source.doubt if self._cib is not None else ""
+
+    def require_newest(self) -> None:
+        """Raise an error unless this command has read the cluster's newest configuration.
+
+        Only then is it true that there is nothing to change.
+        """
+        if self._doubt:
+            _require_same(self.cib(), self.source.newest())
+
+    def _checked_end(self, error: PcsxError | None) -> PcsxError | None:
+        """Return the error with which this command ends, if it has read an old configuration."""
+        if isinstance(error, Refused | Failed) and self._doubt:
+            self.warn(f"This node's configuration may be out of date; {self._doubt}")
+        if error is None and self.changed is False:
+            try:
+                self.require_newest()
+            except PcsxError as outdated:
+                return outdated
+        return error
 
     def change_without_wait(self, edit: Callable[[Cib], Cib]) -> bool:
         """Change the configuration by *edit* and commit it without waiting, even with `--wait`."""
@@ -417,6 +452,7 @@ class Run:
 
     def finish(self, error: PcsxError | None) -> int:
         """Print the remaining output, including *error*, and return the exit status."""
+        error = self._checked_end(error)
         self._end_line()
         status = self.exit_status if error is None else error.exit_status
         if isinstance(error, NoCluster):
@@ -483,6 +519,11 @@ class Run:
                 if finding.severity is Severity.WARNING
             ]
         return ended(whole, self._data, "\n".join(self._text))
+
+
+def _require_same(read: Cib, newest: Cib) -> None:
+    if read.version != newest.version:
+        raise Conflict(str(read.version), str(newest.version))
 
 
 def _is_idempotent() -> bool:

@@ -38,6 +38,7 @@ class FileSource:
 
     live = False
     old_schema = ""
+    doubt = ""
 
     def __init__(self, path: str) -> None:
         """Use the file *path*; it is read when it is first needed."""
@@ -52,6 +53,8 @@ class FileSource:
         if cib is not written:
             self.old_schema = written.tree.get("validate-with", "")
         return cib
+
+    newest = cib
 
     def written(self) -> Cib:
         """Return the configuration exactly as it is in the file."""

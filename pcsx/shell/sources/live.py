@@ -8,12 +8,13 @@ from collections.abc import Callable
 from typing import Any, Final
 
 from pcsx.cib import patch
+from pcsx.cib.authors import AGENT, is_agent
 from pcsx.cib.document import Cib, Version
 from pcsx.cib.replica import Change
 from pcsx.cib.status import bare
 from pcsx.client import Client
-from pcsx.errors import Failed, TimedOut
-from pcsx.protocol import Changes, Commit, GetCib, Request, WaitIdle
+from pcsx.errors import Failed, NoQuorum, TimedOut
+from pcsx.protocol import Changes, Commit, GetCib, QuorumInfo, Request, WaitIdle
 
 Progress = Callable[[dict[str, Any]], None]
 
@@ -21,6 +22,8 @@ Progress = Callable[[dict[str, Any]], None]
 LOOK_S: Final = 5.0
 """Interval in which a long wait checks for resources that fail repeatedly, in seconds."""
 FAILURES_MAX: Final = 3
+ELECTION_S: Final = 10.0
+"""Longest wait of a change for a leader while the votes are enough for one, in seconds."""
 
 
 def fail_counts(cib: Cib) -> dict[str, int]:
@@ -39,6 +42,7 @@ class LiveSource:
 
     live = True
     old_schema = ""
+    doubt = ""
 
     def __init__(
         self, timeout_s: float, progress: Progress | None = None, *, only_asks: bool = False
@@ -52,7 +56,7 @@ class LiveSource:
 
     def begin_command(self) -> None:
         """Start a new command: the cluster records each under its own client name."""
-        self._name = os.urandom(16).hex()
+        self._name = (AGENT if is_agent(os.environ) else "") + os.urandom(16).hex()
         self._seq = 0
 
     @property
@@ -63,8 +67,35 @@ class LiveSource:
         return self._client
 
     def cib(self) -> Cib:
-        """Return the cluster's configuration with its status section."""
-        return Cib.from_bytes(self.call(GetCib())["cib"].encode())
+        """Return the cluster's newest configuration with its status section.
+
+        If that is unknown here, return this node's copy, and set `doubt`.
+        """
+        try:
+            return self._read(fresh=True)
+        except NoQuorum as error:
+            self.doubt = str(error)
+        return self._read(fresh=False)
+
+    def newest(self) -> Cib:
+        """Return the newest configuration, or raise `NoQuorum`. Wait for an election to end."""
+        until = time.monotonic() + ELECTION_S
+        while True:
+            try:
+                return self._read(fresh=True)
+            except NoQuorum as error:
+                quorum = self.call(QuorumInfo())
+                has_votes = quorum["votes"] >= quorum["needed_votes"] and not quorum["blocked"]
+                if not has_votes or time.monotonic() > until:
+                    why = error if quorum["quorate"] else quorum["reason"]
+                    raise NoQuorum(f"nothing can be changed on this node: {why}") from None
+            time.sleep(0.1)
+
+    def _read(self, *, fresh: bool) -> Cib:
+        text = self.call(GetCib(fresh=fresh))["cib"]
+        if fresh:
+            self.doubt = ""
+        return Cib.from_bytes(text.encode())
 
     def commit(
         self,

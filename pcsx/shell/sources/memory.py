@@ -17,6 +17,7 @@ class MemorySource:
 
     live: bool = False
     old_schema = ""
+    doubt = ""
 
     def __init__(self, cib: Cib) -> None:
         """Start with *cib*."""
@@ -25,6 +26,8 @@ class MemorySource:
     def cib(self) -> Cib:
         """Return the present configuration."""
         return self._cib
+
+    newest = cib
 
     def commit(
         self,

@@ -273,9 +273,10 @@ def test_a_lasting_attribute_is_a_change_of_the_document():
 
 
 def test_what_is_so_already_is_no_change():
-    assert call("crm_attribute -l forever -n rack -v r1") == ToolResult()
-    assert call("crm_attribute -l forever -n other -D") == ToolResult()
-    assert call("crm_attribute -t crm_config -n no-quorum-policy -v freeze") == ToolResult()
+    same = ToolResult(cib=FACTS.cib)
+    assert call("crm_attribute -l forever -n rack -v r1") == same
+    assert call("crm_attribute -l forever -n other -D") == same
+    assert call("crm_attribute -t crm_config -n no-quorum-policy -v freeze") == same
 
 
 def test_a_property_can_have_a_block_of_its_own():

@@ -1,0 +1,37 @@
+"""Answers that are true only for the newest committed state, such as "nothing to change"."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from pcsx.daemon.effects import Effect
+from pcsx.daemon.requests.context import RequestContext
+from pcsx.errors import NoQuorum, PcsxError
+from pcsx.ring.port import Readable
+from pcsx.values import Now
+
+
+def when_newest(
+    context: RequestContext, then: Callable[[Now], list[Effect]], now: Now
+) -> list[Effect]:
+    """Call *then* once this node has applied all that is committed, or fail with `NoQuorum`."""
+    cluster_state = context.member.cluster_state
+
+    def passed(told: Readable, later: Now) -> list[Effect]:
+        if told.refusal or cluster_state.diverged:
+            text = told.refusal or "its own state does not match the log"
+            return context.fail(NoQuorum(f"the newest configuration is unknown: {text}"))
+        try:
+            return then(later)
+        except PcsxError as error:
+            return context.fail(error)
+
+    return list(context.member.proposals.when_fresh(passed, now))
+
+
+def unchanged(context: RequestContext, answer: dict[str, object], now: Now) -> list[Effect]:
+    """Send *answer* to a change without effect, once it is certain that this node still leads.
+
+    A leader that is cut off does not notice it at once, and its successor may have changed much.
+    """
+    return when_newest(context, lambda _: context.ok({**answer, "changed": False}), now)

@@ -1,0 +1,106 @@
+"""Only a node that knows the newest configuration answers that there is nothing to change."""
+
+from __future__ import annotations
+
+import pytest
+
+from pcsx.protocol import QuorumUpdate, TicketSet, Tool
+from tests.sim.chaos import RESOURCES
+from tests.sim.cluster import Cluster, set_property
+
+ON = ("--name", "maintenance-mode", "--update", "true")
+AGENT = (("OCF_RESOURCE_INSTANCE", "db"),)
+
+
+def in_maintenance() -> Cluster:
+    made = Cluster(3, 3, resources=RESOURCES, properties=(("maintenance-mode", "true"),))
+    made.boot()
+    made.until(made.at_rest, 40_000)
+    made.faults.fence_fails = 1.0
+    return made
+
+
+def leader_of(made: Cluster) -> int:
+    return made.machines[1].node.member.cluster_state.leader
+
+
+def answered(made: Cluster, id: int, request):
+    call = made.ask(id, request)
+    made.until(lambda: call.done, 30_000)
+    return call
+
+
+def succeeds(call) -> bool:
+    return call.ok is not None and not call.ok.get("status")
+
+
+@pytest.fixture(scope="module")
+def cut_off() -> Cluster:
+    made = in_maintenance()
+    made.partition((1, 2), (3,))
+    made.run(12_000)
+    return made
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "maintenance on",
+        "property set maintenance-mode=true",
+        "property set maintenance-mode=true --dry-run --exit-code",
+        "resource enable db",
+        "resource delete gone --idempotent",
+        "undo",
+    ],
+)
+def test_a_node_without_quorum_refuses_a_change_that_its_copy_has_already(cut_off, typed, line):
+    ran = typed(cut_off, 3, line)
+    assert ran.status == 7 and "Nothing" not in ran.err, ran.err
+
+
+def test_a_node_without_quorum_shows_its_copy_and_warns_where_that_lacks_something(cut_off, typed):
+    assert "maintenance-mode" in typed(cut_off, 3, "property config").out
+    ran = typed(cut_off, 3, "resource config gone")
+    assert ran.status == 1 and "may be out of date" in ran.err
+    assert typed(cut_off, 1, "maintenance on").status == 0
+
+
+def test_a_tool_needs_quorum_to_change_nothing_unless_an_agent_calls_it(cut_off):
+    assert not succeeds(answered(cut_off, 3, Tool("crm_attribute", ON)))
+    assert succeeds(answered(cut_off, 1, Tool("crm_attribute", ON)))
+    assert succeeds(answered(cut_off, 3, Tool("crm_attribute", ON, AGENT)))
+
+
+@pytest.mark.parametrize("by", ["shell", "tool"])
+def test_a_node_that_lags_makes_the_change_that_its_old_copy_has(typed, by):
+    made = in_maintenance()
+    leader = leader_of(made)
+    slow = next(id for id in made.machines if id != leader)
+    made.pause(slow, 300)
+    off = made.commit(leader, lambda tree: set_property(tree, "maintenance-mode", "false"))
+    made.until(lambda: off.done, 250, 1)
+    if by == "shell":
+        assert typed(made, slow, "maintenance on").status == 0
+    else:
+        assert succeeds(answered(made, slow, Tool("crm_attribute", ON)))
+    assert made.machines[leader].node.member.halting.is_maintenance
+
+
+def test_a_change_waits_for_an_election_even_if_it_changes_nothing(typed):
+    made = in_maintenance()
+    leader = leader_of(made)
+    made.power_off(leader)
+    assert typed(made, leader % 3 + 1, "maintenance on").status == 0
+
+
+def test_a_leader_whose_lease_is_over_does_not_answer_that_nothing_changed():
+    made = in_maintenance()
+    leader = leader_of(made)
+    made.partition((leader,), tuple(id for id in made.machines if id != leader))
+    log = made.machines[leader].node.member.machine.log
+    log.role.rounds.lease_until_ms = 0
+    wishes = (TicketSet("t", forgotten=True), QuorumUpdate((("votes.n1", "1"),)))
+    calls = [made.ask(leader, wish) for wish in wishes]
+    calls.append(made.commit(leader, lambda tree: None))
+    made.until(lambda: all(call.done for call in calls), 30_000)
+    assert [call.replies[-1]["error"]["code"] for call in calls] == ["no-quorum"] * 3
