@@ -10,7 +10,7 @@ import pytest
 
 from tests.live.cluster import PCSX, Cluster
 from tests.live.lab import Lab, Machine
-from tests.released.tree import unpack_released
+from tests.released.tree import RELEASED_VERSION, unpack_released
 
 pytestmark = pytest.mark.live
 
@@ -59,7 +59,7 @@ def test_all_get_the_same_messages(old: int, tmp_path: Path):
         talkers = []
         for machine in lab.machines:
             python = f"{cluster.before(machine)}{sys.executable}"
-            assert ("0.1.0" in machine.run(f"{python} -m pcsx --version").out) == (
+            assert (RELEASED_VERSION in machine.run(f"{python} -m pcsx --version").out) == (
                 machine.number == old
             )
             line = f"timeout 60 {python} - {machine.name} <{tmp_path}/talker.py"

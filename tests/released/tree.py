@@ -1,4 +1,4 @@
-"""The released version, from the repository's history."""
+"""The last release, from the repository's history."""
 
 from __future__ import annotations
 
@@ -7,7 +7,8 @@ from pathlib import Path
 
 import pytest
 
-RELEASED = "0d1a84d"
+RELEASED = "65e1a1e3"
+RELEASED_VERSION = "0.2.0"
 
 
 def unpack_released(place: Path) -> None:
