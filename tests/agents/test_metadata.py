@@ -14,6 +14,7 @@ from hypothesis import strategies as st
 from pcsx.agents import check_parameters, metadata_from_json, parse_metadata
 from pcsx.errors import Refused, Severity
 from pcsx.values import RoleName
+from tests.recorded import RECORDED
 
 OCF = parse_metadata(
     b"""
@@ -160,10 +161,9 @@ def test_findings_can_be_forced():
         assert finding.severity is not Severity.ERROR or finding.force
 
 
-AGENTS = Path(__file__).parents[2] / ".." / "shared" / "conformance" / "agents.json"
+AGENTS = RECORDED / "agents.json"
 
 
-@pytest.mark.skipif(not AGENTS.exists(), reason="the shared conformance data is not beside us")
 def test_a_file_of_agents_is_read_whole():
     known = json.loads(AGENTS.read_text())
     for name, said in known.items():

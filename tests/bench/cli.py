@@ -1,7 +1,7 @@
 """What commands cost, beside pcs and crm in the same run: `python -m tests.bench.cli [RUNS]`.
 
 On a file it needs no root. On running clusters (3 nodes, 23 resources, ours and the peers' side by
-side) it needs root and the shared lab. Ours is the package as it is once installed, as theirs are.
+side) it needs root and Pacemaker. Ours is the package as it is once installed, as theirs are.
 Medians, and ratios to the peer; commands take turns, so that both meet the same noise.
 """
 

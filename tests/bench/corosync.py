@@ -1,4 +1,4 @@
-"""Corosync alone in the shared lab's namespaces, and pcsx in its place, for programs of libcpg."""
+"""Corosync alone in the peers' lab, and pcsx in its place, for programs of libcpg."""
 
 from __future__ import annotations
 
@@ -13,9 +13,9 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
-from tests.bench.peers import lab_bench
 from tests.live.cluster import PCSX, Cluster
 from tests.live.lab import Lab, until
+from tests.peers import bench
 
 Enter = Callable[[list[str]], list[str]]
 """Makes a command one that runs inside of a node."""
@@ -27,9 +27,8 @@ FORMED_S = 120.0
 @contextmanager
 def ring(count: int, setting: str = "default") -> Iterator[Any]:
     """Give a ring of *count* nodes that has formed: Corosync without what runs on it."""
-    its = lab_bench()
-    with its.Lab(count, its.os.environ["LAB_NAME"]) as lab:
-        peer = its.Peer(lab, its.TUNING[setting])
+    with bench.Lab(count, bench.LAB_NAME) as lab:
+        peer = bench.Peer(lab, bench.TUNING[setting])
         peer.power_on()
         began = time.time()
         for node in lab.nodes:
@@ -86,11 +85,10 @@ def say(nodes: Sequence[Enter], seconds: float, size: int, window: int) -> list[
 
 def _wait_for_view(peer: Any, nodes: Any, since: float, count: int, within_s: float) -> float:
     """Return when the last of *nodes* wrote down that it is in a view of *count* members."""
-    its = lab_bench()
 
     def seen() -> Any:
         found = peer.logs(nodes, "corosync", since, rf"Members\[{count}\]")
-        return its.last_of_each(found, len(nodes))
+        return bench.last_of_each(found, len(nodes))
 
-    moment, _ = its.wait_for(seen, within_s, 0.1, f"Corosync in a view of {count}")
+    moment, _ = bench.wait_for(seen, within_s, 0.1, f"Corosync in a view of {count}")
     return float(moment)

@@ -3,7 +3,7 @@
     python -m tests.bench.executor [COUNT]      COUNT Dummies on 3 nodes, 200 if none is given
 
 Up to 500 they are probed and monitored every 60 s; more of them neither, as the peer's figures were
-taken. Needs root and the shared lab; without the peers' only our own figures are printed.
+taken. Needs root and Pacemaker; without the peers' only our own figures are printed.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Failover, formation and footprint beside the peers': `python -m tests.bench.failover [RUNS]`.
 
 Needs root. Real nodes in namespaces run a group with an address that is asked each 10 ms from
-outside; the node that has it loses power, or its cable. Where the shared lab is there, Corosync and
+outside; the node that has it loses power, or its cable. Where they are installed, Corosync and
 Pacemaker do the same in the same run, one after the other; what idles stands side by side.
 """
 
@@ -114,7 +114,7 @@ def _place(made: Cluster, *, at_dc: bool) -> None:
 
 
 def _theirs(count: int, setting: str, runs: int) -> dict[str, list[float]]:
-    """Return the same of theirs, as far as the shared lab measures it."""
+    """Return the same of theirs, as far as the peers' lab measures it."""
     formed = measured("formation", f"{count}", "1", setting)
     other = measured("failover", f"{count}", f"{runs}", setting, "other")
     dc = measured("failover", f"{count}", f"{runs}", setting, "dc")

@@ -17,9 +17,10 @@ from pathlib import Path
 from typing import Any, Final
 
 from tests.bench.figures import Row, compared
-from tests.bench.peers import absent, lab_bench
+from tests.bench.peers import absent
 from tests.live.cluster import SERVICE, Cluster
 from tests.live.lab import Lab, until
+from tests.peers import bench
 
 AGENT: Final = Path(__file__).with_name("fence_bmc.py")
 WELL_S: Final = 60
@@ -101,11 +102,10 @@ def _ours(case: Case) -> float:
 
 
 def _theirs(case: Case) -> float:
-    bench = lab_bench()
     import peer_pacemaker  # type: ignore[import-not-found]  # beside the bench
 
     boot = peer_pacemaker.BOOT
-    lab = bench.Lab(3, os.environ["LAB_NAME"]).__enter__()
+    lab = bench.Lab(3, bench.LAB_NAME).__enter__()
     try:
         agents = _directory(Path(lab.dir) / "agents")
         shutil.copy(AGENT, agents / "fence_bmc")

@@ -3,7 +3,7 @@
     python -m tests.bench.scheduler [--size NODESxRESOURCES]… [--runs N] [--ours-only]
 
 User CPU and peak memory of whole processes, `pcsx simulate -R -Q` and `crm_simulate -R -Q`, on
-the files of `generate_cib.py` in the shared folder beside the checkout. Runs of small files take
+the files of `generate_cib.py`. Runs of small files take
 turns so that both meet the same noise, and the middle one of each counts: the fastest one of a
 process of a fifth of a second is luck. Large files take the peer minutes: they are measured once.
 The byte code is compiled first, as an installed program has it.
@@ -28,7 +28,7 @@ from tabulate import tabulate
 
 import pcsx
 
-GENERATOR: Final = Path(__file__).parents[2] / ".." / "shared" / "conformance" / "generate_cib.py"
+GENERATOR: Final = Path(__file__).with_name("generate_cib.py")
 OURS: Final = str(Path(sys.executable).with_name("pcsx"))
 SIZES: Final = ("5x100", "16x500", "32x1000", "32x5000")
 VARIANTS: Final = ("empty", "stable", "failed")
@@ -131,8 +131,6 @@ def main() -> None:
     parser.add_argument("--runs", type=int, default=9, help="runs of each small file")
     parser.add_argument("--ours-only", action="store_true", help="leave the peer out")
     options = parser.parse_args()
-    if not GENERATOR.exists():
-        raise SystemExit("the generator of documents is not beside this checkout")
     peer = None if options.ours_only else shutil.which("crm_simulate")
     os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
     compileall.compile_dir(Path(pcsx.__file__).parent, quiet=2)

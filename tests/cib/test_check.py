@@ -1,17 +1,14 @@
 """Checks: everything wrong is said at once, and nothing is said of a sound document."""
 
-from pathlib import Path
-
 import pytest
 from hypothesis import HealthCheck, given, settings
 
 from pcsx.cib import Cib
 from pcsx.cib.check import ACROSS, INSIDE, _Index, _Known, _Section, check, new_findings
 from pcsx.errors import Finding, Severity
+from tests.outside import SCHEDULER_CASES, needs_scheduler_cases
 
 from .strategies import cibs
-
-SHARED = Path(__file__).parents[2] / ".." / "shared" / "conformance" / "scheduler" / "xml"
 
 
 def cib(inside: str, fencing: str = "false") -> Cib:
@@ -214,11 +211,11 @@ def test_pieces_are_known_again_in_the_next_document_and_forgotten_after_two() -
     assert known.of([one])[0] is not first[0]
 
 
-@pytest.mark.skipif(not SHARED.is_dir(), reason="the shared scheduler cases are not here")
+@needs_scheduler_cases
 def test_documents_of_the_field_have_few_errors() -> None:
     odd = {
         file.name
-        for file in sorted(SHARED.glob("*.xml"))
+        for file in sorted(SCHEDULER_CASES.glob("xml/*.xml"))
         if any(
             finding.severity is Severity.ERROR and not finding.force
             for finding in check(Cib.from_bytes(file.read_bytes()))

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import dataclasses
 import pickle
-from pathlib import Path
 
 import pytest
 from lxml import etree
@@ -20,8 +19,8 @@ from pcsx.cib.objects import (
     PrimitiveDefinition,
     XmlObject,
 )
+from tests.outside import SCHEDULER_CASES, needs_scheduler_cases
 
-CASES = Path(__file__).parents[2] / ".." / "shared" / "conformance" / "scheduler" / "xml"
 Canon = tuple[str, tuple[tuple[str, str], ...], tuple[object, ...]]
 
 PRIMITIVE = """
@@ -105,9 +104,9 @@ def test_the_document_finds_elements_anywhere_by_id() -> None:
     assert Document(cib).find(LocationConstraint, "m") is None
 
 
-@pytest.mark.skipif(not CASES.exists(), reason="the golden cases are not beside the checkout")
+@needs_scheduler_cases
 def test_no_golden_document_loses_anything() -> None:
-    for path in sorted(CASES.glob("*.xml"))[::8]:
+    for path in sorted(SCHEDULER_CASES.glob("xml/*.xml"))[::8]:
         document = Document(Cib.from_bytes(path.read_bytes()))
         objects: list[XmlObject] = [
             *document.crm_config, *document.nodes, *document.resources, *document.constraints,

@@ -8,7 +8,7 @@ import pytest
 
 from pcsx.cib import Cib
 from pcsx.cib.takeover import FAULT, IDLE, KEPT, RENAMED, UNSUPPORTED, take_over, with_members
-from tests.pe.grade import CASES
+from tests.outside import SCHEDULER_CASES, needs_scheduler_cases
 
 OLD = b"""<cib crm_feature_set="3.0.5" validate-with="pacemaker-1.2"><configuration>
 <crm_config><cluster_property_set id="o"><nvpair id="o1" name="default-resource-stickiness"
@@ -53,9 +53,9 @@ def test_members_keep_their_ids_and_strangers_are_told() -> None:
     assert [row.what for row in rows] == ["node gone"]
 
 
-@pytest.mark.skipif(not CASES.exists(), reason="the golden cases are not beside the checkout")
+@needs_scheduler_cases
 def test_of_the_field_s_documents_no_id_and_no_value_is_lost() -> None:
-    for path in sorted((CASES / "xml").glob("*.xml"))[::12]:
+    for path in sorted((SCHEDULER_CASES / "xml").glob("*.xml"))[::12]:
         old = Cib.from_bytes(path.read_bytes())
         new, rows = take_over(old)
         told = " ".join(f"{row.what} {row.why}" for row in rows)

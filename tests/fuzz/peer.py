@@ -22,7 +22,8 @@ from lxml import etree
 from pcsx.cib.document import Cib
 from pcsx.pe.emit import graph_xml
 from pcsx.pe.transcript import ReplayPlan, play
-from tests.pe.grade import GRADER, GRADES, moment_for
+from tests.pe import compare
+from tests.pe.grade import GRADES, moment_for
 
 OLDER_OPTIONS: Final = {
     "fencing-enabled": "stonith-enabled",
@@ -73,7 +74,6 @@ class Answer:
 
 def theirs(tree: etree._Element, args: tuple[str, ...] = ()) -> Answer | None:
     """Return 2.1.5's answer; None where it refuses the document."""
-    assert GRADER is not None
     with tempfile.TemporaryDirectory() as place:
         file, graph = Path(place) / "cib.xml", Path(place) / "graph.xml"
         file.write_bytes(etree.tostring(as_2_1(tree)))
@@ -137,17 +137,16 @@ def _alike(lines: list[str]) -> list[str]:
 
 
 def _forms(graph: str, text: str) -> dict[str, list[str]]:
-    assert GRADER is not None
     before, rest = re.split(r"\n(?:Assignment|Allocation) Scores:\n", text, maxsplit=1)
     scores, _, after = rest.partition("\nTransition Summary:\n")
     lines = (line.removeprefix("  * ") for line in scores.splitlines())
     scores = "\n".join(line for line in lines if not line.startswith("Only 'private'"))
     summary = f"{before}\nTransition Summary:\n{after}"
     return {
-        "transition": GRADER.Transition(graph).lines(),
-        "summary": _alike(GRADER.normal_summary(summary)),
+        "transition": compare.Transition(graph).lines(),
+        "summary": _alike(compare.normal_summary(summary)),
         "scores": sorted(
-            line for line in _alike(GRADER.normal_scores(scores)) if not _INSTANCE.match(line)
+            line for line in _alike(compare.normal_scores(scores)) if not _INSTANCE.match(line)
         ),
     }
 

@@ -27,8 +27,9 @@ from pcsx.cib.document import Cib
 from tests.fuzz import peer
 from tests.fuzz.clusters import rich_cluster
 from tests.fuzz.mutations import mutated
+from tests.outside import SCHEDULER_CASES
 from tests.pe import small
-from tests.pe.grade import CASES, GRADER, GRADES, cases
+from tests.pe.grade import GRADES, cases
 
 _SCORES = ("INFINITY", "INFINITY", "100", "-100", "-INFINITY")
 
@@ -136,7 +137,7 @@ def golden(count: int, seed: int) -> Iterator[Case]:
     for number in range(seed, seed + count):
         case = rng.choice(chosen)
         name, args = case["name"], tuple(case["args"])
-        tree = etree.parse(str(CASES / "xml" / f"{name}.xml")).getroot()
+        tree = etree.parse(str(SCHEDULER_CASES / "xml" / f"{name}.xml")).getroot()
         if name not in agreed:
             agreed[name] = not peer.differences(tree, args)
         changed, told = mutated(tree, number)
@@ -168,7 +169,7 @@ def main() -> None:
     parser.add_argument("--golden", action="store_true", help="change golden cases instead")
     parser.add_argument("--grade", action="append", choices=GRADES, help="compare only this")
     given = parser.parse_args()
-    if shutil.which("crm_simulate") is None or GRADER is None:
+    if shutil.which("crm_simulate") is None or not SCHEDULER_CASES.exists():
         raise SystemExit("crm_simulate, or the grader beside this checkout, is missing")
     grades, found, seen = tuple(given.grade or GRADES), 0, 0
     source = golden if given.golden else generated

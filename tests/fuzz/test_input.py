@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import resource
-from pathlib import Path
 from random import Random
 
 import pytest
@@ -14,12 +13,12 @@ from pcsx.errors import PcsxError, Refused
 from pcsx.shell.crm import Workspace, read, show
 from tests.fuzz.language import Language
 from tests.fuzz.words import Words
+from tests.outside import SCHEDULER_CASES, needs_scheduler_cases
 from tests.shell.commands.conftest import shell
 from tests.shell.support import Shell
 
 __all__ = ["shell"]
 INTERNAL_ERROR = 70
-SHARED = Path(__file__).parents[2] / ".." / "shared" / "conformance"
 
 NODES = b"""<cib><configuration><nodes><node id="1" uname="node1"/><node id="2" uname="node2"/>
 <node id="3" uname="node3"/></nodes></configuration></cib>"""
@@ -101,12 +100,10 @@ def test_what_random_texts_define_is_printed_and_reads_the_same(seed: int) -> No
         assert sections[0][tag].same(section), text
 
 
+@needs_scheduler_cases
 def test_what_is_printed_reads_back_into_the_same_document() -> None:
     """Every document that the field's tests have, whole."""
-    folder = SHARED / "scheduler" / "xml"
-    if not folder.is_dir():
-        pytest.skip("the shared scheduler cases are not here")
-    for path in sorted(folder.glob("*.xml"))[::25]:
+    for path in sorted(SCHEDULER_CASES.glob("xml/*.xml"))[::25]:
         root = unseal(Cib.from_bytes(path.read_bytes()))
         again = Workspace(unseal(Cib.from_bytes(b"<cib><configuration/></cib>")))
         again.define(read(show(root)), replace=True)

@@ -11,8 +11,9 @@ from pathlib import Path
 from typing import Final
 
 from tests.live.lab import Machine
+from tests.rigs import RIGS
 
-RIG: Final = Path(__file__).parents[3] / "shared/rigs/systemd/sdnode.sh"
+RIG: Final = RIGS / "systemd/sdnode.sh"
 UNIT: Final = f"""[Unit]
 Description=Cluster daemon
 [Service]
@@ -31,7 +32,7 @@ StandardError=append:/rig/daemon.log
 
 def is_there() -> bool:
     """Return whether such machines can be made here."""
-    return RIG.exists() and Path("/lib/systemd/systemd").exists()
+    return Path("/lib/systemd/systemd").exists()
 
 
 class SystemdMachine(Machine):

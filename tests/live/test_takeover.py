@@ -14,7 +14,7 @@ from tests.live.pacemaker import Pacemaker
 
 pytestmark = [
     pytest.mark.live,
-    pytest.mark.skipif(not systemd.is_there(), reason="no systemd, or no rig that boots it"),
+    pytest.mark.skipif(not systemd.is_there(), reason="needs systemd"),
 ]
 
 RESOURCES = f"""<resources>

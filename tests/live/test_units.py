@@ -14,13 +14,13 @@ from typing import Any
 import pytest
 
 from tests.live.lab import until
+from tests.rigs import RIGS
 
 CONTRIB = Path(__file__).parents[2] / "contrib"
-NODE = Path(__file__).parents[3] / "shared/rigs/systemd/sdnode.sh"
+NODE = RIGS / "systemd/sdnode.sh"
 
 pytestmark = [
     pytest.mark.live,
-    pytest.mark.skipif(not NODE.exists(), reason="needs the rig of real systemd nodes"),
 ]
 
 UNITS = {

@@ -23,6 +23,7 @@ from pcsx.daemon.io import watchdog
 from tests.live.cluster import SERVICE, Cluster
 from tests.live.lab import Lab, Machine, until
 from tests.live.test_daemon import brain_of
+from tests.rigs import RIGS
 
 pytestmark = pytest.mark.live
 
@@ -124,7 +125,7 @@ def test_a_daemon_that_is_back_in_time_or_leaves_in_good_order_ends_no_machine(
     assert leaver.is_on and not any(dog.bitten for dog in dogs.values())
 
 
-EMULATOR = Path(__file__).parents[3] / "shared/rigs/watchdog/wd-vm.sh"
+EMULATOR = RIGS / "watchdog/wd-vm.sh"
 NEEDED = ("qemu-system-x86_64", "busybox", "cpio")
 MISSING = [name for name in NEEDED if shutil.which(name) is None]
 MISSING += [name for name in ("KERNEL", "MODULES") if name not in os.environ]
@@ -183,7 +184,6 @@ def _with_python(root: Path) -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.skipif(not EMULATOR.exists(), reason="the rig of an emulated machine is not here")
 @pytest.mark.skipif(bool(MISSING), reason=f"for an emulated machine, set or install: {MISSING}")
 def test_a_kernels_watchdog_is_timed_petted_disarmed_and_bites_when_its_holder_ends(
     tmp_path: Path, figure: Callable[..., None]

@@ -8,11 +8,10 @@ from pathlib import Path
 
 import pytest
 
-STORED = Path(__file__).parents[3] / "shared/stored"
+STORED = Path(__file__).parents[1] / "stored"
 FORMATS = sorted(file.name.split(".")[0] for file in STORED.glob("format-*.tar.xz"))
 
 
-@pytest.mark.skipif(not FORMATS, reason="needs ../shared/stored")
 @pytest.mark.parametrize("stored", FORMATS)
 def test_stored_format_opens_whole(stored: str):
     opened = subprocess.run(

@@ -15,7 +15,7 @@ import subprocess
 import time
 from pathlib import Path
 
-RIG = Path(__file__).parents[3] / "shared/rigs/machines/machines.py"
+RIG = Path(__file__).parents[1] / "rigs/machines/machines.py"
 CGROUPS = """
 mount --make-rprivate / && mount -t cgroup2 cgroup2 "$home/groups" || exit
 find "$home/groups/$group" -depth -type d -exec rmdir {} + 2>/dev/null

@@ -20,8 +20,9 @@ from typing import Any, Final
 
 from tests.machines.bare import NAME, PLACE, BareCluster
 from tests.machines.rig import Machines, missing, until
+from tests.recorded import RECORDED
 
-CASES: Final = Path(__file__).parents[3] / "shared/conformance/corosync-api"
+CASES: Final = RECORDED / "corosync-api"
 SIZES: Final = {"one": 1, "two": 2, "three": 3}
 ONE: Final = Path(__file__).with_name("corosync_one.txt")
 _END: Final = "----end-of-a-command"

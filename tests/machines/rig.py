@@ -7,7 +7,7 @@
 
 Machines n1 to nN have the addresses 10.77.0.1 to 10.77.0.N and the BMCs 10.77.0.101 and on. Each
 has its own copy-on-write layer over one image, which outlives its power. `/host` in a machine is
-the directory `folder(NODE)` outside. Needs root and the rigs beside the checkout.
+the directory `folder(NODE)` outside. Needs root.
 
 `Machines(3, "mine", bare=True)` start in a few seconds, without systemd, over this machine's own
 root, read-only: this checkout runs in them as it is (`.venv/bin/pcsx`), and they share the disk
@@ -36,7 +36,8 @@ from pathlib import Path
 from types import TracebackType
 from typing import Final
 
-RIGS: Final = Path(__file__).parents[3] / "shared/rigs"
+from tests.rigs import RIGS
+
 RIG: Final = RIGS / "machines/machines.py"
 LIGHT_RIG: Final = Path(__file__).with_name("containers.py")
 BMCS: Final = RIGS / "ipmi/bmc-rig.sh"
@@ -87,8 +88,6 @@ esac
 
 def missing() -> str:
     """Return why machines cannot be made here, or nothing."""
-    if not RIG.exists():
-        return f"needs the rig {RIG}"
     if os.geteuid() != 0:
         return "needs root: sudo make test-machines"
     path = f"{os.environ.get('PATH', '')}:/usr/sbin:/sbin"

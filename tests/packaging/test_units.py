@@ -11,8 +11,10 @@ from pathlib import Path
 
 import pytest
 
+from tests.rigs import RIGS
+
 ROOT = Path(__file__).parents[2]
-RIG = ROOT.parent / "shared/rigs/systemd/sdnode.sh"
+RIG = RIGS / "systemd/sdnode.sh"
 PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 STATE = "/run/pcsx/agents/dummy-svc.state"
 RUNS = '"running": 1'
@@ -31,7 +33,6 @@ NEEDS = "[Unit]\nRequires=storage.service\n"
 pytestmark = [
     pytest.mark.live,
     pytest.mark.slow,
-    pytest.mark.skipif(not RIG.exists(), reason="needs the rig of real systemd nodes"),
 ]
 
 

@@ -3,16 +3,14 @@
     python -m tests.pe.grade [--folder NAME] [--group TEXT] [--case NAME]… [--diff]
                              [--write-baseline]
 
-The comparison is the grader's own, imported from the shared folder beside the checkout. Without
-options it prints the counts and the failures by feature group, and what passed in
-`baseline.json` and does not now.
+`compare.py` has the comparison. Without options this prints the counts and the failures by feature
+group, and the cases that passed in `baseline.json` and fail now.
 """
 
 from __future__ import annotations
 
 import argparse
 import difflib
-import importlib.util
 import json
 import os
 import sys
@@ -24,17 +22,17 @@ from concurrent.futures import ProcessPoolExecutor
 from datetime import UTC, datetime
 from multiprocessing import get_context
 from pathlib import Path
-from types import ModuleType
 from typing import Any, Final
 
 from pcsx.cib.document import Cib
 from pcsx.cib.evaluate import moment_of
 from pcsx.pe.emit import graph_xml
 from pcsx.pe.transcript import Played, ReplayPlan, play
+from tests.outside import SCHEDULER_CASES
+from tests.pe import compare
+from tests.recorded import RECORDED
 
-SHARED: Final = Path(__file__).parents[2] / ".." / "shared" / "conformance"
-CASES: Final = SHARED / "scheduler"
-FOLDERS: Final = ("scheduler", "scheduler-more")
+FOLDERS: Final = {"scheduler": SCHEDULER_CASES, "scheduler-more": RECORDED / "scheduler-more"}
 BASELINE: Final = Path(__file__).parent / "baseline.json"
 GRADES: Final = ("transition", "summary", "scores")
 _NO_SCHEMA: Final = (
@@ -43,27 +41,13 @@ _NO_SCHEMA: Final = (
 )
 
 
-def grader() -> ModuleType:
-    """Return the grader of the shared folder."""
-    spec = importlib.util.spec_from_file_location(
-        "scheduler_conformance", SHARED / "scheduler_conformance.py"
-    )
-    assert spec is not None and spec.loader is not None
-    module = importlib.util.module_from_spec(spec)
-    spec.loader.exec_module(module)
-    return module
-
-
-GRADER: Final = grader() if SHARED.exists() else None
-
-
 def cases(*folders: str) -> list[dict[str, Any]]:
     """Return the cases of *folders*, each with its folder."""
     return [
         {**case, "folder": folder}
         for folder in folders or ("scheduler",)
-        if (SHARED / folder).exists()
-        for case in json.loads((SHARED / folder / "cases.json").read_text(encoding="utf-8"))
+        if FOLDERS[folder].exists()
+        for case in json.loads((FOLDERS[folder] / "cases.json").read_text(encoding="utf-8"))
     ]
 
 
@@ -92,7 +76,7 @@ def _plan(cib: Cib, args: list[str], *, scores: bool) -> ReplayPlan:
 
 def outputs(case: dict[str, Any]) -> dict[str, str]:
     """Return what the engine says to *case*, by grade; a fault of ours is its traceback."""
-    cib = Cib.from_bytes((SHARED / case["folder"] / "xml" / f"{case['name']}.xml").read_bytes())
+    cib = Cib.from_bytes((FOLDERS[case["folder"]] / "xml" / f"{case['name']}.xml").read_bytes())
     try:
         whole: Played = play(cib, _plan(cib, case["args"], scores=False))
         scores: Played = play(cib, _plan(cib, case["args"], scores=True))
@@ -108,21 +92,20 @@ def outputs(case: dict[str, Any]) -> dict[str, str]:
 
 def forms(grade: str, case: dict[str, Any], text: str) -> tuple[list[str], list[str]]:
     """Return the expected and the given as comparable lines."""
-    assert GRADER is not None
     folder = "exp" if grade == "transition" else grade
-    path = SHARED / case["folder"] / folder / f"{case['name']}.{folder}"
+    path = FOLDERS[case["folder"]] / folder / f"{case['name']}.{folder}"
     expected = path.read_text(encoding="utf-8")
     if grade == "transition":
         sides = []
         for side in (expected, text):
             try:
-                sides.append(GRADER.Transition(side).lines())
+                sides.append(compare.Transition(side).lines())
             except Exception:
                 sides.append(side.splitlines())
         return sides[0], sides[1]
     if grade == "summary":
-        return GRADER.normal_summary(expected), GRADER.normal_summary(text)
-    return GRADER.normal_scores(expected), GRADER.normal_scores(text)
+        return compare.normal_summary(expected), compare.normal_summary(text)
+    return compare.normal_scores(expected), compare.normal_scores(text)
 
 
 def judge(case: dict[str, Any]) -> tuple[str, list[str], str]:

@@ -1,30 +1,21 @@
-"""Graph XML read back into a `Transition`, for tests; and where the stored cases are."""
+"""Graph XML read back into a `Transition`, for tests."""
 
 from __future__ import annotations
 
 import xml.etree.ElementTree as ET
-from pathlib import Path
-
-import pytest
 
 from pcsx.pe.transition import ActionKind, GraphAction, Transition
-
-SHARED = Path(__file__).resolve().parents[2] / ".." / "shared"
-CASES = SHARED / "conformance" / "scheduler"
-
-needs_cases = pytest.mark.skipif(
-    not CASES.is_dir(), reason="the stored scheduler cases (../shared) are not beside the checkout"
-)
+from tests.outside import SCHEDULER_CASES
 
 
 def case_names() -> list[str]:
     """Return the names of the stored cases, or none where they are absent."""
-    return sorted(path.stem for path in (CASES / "exp").glob("*.exp"))
+    return sorted(path.stem for path in (SCHEDULER_CASES / "exp").glob("*.exp"))
 
 
 def expected_graph(name: str) -> Transition:
     """Return the stored transition of one case."""
-    return read_graph((CASES / "exp" / f"{name}.exp").read_text(encoding="utf-8"))
+    return read_graph((SCHEDULER_CASES / "exp" / f"{name}.exp").read_text(encoding="utf-8"))
 
 
 def read_graph(text: str) -> Transition:

@@ -6,10 +6,13 @@ import os
 
 import pytest
 
+from tests.outside import needs_scheduler_cases
 from tests.pe import grade
 
 
-@pytest.mark.skipif(not grade.CASES.exists(), reason="the golden cases are not beside the checkout")
-def test_no_golden_case_that_passed_is_lost() -> None:
-    results = grade.judge_all(grade.cases(*grade.FOLDERS), jobs=min(2, os.cpu_count() or 1))
-    assert grade.lost(results) == []
+@pytest.mark.parametrize(
+    "folder", [pytest.param("scheduler", marks=needs_scheduler_cases), "scheduler-more"]
+)
+def test_no_golden_case_that_passed_is_lost(folder: str) -> None:
+    results = grade.judge_all(grade.cases(folder), jobs=min(2, os.cpu_count() or 1))
+    assert results and grade.lost(results) == []

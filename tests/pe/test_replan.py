@@ -14,7 +14,8 @@ from pcsx.pe.schedule import schedule
 from pcsx.pe.simulate import carry_out
 from tests.fuzz.edits import happen
 from tests.fuzz.scheduler import random_cluster
-from tests.pe import grade, small
+from tests.outside import SCHEDULER_CASES, needs_scheduler_cases
+from tests.pe import small
 from tests.pe.small import NOON
 
 
@@ -65,9 +66,9 @@ def test_most_of_what_happens_in_a_settled_cluster_is_decided_in_a_part() -> Non
     assert local > 8
 
 
-@pytest.mark.skipif(not grade.CASES.exists(), reason="the golden cases are not beside the checkout")
+@needs_scheduler_cases
 def test_what_happens_to_golden_clusters_is_decided_in_part_as_in_whole() -> None:
-    files = sorted((grade.CASES / "xml").iterdir())
+    files = sorted((SCHEDULER_CASES / "xml").iterdir())
     for seed, file in enumerate(files[::40]):
         if file.stat().st_size < 100_000:
             _follow(Cib.from_bytes(file.read_bytes()), seed, 3)

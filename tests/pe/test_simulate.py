@@ -5,8 +5,9 @@ import pytest
 from pcsx.cib.document import Cib
 from pcsx.pe.simulate import carry_out
 from pcsx.pe.transition import ActionKind, GraphAction, Transition
+from tests.outside import SCHEDULER_CASES, needs_scheduler_cases
 
-from .graphs import CASES, case_names, expected_graph, needs_cases
+from .graphs import case_names, expected_graph
 
 NOON = datetime(2026, 6, 1, 12, tzinfo=UTC)
 DUMMY = ("ocf", "pacemaker", "Dummy")
@@ -31,14 +32,14 @@ def told(transition: Transition, *failures: str) -> list[str]:
     return [line.text for line in story.lines]
 
 
-@needs_cases
+@needs_scheduler_cases
 @pytest.mark.parametrize("first", range(4))
 def test_the_expected_graphs_give_the_expected_executions(first: int) -> None:
     wrong = []
     for name in case_names()[first::4]:
-        cib = Cib.from_bytes((CASES / "xml" / f"{name}.xml").read_bytes())
+        cib = Cib.from_bytes((SCHEDULER_CASES / "xml" / f"{name}.xml").read_bytes())
         story = carry_out(cib, expected_graph(name), wall=NOON)
-        summary = (CASES / "summary" / f"{name}.summary").read_text(encoding="utf-8")
+        summary = (SCHEDULER_CASES / "summary" / f"{name}.summary").read_text(encoding="utf-8")
         executed = summary.split("Executing Cluster Transition:")[1]
         wanted = [
             " ".join(line.split())

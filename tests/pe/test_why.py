@@ -12,6 +12,7 @@ import pytest
 from pcsx import cli
 from pcsx.cib.document import Cib
 from pcsx.shell.preview.explain import CibExplanation
+from tests.outside import SCHEDULER_CASES, needs_scheduler_cases
 from tests.pe import grade
 from tests.pe.small import (
     NOON,
@@ -434,11 +435,11 @@ def test_a_lost_node_is_fenced_for_a_reason() -> None:
 
 
 @pytest.mark.slow
-@pytest.mark.skipif(not grade.CASES.exists(), reason="the golden cases are not beside the checkout")
+@needs_scheduler_cases
 def test_every_resource_of_every_golden_case_is_explained() -> None:
     silent, asked = [], 0
     for case in grade.cases():
-        cib = Cib.from_bytes((grade.CASES / "xml" / f"{case['name']}.xml").read_bytes())
+        cib = Cib.from_bytes((SCHEDULER_CASES / "xml" / f"{case['name']}.xml").read_bytes())
         told = CibExplanation(
             cib, grade._plan(cib, case["args"], scores=False).wall, sanitized=True
         )

@@ -1,4 +1,4 @@
-"""The golden cases of pcs, where they lie beside the checkout; none that passed may fail."""
+"""The recorded cases of pcs: none that passed may fail."""
 
 from __future__ import annotations
 
@@ -14,18 +14,14 @@ from lxml import etree
 
 from pcsx import cli
 from pcsx.shell.foreign import corosync_conf
+from tests.recorded import RECORDED
 
-SHARED: Final = Path(__file__).parents[2] / ".." / "shared" / "conformance"
 BASELINE: Final = Path(__file__).with_name("pcs_baseline.json")
 FREE: Final = (
     "nodes", "crm_config", "constraints", "acls", "tags", "alerts", "resources", "operations",
     "instance_attributes", "meta_attributes", "utilization", "cluster_property_set",
 )  # fmt: skip
 """Elements whose children may stand in any order."""
-
-pytestmark = pytest.mark.skipif(
-    not SHARED.is_dir(), reason="the shared conformance cases are not beside this checkout"
-)
 
 
 def _names(kind: str) -> list[str]:
@@ -52,17 +48,17 @@ def _parse(path: Path) -> etree._Element:
 
 def _document(configuration: str) -> bytes:
     """Return the document of all cases with the configuration in that file."""
-    root = _parse(SHARED / "pcs" / "base.xml")
+    root = _parse(RECORDED / "pcs" / "base.xml")
     old = root.find("configuration")
     assert old is not None
-    root.replace(old, _parse(SHARED / "pcs" / configuration))
+    root.replace(old, _parse(RECORDED / "pcs" / configuration))
     return etree.tostring(root)
 
 
 @pytest.fixture
 def agents(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
     """Let agents be described by the file of the cases."""
-    monkeypatch.setenv("PCSX_AGENT_METADATA", str(SHARED / "agents.json"))
+    monkeypatch.setenv("PCSX_AGENT_METADATA", str(RECORDED / "agents.json"))
     yield
 
 
@@ -70,13 +66,13 @@ def agents(monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
 def test_a_command_does_to_a_document_what_pcs_does(
     name: str, agents: None, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    case = json.loads((SHARED / "pcs" / f"{name}.json").read_text())
+    case = json.loads((RECORDED / "pcs" / f"{name}.json").read_text())
     path = tmp_path / "cib.xml"
     path.write_bytes(_document(f"{name}.before.xml"))
     status = cli.run(["-f", str(path), *case["command"]])
     printed = capsys.readouterr().out
     assert status == case["exit"]
-    assert _canonical(_parse(path)) == _canonical(_parse(SHARED / "pcs" / f"{name}.after.xml"))
+    assert _canonical(_parse(path)) == _canonical(_parse(RECORDED / "pcs" / f"{name}.after.xml"))
     _compare_text(case, printed)
     if status == 0 and (faults := crm_verify(path)):
         path.write_bytes(_document(f"{name}.after.xml"))
@@ -135,12 +131,12 @@ def _sections(section: corosync_conf.Section) -> Any:
 def test_setup_writes_the_corosync_conf_that_pcs_writes(
     name: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    case = json.loads((SHARED / "pcs-corosync" / f"{name}.json").read_text())
+    case = json.loads((RECORDED / "pcs-corosync" / f"{name}.json").read_text())
     path = tmp_path / "corosync.conf"
     words = ["cluster", "setup", "--corosync_conf", str(path), *case["command"][2:]]
     assert cli.run(words) == case["exit"]
     capsys.readouterr()
-    golden = SHARED / "pcs-corosync" / f"{name}.conf"
+    golden = RECORDED / "pcs-corosync" / f"{name}.conf"
     assert path.exists() == golden.exists()
     if golden.exists():
         ours, theirs = (corosync_conf.parse(file.read_text()) for file in (path, golden))

@@ -25,9 +25,9 @@ from pcsx.agents import (
 from pcsx.agents.bundled import FENCE_AGENTS
 from tests.agents.bundled.warm import Warm
 from tests.agents.running import run
+from tests.rigs import RIGS
 
 HOST = Host(node="n1")
-RIGS = Path(__file__).parents[3] / ".." / "shared" / "rigs"
 
 
 def call(agent: str, action: str, target: str = "", **params: str) -> Invocation:
@@ -182,10 +182,7 @@ def test_only_what_cuts_power_is_delayed(demo: Demo):
 
 
 @pytest.mark.slow
-@pytest.mark.skipif(
-    not (RIGS / "ipmi" / "bmc-rig.sh").exists() or shutil.which("ipmi_sim") is None,
-    reason="the rig of simulated BMCs is not here",
-)
+@pytest.mark.skipif(shutil.which("ipmi_sim") is None, reason="needs openipmi")
 def test_ipmi_switches_a_bmc_and_believes_only_what_it_says(tmp_path: Path):
     rig = str(RIGS / "ipmi" / "bmc-rig.sh")
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as free:
@@ -210,10 +207,7 @@ def test_ipmi_switches_a_bmc_and_believes_only_what_it_says(tmp_path: Path):
 
 
 @pytest.mark.slow
-@pytest.mark.skipif(
-    not (RIGS / "redfish" / "fake_redfish.py").exists() or shutil.which("openssl") is None,
-    reason="the rig of a Redfish BMC is not here",
-)
+@pytest.mark.skipif(shutil.which("openssl") is None, reason="needs openssl")
 def test_redfish_switches_a_bmc_whose_certificate_it_knows(tmp_path: Path):
     key, certificate = tmp_path / "bmc.key", tmp_path / "bmc.crt"
     subprocess.run(

@@ -11,8 +11,8 @@ from pcsx.cib.new_cluster import first_document
 from pcsx.cib.schema import check_shape, new_shape_findings, relax_ng
 from pcsx.cib.schema.grammar import GRAMMAR, ROOT
 from pcsx.cib.upgrade import upgraded
+from tests.outside import SCHEDULER_CASES, needs_scheduler_cases
 
-SHARED = Path(__file__).parents[3] / ".." / "shared" / "conformance" / "scheduler" / "xml"
 FOUNDED = first_document("w", "u", [("1", "a")])
 
 
@@ -91,9 +91,9 @@ def test_a_change_is_told_what_it_brings() -> None:
     assert [f.text for f in new_shape_findings(old, new)] == ["<y> is not allowed in <tags>"]
 
 
-@pytest.mark.skipif(not SHARED.is_dir(), reason="the shared scheduler cases are not here")
+@needs_scheduler_cases
 def test_documents_of_the_field_fit_as_they_are_and_lifted() -> None:
-    files = sorted(SHARED.glob("*.xml"))[::7]
+    files = sorted(SCHEDULER_CASES.glob("xml/*.xml"))[::7]
     grammar = schema()
     for file in files:
         document = Cib.from_bytes(file.read_bytes())

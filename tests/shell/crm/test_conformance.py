@@ -1,4 +1,4 @@
-"""The shared cases of crm's language, graded in one process: none that passes may be lost."""
+"""The recorded cases of crm's language, graded in one process: none that passes may be lost."""
 
 import json
 import re
@@ -14,15 +14,14 @@ from pcsx.shell.commands.configure import ConfigureLevel
 from pcsx.shell.core.run import Run
 from pcsx.shell.crm import Workspace, read, show
 from pcsx.shell.crm.lexer import lines
+from tests.recorded import RECORDED
 from tests.shell.test_conformance import crm_verify
 
-CASES = Path(__file__).parents[3] / ".." / "shared" / "conformance" / "crmsh"
-NAMES = sorted(path.stem for path in CASES.glob("*.crm")) if CASES.is_dir() else []
+CASES = RECORDED / "crmsh"
+NAMES = sorted(path.stem for path in CASES.glob("*.crm"))
 UNORDERED = ("nodes", "crm_config", "resources", "constraints", "acls", "tags", "alerts")
 ANOTHER_TEXT = {"case-30", "case-42", "case-56", "session-01", "session-02"}
 """Cases whose own text has lost ids or types, so that no text is both that one and reads back."""
-
-pytestmark = pytest.mark.skipif(not NAMES, reason="the shared cases of crm's language are not here")
 
 
 def key(element: Element) -> str:
@@ -53,7 +52,7 @@ def hidden(text: str) -> str:
 
 @pytest.fixture
 def agents(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setenv("PCSX_AGENT_METADATA", str(CASES / ".." / "agents.json"))
+    monkeypatch.setenv("PCSX_AGENT_METADATA", str(RECORDED / "agents.json"))
 
 
 def outcome(name: str, tmp_path: Path) -> tuple[bool, Element]:

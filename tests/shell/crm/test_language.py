@@ -1,7 +1,5 @@
 """The language: what it says is what it makes, and what it prints reads back."""
 
-from pathlib import Path
-
 import pytest
 
 from pcsx.cib import Cib
@@ -9,10 +7,10 @@ from pcsx.cib.editable import COMMENTS, Element, unseal
 from pcsx.cib.elements import RESOURCES
 from pcsx.errors import Refused
 from pcsx.shell.crm import Workspace, read, show
+from tests.outside import SCHEDULER_CASES, needs_scheduler_cases
 
 from .language import again, empty, one, said, written
 
-SHARED = Path(__file__).parents[3] / ".." / "shared" / "conformance" / "scheduler" / "xml"
 DUMMIES = "primitive a Dummy\nprimitive b Dummy\nprimitive c Dummy\n"
 
 CLOSED = (
@@ -172,9 +170,9 @@ def test_secrets_are_hidden_on_request_only() -> None:
     assert "secret" not in show(workspace.root, masked=True)
 
 
-@pytest.mark.skipif(not SHARED.is_dir(), reason="the shared scheduler cases are not here")
+@needs_scheduler_cases
 def test_documents_of_the_field_come_back_whole() -> None:
-    for file in sorted(SHARED.glob("*.xml"))[::17]:
+    for file in sorted(SCHEDULER_CASES.glob("xml/*.xml"))[::17]:
         configuration = unseal(Cib.from_bytes(file.read_bytes()))
         text = show(configuration)
         found = written(text, Workspace(Element("configuration"))).root

@@ -11,7 +11,7 @@ from pcsx.cib.document import Cib
 from pcsx.pe.schedule import schedule
 from pcsx.pe.transition import ActionKind, Transition
 from pcsx.shell.output.transition_graph import svg
-from tests.pe import grade
+from tests.outside import SCHEDULER_CASES, needs_scheduler_cases
 from tests.pe.small import NOON, cluster, order, primitive, started
 
 _BOX = re.compile(r'<rect x="([\d.]+)" y="([\d.]+)" width="([\d.]+)" height="(\d+)" rx')
@@ -59,10 +59,10 @@ def test_nothing_to_do_is_said() -> None:
     assert "Nothing is to be done" in svg(Transition())
 
 
-@pytest.mark.skipif(not grade.CASES.exists(), reason="the golden cases are not beside the checkout")
+@needs_scheduler_cases
 @pytest.mark.parametrize("name", ["bundle-order-fencing", "one-or-more-unrunnable-instances"])
 def test_boxes_of_a_large_transition_neither_overlap_nor_leave_the_picture(name: str) -> None:
-    cib = Cib.from_bytes((grade.CASES / "xml" / f"{name}.xml").read_bytes())
+    cib = Cib.from_bytes((SCHEDULER_CASES / "xml" / f"{name}.xml").read_bytes())
     transition = schedule(cib, NOON)
     node_state = svg(transition)
     found = boxes(node_state)

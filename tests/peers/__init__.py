@@ -1,0 +1,1 @@
+"""Corosync and Pacemaker in namespaces, for benchmarks and comparisons: see README.md."""
