@@ -3,7 +3,7 @@
 A start or stop is over when the manager has removed its job (`JobRemoved`) and the unit has
 settled. An unexpected change of a unit is reported at once (`UnitChanged`), before the next
 monitor. While the cluster controls a unit, a drop-in keeps systemd from restarting it, and from
-stopping it before this daemon at a shutdown.
+stopping it before this daemon at a shutdown. A unit that is found running gets that order too.
 
 If no manager answers, or an init script has precedence, the invocation's program runs instead.
 """
@@ -39,6 +39,8 @@ SERVICE: Final = "org.freedesktop.systemd1.Service"
 DROP_INS: Final = "/run/systemd/system"
 DROP_IN: Final = "50-pcsx.conf"
 OURSELVES: Final = "pcsx.service"
+ORDER: Final = f"[Unit]\nBefore={OURSELVES}\n"
+"""The part of a drop-in by which systemd stops the unit after this daemon."""
 
 RUNNING: Final = frozenset(("active", "reloading", "refreshing"))
 CHANGING: Final = frozenset(("activating", "deactivating", "maintenance"))
@@ -185,7 +187,7 @@ class Units:
             loaded = str(await bus.property(path, UNIT, "LoadState"))
             if loaded in _UNUSABLE:
                 return INSTALLED, f"{unit} cannot be started: its unit file is {loaded}"
-            if self._write_drop_in(unit):
+            if self._write_drop_in(unit, _controlled(unit)):
                 await self._reloaded(bus)
             code, reason = await self._job(bus, "StartUnit", unit)
             if code != OK:
@@ -233,6 +235,8 @@ class Units:
         path = await self._object(bus, unit)
         state = await self._settled(bus, path, unit)
         if state in RUNNING:
+            if not self._has_drop_in(unit):
+                self._begin_task(self._adopt(bus, unit))
             return OK, ""
         loaded = str(await bus.property(path, UNIT, "LoadState"))
         if loaded in _UNUSABLE:
@@ -359,13 +363,15 @@ class Units:
 
     # --- the drop-in ------------------------------------------------------------------------------
 
-    def _write_drop_in(self, unit: str) -> bool:
+    def _drop_in(self, unit: str) -> Path:
+        return Path(self._drop_ins) / f"{unit}.d" / DROP_IN
+
+    def _has_drop_in(self, unit: str) -> bool:
+        return os.path.exists(self._drop_in(unit))
+
+    def _write_drop_in(self, unit: str, text: str) -> bool:
         """Write the drop-in for *unit*; return whether the manager must reload its files."""
-        lines = ["[Unit]", f"Description=Cluster controlled {unit}", "Before=pcsx.service"]
-        if unit.endswith(".service"):
-            lines += ["[Service]", "Restart=no"]
-        text = "\n".join(lines) + "\n"
-        path = Path(self._drop_ins) / f"{unit}.d" / DROP_IN
+        path = self._drop_in(unit)
         try:
             if path.exists() and path.read_text() == text:
                 return False
@@ -375,12 +381,20 @@ class Units:
             raise DbusError("pcsx.DropIn", f"cannot write {path}: {error.strerror}") from error
         return True
 
+    async def _adopt(self, bus: Bus, unit: str) -> None:
+        """Order a unit that was found running. It may be unmanaged, so nothing else is changed."""
+        async with self._locks.setdefault(unit, asyncio.Lock()):
+            if self._states.get(unit) in RUNNING and not self._has_drop_in(unit):
+                with contextlib.suppress(DbusError, Disconnected):  # the next monitor tries again
+                    self._write_drop_in(unit, ORDER)
+                    await self._reloaded(bus)
+
     async def _release(self, bus: Bus, unit: str) -> None:
         """Remove the drop-in of *unit*, unless the unit was started again in the meantime."""
         async with self._locks.setdefault(unit, asyncio.Lock()):
             if self._states.get(unit) in RUNNING:
                 return
-            path = Path(self._drop_ins) / f"{unit}.d" / DROP_IN
+            path = self._drop_in(unit)
             try:
                 path.unlink()
                 path.parent.rmdir()
@@ -411,3 +425,9 @@ class Units:
             failure = error
         if not done.done():
             done.set_result(failure)
+
+
+def _controlled(unit: str) -> str:
+    """Return the drop-in of a unit that the cluster starts."""
+    restart = "[Service]\nRestart=no\n" if unit.endswith(".service") else ""
+    return f"{ORDER}Description=Cluster controlled {unit}\n{restart}"

@@ -84,6 +84,29 @@ def test_a_start_is_done_when_its_job_is_and_takes_the_unit_into_our_hands(tmp_p
     with_rig(tmp_path, body, web="inactive")
 
 
+def test_a_unit_that_is_found_running_is_stopped_after_the_daemon(tmp_path: Path):
+    async def body(rig: Rig) -> None:
+        assert (await rig.do("idle", "monitor")).code == 7
+        assert (await rig.do("web", "monitor")).code == 0
+        await until(lambda: ("Reload",) in rig.manager.calls)
+        assert rig.drop_in.read_text() == "[Unit]\nBefore=pcsx.service\n"
+        assert list((tmp_path / "system").iterdir()) == [rig.drop_in.parent]
+        assert (await rig.do("web", "stop")).code == 0
+        await until(lambda: not rig.drop_in.exists())
+
+    with_rig(tmp_path, body, web="active", idle="inactive")
+
+
+def test_a_monitor_keeps_the_drop_in_of_a_start(tmp_path: Path):
+    async def body(rig: Rig) -> None:
+        for task in ("start", "monitor", "monitor"):
+            assert (await rig.do("web", task)).code == 0
+        assert "Restart=no" in rig.drop_in.read_text()
+        assert rig.manager.calls.count(("Reload",)) == 1
+
+    with_rig(tmp_path, body, web="inactive")
+
+
 def test_a_stop_gives_the_unit_back(tmp_path: Path):
     async def body(rig: Rig) -> None:
         await rig.do("web", "start")
