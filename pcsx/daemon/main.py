@@ -20,6 +20,7 @@ from typing import TYPE_CHECKING
 
 from pcsx import __version__
 from pcsx.agents import Host
+from pcsx.daemon.io import process_groups
 from pcsx.daemon.io.heart import HeartSettings, run_heart
 from pcsx.daemon.io.state import StateDirectory
 from pcsx.daemon.io.supervisor import ProcessGroupNames, supervise
@@ -131,6 +132,7 @@ def main(arguments: list[str]) -> int:
         brain,
         panic_file=settings.panic_file,
         crash_file=f"{settings.state_dir}/crashes.json",
+        groups_dir=f"{settings.run_dir}/{process_groups.PLACE}",
     )
 
 
@@ -189,7 +191,7 @@ def run_brain(
         be_prompt()
     if notify:
         os.environ["NOTIFY_SOCKET"] = notify
-    groups = ProcessGroupNames(supervisor)
+    groups = ProcessGroupNames(supervisor, f"{settings.run_dir}/{process_groups.PLACE}")
     allow_reset(settings.run_dir)
     state.forget_unbegun()
     host = _host(settings)

@@ -1,5 +1,11 @@
 #!/bin/sh
 # run RESOURCE CALL PROGRAM WORD...: one call of an agent inside a container, which `end` can find.
+# A resource has one call at a time, so one that still runs was left by a daemon that has ended.
+if read -r call agent _ <"/run/pcsx/io/call-$1" && [ -d "/proc/$agent" ]; then
+    case "$(cat "/proc/$agent/environ")" in
+        *"PCSX_CALL=$call;"*) /bin/sh /run/pcsx/end "$1" "$call" ;;
+    esac
+fi 2>/dev/null
 mkdir -p "$HA_RSCTMP" "$PCSX_RUN_DIR"
 PCSX_CALL="$2;"
 PATH=/run/pcsx:${PATH:-/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin}

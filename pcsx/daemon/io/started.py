@@ -14,9 +14,9 @@ from typing import Final
 
 from pcsx.agents.invoke import STARTED
 from pcsx.agents.types import Exit, Kept, Started
+from pcsx.daemon.io.process_groups import machine_boot
 
 _SUFFIX: Final = ".json"
-_BOOT: Final = "/proc/sys/kernel/random/boot_id"
 _RUNS: Final = frozenset((0, 8, 190, 191))
 """Exit codes of a probe that found the resource running."""
 
@@ -51,7 +51,7 @@ def read(run_dir: str) -> tuple[tuple[str, Started], ...]:
     for file in sorted(Path(run_dir, STARTED).glob(f"*{_SUFFIX}")):
         try:
             record = json.loads(file.read_bytes())
-            if record["boot"] != _boot():
+            if record["boot"] != machine_boot():
                 file.unlink()
                 continue
             params = tuple((str(name), str(value)) for name, value in record["params"])
@@ -67,7 +67,7 @@ def _write(kept: Kept, *, busy: bool) -> None:
     """Write the record completely or not at all. It need not survive a crash of the machine."""
     started = kept.started
     record = {
-        "boot": _boot(),
+        "boot": machine_boot(),
         "agent": started.agent,
         "params": started.params,
         "busy": busy,
@@ -77,9 +77,3 @@ def _write(kept: Kept, *, busy: bool) -> None:
     with open(os.open(fresh, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "w") as file:
         json.dump(record, file)
     os.rename(fresh, kept.file)
-
-
-def _boot() -> str:
-    with contextlib.suppress(OSError):
-        return Path(_BOOT).read_text().strip()
-    return ""

@@ -7,7 +7,8 @@ modules and has no threads, so that little in it can fail.
 
 `ProcessGroupNames.begin` records a process group before a program runs in it, and `end` removes it.
 Only recorded groups are killed with the brain. Services that agents started have their own sessions
-and run on.
+and run on. The groups of a supervisor that was killed are ended by the next one, before its first
+boot (`process_groups.py`).
 """
 
 from __future__ import annotations
@@ -29,6 +30,7 @@ from pcsx.daemon.cluster import crashes
 from pcsx.daemon.cluster.crashes import Crash
 from pcsx.daemon.io import faults, frame_socket, journal, panic
 from pcsx.daemon.io.datagrams import Sender
+from pcsx.daemon.io.process_groups import GroupRecords, end_groups, end_recorded, start_of
 from pcsx.daemon.io.realtime import die_with_parent
 from pcsx.lean import dataclass
 from pcsx.ring.codec import Malformed
@@ -60,6 +62,7 @@ EXIT_NO_BRAIN: Final = 3
 WILL_ROUNDS: Final = 3
 WILL_PAUSE_S: Final = 0.02
 _MESSAGE_MAX: Final = 256 << 10
+_STUCK: Final = "an operation cannot be killed: this daemon ends, and so should the node"
 
 RunHeart = Callable[[socket.socket, socket.socket], int]
 """Runs the heart with its sockets to the brain and to the supervisor; returns the exit status."""
@@ -71,17 +74,25 @@ Status 0 means that this node left in an orderly way, and ends the daemon.
 
 
 class ProcessGroupNames:
-    """Reports the process groups of the brain's operations to the supervisor."""
+    """Reports the process groups of the brain's operations to the supervisor.
 
-    def __init__(self, supervisor: socket.socket) -> None:
+    They are also recorded in the directory *groups_dir*, unless that is empty.
+    """
+
+    def __init__(self, supervisor: socket.socket, groups_dir: str = "") -> None:
         self._supervisor = supervisor
+        self._records = GroupRecords(groups_dir) if groups_dir else None
 
     def begin(self, group: int) -> None:
         """Record *group* before a program runs in it. The message has been sent on return."""
         self._supervisor.send(b"+%d" % group, socket.MSG_NOSIGNAL)
+        if self._records is not None:
+            self._records.add(group)
 
     def end(self, group: int) -> None:
         """Remove *group*: its operation is over, and the service that it started may run on."""
+        if self._records is not None:
+            self._records.remove(group)
         self._supervisor.send(b"-%d" % group, socket.MSG_NOSIGNAL)
 
 
@@ -110,12 +121,13 @@ def supervise(
     group_wait_s: float = GROUP_WAIT_S,
     panic_file: str = "",
     crash_file: str = "",
+    groups_dir: str = "",
 ) -> int:
     """Run heart and brain, and restart them as necessary; return the exit status.
 
     The status is 0 after an orderly leave, else one of the four above. *panic_file* is the file for
     a crash kernel (`panic.py`), *crash_file* the one for crashes (`crashes.py`). Empty means no
-    such file.
+    such file. *groups_dir* is the directory that the brain gives to `ProcessGroupNames`.
     """
     watch = _Signals()
     keeper = _Keeper(panic_file, watch)
@@ -125,13 +137,16 @@ def supervise(
     program = _program()
     try:
         while True:
+            if not end_recorded(groups_dir, group_wait_s):
+                _note(_STUCK)
+                return EXIT_STUCK
             life = _begin(run_heart, run_brain, watch)
             code = _live(life, watch, keeper)
             if code == 0 or (watch.stopping and code == -signal.SIGTERM):
                 _end_heart(life)
                 return 0
             if not _bury(life, group_wait_s):
-                _note("an operation cannot be killed: this daemon ends, and so should the node")
+                _note(_STUCK)
                 return EXIT_STUCK
             now = time.monotonic()
             pause_s = crashes.pause_s(len(crashes.recent(ends, now)))
@@ -322,7 +337,7 @@ def _take(life: _Life, source: socket.socket) -> bool:
             continue
         group = int(message[1:])
         if message[:1] == b"+":
-            life.named[group] = _started(group)
+            life.named[group] = start_of(group)
         else:
             life.named.pop(group, None)
 
@@ -405,58 +420,7 @@ def _bury(life: _Life, group_wait_s: float) -> bool:
     _take(life, life.groups)
     _take(life, life.notices)
     _close(life)
-    limit = time.monotonic() + group_wait_s
-    left = set(life.named)
-    while left:
-        left = {group for group in sorted(left) if _kill_group(group, life.named[group])}
-        if left and time.monotonic() > limit:
-            return False
-        if left:
-            time.sleep(0.01)
-    return True
-
-
-def _kill_group(group: int, started: str) -> bool:
-    """Kill *group*; return whether a process in it may still run.
-
-    If the process with the group's number has another start time, the group has ended: the kernel
-    does not reuse the number of a group that still has processes.
-    """
-    now = _started(group)
-    if now and now != started:
-        return False
-    try:
-        os.killpg(group, signal.SIGKILL)
-    except ProcessLookupError:
-        return False
-    except PermissionError:
-        return True
-    return _runs(group)
-
-
-def _started(pid: int) -> str:
-    """Return the start time of the process *pid*, as the kernel writes it, or ""."""
-    fields = _stat(str(pid))
-    return fields[19] if len(fields) > 19 else ""
-
-
-def _runs(group: int) -> bool:
-    """Return whether *group* has a process that is not a zombie."""
-    for pid in os.listdir("/proc"):
-        if pid.isdigit():
-            fields = _stat(pid)
-            if len(fields) > 2 and fields[2] == str(group) and fields[0] not in ("Z", "X"):
-                return True
-    return False
-
-
-def _stat(pid: str) -> list[str]:
-    """Return the fields after the name in a process's stat file: state, parent, group and so on."""
-    try:
-        with open(f"/proc/{pid}/stat") as file:
-            return file.read().rpartition(")")[2].split()
-    except (OSError, UnicodeDecodeError):
-        return []
+    return end_groups(life.named, group_wait_s)
 
 
 def _send_wills(life: _Life, status: int) -> None:

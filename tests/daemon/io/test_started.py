@@ -54,7 +54,7 @@ def test_an_agent_that_does_not_exist_has_started_nothing(tmp_path: Path):
 def test_a_reboot_ends_all_that_ran(tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
     do(tmp_path, "start", "exit 0")
     (tmp_path / "started" / "broken.json").write_text("{")
-    monkeypatch.setattr(started, "_boot", lambda: "another")
+    monkeypatch.setattr(started, "machine_boot", lambda: "another")
     assert started.read(str(tmp_path)) == ()
     monkeypatch.undo()
     assert started.read(str(tmp_path)) == ()

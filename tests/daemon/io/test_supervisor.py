@@ -15,6 +15,7 @@ import pytest
 
 from pcsx.daemon.cluster.crashes import CRASHES_MAX
 from pcsx.daemon.io import faults
+from pcsx.daemon.io.process_groups import GroupRecords, end_recorded, kill_group, start_of
 from pcsx.daemon.io.supervisor import (
     EXIT_ANEW,
     EXIT_BUG,
@@ -22,8 +23,6 @@ from pcsx.daemon.io.supervisor import (
     EXIT_STUCK,
     EXIT_TOO_OFTEN,
     ProcessGroupNames,
-    _kill_group,
-    _started,
     supervise,
 )
 from pcsx.ring.config import Address
@@ -49,6 +48,7 @@ class Story:
     def __init__(self, path: Path) -> None:
         self.path = path
         self.crashes = str(path.with_name("crashes"))
+        self.groups = str(path.with_name("operations"))
         self.pid = 0
 
     def say(self, *words: object) -> None:
@@ -71,7 +71,10 @@ class Story:
             code = 99
             with contextlib.suppress(BaseException):
                 os.dup2(os.open(os.devnull, os.O_WRONLY), 2)
-                code = supervise(heart, brain, group_wait_s=group_wait_s, crash_file=self.crashes)
+                code = supervise(
+                    heart, brain, group_wait_s=group_wait_s, crash_file=self.crashes,
+                    groups_dir=self.groups,
+                )  # fmt: skip
             os._exit(code)
 
     def status(self) -> int:
@@ -308,10 +311,58 @@ def test_running_operations_are_ended_before_the_will_and_services_live_on(story
                 os.kill(pid, signal.SIGKILL)
 
 
+def test_the_next_supervisor_ends_the_operations_of_one_that_was_killed(story: Story) -> None:
+    def first(heart: socket.socket, supervisor: socket.socket) -> int:
+        groups = ProcessGroupNames(supervisor, story.groups)
+        running, service = spawn(), spawn()
+        groups.begin(running)
+        groups.begin(service)
+        groups.end(service)
+        story.say("first", running, service, os.getpid())
+        while True:
+            signal.pause()
+
+    def second(heart: socket.socket, supervisor: socket.socket) -> int:
+        story.say("second", is_there(running), is_there(service))
+        return 0
+
+    story.begin(heart_of(story), first)
+    wait_for(lambda: bool(story.lines("first")))
+    running, service, brain = map(int, story.lines("first")[0].split()[1:])
+    try:
+        assert end_recorded(story.groups, 5) and is_there(running), "its daemon still runs"
+        os.kill(story.pid, signal.SIGKILL)
+        assert story.status() == -signal.SIGKILL
+        wait_for(lambda: not is_there(brain))
+        story.begin(heart_of(story), second)
+        assert story.status() == 0
+        assert story.lines("second") == ["second False True"]
+        assert not os.listdir(story.groups)
+    finally:
+        for pid in filter(is_there, (running, service)):
+            os.kill(pid, signal.SIGKILL)
+
+
+@pytest.mark.parametrize("fact", (0, 1, 5), ids=("machine", "session", "start"))
+def test_a_recorded_group_is_left_alone_if_its_number_was_reused(tmp_path: Path, fact: int) -> None:
+    stranger = spawn()
+    try:
+        GroupRecords(str(tmp_path)).add(stranger)
+        (record,) = tmp_path.iterdir()
+        facts = record.name.split("_")
+        facts[3] = facts[fact] = "1"  # the brain is not this process
+        record.rename(tmp_path / "_".join(facts))
+        assert end_recorded(str(tmp_path), 5)
+        assert is_there(stranger) and not os.listdir(tmp_path)
+    finally:
+        os.kill(stranger, signal.SIGKILL)
+        os.waitpid(stranger, 0)
+
+
 def test_no_new_life_begins_beside_an_operation_that_cannot_be_killed(
     story: Story, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("pcsx.daemon.io.supervisor._runs", lambda group: True)
+    monkeypatch.setattr("pcsx.daemon.io.process_groups._members", lambda group: [["D"]])
 
     def brain(heart: socket.socket, supervisor: socket.socket) -> int:
         running = spawn()
@@ -327,10 +378,10 @@ def test_no_new_life_begins_beside_an_operation_that_cannot_be_killed(
 def test_a_group_whose_number_went_to_somebody_else_is_left_alone() -> None:
     stranger = spawn()
     try:
-        assert not _kill_group(stranger, "1")
+        assert not kill_group(stranger, "1")
         assert is_there(stranger)
-        assert _started(stranger) not in ("", "1")
-        _kill_group(stranger, _started(stranger))
+        assert start_of(stranger) not in ("", "1")
+        kill_group(stranger, start_of(stranger))
         wait_for(lambda: not is_there(stranger))
     finally:
         os.waitpid(stranger, 0)
@@ -339,8 +390,8 @@ def test_a_group_whose_number_went_to_somebody_else_is_left_alone() -> None:
 def test_a_group_whose_leader_is_gone_is_ended_all_the_same() -> None:
     leader = os.posix_spawn("/bin/true", ["true"], {}, setpgroup=0)
     member = spawn(leader)
-    started = _started(leader)
+    started = start_of(leader)
     os.waitpid(leader, 0)
-    _kill_group(leader, started)
+    kill_group(leader, started)
     wait_for(lambda: not is_there(member))
     os.waitpid(member, 0)

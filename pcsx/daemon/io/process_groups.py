@@ -1,0 +1,145 @@
+"""The process groups of running operations: how to end them, and their record on disk.
+
+The record is for a supervisor that follows a killed one, whose memory is lost. Each group has an
+empty file in the run directory. The file's name has all the facts, so it is never half written.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import signal
+import time
+from collections.abc import Iterator, Mapping
+from typing import Final
+
+PLACE: Final = "operations"
+"""The name of the records' directory in the run directory."""
+_STATE, _GROUP, _SESSION, _START = 0, 2, 3, 19
+"""Positions in the result of `_stat`."""
+
+
+class GroupRecords:
+    """The files in *directory* for the groups of a brain. Create it in the brain."""
+
+    def __init__(self, directory: str) -> None:
+        self._directory = directory
+        brain = os.getpid()
+        self._owner = f"{_machine()}_{os.getsid(0)}_{brain}_{start_of(brain)}"
+        self._files: dict[int, str] = {}
+
+    def add(self, group: int) -> None:
+        """Record *group*. If the disk refuses, the operation goes on without the record."""
+        file = self._files[group] = f"{self._directory}/{self._owner}_{group}_{start_of(group)}"
+        with contextlib.suppress(OSError):
+            os.makedirs(self._directory, mode=0o700, exist_ok=True)
+            os.close(os.open(file, os.O_WRONLY | os.O_CREAT | os.O_CLOEXEC, 0o600))
+
+    def remove(self, group: int) -> None:
+        """Delete the record of *group*."""
+        with contextlib.suppress(OSError, KeyError):
+            os.unlink(self._files.pop(group))
+
+
+def end_recorded(directory: str, wait_s: float) -> bool:
+    """End the groups of dead brains in *directory*; return whether all ended within *wait_s*.
+
+    A group's number may have been reused long after its end, so its session must fit too.
+    """
+    try:
+        names = os.listdir(directory)
+    except OSError:
+        return True
+    groups: dict[int, str] = {}
+    over: list[str] = []
+    for name in names:
+        match name.split("_"):
+            case [machine, session, brain, born, group, start] if group.isdecimal():
+                if machine == _machine() and _lives(brain, born):
+                    continue  # of another daemon, beside which this one will refuse to run
+                over.append(name)
+                sessions = {fields[_SESSION] for fields in _members(int(group))}
+                if machine == _machine() and sessions == {session}:
+                    groups[int(group)] = start
+    if not end_groups(groups, wait_s):
+        return False
+    for name in over:
+        with contextlib.suppress(OSError):
+            os.unlink(f"{directory}/{name}")
+    return True
+
+
+def end_groups(groups: Mapping[int, str], wait_s: float) -> bool:
+    """Kill *groups*, each with its leader's start time; return whether all ended in *wait_s*."""
+    limit = time.monotonic() + wait_s
+    left = sorted(groups)
+    while left := [group for group in left if kill_group(group, groups[group])]:
+        if time.monotonic() > limit:
+            return False
+        time.sleep(0.01)
+    return True
+
+
+def kill_group(group: int, started: str) -> bool:
+    """Kill *group*; return whether a process in it may still run.
+
+    If the process with the group's number has another start time, the group has ended: the kernel
+    does not reuse the number of a group that still has processes.
+    """
+    now = start_of(group)
+    if now and now != started:
+        return False
+    try:
+        os.killpg(group, signal.SIGKILL)
+    except ProcessLookupError:
+        return False
+    except PermissionError:
+        return True
+    return any(_members(group))
+
+
+def start_of(pid: int) -> str:
+    """Return the start time of the process *pid*, as the kernel writes it, or ""."""
+    fields = _stat(str(pid))
+    return fields[_START] if fields else ""
+
+
+def _lives(pid: str, start: str) -> bool:
+    fields = _stat(pid)
+    return _is_running(fields) and fields[_START] == start
+
+
+def _members(group: int) -> Iterator[list[str]]:
+    """Yield the result of `_stat` for each process in *group* that is not a zombie."""
+    for pid in filter(str.isdigit, os.listdir("/proc")):
+        fields = _stat(pid)
+        if _is_running(fields) and fields[_GROUP] == str(group):
+            yield fields
+
+
+def _is_running(fields: list[str]) -> bool:
+    return bool(fields) and fields[_STATE] not in ("Z", "X")
+
+
+def _stat(pid: str) -> list[str]:
+    """Return the fields after the name in a process's stat file; none if it does not exist."""
+    try:
+        with open(f"/proc/{pid}/stat", errors="replace") as file:
+            fields = file.read().rpartition(")")[2].split()
+    except OSError:
+        return []
+    return fields if len(fields) > _START else []
+
+
+def machine_boot() -> str:
+    """Return the id of this boot of the machine, or ""."""
+    with contextlib.suppress(OSError), open("/proc/sys/kernel/random/boot_id") as file:
+        return file.read().strip()
+    return ""
+
+
+def _machine() -> str:
+    """Return the machine's boot and the PID namespace, in which numbers of processes are valid."""
+    with contextlib.suppress(OSError):
+        return f"{machine_boot()}-{os.stat('/proc/self/ns/pid').st_ino}"
+    return machine_boot()
