@@ -87,11 +87,11 @@ class Host:
         path = str(Path(__file__).parent / "bundled" / file)
         if file.endswith(".sh"):
             return (self.shell, path)
-        # The BMC agents need installed Python packages; the others start faster without `site`.
+        # The IPMI agent needs installed Python packages; the others start faster without `site`.
         return (self.python, "-I", path) if file in _NEED_SITE else (self.python, "-I", "-S", path)
 
 
-_NEED_SITE: Final = ("fence_pcsx_ipmi.py", "fence_pcsx_redfish.py")
+_NEED_SITE: Final = ("fence_pcsx_ipmi.py",)
 
 
 STARTED: Final = "started"

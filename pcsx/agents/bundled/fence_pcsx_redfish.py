@@ -3,13 +3,20 @@
 A BMC's certificate is rarely signed by an authority, so it is identified by its fingerprint.
 Without a fingerprint, a session is opened only with `ssl_insecure`. Each session is ended, even
 after an error or SIGTERM: a BMC allows only a few, and keeps an abandoned one for half an hour.
+
+The agent uses the standard library alone, so it works with every Python that pcsx runs on.
 """
 
 from __future__ import annotations
 
+import base64
 import hashlib
+import json
 import os
+import ssl
 import sys
+from http.client import HTTPException, HTTPMessage, HTTPSConnection
+from urllib.parse import urlsplit
 
 sys.path.append(os.path.dirname(os.path.abspath(__file__)))
 TYPE_CHECKING = False
@@ -17,50 +24,91 @@ if TYPE_CHECKING:
     from collections.abc import Mapping
     from typing import Any
 
-    from pcsx.agents.bundled.fence_protocol import FenceAgent, Trouble, wait_at_most
+    from pcsx.agents.bundled.fence_protocol import (
+        GOING_OFF,
+        FenceAgent,
+        Trouble,
+        Unsettled,
+        wait_at_most,
+    )
 else:
-    from fence_protocol import FenceAgent, Trouble, wait_at_most
+    from fence_protocol import GOING_OFF, FenceAgent, Trouble, Unsettled, wait_at_most
 
 TRUE = ("1", "true", "yes", "on")
 
+ROOT = "/redfish/v1/"
+SESSIONS = f"{ROOT}SessionService/Sessions"
 
+STATES = {"on": "on", "poweringon": "on", "paused": "on", "poweringoff": GOING_OFF, "off": "off"}
+"""Redfish's power states. Only *Off* proves that the machine runs nothing."""
+
+ANSWER_S = 60
+"""Longest wait for the BMC, in seconds."""
 LOGOUT_S = 3
-"""Longest time to end the sessions, in seconds: it delays the result of the fencing."""
+"""Longest time to end the session, in seconds: it delays the result of the fencing."""
+ANSWER_BYTES = 4 << 20
+REDIRECTS_MAX = 3
 
 
-class Sessions:
-    """The sessions that pyghmi opens through its *connection* class and never ends."""
+class Refusal(Trouble):
+    """The BMC answered a request with an error."""
 
-    def __init__(self, connection: Any) -> None:
-        self._open: list[tuple[Any, str, str]] = []
-        answer = connection.getresponse
 
-        def getresponse(http: Any, *given: Any, **named: Any) -> Any:
-            response = answer(http, *given, **named)
-            token, place = response.getheader("X-Auth-Token"), response.getheader("Location")
-            if token and place and "/Sessions/" in place:
-                self._open.append((http, place, token))
-            return response
+class Connection:
+    """Requests to one BMC. Nothing is sent before its certificate is checked against *pin*."""
 
-        connection.getresponse = getresponse
+    def __init__(self, host: str, port: int, pin: str) -> None:
+        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+        self._https = HTTPSConnection(host.strip("[]"), port, timeout=ANSWER_S, context=context)
+        self._pin = pin
+        self.login: dict[str, str] = {}
+        """The header that authenticates each request."""
 
-    def close(self) -> None:
-        """End all sessions; give up after `LOGOUT_S`."""
-        if self._open:
-            wait_at_most(LOGOUT_S, self._log_out)
+    def ask(self, method: str, path: str, body: object = None) -> tuple[Any, HTTPMessage]:
+        """Return the JSON object and the headers of the answer; raises `Trouble`."""
+        for _ in range(REDIRECTS_MAX + 1):
+            status, headers, data = self._exchange(method, urlsplit(path).path, body)
+            if status not in (301, 302, 307, 308):
+                break
+            path = headers.get("Location", "")  # only its path is used, so never another host
+        try:
+            answer = json.loads(data)
+        except ValueError:
+            answer = None
+        answer = answer if isinstance(answer, dict) else {}
+        if not 200 <= status < 300:
+            raise Refusal(f"status {status} for {path}: {_message(answer)}".removesuffix(": "))
+        return answer, headers
 
-    def _log_out(self) -> None:
-        from urllib.parse import urlsplit
+    def _exchange(self, method: str, path: str, body: object) -> tuple[int, HTTPMessage, bytes]:
+        headers = {"Accept": "application/json", "OData-Version": "4.0", **self.login}
+        data = None
+        if body is not None:
+            data, headers["Content-Type"] = json.dumps(body).encode(), "application/json"
+        was_open, is_whole = self._https.sock is not None, False
+        try:
+            if not was_open:
+                self._connect()
+            self._https.request(method, path, data, headers)
+            response = self._https.getresponse()
+            answer = response.read(ANSWER_BYTES)
+            is_whole = response.isclosed()
+            return response.status, response.headers, answer
+        except (OSError, HTTPException, ValueError) as error:
+            if not was_open or isinstance(error, TimeoutError):
+                raise Trouble(str(error) or type(error).__name__) from None
+        finally:
+            if not is_whole:
+                self._https.close()
+        return self._exchange(method, path, body)  # the BMC had closed the idle connection
 
-        while self._open:
-            http, place, token = self._open.pop()
-            try:
-                fresh = http.dupe()
-                headers = {"X-Auth-Token": token, "Accept": "application/json"}
-                fresh.request("DELETE", urlsplit(place).path, headers=headers)
-                fresh.getresponse().read()
-            except Exception:  # end the next session, whatever the library raises
-                continue
+    def _connect(self) -> None:
+        self._https.connect()
+        assert isinstance(self._https.sock, ssl.SSLSocket)
+        seen = hashlib.sha256(self._https.sock.getpeercert(binary_form=True) or b"").hexdigest()
+        if self._pin and seen != self._pin:
+            raise Trouble(f"the BMC has another certificate, with SHA256 {seen}")
 
 
 class Redfish:
@@ -68,59 +116,68 @@ class Redfish:
 
     def __init__(self, options: Mapping[str, str]) -> None:
         pin = options.get("fingerprint", "").replace(":", "").lower().removeprefix("sha256")
-        self._pin = pin
-        self._seen = ""
         if not pin and options.get("ssl_insecure", "").lower() not in TRUE:
             raise Trouble("set fingerprint to that of the BMC's certificate, or set ssl_insecure=1")
-        # Otherwise pyghmi reads all certificate authorities of the machine for each connection,
-        # which takes 50 ms of CPU six times in a session. `_verify` accepts only the pinned
-        # certificate anyway.
-        os.environ["SSL_CERT_FILE"] = os.environ["SSL_CERT_DIR"] = os.devnull
-        from http.client import HTTPException
-
-        from pyghmi.exceptions import PyghmiException, UnrecognizedCertificate  # takes 0.2 s
-        from pyghmi.redfish.command import Command
-        from pyghmi.util.webclient import SecureHTTPConnection
-
-        self._failures = (
-            PyghmiException, UnrecognizedCertificate, HTTPException, OSError, TypeError,
-            ValueError, KeyError,
-        )  # fmt: skip
-        self._where = options["ip"]
-        self._sessions = Sessions(SecureHTTPConnection)
-        wanted: dict[str, Any] = {}
-        if options.get("systems_uri"):
-            wanted["sysurl"] = options["systems_uri"]
         port = options.get("ipport", "443")
-        if not port.isdigit():
+        if not (port.isascii() and port.isdigit() and int(port) < 65536):
             raise Trouble(f"'{port}' is not a port")
-        if port != "443":
-            wanted["port"] = int(port)
+        self._where, self._session = options["ip"], ""
+        self._bmc = Connection(options["ip"], int(port), pin)
+        self._machine: Any = {}
+        """The last answer about the machine."""
         try:
-            self._command: Any = Command(
-                options["ip"], options["username"], _password(options), self._verify, **wanted
-            )
-        except self._failures as error:
+            root, _ = self._bmc.ask("GET", ROOT)
+            self._log_in(root, options["username"], _password(options))
+            self._system = self._find_system(root, options.get("systems_uri", ""))
+        except BaseException as error:
             self.close()
-            raise self._trouble("cannot log in", error) from None
-        except BaseException:
-            self.close()
+            if isinstance(error, Trouble):
+                raise Trouble(f"{self._where}: cannot log in: {error}") from None
             raise
 
+    def _log_in(self, root: Any, user: str, password: str) -> None:
+        """Open a session. If the BMC gives none, send the password with each request."""
+        pair = f"{user}:{password}".encode(errors="surrogateescape")
+        login = {"Authorization": f"Basic {base64.b64encode(pair).decode()}"}
+        if sessions := _at(root, "Links", "Sessions", "@odata.id") or (
+            "SessionService" in root and SESSIONS
+        ):
+            try:
+                made, headers = self._bmc.ask(
+                    "POST", sessions, {"UserName": user, "Password": password}
+                )
+            except Refusal:
+                pass
+            else:
+                if token := headers.get("X-Auth-Token"):
+                    login = {"X-Auth-Token": token}
+                    self._session = headers.get("Location") or made.get("@odata.id", "")
+        self._bmc.login = login
+
+    def _find_system(self, root: Any, wanted: str) -> str:
+        """Return the path of the system *wanted*, a path or its last part; else of the only one."""
+        listed, _ = self._bmc.ask("GET", _at(root, "Systems", "@odata.id") or f"{ROOT}Systems")
+        paths = [str(_at(member, "@odata.id")) for member in listed.get("Members") or ()]
+        if wanted:
+            tail = "/" + wanted.strip("/")
+            found = [path for path in paths if path.rstrip("/").endswith(tail)]
+        else:  # a network card with its own processor is listed as a system too
+            found = [path for path in paths if "DPU" not in path or len(paths) == 1]
+        if len(found) != 1:
+            raise Trouble(f"set systems_uri to one of its systems: {' '.join(paths) or 'none'}")
+        return found[0]
+
     def close(self) -> None:
-        """End the session."""
-        self._sessions.close()
+        """End the session; give up after `LOGOUT_S`."""
+        if self._session:
+            wait_at_most(LOGOUT_S, self._log_out)
 
-    def _verify(self, certificate: bytes) -> bool:
-        self._seen = hashlib.sha256(certificate).hexdigest()
-        return not self._pin or self._seen == self._pin
-
-    def _trouble(self, what: str, error: Exception) -> Trouble:
-        if self._pin and self._seen and self._seen != self._pin:
-            return Trouble(
-                f"{self._where}: the BMC has another certificate, with SHA256 {self._seen}"
-            )
-        return Trouble(f"{self._where}: {what}: {str(error) or type(error).__name__}")
+    def _log_out(self) -> None:
+        session, self._session = self._session, ""
+        try:
+            self._bmc.ask("DELETE", session)
+        except Trouble:  # the BMC ends the session by itself later
+            return
 
     def plugs(self) -> list[tuple[str, str]]:
         """Return an empty list, because a BMC has one machine, after checking that it answers."""
@@ -130,19 +187,49 @@ class Redfish:
     def state(self, plug: str) -> str:
         """Return the power state of the machine, as its BMC reports it."""
         try:
-            state = str(self._command.get_power()["powerstate"]).lower()
-        except self._failures as error:
-            raise self._trouble("no power state", error) from None
-        if state not in ("on", "off"):
-            raise Trouble(f"{self._where}: the power state is '{state}'")
-        return state
+            self._machine, _ = self._bmc.ask("GET", self._system)
+        except Trouble as trouble:
+            raise Trouble(f"{self._where}: no power state: {trouble}") from None
+        if self._reported not in STATES:
+            raise Unsettled(f"{self._where}: the power state is '{self._reported}'")
+        return STATES[self._reported]
+
+    @property
+    def _reported(self) -> str:
+        return str(self._machine.get("PowerState")).strip().lower()
 
     def switch(self, plug: str, state: str) -> None:
         """Request *state* by force: a machine that must be fenced cannot shut down by itself."""
+        if state == "on" and self._reported == "poweringoff":
+            raise Unsettled(f"{self._where}: the machine is still powering off")
+        reset = _at(self._machine, "Actions", "#ComputerSystem.Reset")
+        target = _at(reset, "target") or f"{self._system.rstrip('/')}/Actions/ComputerSystem.Reset"
+        kind = "ForceOff"
+        if state == "on":
+            allowed = _at(reset, "ResetType@Redfish.AllowableValues") or ()
+            kind = "ForceOn" if "ForceOn" in allowed and "On" not in allowed else "On"
         try:
-            self._command.set_power(state, wait=False)
-        except self._failures as error:
-            raise self._trouble(f"cannot switch it {state}", error) from None
+            self._bmc.ask("POST", target, {"ResetType": kind})
+        except Trouble as trouble:
+            # A BMC may refuse orders while the power changes.
+            is_early = isinstance(trouble, Refusal) and self._reported.startswith("powering")
+            text = f"{self._where}: cannot switch it {state}: {trouble}"
+            raise (Unsettled if is_early else Trouble)(text) from None
+
+
+def _at(value: Any, *keys: str) -> Any:
+    """Return the member of nested JSON objects at *keys*, or None."""
+    for key in keys:
+        value = value.get(key) if isinstance(value, dict) else None
+    return value
+
+
+def _message(answer: Any) -> str:
+    """Return the BMC's own words for an error."""
+    details = _at(answer, "error", "@Message.ExtendedInfo")
+    first = details[0] if isinstance(details, list) and details else None
+    text = _at(first, "Message") or _at(first, "MessageId") or _at(answer, "error", "message")
+    return str(text or "")[:200]
 
 
 def _password(options: Mapping[str, str]) -> str:
@@ -175,7 +262,6 @@ AGENT = FenceAgent(
     ),
     Redfish,
     plug_required=False,
-    libraries=("pyghmi.redfish.command",),
     actions=("off", "on", "reboot", "status", "monitor"),
 )
 

@@ -26,7 +26,7 @@ if TYPE_CHECKING:
         """A device with power switches; a *plug* names one of them."""
 
         def state(self, plug: str) -> str:
-            """Return the present state, `on` or `off`; raises `Trouble`."""
+            """Return the present state, `on`, `off` or `GOING_OFF`; raises `Trouble`."""
 
         def switch(self, plug: str, state: str) -> None:
             """Request *state* without waiting for it."""
@@ -39,6 +39,9 @@ if TYPE_CHECKING:
 
 
 OK, FAILED, OFF = 0, 1, 2
+
+GOING_OFF = "going off"
+"""The state of a machine that may still run, and will be off if nothing is done."""
 
 COMMON: tuple[Parameter, ...] = (
     (
@@ -68,6 +71,10 @@ _LOGIN_END = b"\0"
 
 class Trouble(Exception):
     """The device refused or failed, or did not answer."""
+
+
+class Unsettled(Trouble):
+    """The device answers, but cannot tell or change the power yet."""
 
 
 class FenceAgent:
@@ -242,9 +249,9 @@ class FenceAgent:
                     print(f"{name},{alias}")
             return OK
         if action == "status":
-            state = device.state(plug)
-            print(f"Status: {state.upper()}")
-            return OK if state == "on" else OFF
+            is_off = device.state(plug) == "off"
+            print(f"Status: {'OFF' if is_off else 'ON'}")
+            return OFF if is_off else OK
         if action in ("off", "reboot"):
             turn(device, plug, "off", options, self._seen)
         if action == "on":
@@ -266,12 +273,8 @@ def turn(
 
     If *before*, a state that was read earlier, is the other one, it is not read again first.
     """
-    if before not in ("", wanted) or device.state(plug) != wanted:
-        try:
-            device.switch(plug, wanted)
-        except Trouble:
-            if not before or device.state(plug) != wanted:  # a BMC may refuse what is so already
-                raise
+    if before not in ("", wanted) or not _is(device, plug, wanted):
+        _switch(device, plug, wanted, _seconds(options, "power_timeout"), is_old=bool(before))
         time.sleep(_seconds(options, "power_wait"))
     limit = time.monotonic() + _seconds(options, "power_timeout")
     seen, last = 0, "nothing"
@@ -285,6 +288,33 @@ def turn(
             if time.monotonic() > limit:
                 raise Trouble(f"the power did not change to {wanted}: {last}")
             time.sleep(0.02 if seen else _EVERY_S)
+
+
+def _is(device: PowerSwitch, plug: str, state: str) -> bool:
+    try:
+        return device.state(plug) == state
+    except Unsettled:
+        return False
+
+
+def _switch(device: PowerSwitch, plug: str, wanted: str, wait_s: float, *, is_old: bool) -> None:
+    """Request *wanted*, for up to *wait_s* while the device is unsettled.
+
+    *is_old*: the state was read some time ago, and a BMC may refuse what is so already.
+    """
+    limit = time.monotonic() + wait_s
+    while True:
+        try:
+            device.switch(plug, wanted)
+            return
+        except Trouble as trouble:
+            is_early = isinstance(trouble, Unsettled)
+            if is_early:
+                time.sleep(_EVERY_S)
+            if (is_early or is_old) and _is(device, plug, wanted):
+                return
+            if not is_early or time.monotonic() > limit:
+                raise
 
 
 def wait_at_most(seconds: float, work: Callable[[], None]) -> None:

@@ -24,6 +24,12 @@ class FakeBmc:
     def __init__(self, place: Path, *, room: int = 8, basic: bool = False) -> None:
         self.room, self.basic = room, basic
         self.power = "On"
+        self.settles = ""
+        """The state that follows the present one after two reads. Until then orders are refused."""
+        self.orders: list[str] = []
+        self.systems = [SYSTEM]
+        self.hangs_up = False
+        """Whether it closes each connection after one answer, without saying so."""
         self.broken = False
         """Whether it answers questions about its machine with an error."""
         self.sessions: set[str] = set()
@@ -73,6 +79,7 @@ class FakeBmc:
 class _Handler(BaseHTTPRequestHandler):
     bmc: FakeBmc
     protocol_version = "HTTP/1.1"
+    disable_nagle_algorithm = True
 
     def log_message(self, *_: object) -> None:
         pass
@@ -86,6 +93,7 @@ class _Handler(BaseHTTPRequestHandler):
             self.send_header(name.replace("_", "-"), value)
         self.end_headers()
         self.wfile.write(data)
+        self.close_connection |= self.bmc.hangs_up
 
     def _may(self) -> bool:
         by_password = self.bmc.basic and self.headers.get("Authorization") == BASIC
@@ -96,6 +104,8 @@ class _Handler(BaseHTTPRequestHandler):
 
     def do_GET(self) -> None:
         path = self.path.rstrip("/")
+        if self.bmc.settles and self.bmc.reads >= 2:
+            self.bmc.power, self.bmc.settles = self.bmc.settles, ""
         system = {
             "@odata.id": SYSTEM, "PowerState": self.bmc.power, "Manufacturer": "x", "SKU": "",
             "Actions": {"#ComputerSystem.Reset": {
@@ -107,7 +117,7 @@ class _Handler(BaseHTTPRequestHandler):
                 "Managers": {"@odata.id": f"{ROOT}/Managers"},
                 "SessionService": {"@odata.id": f"{ROOT}/SessionService"},
             },
-            f"{ROOT}/Systems": {"Members": [{"@odata.id": SYSTEM}]},
+            f"{ROOT}/Systems": {"Members": [{"@odata.id": each} for each in self.bmc.systems]},
             f"{ROOT}/Managers": {"Members": [{"@odata.id": f"{ROOT}/Managers/1"}]},
             f"{ROOT}/Managers/1": {"@odata.id": f"{ROOT}/Managers/1"},
             SYSTEM: system,
@@ -130,7 +140,10 @@ class _Handler(BaseHTTPRequestHandler):
                 self._reply(201, {"@odata.id": place}, Location=place, X_Auth_Token=token)
             else:
                 self._reply(503, {"error": {"message": "no session is free"}})
+        elif self.bmc.settles:
+            self._reply(409, {"error": {"message": "the power is changing"}})
         elif self._may():
+            self.bmc.orders.append(said["ResetType"])
             self.bmc.power = {"On": "On", "ForceOff": "Off"}[said["ResetType"]]
             self._reply(204)
 

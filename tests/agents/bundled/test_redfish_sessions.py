@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import signal
 import subprocess
+import sys
 import time
 from dataclasses import replace
 from pathlib import Path
@@ -54,13 +55,11 @@ def test_a_session_is_ended_when_the_time_limit_ends_the_agent(tmp_path: Path):
         assert (bmc.opened, bmc.sessions) == (1, set())
 
 
-@pytest.mark.skipif(
-    not Path("/usr/lib/python3/dist-packages/pyghmi").exists(), reason="no pyghmi of the system"
-)
-def test_the_agent_works_with_the_systems_own_library(tmp_path: Path):
+def test_the_agent_needs_no_installed_package(tmp_path: Path):
     with FakeBmc(tmp_path, basic=True) as bmc:
-        host = Host(node="n1", python="/usr/bin/python3")
+        host = Host(node="n1", python=sys.executable)
         for action, code in (("off", 0), ("status", 2), ("on", 0), ("monitor", 0)):
             made = fence_invocation(AGENT, action, bmc.options, host, timeout_ms=60_000)
+            assert made.argv[1:3] == ("-I", "-S")
             assert (action, run(replace(made, hidden=())).code) == (action, code)
         assert bmc.sessions == set()

@@ -16,7 +16,7 @@ from pcsx.agents import Exit, Invocation
 
 LIBRARIES = {
     "fence_pcsx_ipmi": "pyghmi.ipmi.command",
-    "fence_pcsx_redfish": "pyghmi.redfish.command",
+    "fence_pcsx_redfish": "http.client",
 }
 
 SERVER = """
