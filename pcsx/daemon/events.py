@@ -156,6 +156,8 @@ class Requested:
     id: int
     request: dict[str, Any] | GroupSend
     caller: Caller
+    size: int = 0
+    """The bytes of the request on the socket."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -79,7 +79,7 @@ class ContainerCalls:
         """Report the end of the call *name*, as the container in *directory* says."""
         call = self._calls.get(name)
         if call is not None and call.directory == directory and code.isdecimal():
-            self._end(call, code=int(code) & 0xFF)
+            self._end(call, code=int(code[-8:]) & 0xFF)
 
     def kill(self, child: int) -> bool:
         """Report *child* as killed; return False if it is unknown. Its agent may still run."""

@@ -1,13 +1,17 @@
-"""The local socket: length-prefixed requests, with the client's identity from the kernel."""
+"""The local socket: length-prefixed requests, with the client's identity from the kernel.
+
+Connections and memory are limited for each user. Root, as which agents run, has its own share.
+"""
 
 from __future__ import annotations
 
 import asyncio
 import contextlib
 import grp
-import json
 import os
 import pwd
+import re
+import resource
 import socket
 import struct
 import sys
@@ -19,19 +23,39 @@ from pcsx.daemon.events import Caller, ClientGone, Requested
 from pcsx.daemon.io.children import boottime_ms
 from pcsx.daemon.io.journal import line
 from pcsx.daemon.io.quick_loop import read_quickly
+from pcsx.errors import Failed
 from pcsx.group_wire import Arrived, Placed, is_json, pack_reply, read_send
+from pcsx.json_input import check_json, unchecked_json
 from pcsx.protocol import HEADER, MAX_MESSAGE
 from pcsx.ring.port import Priority
 
 _CREDENTIALS: Final = struct.Struct("3i")
-MAX_CLIENTS: Final = 256
+MAX_CLIENTS: Final = 1024
+"""Most connections of root, and most of all other users together."""
+USER_CLIENTS_MAX: Final = 256
+"""Most connections of one user other than root."""
+DESCRIPTORS: Final = 8192
+"""Open files that the brain asks for, so that clients leave enough for agents, disk and streams."""
+SMALL: Final = 64 << 10
+"""Requests up to this many bytes are always read."""
+UNFINISHED_MAX: Final = 4 * MAX_MESSAGE
+"""Most bytes of the larger requests that are being read: of root, and of all others together."""
+USER_UNFINISHED_MAX: Final = MAX_MESSAGE
+"""Most bytes of those of one user other than root."""
+DEPTH_MAX: Final = 16
+"""Most levels of lists and objects in a request. Valid ones have four."""
 READ_MAX: Final = 256 << 10
 QUICK_READ_MAX: Final = 96 << 10
 """So small that the memory for a read comes without a call of the kernel."""
 MAX_UNSENT: Final = 96 << 20
 """Most bytes of unread answers. A client with more is disconnected."""
+USER_UNSENT_MAX: Final = 4 * MAX_UNSENT
+"""Most bytes of unread answers of one user. Beyond, the client with the most is disconnected."""
 LOOK_UP_S: Final = 60
 """Longest time in seconds for which the requests of a client that has gone wait for its name."""
+_ID: Final = re.compile(rb'\{"id": ?([0-9]{1,18})')
+_HEAD: Final = 512
+"""So many bytes at the beginning of a request have its id."""
 
 
 class Listener:
@@ -66,6 +90,7 @@ class Listener:
     async def start(self) -> None:
         """Listen at the path. Replace a stale socket; raise if another daemon uses it."""
         self._make_way()
+        _allow_descriptors()
         listening = socket.socket(socket.AF_UNIX)
         mask = os.umask(0o177)
         try:
@@ -156,16 +181,43 @@ class Listener:
     # --- called by connections -- -----------------------------------------------------------------
 
     def enter(self, connection: _Connection) -> int:
-        """Return the number of a new client, or 0 if there are too many."""
-        if len(self._clients) >= MAX_CLIENTS:
+        """Return the number of a new client; raise `Failed` if there are too many."""
+        own, alike = self._shares(connection.uid)
+        text = ""
+        if len(alike) >= MAX_CLIENTS:
+            text = f"{MAX_CLIENTS} clients are connected, and more are refused"
+        elif connection.uid and len(own) >= USER_CLIENTS_MAX:
+            text = f"user {connection.uid} has {len(own)} connections, and more are refused"
+        if text:
             if not self._refuses:
-                text = f"{MAX_CLIENTS} clients are connected, and more are refused"
                 sys.stderr.write(line("listener", text, Priority.WARNING))
             self._refuses = True
-            return 0
+            raise Failed(f"this node is busy: {text}", "End the programs that keep them open.")
         client, self._next = self._next, self._next + 1
         self._clients[client] = connection
         return client
+
+    def _shares(self, uid: int) -> tuple[list[_Connection], list[_Connection]]:
+        """Return the connections of the user *uid*, and those of root or else of all but root."""
+        alike = [each for each in self._clients.values() if bool(each.uid) == bool(uid)]
+        return [each for each in alike if each.uid == uid], alike
+
+    def reserve(self, connection: _Connection, size: int) -> None:
+        """Count a large request that *connection* begins; raise `Failed` if it may not."""
+        if size > MAX_MESSAGE:
+            text = f"the request has {size >> 20} MiB, and at most {MAX_MESSAGE >> 20} MiB are read"
+            raise Failed(text, "Make several smaller requests.")
+        own, alike = (sum(c.reserved for c in each) for each in self._shares(connection.uid))
+        if alike + size > UNFINISHED_MAX or (connection.uid and own + size > USER_UNFINISHED_MAX):
+            text = "this node is busy: other large requests are still being read"
+            raise Failed(text, "Try again in a moment.")
+        connection.reserved = size
+
+    def limit_unsent(self, uid: int) -> None:
+        """Disconnect the client of *uid* that reads worst, if that user leaves too much unread."""
+        unsent = {each: each.transport.get_write_buffer_size() for each in self._shares(uid)[0]}
+        if sum(unsent.values()) > USER_UNSENT_MAX or max(unsent.values()) > MAX_UNSENT:
+            max(unsent, key=unsent.__getitem__).transport.abort()
 
     def asked(self, request: Requested) -> None:
         """Pass on a client's request."""
@@ -188,6 +240,9 @@ class _Connection(asyncio.BufferedProtocol):
 
     def __init__(self, listener: Listener) -> None:
         self.unsent: list[bytes] = []
+        self.uid = 0
+        self.reserved = 0
+        """The size of the large request that is being read, or 0."""
         self._listener = listener
         self._client = 0
         self._caller: Caller | None = None
@@ -201,13 +256,15 @@ class _Connection(asyncio.BufferedProtocol):
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
         assert isinstance(transport, asyncio.Transport)
         self.transport = transport
-        self._client = self._listener.enter(self)
-        if not self._client:
-            transport.close()
-            return
         transport.set_write_buffer_limits(high=0)
         self._descriptor = transport.get_extra_info("socket").fileno()
         pid, uid, gid = _peer(transport.get_extra_info("socket"))
+        self.uid = uid
+        try:
+            self._client = self._listener.enter(self)
+        except Failed as error:
+            self._end_with(1, error)  # the id of every client's first request
+            return
         if uid == 0:
             self._caller = Caller(uid, gid, pid, "root")
             return
@@ -220,7 +277,17 @@ class _Connection(asyncio.BufferedProtocol):
                 loop.call_soon_threadsafe(self._known, caller)
 
         # A directory service may answer late or never.
-        threading.Thread(target=look_up, name="caller", daemon=True).start()
+        try:
+            threading.Thread(target=look_up, name="caller", daemon=True).start()
+        except RuntimeError as error:
+            self._end_with(1, Failed(f"this node is busy: {error}", "Try again in a moment."))
+            self._leave()
+
+    def _end_with(self, id: int, error: Failed) -> None:
+        """Answer the request *id* with *error*, and close the connection."""
+        self.unsent.append(pack_reply(id, {"error": error.to_json()}))
+        self.flush()
+        self.transport.abort()
 
     def _known(self, caller: Caller) -> None:
         """Handle the requests that came before the caller's name was known.
@@ -230,6 +297,7 @@ class _Connection(asyncio.BufferedProtocol):
         if self._is_lost and not self._client:
             return
         self._caller = caller
+        self.transport.resume_reading()
         if self._read:
             self._received(b"")
         if self._is_lost:
@@ -266,9 +334,8 @@ class _Connection(asyncio.BufferedProtocol):
     def _received(self, data: bytes) -> None:
         if self._caller is None:
             self._read += data
-            if not self._client or len(self._read) > HEADER.size + MAX_MESSAGE:
-                self._read.clear()
-                self.transport.close()
+            if len(self._read) > SMALL:
+                self.transport.pause_reading()
             return
         read: bytes | bytearray = data
         if self._read:
@@ -276,7 +343,7 @@ class _Connection(asyncio.BufferedProtocol):
             read = self._read
         try:
             at = self._take(read, self._caller)
-        except (ValueError, RecursionError):
+        except ValueError:
             self.transport.close()
             return
         if read is data:
@@ -292,32 +359,53 @@ class _Connection(asyncio.BufferedProtocol):
         at = 0
         while len(read) - at >= HEADER.size:
             (length,) = HEADER.unpack_from(read, at)
-            if length > MAX_MESSAGE:
-                raise ValueError("too long")
-            end = at + HEADER.size + length
+            start = at + HEADER.size
+            end = start + length
             if end > len(read):
+                if length > SMALL and not self.reserved:
+                    self._reserve(length, bytes(read[start : start + _HEAD]))
                 break
-            body = bytes(read[at + HEADER.size : end])
-            at = end
+            body = bytes(read[start:end])
+            at, self.reserved = end, 0
             if is_json(body):
-                message = json.loads(body)
-                if not isinstance(message, dict) or not isinstance(message.get("id"), int):
-                    raise ValueError("no request")
-                self._listener.asked(Requested(self._client, message.pop("id"), message, caller))
+                self._take_json(body, caller)
             else:
                 id, request = read_send(body)
                 if not self._is_quick and not self._is_lost:
                     self._is_quick = True
                     read_quickly(self._descriptor, self._read_quickly)
-                self._listener.asked(Requested(self._client, id, request, caller))
+                self._listener.asked(Requested(self._client, id, request, caller, length))
         return at
+
+    def _reserve(self, length: int, head: bytes) -> None:
+        """Count the large request that begins with *head*, or refuse it."""
+        if len(head) < _HEAD and length <= MAX_MESSAGE:
+            return  # its id may be yet to come
+        try:
+            self._listener.reserve(self, length)
+        except Failed as error:
+            self._end_with(_id_in(head), error)
+
+    def _take_json(self, body: bytes, caller: Caller) -> None:
+        """Pass on the request in *body*, or refuse it; raise ValueError if it has no id."""
+        message = unchecked_json(body)
+        id = message.pop("id", None) if isinstance(message, dict) else None
+        if type(id) is not int or not 0 <= id < 1 << 64:
+            raise ValueError("no request")
+        try:
+            check_json(message, depth_max=DEPTH_MAX)
+        except ValueError as error:
+            refusal = Failed(f"the request is invalid: {error}")
+            self._listener.send(self._client, pack_reply(id, {"error": refusal.to_json()}))
+        else:
+            self._listener.asked(Requested(self._client, id, message, caller, len(body)))
 
     def connection_lost(self, _fault: Exception | None) -> None:
         if self._writable is not None and not self._writable.done():
             self._writable.set_result(None)
         self._is_lost = True
         read_quickly(self._descriptor, None)
-        if self._caller is None and self._read:
+        if self._caller is None and self._client:  # until then, its thread counts as a connection
             asyncio.get_running_loop().call_later(LOOK_UP_S, self._leave)
         else:
             self._leave()
@@ -346,8 +434,8 @@ class _Connection(asyncio.BufferedProtocol):
                 return
             data = data[sent:]
         self.transport.write(data)
-        if self.transport.get_write_buffer_size() > MAX_UNSENT:
-            self.transport.abort()
+        if self.transport.get_write_buffer_size() > SMALL:
+            self._listener.limit_unsent(self.uid)
 
     def pause_writing(self) -> None:
         self._writable = asyncio.get_running_loop().create_future()
@@ -361,6 +449,22 @@ class _Connection(asyncio.BufferedProtocol):
         """Wait until all written data is sent or the client is gone."""
         if self._writable is not None:
             await self._writable
+
+
+def _id_in(head: bytes) -> int:
+    """Return the id of the request that begins with *head*; 1 if it is not there."""
+    if not is_json(head):
+        return read_send(head)[0]
+    found = _ID.match(head)
+    return int(found[1]) if found else 1
+
+
+def _allow_descriptors() -> None:
+    """Raise this process's limit of open files to `DESCRIPTORS`, as far as that is allowed."""
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    if 0 <= soft < DESCRIPTORS:
+        wanted = DESCRIPTORS if hard == resource.RLIM_INFINITY else min(DESCRIPTORS, hard)
+        resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))
 
 
 def _number_of(group: str, file: str = "/etc/group") -> int | None:

@@ -34,6 +34,7 @@ from pcsx.daemon.io.disk import Disk
 from pcsx.daemon.io.frame_socket import FrameSocket
 from pcsx.daemon.io.listener import Listener
 from pcsx.daemon.io.quick_loop import QuickLoop
+from pcsx.daemon.io.request_queue import RequestQueue
 from pcsx.daemon.io.short_turns import ShortTurns
 from pcsx.daemon.io.state import StateDirectory, read_bootstrap_key
 from pcsx.daemon.io.streams import Streams
@@ -135,7 +136,7 @@ class World:
         self._queue: deque[events.Event] = deque()
         self._short = ShortTurns(self._listener, self.feed, self._perform_now, fail)
         self._direct = self._short.direct
-        self._asked: deque[events.Event] = deque()
+        self._asked = RequestQueue(settings.requests_max)
         """Requests of clients. They wait for all other events, and so never delay the ring."""
         self._refusing = False
         """Whether a request was refused since the queue was last empty."""
@@ -170,16 +171,13 @@ class World:
 
     def _feed_asked(self, event: events.Requested | events.ClientGone) -> None:
         """Queue a client's request, or refuse it if too many wait."""
-        most = self._settings.requests_max
-        if isinstance(event, events.Requested) and len(self._asked) >= most:
-            busy = Failed(f"this node is busy: {most} requests wait", "Try again in a moment.")
+        why = self._asked.put(event)
+        if why and isinstance(event, events.Requested):
+            busy = Failed(f"this node is busy: {why}", "Try again in a moment.")
             self._reply(out.Reply(event.client, event.id, {"error": busy.to_json()}))
             if not self._refusing:
-                log("world", f"requests of clients are refused: {most} wait", Priority.WARNING)
+                log("world", f"requests of clients are refused: {why}", Priority.WARNING)
             self._refusing = True
-            self._turn_soon()
-            return
-        self._asked.append(event)
         self._turn_soon()
 
     def _needs_groups(self) -> bool:
@@ -312,7 +310,7 @@ class World:
         if self._queue or self._asked:
             until_ms = now.ms + TURN_MS
             while (self._queue or self._asked) and now.ms < until_ms:
-                event = self._queue.popleft() if self._queue else self._asked.popleft()
+                event = self._queue.popleft() if self._queue else self._asked.take()
                 more = bool(self._queue or self._asked)
                 self._perform_all(node.step(event, now, more=more))
                 if more:

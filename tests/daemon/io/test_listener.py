@@ -181,7 +181,7 @@ def test_the_log_says_once_that_clients_are_refused(
         _, first = await asyncio.open_unix_connection(path)
         for _ in range(2):
             reader, refused = await asyncio.open_unix_connection(path)
-            assert await reader.read() == b""
+            assert b"1 clients are connected" in await reader.read()
             refused.close()
         first.close()
         await server.stop()
@@ -214,3 +214,48 @@ def test_the_socket_opens_though_a_directory_service_hangs(
     own = listener.grp.getgrgid(os.getgid()).gr_name  # only root may give a file to another
     assert asyncio.run(start(own)) == 0o660
     answers.set()
+
+
+def test_one_user_uses_up_only_their_own_connections_and_memory(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(listener, "USER_CLIENTS_MAX", 2)
+    path = str(tmp_path / "s")
+    unfinished = HEADER.pack(listener.USER_UNFINISHED_MAX) + b'{"id":7,"do":"' + b"x" * 1000
+
+    async def act() -> None:
+        told: asyncio.Queue[Requested | ClientGone] = asyncio.Queue()
+        server = Listener(path, "nobody", told.put_nowait, lambda: False)
+        await server.start()
+        kept = []
+
+        async def ask(uid: int, data: bytes) -> asyncio.StreamReader:
+            monkeypatch.setattr(listener, "_peer", lambda sock: (1, uid, uid))
+            reader, writer = await asyncio.open_unix_connection(path)
+            kept.append(writer)
+            writer.write(data)
+            return reader
+
+        async def is_served(uid: int, data: bytes) -> bool:
+            await ask(uid, data)
+            while not isinstance(event := await told.get(), Requested):
+                pass
+            return event.caller.uid == uid
+
+        assert await is_served(61001, STATUS + unfinished)
+        refusal = await (await ask(61001, unfinished)).read(1000)
+        assert b'"id":7' in refusal
+        assert b"other large requests" in refusal
+        assert isinstance(await told.get(), ClientGone)
+        assert await is_served(61001, STATUS)
+        assert b"user 61001 has 2 connections" in await (await ask(61001, b"")).read(1000)
+        large = pack({"id": 1, "do": "x" * (1 << 20)})
+        for uid in (0, 0, 0, 61002):
+            assert await is_served(uid, large)
+        deep = b'{"id":3,"do":' + b"[" * 100 + b"]" * 100 + b"}"
+        assert b"nested" in await (await ask(0, HEADER.pack(len(deep)) + deep)).read(1000)
+        for writer in kept:
+            writer.close()
+        await server.stop()
+
+    asyncio.run(asyncio.wait_for(act(), 60))

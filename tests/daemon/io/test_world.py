@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import asyncio
 import threading
-from collections import deque
 from collections.abc import Callable
 from types import SimpleNamespace
 from typing import Any
@@ -14,6 +13,7 @@ import pytest
 from pcsx.daemon import events
 from pcsx.daemon.cluster import crashes
 from pcsx.daemon.io import faults
+from pcsx.daemon.io.request_queue import RequestQueue
 from pcsx.daemon.io.world import World
 from pcsx.daemon.settings import Settings
 
@@ -92,10 +92,11 @@ def test_a_request_beyond_the_bound_is_answered_as_busy_and_no_other_event_is_lo
     )
     world = World.__new__(World)
     world._settings, world._listener = Settings(requests_max=2), listener  # type: ignore[assignment]
-    world._asked, world._node, world._refusing = deque(), None, False
+    world._asked, world._node, world._refusing = RequestQueue(2), None, False
     nobody = events.Caller(0, 0, 1, "root")
     for id in (1, 2, 3):
         world._feed_asked(events.Requested(7, id, {"do": "status"}, nobody))
     world._feed_asked(events.ClientGone(7))
-    assert told == [(7, 3, "this node is busy: 2 requests wait")]
-    assert [getattr(event, "id", None) for event in world._asked] == [1, 2, None]
+    assert told == [(7, 3, "this node is busy: 2 requests of root wait")]
+    assert [getattr(world._asked.take(), "id", None) for _ in range(3)] == [1, 2, None]
+    assert not world._asked

@@ -1,0 +1,60 @@
+"""The requests of clients that wait for the brain, with a queue for each user.
+
+The users take turns, so the requests of one neither keep out those of another nor delay them much.
+"""
+
+from __future__ import annotations
+
+from collections import Counter, deque
+from typing import Final
+
+from pcsx.daemon.events import ClientGone, Requested
+from pcsx.protocol import MAX_MESSAGE
+
+WAITING_BYTES_MAX: Final = 2 * MAX_MESSAGE
+"""Most bytes of the waiting requests of one user."""
+
+_Sender = tuple[str, bool]
+"""A user, and whether the requests come from containers, whose clients have negative numbers."""
+
+
+class RequestQueue:
+    """Holds at most *most* requests for each user. A client's events keep their order."""
+
+    def __init__(self, most: int) -> None:
+        self._most = most
+        self._queues: dict[_Sender, deque[Requested | ClientGone]] = {}
+        """The users with waiting events; the first one is next."""
+        self._sizes = Counter[_Sender]()
+        self._senders: dict[int, _Sender] = {}
+        """The user of each client that has asked and is still connected."""
+
+    def __bool__(self) -> bool:
+        return bool(self._queues)
+
+    def put(self, event: Requested | ClientGone) -> str:
+        """Queue *event*; return why it is refused, or an empty string."""
+        if isinstance(event, ClientGone):
+            sender = self._senders.pop(event.client, ("", False))
+        else:
+            sender = (event.caller.user, event.client < 0)
+            if len(self._queues.get(sender, ())) >= self._most:
+                return f"{self._most} requests of {event.caller.user} wait"
+            if self._sizes[sender] + event.size > WAITING_BYTES_MAX:
+                return f"{self._sizes[sender] >> 20} MiB of requests of {event.caller.user} wait"
+            self._sizes[sender] += event.size
+            if event.client > 0:
+                self._senders[event.client] = sender
+        self._queues.setdefault(sender, deque()).append(event)
+        return ""
+
+    def take(self) -> Requested | ClientGone:
+        """Remove and return the oldest event of the user whose turn it is."""
+        sender = next(iter(self._queues))
+        queue = self._queues.pop(sender)
+        event = queue.popleft()
+        if queue:
+            self._queues[sender] = queue
+        if isinstance(event, Requested):
+            self._sizes[sender] -= event.size
+        return event
