@@ -19,6 +19,7 @@ from typing import Any, Final
 from aiohttp import web
 
 from pcsx.errors import Failed, NotAuthorised, PcsxError
+from pcsx.json_input import json_value
 from pcsx.lean import dataclass
 from pcsx.web.helper import Helper
 from pcsx.web.keys import TabKeys, is_our_host, is_our_page
@@ -209,7 +210,7 @@ def _file(path: Path) -> Handler:
 async def _asked(request: web.Request) -> dict[str, Any]:
     """Return the JSON object in the body of *request*."""
     try:
-        value = json.loads(await request.read())
+        value = json_value(await request.read())
     except ValueError as error:
         raise Failed("the request is not JSON") from error
     if not isinstance(value, dict):

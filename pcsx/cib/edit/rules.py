@@ -29,13 +29,15 @@ _ISO: Final = re.compile(
     r"\d{4}(-?\d{2}(-?\d{2})?|-?W\d{2}(-?\d)?|-?\d{3})?"
     r"([T ]\d{2}(:?\d{2}(:?\d{2}([.,]\d+)?)?)?)?\s*(Z|[+-]\d{2}(:?\d{2})?)?"
 )
-_RANGE: Final = re.compile(r"(\d+)(?:-(\d+))?")
+_RANGE: Final = re.compile(r"(\d{1,18})(?:-(\d{1,18}))?")
 _LIMITS: Final = {
     "hours": (0, 23), "monthdays": (1, 31), "weekdays": (1, 7), "yearsdays": (1, 366),
     "yeardays": (1, 366), "months": (1, 12), "weeks": (1, 53), "moon": (0, 7),
 }  # fmt: skip
 """Minimum and maximum of the parts of a recurring time. Years have no limit."""
 _LOCATION_LIMITS: Final = {**_LIMITS, "monthdays": (0, 31), "weekyears": (1, 53)}
+DEPTH_MAX: Final = 50
+"""Most rules inside of each other."""
 _INTERVAL: Final = re.compile(r"\d+[A-Za-z]*")
 
 
@@ -46,6 +48,11 @@ class Both:
     word: str
     parts: tuple[Part, ...]
     stays: bool = False  # in brackets: remains a separate rule
+
+    @property
+    def depth(self) -> int:
+        """Return how many rules are inside of each other here, this one included."""
+        return 1 + max((each.depth for each in self.parts if isinstance(each, Both)), default=0)
 
 
 @dataclass(frozen=True, slots=True)
@@ -106,6 +113,7 @@ class _Words:
         self.agents = agents
         self.operations = operations
         self.nodes = nodes
+        self.depth = 0
         self.limits = _LOCATION_LIMITS if nodes else _LIMITS
 
     def fault(self, why: str) -> Exception:
@@ -132,12 +140,20 @@ class _Words:
         while self.peek() in ("and", "or"):
             word = self.next()
             left = Both(word, (*_parts(left, word), *_parts(self.one(), word)))
+            self.check_depth(left.depth)
         return left
+
+    def check_depth(self, depth: int) -> None:
+        if depth > DEPTH_MAX:
+            raise self.fault(f"it is nested more than {DEPTH_MAX} levels deep")
 
     def one(self) -> Part:
         word = self.next()
         if word == "(":
+            self.depth += 1
+            self.check_depth(self.depth)
             inside = self.chain()
+            self.depth -= 1
             if self.next() != ")":
                 raise self.fault("missing closing bracket")
             if isinstance(inside, Both) and not self.nodes:

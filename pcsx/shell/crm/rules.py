@@ -13,6 +13,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from pcsx.cib.edit.rules import DEPTH_MAX
 from pcsx.cib.editable import Element
 from pcsx.shell.crm.cursor import Cursor, score_of, short_score
 from pcsx.shell.crm.lexer import pair, quote
@@ -65,27 +66,29 @@ def _read_score(cursor: Cursor, rule: Element) -> None:
         cursor.fail("expected a score")
 
 
-def _read_expressions(cursor: Cursor, rule: Element) -> None:
-    rule.children.append(_read_expression(cursor))
+def _read_expressions(cursor: Cursor, rule: Element, depth: int = 0) -> None:
+    rule.children.append(_read_expression(cursor, depth))
     operator = ""
     while cursor.key() in ("and", "or"):
         if operator and cursor.key() != operator:
             cursor.fail("and & or cannot be mixed in one rule: put brackets around one of them")
         operator = cursor.take().lower()
-        rule.children.append(_read_expression(cursor))
+        rule.children.append(_read_expression(cursor, depth))
     if operator == "or":
         rule.attributes["boolean-op"] = operator
 
 
-def _read_expression(cursor: Cursor) -> Element:
+def _read_expression(cursor: Cursor, depth: int) -> Element:
+    if depth > 2 * DEPTH_MAX:  # a bracket counts as two, and an id as one
+        cursor.fail(f"the rule is nested more than {DEPTH_MAX} levels deep")
     if cursor.look().startswith("$id="):
         identity = cursor.take().partition("=")[2]
-        expression = _read_expression(cursor)
+        expression = _read_expression(cursor, depth + 1)
         expression.attributes["id"] = identity
         return expression
     if cursor.accept("("):
         inner = Element("rule")
-        _read_expressions(cursor, inner)
+        _read_expressions(cursor, inner, depth + 2)
         if not cursor.accept(")"):
             cursor.fail("expected )")
         return inner

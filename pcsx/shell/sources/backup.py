@@ -5,12 +5,18 @@ The archive has the CIB and a note that names the cluster.
 
 from __future__ import annotations
 
+import bz2
+import gzip
 import io
 import json
+import lzma
 import sys
 import tarfile
 import time
-from typing import Any, Final
+import zlib
+from collections.abc import Callable
+from itertools import islice
+from typing import Any, Final, Self
 
 from pcsx.cib.document import MAX_BYTES, Cib
 from pcsx.cib.upgrade import read_document
@@ -22,6 +28,22 @@ NOTE: Final = "backup.json"
 SCHEMA: Final = "pcsx-backup/1"
 ENDING: Final = ".tar.bz2"
 ARCHIVE_MAX: Final = 2 * MAX_BYTES
+"""Most bytes of an archive, compressed or not."""
+ENTRIES_MAX: Final = 10_000
+HEADER_MAX: Final = 16 << 10
+"""Most bytes of an extended header, which has a long name or a file's attributes."""
+_COMPRESSIONS: Final[dict[bytes, Callable[[io.BytesIO], io.BufferedIOBase]]] = {
+    b"BZh": bz2.open,
+    b"\x1f\x8b": gzip.open,
+    b"\xfd7zXZ": lzma.open,
+    b"\x5d\x00\x00": lzma.open,
+}
+"""How to open compressed data, by its first bytes."""
+_DAMAGED: Final = (
+    tarfile.TarError, lzma.LZMAError, zlib.error, OSError, EOFError, ValueError, OverflowError,
+    IndexError, RecursionError,
+)  # fmt: skip
+"""What the libraries raise for an archive that is invalid."""
 
 
 def packed(run: Run) -> bytes:
@@ -52,17 +74,46 @@ def packed(run: Run) -> bytes:
 def unpacked(data: bytes, name: str) -> Cib:
     """Return the configuration in the archive *data*; *name* is the file's name for errors."""
     try:
-        with tarfile.open(fileobj=io.BytesIO(data), mode="r:*") as tar:
-            found = {entry.name.rpartition("/")[2]: entry for entry in tar if entry.isfile()}
+        with tarfile.open(fileobj=_decompressed(data, name), mode="r:", tarinfo=_Entry) as tar:
+            entries = list(islice(tar, ENTRIES_MAX + 1))
+            if len(entries) > ENTRIES_MAX:
+                raise Failed(f"{name} has more than {ENTRIES_MAX} files")
+            found = {entry.name.rpartition("/")[2]: entry for entry in entries if entry.isfile()}
             for wanted in (DOCUMENT, "cib.xml.0"):
                 if wanted in found:
                     return _document(tar, found[wanted], name)
-    except (tarfile.TarError, OSError, EOFError) as error:
+    except _DAMAGED as error:
         raise Failed(
             f"{name} is not an archive of a configuration", "pcsx config backup FILE makes one."
         ) from error
     text = f"{name} does not contain {DOCUMENT}"
     raise Refused([Finding.error("no-backup", name, text, hint="pcsx config backup makes one.")])
+
+
+def _decompressed(data: bytes, name: str) -> io.BytesIO:
+    """Return the plain archive in *data*; raise `Failed` if it is too large."""
+    for mark, opened in _COMPRESSIONS.items():
+        if data.startswith(mark):
+            plain = io.BytesIO()
+            with opened(io.BytesIO(data)) as file:
+                while part := file.read(1 << 20):
+                    if plain.tell() + len(part) > ARCHIVE_MAX:
+                        raise Failed(f"{name} is larger than {ARCHIVE_MAX >> 20} MiB when unpacked")
+                    plain.write(part)
+            plain.seek(0)
+            return plain
+    return io.BytesIO(data)
+
+
+class _Entry(tarfile.TarInfo):
+    """An entry whose extended header has a limit, because `tarfile` reads it whole."""
+
+    @classmethod
+    def frombuf(cls, buf: bytes | bytearray, encoding: str, errors: str) -> Self:
+        entry = super().frombuf(buf, encoding, errors)
+        if entry.size < 0 or (entry.size > HEADER_MAX and not entry.isfile()):
+            raise ValueError("a header is too large")
+        return entry
 
 
 def _document(tar: tarfile.TarFile, entry: tarfile.TarInfo, name: str) -> Cib:
