@@ -68,6 +68,32 @@ def parse_role(text: str) -> RoleName | None:
     return _ROLES.get(text.strip().lower())
 
 
+_DIGITS: Final = 20
+"""More digits than any limit has. The rest of a huge number is ignored."""
+_WHOLE: Final = re.compile(r"\s*([+-]?)(?:0*([0-9]+)|inf(?:inity)?\s*$)\s*", re.IGNORECASE)
+
+
+def _read_whole(text: str) -> tuple[int, bool] | None:
+    """Return the number or infinity at the beginning of *text*, and whether nothing follows it."""
+    match = _WHOLE.match(text)
+    if match is None:
+        return None
+    size = INFINITY if match[2] is None else int(match[2][:_DIGITS])
+    return -size if match[1] == "-" else size, match.end() == len(text)
+
+
+def parse_whole(text: str) -> int | None:
+    """Return the whole number in *text*, or None if it is not one. Infinity is `INFINITY`."""
+    found = _read_whole(text)
+    return found[0] if found is not None and found[1] else None
+
+
+def whole_number_of(text: str | None, default: int = 0) -> int:
+    """Return a stored number as `parse_whole` does, or *default*. Text after digits is ignored."""
+    found = None if text is None else _read_whole(text)
+    return default if found is None else found[0]
+
+
 def parse_score(text: str | None, default: int = 0) -> int | None:
     """Return the score in *text*, limited to ±INFINITY, or None if it is not a score.
 
@@ -76,14 +102,14 @@ def parse_score(text: str | None, default: int = 0) -> int | None:
     """
     if text is None:
         return default
-    word = text.strip().lower()
-    sign = -1 if word.startswith("-") else 1
-    body = word[1:] if word[:1] in ("+", "-") else word
-    if body in ("infinity", "inf"):
-        return sign * INFINITY
-    if not body.isascii() or not body.isdigit():
-        return None
-    return sign * min(INFINITY, int(body[:20]))
+    number = parse_whole(text)
+    return None if number is None else max(-INFINITY, min(INFINITY, number))
+
+
+def score_of(text: str | None, default: int = 0) -> int:
+    """Return a stored score as `parse_score` does, or *default*. Text after digits is ignored."""
+    found = None if text is None else _read_whole(text)
+    return default if found is None else max(-INFINITY, min(INFINITY, found[0]))
 
 
 def add_scores(left: int, right: int) -> int:
@@ -104,36 +130,83 @@ def score_text(score: int) -> str:
     return str(score)
 
 
-_UNITS_MS: Final = {
-    "": 1000, "s": 1000, "sec": 1000,
-    "ms": 1, "msec": 1,
-    "us": 0.001, "usec": 0.001,
-    "m": 60_000, "min": 60_000,
-    "h": 3_600_000, "hr": 3_600_000,
-    "d": 86_400_000, "w": 604_800_000,
+TIMER_MS_MAX: Final = 4_294_967_295
+"""The longest interval or timeout, about 49 days. Pacemaker has the same limit."""
+FOR_EVER_MS: Final = 1000 * 31_536_000_000
+"""The duration `INFINITY`, and the longest one: a thousand years."""
+
+_UNITS_US: Final = {
+    "": 10**6, "s": 10**6, "sec": 10**6,
+    "ms": 1000, "msec": 1000,
+    "us": 1, "usec": 1,
+    "m": 60 * 10**6, "min": 60 * 10**6,
+    "h": 3600 * 10**6, "hr": 3600 * 10**6,
+    "d": 86_400 * 10**6, "w": 604_800 * 10**6,
 }  # fmt: skip
-_DURATION: Final = re.compile(r"\s*\+?(\d+)\s*([a-zA-Z]*)\s*")
+_DURATION: Final = re.compile(r"([+-]?)0*([0-9]+)([0-9.]*)\s*([a-zA-Z]*)")
 _ISO_DURATION: Final = re.compile(
-    r"P(?:(\d+)Y)?(?:(\d+)M)?(?:(\d+)W)?(?:(\d+)D)?(?:T(?:(\d+)H)?(?:(\d+)M)?(?:(\d+)S)?)?"
+    r"P(?:\d+Y)?(?:\d+M)?(?:\d+W)?(?:\d+D)?(?:T(?:\d+H)?(?:\d+M)?(?:\d+S)?)?"
 )
-_ISO_UNITS_MS: Final = (
-    31_536_000_000, 2_592_000_000, 604_800_000, 86_400_000, 3_600_000, 60_000, 1000,
-)  # fmt: skip
+_ISO_PART: Final = re.compile(r"(T)|(\d+)([YMWDHS])")
+_ISO_UNITS_S: Final = {"Y": 31_536_000, "W": 604_800, "D": 86_400, "H": 3600, "S": 1}
+
+
+def _read_duration(text: str) -> tuple[int, bool] | None:
+    """Return the duration in *text* in ms, and whether it is spelled correctly.
+
+    Pacemaker also reads some wrong spellings: it drops a fraction, knows a unit by its beginning,
+    and does not need the `T` of ISO 8601.
+    """
+    text = text.strip()
+    if text[:1] == "P":
+        seconds = _iso_seconds(text[1:])
+        is_correct = len(text) > 1 and _ISO_DURATION.fullmatch(text) is not None
+        return None if seconds is None else (min(FOR_EVER_MS, 1000 * seconds), is_correct)
+    match = _DURATION.match(text)
+    if match is None:
+        return (FOR_EVER_MS, False) if parse_whole(text) == INFINITY else None
+    unit = match[4].lower()
+    known = next((name for name in (unit, unit[:2], unit[:1]) if name in _UNITS_US), None)
+    if known is None:
+        return None
+    ms = min(FOR_EVER_MS, int(match[2][:_DIGITS]) * _UNITS_US[known] // 1000)
+    if match[1] == "-":
+        return -ms, False
+    return ms, known == unit and not match[3] and match.end() == len(text)
+
+
+def _iso_seconds(text: str) -> int | None:
+    total = place = 0
+    in_time = False
+    while place < len(text):
+        if (match := _ISO_PART.match(text, place)) is None:
+            return None
+        place = match.end()
+        if match[1]:
+            in_time = True
+        else:
+            month_or_minute = 60 if in_time else 2_592_000
+            total += int(match[2][:_DIGITS]) * _ISO_UNITS_S.get(match[3], month_or_minute)
+    return total
 
 
 def parse_duration_ms(text: str) -> int | None:
     """Return the duration in *text* in ms, or None if it is not a duration.
 
-    Accepted are `10`, `10s`, `500ms`, `2min`, `1h` and ISO 8601 durations such as `PT2M`. A number
-    without a unit is in seconds. Years and months in a duration have 365 and 30 days.
+    Accepted are `10`, `10s`, `500ms`, `2min`, `1h`, `1d` and ISO 8601 durations such as `PT2M`. A
+    number without a unit is in seconds. Years and months in a duration have 365 and 30 days.
     """
-    if match := _DURATION.fullmatch(text):
-        unit = _UNITS_MS.get(match[2].lower())
-        return None if unit is None else int(int(match[1][:18]) * unit)
-    if len(text) > 1 and (match := _ISO_DURATION.fullmatch(text.strip())):
-        parts = zip(match.groups(), _ISO_UNITS_MS, strict=True)
-        return sum(int(number[:12]) * unit for number, unit in parts if number)
-    return None
+    found = _read_duration(text)
+    return found[0] if found is not None and found[1] else None
+
+
+def stored_duration_ms(text: str) -> int | None:
+    """Return a stored duration as `parse_duration_ms` does, or None if it cannot be read.
+
+    It may also be negative, `INFINITY`, or spelled wrongly in a way that Pacemaker reads.
+    """
+    found = _read_duration(text)
+    return None if found is None else found[0]
 
 
 _TRUE: Final = frozenset(("true", "on", "yes", "y", "1"))

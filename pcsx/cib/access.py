@@ -14,12 +14,12 @@ from typing import Final
 
 from lxml import etree
 
+from pcsx.cib.cluster_options import cluster_options
 from pcsx.cib.document import Cib
 from pcsx.cib.patch import BOOKKEEPING, Edit, Key, diff, keys_of
 from pcsx.cib.replica import Proposal
 from pcsx.cib.touched import Touched
 from pcsx.errors import Finding, NotAuthorised
-from pcsx.values import parse_bool
 
 PRIVILEGED: Final = frozenset(("root", "hacluster", "pcsx"))
 """Users without restrictions. The last one is the daemon itself."""
@@ -82,7 +82,7 @@ class Rights:
 
 def is_enabled(cib: Cib) -> bool:
     """Return whether access control is enabled in *cib*."""
-    return parse_bool(cib.cluster_option("enable-acl") or "") is True
+    return cluster_options(cib).enable_acl
 
 
 def can(cib: Cib, user: str, xpath: str, mode: Mode, groups: Sequence[str] = ()) -> bool:

@@ -11,12 +11,14 @@ from collections.abc import Iterator
 from lxml import etree
 
 from pcsx.cib.document import Cib
+from pcsx.cib.edit.properties import set_properties
+from pcsx.cib.options import CLUSTER
+from pcsx.cib.property_sets import BOOTSTRAP, in_effect, key_of
 from pcsx.values import parse_bool
 
 _BLOCK_IDS = {"instance_attributes": "{}-instance_attributes", "utilization": "{}-utilization",
               "meta_attributes": "{}-meta_attributes"}  # fmt: skip
 _NODE_BLOCK_IDS = {"instance_attributes": "nodes-{}", "utilization": "nodes-{}-utilization"}
-_PROPERTIES = "cib-bootstrap-options"
 _META = "meta_attributes"
 DEFAULTS = ("rsc_defaults", "op_defaults")
 """The sections with default values of resources and operations."""
@@ -132,15 +134,21 @@ def with_attribute(
 
 def property_of(cib: Cib, name: str, block: str = "") -> str | None:
     """Return the cluster property *name*, from the set *block* if given."""
-    return properties(cib, block).get(name)
+    if block:
+        return properties(cib, block).get(name)
+    setting = in_effect(cib).get(key_of(name))
+    return None if setting is None else setting.value
 
 
 def properties(cib: Cib, block: str = "", section: str = "crm_config") -> dict[str, str]:
-    """Return all cluster properties, or those of the set *block*. Earlier ones override later ones.
+    """Return all cluster properties, or those of the set *block*.
 
-    *section* can also be one of `DEFAULTS`. Sets with rules are ignored.
+    *section* can also be one of `DEFAULTS`, where earlier sets override later ones. Sets with rules
+    are ignored.
     """
     values: dict[str, str] = {}
+    if section == "crm_config" and not block:
+        return {setting.name: setting.value for setting in in_effect(cib).values()}
     for element in cib.tree.iterfind(f"configuration/{section}/{_SETS[section]}"):
         if element.find("rule") is None and block in ("", element.get("id")):
             for pair in element.findall("nvpair"):
@@ -155,7 +163,9 @@ def with_property(
 
     *section* can also be one of `DEFAULTS`.
     """
-    id = block or (_PROPERTIES if section == "crm_config" else f"{section}-options")
+    if section == "crm_config" and not block and name in CLUSTER:
+        return set_properties(cib, {name: value or ""})
+    id = block or (BOOTSTRAP if section == "crm_config" else f"{section}-options")
 
     def change(tree: etree._Element) -> None:
         configuration = tree.find("configuration")

@@ -11,15 +11,17 @@ import re
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
-from functools import lru_cache
+from functools import cached_property, lru_cache
 from typing import Any, Final
 
 from lxml import etree
 
+from pcsx.cib.cluster_options import options_from
 from pcsx.cib.document import SECTIONS, Cib, canonical
 from pcsx.cib.elements import CONSTRAINTS, ELEMENTS, REFERENCES, RESOURCES
-from pcsx.cib.new_cluster import BOOTSTRAP
 from pcsx.cib.options import CLUSTER, FENCING, META, OPERATION, Table, check_options, check_value
+from pcsx.cib.property_checks import check_settings
+from pcsx.cib.property_sets import BOOTSTRAP, Setting, safely_in_effect, settings_in
 from pcsx.cib.resource_structure import ordered_groups, promotables
 from pcsx.cib.touched import Touched
 from pcsx.cib.unsupported_agents import missing_for
@@ -111,6 +113,11 @@ class _Index:
         for section in self.sections:
             if section.tag == tag:
                 yield from section.root.iterfind(path)
+
+    @cached_property
+    def settings(self) -> list[Setting]:
+        """Return the pairs of all property sets, those that prevail first."""
+        return settings_in(self.iterfind("crm_config/cluster_property_set"), self.by_id.get)
 
     def is_constrainable(self, name: str) -> bool:
         """Return whether a constraint may name *name*: a resource, instance, template or tag."""
@@ -246,23 +253,16 @@ def _looks(piece: bytes) -> tuple[bool, tuple[Any, ...]]:
             section.ordered,
             section.promotable,
             [
-                pair
-                for options in section.root.iterfind("crm_config/cluster_property_set")
-                for pair in _pairs(options)
-                if pair[0] in _FENCING_OPTIONS
+                (block.get("id"), block.get("score"), block.find("rule") is None, pair)
+                for block in section.root.iterfind("crm_config/cluster_property_set")
+                for pair in _pairs(block)
+                if pair[0] in CLUSTER and pair[0] != "last-lrm-refresh"
             ],
         )
     return not any(section.found), face
 
 
 _READ_ACROSS: Final = ("constraints", "fencing-topology")
-_FENCING_OPTIONS: Final = frozenset(
-    (
-        "stonith-enabled", "fencing-enabled", "stonith-watchdog-timeout",
-        "fencing-watchdog-timeout",
-    )
-)  # fmt: skip
-"""The cluster options that `_check_fencing` reads."""
 
 
 # --- ids and references ------------------------------------------------------------------------
@@ -757,25 +757,19 @@ def _check_fencing(index: _Index) -> Iterator[Finding]:
         if (template := index.templates.get(r.get("template", ""))) is not None
         and template.get("class") == "stonith"
     }
-    options = {
-        name: value
-        for attributes in index.iterfind("crm_config/cluster_property_set")
-        for name, value in _pairs(attributes)
-    }
-    wanted = options.get("stonith-enabled", options.get("fencing-enabled", "true"))
-    watchdog = options.get("stonith-watchdog-timeout", options.get("fencing-watchdog-timeout", "0"))
+    options = options_from(safely_in_effect(index.settings))
     if (
         index.resources
         and not devices
-        and parse_bool(wanted) is not False
-        and watchdog.strip() in ("", "0")
+        and options.fencing_enabled
+        and not options.watchdog_timeout_ms
     ):
         yield Finding.warning(
             "fencing-missing", "cluster",
             "No fence device exists, so resources of a lost node are not recovered",
             hint="Create a device with pcsx stonith create, or set stonith-enabled=false.",
         )  # fmt: skip
-    for name, resource in index.resources.items() if parse_bool(wanted) is False else ():
+    for name, resource in index.resources.items() if not options.fencing_enabled else ():
         allowed = any(
             pair.get("name") == "allow_stonith_disabled" and parse_bool(pair.get("value", ""))
             for pair in resource.iterfind("instance_attributes/nvpair")
@@ -884,6 +878,7 @@ ACROSS: Final[tuple[Callable[[_Index], Iterator[Finding]], ...]] = (
     _check_constraints,
     _check_order_loops,
     _check_group_orders,
+    lambda index: check_settings(index.settings),
     _check_fencing,
     _check_fenced_hosts,
 )

@@ -1,4 +1,4 @@
-"""Values of the configuration: parse scores, durations and times, evaluate rules and pairs.
+"""Values of the configuration: parse numbers and times, evaluate rules and pairs.
 
 The time and the node attributes are given in `Circumstances`. Invalid values become their defaults,
 as in Pacemaker; `pcsx.cib.check` reports them.
@@ -26,7 +26,7 @@ from pcsx.cib.objects.rules import (
     Rule,
 )
 from pcsx.lean import dataclass
-from pcsx.values import INFINITY, parse_bool
+from pcsx.values import TIMER_MS_MAX, parse_bool, score_of, stored_duration_ms
 
 _T = TypeVar("_T", bound=XmlObject)
 
@@ -78,23 +78,6 @@ def number_of(text: str | None) -> float | None:
     return float(match[1]) if match else None
 
 
-def score_of(text: str | None, default: int = 0) -> int:
-    """Return the score *text*, or *default* if it is invalid.
-
-    INFINITY must be spelled exactly. Text after the digits is ignored.
-    """
-    if text is None:
-        return default
-    if text == "INFINITY" or text == "+INFINITY":
-        return INFINITY
-    if text == "-INFINITY":
-        return -INFINITY
-    match = _INTEGER.match(text)
-    if match is None:
-        return default
-    return max(-INFINITY, min(INFINITY, int(match[1][:_DIGITS])))
-
-
 def truth_of(text: str | None, default: bool = False) -> bool:
     """Return the boolean *text*, or *default* if it is invalid."""
     if text is None:
@@ -105,56 +88,16 @@ def truth_of(text: str | None, default: bool = False) -> bool:
 
 # --- Durations --------------------------------------------------------------------------------
 
-_DURATION: Final = re.compile(r"\s*([+-]?\d+)[\d.]*\s*([a-zA-Z]*)")
-_ISO_PART: Final = re.compile(r"(T)|(\d+)([YMWDHS])")
-_ISO_SECONDS: Final = {
-    "Y": 31_536_000, "W": 604_800, "D": 86_400, "H": 3_600, "S": 1,
-}  # fmt: skip
-_LONGEST_MS: Final = 4_294_967_295
-
 
 @lru_cache(maxsize=4096)
 def duration_ms_of(text: str | None, default: int = 0) -> int:
-    """Return the duration *text* in ms; 0 if it is invalid or negative."""
-    if text is None:
-        return default
-    text = text.strip()
-    if text[:1] == "P":
-        return min(_LONGEST_MS, 1000 * _iso_seconds(text[1:]))
-    match = _DURATION.match(text)
-    if match is None:
-        return 0
-    unit = match[2].lower()
-    number = int(match[1][:_DIGITS])
-    if not unit or unit[0] == "s":
-        ms = number * 1000
-    elif unit.startswith("ms"):
-        ms = number
-    elif unit.startswith("us"):
-        ms = number // 1000
-    elif unit[0] == "m":
-        ms = number * 60_000
-    elif unit[0] == "h":
-        ms = number * 3_600_000
-    else:
-        return 0
-    return max(0, min(_LONGEST_MS, ms))
+    """Return the interval or timeout *text* in ms; 0 if it is invalid or negative."""
+    return default if text is None else min(TIMER_MS_MAX, period_ms_of(text))
 
 
-def _iso_seconds(text: str) -> int:
-    """Return an ISO 8601 duration in seconds, even if its `T` is missing; 0 if it is invalid."""
-    total = place = 0
-    in_time = False
-    for match in _ISO_PART.finditer(text):
-        if match.start() != place:
-            return 0
-        place = match.end()
-        if match[1]:
-            in_time = True
-        else:
-            unit = 60 if in_time else 2_592_000
-            total += int(match[2][:_DIGITS]) * _ISO_SECONDS.get(match[3], unit)
-    return total if place == len(text) else 0
+def period_ms_of(text: str | None) -> int:
+    """Return a duration that is added to a date, so may be longer than a timer; else 0."""
+    return max(0, stored_duration_ms(text or "") or 0)
 
 
 def seconds_of(duration_ms: int) -> int:
@@ -166,6 +109,8 @@ def seconds_of(duration_ms: int) -> int:
 
 # --- Moments ----------------------------------------------------------------------------------
 
+_FIRST_DAY: Final = datetime(1, 1, 2, tzinfo=UTC)
+_LAST_DAY: Final = datetime(9999, 12, 30, tzinfo=UTC)
 _MOMENT: Final = re.compile(
     r"\s*(?:(\d{4})-?W(\d{2})-?(\d)"  # week and weekday
     r"|(\d{4})-(\d{3})(?!\d)|(\d{4})(\d{3})(?!\d)"  # day of the year
@@ -203,9 +148,9 @@ def moment_of(
         if hours > 24 or minutes > 59 or seconds > 60:
             return None
         moment = day + timedelta(hours=hours, minutes=minutes, seconds=seconds)
+        return moment.replace(tzinfo=_zone_of(part[16], zone))
     except (ValueError, OverflowError):
         return None
-    return moment.replace(tzinfo=_zone_of(part[16], zone))
 
 
 def _zone_of(text: str | None, default: tzinfo | None) -> tzinfo | None:
@@ -219,17 +164,27 @@ def _zone_of(text: str | None, default: tzinfo | None) -> tzinfo | None:
 
 
 def later_by(moment: datetime, duration: Duration) -> datetime:
-    """Return *moment* plus *duration*. Years are added first, seconds last."""
-    months = (integer_of(duration.years) or 0) * 12
-    moment = _plus_months(moment, months)
-    moment = _plus_months(moment, integer_of(duration.months) or 0)
-    return moment + timedelta(
-        weeks=integer_of(duration.weeks) or 0,
-        days=integer_of(duration.days) or 0,
-        hours=integer_of(duration.hours) or 0,
-        minutes=integer_of(duration.minutes) or 0,
-        seconds=integer_of(duration.seconds) or 0,
-    )
+    """Return *moment* plus *duration*. Years are added first, seconds last.
+
+    A result outside of the years 1 to 9999 becomes the first or the last day of this range.
+    """
+    steps = (
+        (_plus_months, 12, duration.years), (_plus_months, 1, duration.months),
+        (_plus_seconds, 604_800, duration.weeks), (_plus_seconds, 86_400, duration.days),
+        (_plus_seconds, 3600, duration.hours), (_plus_seconds, 60, duration.minutes),
+        (_plus_seconds, 1, duration.seconds),
+    )  # fmt: skip
+    for plus, unit, text in steps:
+        amount = unit * (integer_of(text) or 0)
+        try:
+            moment = plus(moment, amount)
+        except (ValueError, OverflowError):
+            return _LAST_DAY if amount > 0 else _FIRST_DAY
+    return moment
+
+
+def _plus_seconds(moment: datetime, seconds: int) -> datetime:
+    return moment + timedelta(seconds=seconds)
 
 
 def _plus_months(moment: datetime, months: int) -> datetime:
@@ -245,18 +200,40 @@ def _plus_months(moment: datetime, months: int) -> datetime:
 # --- Rules ------------------------------------------------------------------------------------
 
 
+RULE_DEPTH_MAX: Final = 64
+"""Most rules inside one another, through references too. A deeper rule is false."""
+
+
 def passes(rule: Rule, where: Circumstances, finder: Finder) -> bool:
-    """Return whether *rule* is true. It is without conditions. Invalid conditions are false."""
-    if rule.id_ref is not None:
-        referred = finder.find(Rule, rule.id_ref)
-        if referred is None or referred.id_ref is not None:
-            return False
-        rule = referred
-    if not rule.conditions:
-        return True
-    if (rule.boolean_op or "and").lower() == "or":
-        return any(holds(condition, where, finder) for condition in rule.conditions)
-    return all(holds(condition, where, finder) for condition in rule.conditions)
+    """Return whether *rule* is true. It is without conditions. Invalid conditions are false.
+
+    A reference to a rule from inside that rule is invalid.
+    """
+    return _passes(rule, where, finder, {}, 0)
+
+
+def _passes(
+    rule: Rule, where: Circumstances, finder: Finder, known: dict[str, bool], depth: int
+) -> bool:
+    """Evaluate *rule*. *known* has the rules that were referred to: each is evaluated once."""
+    if depth > RULE_DEPTH_MAX:
+        return False
+    if (id := rule.id_ref) is not None:
+        if id not in known:
+            known[id] = False
+            referred = finder.find(Rule, id)
+            if referred is not None and referred.id_ref is None:
+                known[id] = _passes(referred, where, finder, known, depth)
+        return known[id]
+    results = (
+        _passes(condition, where, finder, known, depth + 1)
+        if isinstance(condition, Rule)
+        else holds(condition, where, finder)
+        for condition in rule.conditions
+    )
+    if rule.conditions and (rule.boolean_op or "and").lower() == "or":
+        return any(results)
+    return all(results)
 
 
 def holds(condition: Condition, where: Circumstances, finder: Finder) -> bool:
@@ -279,14 +256,20 @@ def holds(condition: Condition, where: Circumstances, finder: Finder) -> bool:
 
 def depends_on_node(rule: Rule, finder: Finder) -> bool:
     """Return whether *rule* uses node attributes."""
-    if rule.id_ref is not None:
-        referred = finder.find(Rule, rule.id_ref)
-        return referred is not None and depends_on_node(referred, finder)
-    return any(
-        isinstance(condition, Expression)
-        or (isinstance(condition, Rule) and depends_on_node(condition, finder))
-        for condition in rule.conditions
-    )
+    seen: set[str] = set()
+    waiting: list[Condition | None] = [rule]
+    while waiting:
+        condition = waiting.pop()
+        if isinstance(condition, Expression):
+            return True
+        if not isinstance(condition, Rule):
+            continue
+        if condition.id_ref is None:
+            waiting += condition.conditions
+        elif condition.id_ref not in seen:
+            seen.add(condition.id_ref)
+            waiting.append(finder.find(Rule, condition.id_ref))
+    return False
 
 
 def _operation_holds(condition: OpExpression, where: Circumstances) -> bool:
@@ -367,7 +350,9 @@ def _order_of(left: str | None, right: str | None, kind: str) -> int:
 
 def compare_versions(left: str, right: str) -> int:
     """Compare two dotted versions: the result is negative if *left* is older, 0 if equal."""
-    a, b = ([int(digits) for digits in re.findall(r"\d+", text)] for text in (left, right))
+    a, b = (
+        [int(digits[:_DIGITS]) for digits in re.findall(r"0*(\d+)", text)] for text in (left, right)
+    )
     length = max(len(a), len(b))
     a += [0] * (length - len(a))
     b += [0] * (length - len(b))

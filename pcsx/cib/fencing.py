@@ -14,11 +14,17 @@ from typing import Final
 
 from lxml import etree
 
+from pcsx.cib.cluster_options import cluster_options
 from pcsx.cib.document import Cib
 from pcsx.cib.evaluate import Circumstances, fill
 from pcsx.cib.objects import Document, InstanceAttributes, MetaAttributes, NvBlock
 from pcsx.lean import dataclass
-from pcsx.values import INFINITY, parse_bool, parse_duration_ms, parse_score
+from pcsx.values import (
+    INFINITY,
+    RoleName,
+    parse_role,
+    score_of,
+)
 
 DEFAULT_TIMEOUT_MS: Final = 60_000
 WATCHDOG_AGENT: Final = "fence_watchdog"
@@ -41,7 +47,7 @@ def priorities_of(cib: Cib) -> dict[str, int]:
         for element in (primitive, *primitive.iterancestors("group", "clone", "master", "bundle")):
             values = element.findall("meta_attributes/nvpair[@name='priority']")
             if values:
-                found[primitive.get("id") or ""] = parse_score(values[0].get("value") or "0") or 0
+                found[primitive.get("id") or ""] = score_of(values[0].get("value"))
                 break
     return {id: priority for id, priority in found.items() if priority}
 
@@ -146,36 +152,25 @@ def devices_of(cib: Cib, wall: datetime | None = None) -> Devices:
     Disabled devices are left out, and agents that are not called `fence_*`.
     """
     reader = _Reader(cib, wall)
-    options = reader.options()
+    options = cluster_options(cib)
     devices = sorted(reader.devices(), key=lambda device: (-device.priority, device.id))
     watching = [device for device in devices if device.agent == WATCHDOG_AGENT]
     return Devices(
         devices=tuple(device for device in devices if device.agent != WATCHDOG_AGENT),
         watched=_watched(watching),
         levels=tuple(reader.levels()),
-        enabled=parse_bool(_option(options, "enabled", "true")) is not False,
-        action="off" if _option(options, "action", "reboot") in ("off", "poweroff") else "reboot",
-        timeout_ms=parse_duration_ms(_option(options, "timeout", "")) or DEFAULT_TIMEOUT_MS,
-        watchdog_timeout_ms=_watchdog_ms(_option(options, "watchdog-timeout", "0")),
+        enabled=options.fencing_enabled,
+        action=options.fencing_action,
+        timeout_ms=options.fencing_timeout_ms,
+        watchdog_timeout_ms=options.watchdog_timeout_ms,
         node_attributes=tuple(reader.nodes()),
     )
-
-
-def _option(options: dict[str, str], name: str, default: str) -> str:
-    """Return the option by its newer name if that is set, else by the older one."""
-    return options.get(f"fencing-{name}") or options.get(f"stonith-{name}") or default
 
 
 def _watched(devices: list[Device]) -> tuple[str, ...] | None:
     """Return the nodes listed in watchdog devices, or None for all nodes."""
     hosts = " ".join(device.param("pcmk_host_list") for device in devices)
     return tuple(sorted(set(hosts.replace(",", " ").replace(";", " ").split()))) or None
-
-
-def _watchdog_ms(text: str) -> int:
-    if text.strip().startswith("-"):
-        return -1
-    return parse_duration_ms(text) or 0
 
 
 class _Reader:
@@ -189,14 +184,11 @@ class _Reader:
     def _find(self, path: str) -> list[etree._Element]:
         return [] if self._configuration is None else self._configuration.findall(path)
 
-    def _values(self, blocks: list[NvBlock], first: str | None = None) -> dict[str, str]:
+    def _values(self, blocks: list[NvBlock]) -> dict[str, str]:
         if self._wall is None:
             blocks = [block for block in blocks if block.rule is None]
         where = Circumstances(self._wall or _LONG_AGO)
-        return fill({}, blocks, where, self._document, first_id=first)
-
-    def options(self) -> dict[str, str]:
-        return self._values(list(self._document.crm_config), "cib-bootstrap-options")
+        return fill({}, blocks, where, self._document)
 
     def devices(self) -> Iterator[Device]:
         templates = {element.get("id"): element for element in self._find("resources/template")}
@@ -210,14 +202,16 @@ class _Reader:
                 continue
             sources = [primitive] if template is None else [primitive, template]
             params = self._pairs(sources, InstanceAttributes)
+            if "pcmk_host_check" in params:
+                params["pcmk_host_check"] = params["pcmk_host_check"].lower()
             meta = self._pairs(sources, MetaAttributes)
-            if meta.get("target-role", "").lower() == "stopped":
+            if parse_role(meta.get("target-role", "")) is RoleName.STOPPED:
                 continue
             yield Device(
                 id,
                 agent,
                 tuple(sorted(params.items())),
-                parse_score(meta.get("priority") or params.get("priority")) or 0,
+                score_of(meta.get("priority") or params.get("priority")),
                 tuple(self._bans(primitive)),
             )
 
@@ -235,8 +229,7 @@ class _Reader:
         ids |= {parent.get("id") for parent in primitive.iterancestors("clone", "group", "master")}
         found = set()
         for constraint in self._find("constraints/rsc_location"):
-            score = parse_score(constraint.get("score"))
-            if constraint.get("rsc") in ids and score is not None and score <= -INFINITY:
+            if constraint.get("rsc") in ids and score_of(constraint.get("score")) <= -INFINITY:
                 found.add(constraint.get("node") or "")
         return sorted(found - {""})
 

@@ -8,6 +8,7 @@ from typing import Final
 from lxml import etree
 
 from pcsx.cib.document import Cib
+from pcsx.cib.property_sets import BOOTSTRAP
 
 SCHEMA: Final = "pacemaker-3.9"
 """The schema of new CIBs. Pacemaker's tools can read it since 2.1.5."""
@@ -15,7 +16,6 @@ SCHEMA: Final = "pacemaker-3.9"
 FEATURE_SET: Final = "3.16.2"
 """The version of Pacemaker's features for which CIBs and operation digests are written."""
 
-BOOTSTRAP: Final = "cib-bootstrap-options"
 """The id of the first set of cluster properties."""
 
 STAYING: Final = (("resource-stickiness", "1"),)

@@ -10,13 +10,23 @@ and read both.
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from dataclasses import replace
 from enum import StrEnum
 from functools import lru_cache
 from typing import Final
 
 from pcsx.errors import Finding, Severity
 from pcsx.lean import dataclass
-from pcsx.values import parse_bool, parse_duration_ms, parse_role, parse_score
+from pcsx.values import (
+    FOR_EVER_MS,
+    parse_bool,
+    parse_duration_ms,
+    parse_role,
+    parse_score,
+    parse_whole,
+    score_of,
+    stored_duration_ms,
+)
 
 
 class Kind(StrEnum):
@@ -30,6 +40,11 @@ class Kind(StrEnum):
     CHOICE = "select"
     ROLE = "role"
     STRING = "string"
+
+
+_OLDER: Final = ("crmd-", "master-", "stop-removed-actions")
+"""Beginnings of the aliases that an option's own name overrides."""
+_SAME_CHOICE: Final = {"poweroff": "off", "suicide": "fence"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,40 +66,68 @@ class Option:
     advanced: bool = False
     internal: bool = False
     own: bool = False
+    has_effect: bool = True
+    """False: it is accepted because Pacemaker has it, and setting it gives a warning."""
+    clockless: bool = False
+    """The daemon reads it without a clock, so it takes no rules."""
+    safer: tuple[str, ...] = ()
+    """Values from less safe to safest. Of a stored rule, only a safer value counts."""
+    follows_clock: bool = False
+    """The scheduler obeys a stored rule, although the daemon assumes the safest value."""
+
+    @property
+    def names(self) -> tuple[str, ...]:
+        """Return all names. If several are set, the first counts: the newest."""
+        older = tuple(alias for alias in self.aliases if alias.startswith(_OLDER))
+        return (*(alias for alias in self.aliases if alias not in older), self.name, *older)
+
+    def parse(self, text: str) -> int | str | None:
+        """Return the value of *text*, or None if it is invalid. Durations are in ms."""
+        match self.kind:
+            case Kind.BOOLEAN:
+                return parse_bool(text)
+            case Kind.INTEGER:
+                return self._within_limits(parse_whole(text))
+            case Kind.SCORE:
+                return parse_score(text)
+            case Kind.DURATION:
+                special = {"-1": -1, "INFINITY": FOR_EVER_MS}
+                return special.get(text.strip(), parse_duration_ms(text))
+            case Kind.PERCENTAGE:
+                number = text.strip().removesuffix("%")
+                return parse_whole(number) if number.isdigit() else None
+            case Kind.CHOICE:
+                word = text.lower()
+                return _SAME_CHOICE.get(word, word) if word in self.choices else None
+            case Kind.ROLE:
+                return parse_role(text)
+            case Kind.STRING:
+                return text
+
+    def _within_limits(self, number: int | None) -> int | None:
+        if number is None or (self.minimum is not None and number < self.minimum):
+            return None
+        return None if self.maximum is not None and number > self.maximum else number
 
     def accepts(self, value: str) -> bool:
         """Return whether *value* is valid for this option."""
-        match self.kind:
-            case Kind.BOOLEAN:
-                return parse_bool(value) is not None
-            case Kind.INTEGER:
-                return self._is_number(value)
-            case Kind.SCORE:
-                return parse_score(value) is not None
-            case Kind.DURATION:
-                return value.strip() in ("-1", "INFINITY") or parse_duration_ms(value) is not None
-            case Kind.PERCENTAGE:
-                number = value.strip().removesuffix("%")
-                return number.isascii() and number.isdigit()
-            case Kind.CHOICE:
-                return value.lower() in (choice.lower() for choice in self.choices)
-            case Kind.ROLE:
-                return parse_role(value) is not None
-            case Kind.STRING:
-                return True
+        return self.parse(value) is not None
 
-    def _is_number(self, value: str) -> bool:
-        word = value.strip()
-        body = word[1:] if word[:1] in ("+", "-") else word
-        if body.upper() == "INFINITY":
-            return True
-        if not (body.isascii() and body.isdigit()) or len(body) > 18:
-            return False
-        number = int(word)
-        return not (
-            (self.minimum is not None and number < self.minimum)
-            or (self.maximum is not None and number > self.maximum)
-        )
+    def value_of(self, text: str | None) -> int | str:
+        """Return the value of a stored *text*; the default if it is None or cannot be read."""
+        value = None if text is None else self.parse(text.strip())
+        if value is None and text is not None and self.kind is Kind.DURATION:
+            value = stored_duration_ms(text)
+        if value is not None:
+            return value
+        default = self.parse(self.default)
+        assert default is not None, f"{self.name} has no default"
+        return score_of(text, int(default)) if self.kind is Kind.SCORE else default
+
+    def safety(self, text: str) -> int:
+        """Return how safe the value *text* is; higher is safer."""
+        ranks = {self.value_of(word): rank for rank, word in enumerate(self.safer)}
+        return ranks.get(self.value_of(text), -1)
 
     @property
     def expected(self) -> str:
@@ -146,8 +189,20 @@ def _text(name: str, default: str, text: str) -> Option:
     return Option(name, Kind.STRING, default, text)
 
 
+def _clockless(option: Option, safer: str = "", *, follows_clock: bool = False) -> Option:
+    return replace(option, clockless=True, safer=tuple(safer.split()), follows_clock=follows_clock)
+
+
+def _without_effect(option: Option, why: str) -> Option:
+    return replace(option, has_effect=False, text=f"No effect: {why}")
+
+
+_BY_THE_RING: Final = "the timers of the ring decide (pcsx cluster config)"
+_OF_OTHERS: Final = "it is accepted for compatibility"
+_BOUNDED: Final = "the number of stored decisions is fixed"
+
 CLUSTER: Final = _table((
-    _text("cluster-name", "", "The cluster's name, for display and for rules"),
+    _clockless(_text("cluster-name", "", "The cluster's name, for display and for rules")),
     Option(
         "cluster-infrastructure", Kind.STRING, "", "The messaging layer of the cluster",
         internal=True,
@@ -156,27 +211,30 @@ CLUSTER: Final = _table((
         "cluster-uuid", Kind.STRING, "", "Random id of the cluster", internal=True, own=True,
     ),
     Option("dc-version", Kind.STRING, "", "The release on the DC", internal=True),
-    Option(
+    _clockless(Option(
         "have-watchdog", Kind.BOOLEAN, "false", "Whether watchdogs can fence nodes",
         internal=True,
-    ),
+    )),
     Option(
         "last-lrm-refresh", Kind.STRING, "", "When the operation history was last refreshed",
         internal=True,
     ),
-    _choice(
+    _clockless(_choice(
         "no-quorum-policy", "stop", "stop freeze ignore demote fence suicide",
         "What a partition without quorum does with its resources",
-    ),
+    ), "ignore freeze demote stop fence"),
     _flag(
         "symmetric-cluster", "true",
         "Whether resources may run on any node unless a constraint forbids it",
     ),
-    _flag("maintenance-mode", "false", "Do not start, stop or monitor any resource"),
-    _flag(
+    _clockless(
+        _flag("maintenance-mode", "false", "Do not start, stop or monitor any resource"),
+        "false true", follows_clock=True,
+    ),
+    _clockless(_flag(
         "start-failure-is-fatal", "true",
         "Whether one failed start bans a resource from the node until it is cleaned up",
-    ),
+    )),
     _flag(
         "enable-startup-probes", "true",
         "Probe every node for running resources before starting any",
@@ -186,39 +244,43 @@ CLUSTER: Final = _table((
         "Keep resources on a node that was shut down cleanly, and wait for it to return",
     ),
     _time("shutdown-lock-limit", "0", "Maximum duration of a shutdown-lock; 0: no limit"),
-    _flag(
+    _clockless(_flag(
         "stonith-enabled", "true",
         "Whether nodes may be fenced; without fencing, data is not safe when a node is lost",
         "fencing-enabled",
-    ),
-    _choice(
+    ), "false true"),
+    _clockless(_choice(
         "stonith-action", "reboot", "reboot off poweroff", "How nodes are fenced",
         "fencing-action",
-    ),
-    _time(
+    )),
+    _clockless(_time(
         "stonith-timeout", "60s", "Timeout of fencing",
         "fencing-timeout",
-    ),
-    _time(
+    )),
+    _clockless(_time(
         "stonith-watchdog-timeout", "0",
         "How long a lost node with a watchdog takes to reset itself; 0: do not rely on watchdogs",
         "fencing-watchdog-timeout",
-    ),
-    Option(
+    ), "0"),
+    _clockless(Option(
         "stonith-max-attempts", Kind.INTEGER, "10",
         "Attempts to fence a node before waiting for a change",
         aliases=("fencing-max-attempts",), minimum=1,
-    ),
+    )),
     _flag("concurrent-fencing", "true", "Whether several nodes may be fenced at the same time"),
-    _choice(
+    _clockless(_choice(
         "fence-reaction", "stop", "stop panic",
         "Reaction of a node that was fenced but is still running", "fencing-reaction",
+    )),
+    _flag(
+        "fence-remote-without-quorum", "false",
+        "Whether a partition without quorum may recover the resources of a lost remote node",
     ),
     _flag("startup-fencing", "true", "Fence nodes that were not seen since the cluster started"),
-    _time(
+    _clockless(_time(
         "priority-fencing-delay", "0",
         "Delay for fencing the node with more important resources, if two nodes fence each other",
-    ),
+    )),
     _time(
         "cluster-delay", "60s",
         "Extra time for actions on other nodes, in addition to their timeout",
@@ -236,13 +298,13 @@ CLUSTER: Final = _table((
         "migration-limit", "-1",
         "Maximum parallel migrations on a node; -1: no limit", -1,
     ),
-    Option(
+    _clockless(Option(
         "load-threshold", Kind.PERCENTAGE, "80%",
         "CPU load above which a node gets fewer actions",
-    ),
-    _number(
+    )),
+    _clockless(_number(
         "node-action-limit", "0", "Maximum parallel actions on a node; 0: twice its cores", 0,
-    ),
+    )),
     _flag("stop-all-resources", "false", "Stop all resources"),
     _flag(
         "stop-orphan-resources", "true", "Stop resources that are no longer configured",
@@ -250,15 +312,12 @@ CLUSTER: Final = _table((
     ),
     _flag(
         "stop-orphan-actions", "true", "Cancel recurring operations that are no longer configured",
-        "stop-removed-actions",
+        "cancel-removed-actions", "stop-removed-actions",
     ),
-    _flag(
-        "remove-after-stop", "false",
-        "Delete a resource's history on a node after it has stopped there",
-    ),
-    _number("pe-error-series-max", "-1", "Stored scheduler runs with errors; -1: all", -1),
-    _number("pe-warn-series-max", "5000", "Stored scheduler runs with warnings; -1: all", -1),
-    _number("pe-input-series-max", "4000", "Other stored scheduler runs; -1: all", -1),
+    _without_effect(_flag("remove-after-stop", "false", ""), "the history of a stop is kept"),
+    _without_effect(_number("pe-error-series-max", "-1", "", -1), _BOUNDED),
+    _without_effect(_number("pe-warn-series-max", "5000", "", -1), _BOUNDED),
+    _without_effect(_number("pe-input-series-max", "4000", "", -1), _BOUNDED),
     _choice(
         "node-health-strategy", "none", "none migrate-on-red only-green progressive custom",
         "Effect of node attributes named #health-… on scores",
@@ -274,45 +333,43 @@ CLUSTER: Final = _table((
         "placement-strategy", "default", "default utilization minimal balanced",
         "How the utilization of nodes and resources affects placement",
     ),
-    _time(
+    _clockless(_time(
         "dc-deadtime", "20s",
-        "How long a starting node waits for other nodes before it continues without them",
-    ),
-    _time(
+        "How long a new DC waits for nodes that were not seen yet, before it has them fenced",
+    )),
+    _clockless(_time(
         "cluster-recheck-interval", "15min",
-        "How often to schedule without events, for rules and failure timeouts",
-    ),
-    _time("election-timeout", "2min", "Timeout of the DC election"),
-    _time(
+        "How often to schedule without events, for rules with a date-spec; 0: never",
+    )),
+    _without_effect(_time("election-timeout", "2min", ""), _BY_THE_RING),
+    _clockless(_time(
         "shutdown-escalation", "20min",
         "How long a leaving node waits for the DC before it stops its resources itself",
+    )),
+    _without_effect(
+        _time("join-integration-timeout", "3min", "", "crmd-integration-timeout"), _BY_THE_RING,
     ),
-    _time(
-        "join-integration-timeout", "3min", "How long a joining node may take to respond",
-        "crmd-integration-timeout",
+    _without_effect(
+        _time("join-finalization-timeout", "30min", "", "crmd-finalization-timeout"), _BY_THE_RING,
     ),
-    _time(
-        "join-finalization-timeout", "30min", "How long the last step of a join may take",
-        "crmd-finalization-timeout",
-    ),
-    _time(
+    _clockless(_time(
         "transition-delay", "0s", "Delay before reacting to an event, to wait for others",
         "crmd-transition-delay",
-    ),
-    _flag(
+    )),
+    _clockless(_flag(
         "enable-acl", "false",
         "Whether access control lists (ACLs) apply",
-    ),
-    _number("cluster-ipc-limit", "500", "Maximum number of queued messages for a local client", 1),
-    Option(
+    ), "false true"),
+    _without_effect(_number("cluster-ipc-limit", "500", "", 1), "the limits of clients are fixed"),
+    _clockless(Option(
         "unfenced-takeover", Kind.CHOICE, "likely",
         "Without fencing: when the resources of a lost node may start elsewhere",
         ("likely", "proven", "never"), own=True,
-    ),
-    Option(
+    ), "likely proven never"),
+    _clockless(Option(
         "unsafe-two-node", Kind.BOOLEAN, "false",
         "Let two nodes continue alone without fencing; a service may then run twice", own=True,
-    ),
+    ), "true false"),
 ))  # fmt: skip
 """Cluster properties, by name and alias."""
 
@@ -391,7 +448,7 @@ META: Final = _table((
         aliases=("master-node-max",), minimum=0,
     ),
     _flag("collocated", "true", "Whether members of a group must run on the same node (old)"),
-    _text("resource_set", "", "No effect; accepted for compatibility"),
+    _without_effect(_text("resource_set", "", ""), _OF_OTHERS),
     _text("provides", "", "Additional function of a fence device, such as unfencing"),
 ))  # fmt: skip
 """Meta attributes of resources, by name and alias."""
@@ -412,7 +469,7 @@ OPERATION: Final = _table((
     _time("start-delay", "0", "Delay before the first run"),
     _text("interval-origin", "", "Time from which the intervals are counted"),
     _text("description", "", "Description"),
-    _time("trace", "", "No effect; accepted for compatibility"),
+    _without_effect(_time("trace", "", ""), _OF_OTHERS),
 ))  # fmt: skip
 """Attributes of operations, by name."""
 
@@ -484,12 +541,15 @@ def names_of(table: Table) -> list[str]:
 
 
 def check_value(option: Option, value: str, subject: str) -> Iterator[Finding]:
-    """Yield an error if *value* is invalid for *option*."""
+    """Yield an error if *value* is invalid for *option*, and a warning if that has no effect."""
     if not option.accepts(value):
         yield Finding.error(
             "option-value", subject, f"{option.name}={value}: expected {option.expected}",
             force="option-value",
         )  # fmt: skip
+    elif not option.has_effect:
+        why = option.text.partition(": ")[2]
+        yield Finding.warning("option-no-effect", subject, f"{option.name} has no effect: {why}")
 
 
 def check_options(

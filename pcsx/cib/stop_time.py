@@ -13,12 +13,14 @@ from typing import Final
 
 from lxml import etree
 
+from pcsx.cib.cluster_options import QuorumPolicy, cluster_options
 from pcsx.cib.document import Cib, by_sections
+from pcsx.cib.evaluate import duration_ms_of
 from pcsx.lean import dataclass
-from pcsx.values import parse_bool, parse_duration_ms
+from pcsx.values import parse_bool, whole_number_of
 
 DEFAULT_STOP_MS: Final = 20_000
-OBEDIENT: Final = frozenset(("stop", "fence", "suicide"))
+OBEDIENT: Final = frozenset((QuorumPolicy.STOP, QuorumPolicy.FENCE))
 """Policies with which a node that loses quorum stops all its resources."""
 
 
@@ -57,18 +59,15 @@ class Stopping:
 
 def stopping_of(cib: Cib) -> Stopping:
     """Return the stop rules in *cib*."""
-    policy = cib.cluster_option("no-quorum-policy") or "stop"
-    left_alone = parse_bool(cib.cluster_option("maintenance-mode") or "") is True
+    options = cluster_options(cib)
     limits, before, some_left_alone = _of_resources(cib)
-    nodes = _in_maintenance(cib)
-    if limits is None:
-        return Stopping(policy in OBEDIENT and not left_alone, "likely", (), (), nodes)
+    left_alone = options.maintenance_mode or some_left_alone
     return Stopping(
-        policy in OBEDIENT and not left_alone and not some_left_alone,
-        cib.cluster_option("unfenced-takeover") or "likely",
-        limits,
+        options.no_quorum_policy in OBEDIENT and not left_alone,
+        options.unfenced_takeover,
+        limits or (),
         before,
-        nodes,
+        _in_maintenance(cib),
     )
 
 
@@ -169,9 +168,12 @@ def _stop_limits(element: etree._Element | None) -> Iterator[int]:
         return
     for pair in element.iter("nvpair"):
         if pair.get("name") == "timeout":
-            limit_ms = parse_duration_ms(pair.get("value") or "")
-            if limit_ms is not None:
-                yield limit_ms
+            yield _timeout_ms(pair.get("value"))
+
+
+def _timeout_ms(text: str | None) -> int:
+    """Return a timeout as the scheduler reads it: one that is invalid or 0 is the default."""
+    return duration_ms_of(text) or DEFAULT_STOP_MS
 
 
 def _limit_ms(primitive: etree._Element, resources: etree._Element, default_ms: int) -> int:
@@ -183,14 +185,12 @@ def _limit_ms(primitive: etree._Element, resources: etree._Element, default_ms: 
     for source in sources:
         for op in source.iterfind("operations/op"):
             if op.get("name") == "stop":
-                own_ms = parse_duration_ms(op.get("timeout") or "")
-                limits += [own_ms] if own_ms is not None else []
+                limits += [_timeout_ms(op.get("timeout"))] if op.get("timeout") else []
                 limits += _stop_limits(op)
     instances = 1
     for clone in primitive.iterancestors("clone", "master"):
         for pair in clone.iterfind("meta_attributes/nvpair[@name='clone-node-max']"):
-            value = pair.get("value") or ""
-            instances = max(instances, int(value) if value.isdecimal() else 1)
+            instances = max(instances, whole_number_of(pair.get("value")))
     return max(limits, default=default_ms) * instances
 
 

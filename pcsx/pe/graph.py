@@ -7,7 +7,6 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 
-from pcsx.cib.evaluate import duration_ms_of
 from pcsx.pe.actions import notify
 from pcsx.pe.actions.base import new_action
 from pcsx.pe.actions.summary import Summary
@@ -45,10 +44,10 @@ def build(work: WorkingSet, waits: Callable[[Action], bool] | None = None) -> Tr
     ]
     return Transition(
         actions=_steps(work, _closed(entered)),
-        cluster_delay_ms=duration_ms_of(work.options.cluster_delay, 60_000),
-        fencing_timeout_ms=duration_ms_of(work.options.fencing_timeout, 60_000),
-        batch_limit=_count(work.options.batch_limit, 0),
-        migration_limit=_count(work.options.migration_limit, -1),
+        cluster_delay_ms=work.options.cluster_delay_ms,
+        fencing_timeout_ms=work.options.fencing_timeout_ms,
+        batch_limit=work.options.batch_limit,
+        migration_limit=work.options.migration_limit,
         failed_start_fatal=work.options.start_failure_is_fatal,
         recheck_at_s=work.recheck_at_s,
         reasons=reasons_of(work),
@@ -86,13 +85,6 @@ def _steps(work: WorkingSet, entered: list[_Entered]) -> tuple[Step, ...]:
         describer.step(action, number[action.id], tuple([number[id] for id in inputs]))
         for action, inputs in entered
     )
-
-
-def _count(text: str, default: int) -> int:
-    try:
-        return int(text)
-    except ValueError:
-        return default
 
 
 def _blocked(work: WorkingSet) -> Iterator[tuple[str, str]]:

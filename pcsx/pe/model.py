@@ -23,6 +23,7 @@ from dataclasses import field
 from enum import IntEnum, StrEnum
 from typing import TYPE_CHECKING, Any, Final
 
+from pcsx.cib.cluster_options import DEFAULTS, ClusterOptions
 from pcsx.cib.status import LOST
 from pcsx.lean import dataclass
 from pcsx.values import INFINITY
@@ -103,51 +104,6 @@ class ResourceDiscovery(IntEnum):
     ALWAYS = 0
     NEVER = 1
     EXCLUSIVE = 2
-
-
-class QuorumPolicy(StrEnum):
-    """The behaviour of a partition without quorum."""
-
-    STOP = "stop"
-    FREEZE = "freeze"
-    IGNORE = "ignore"
-    DEMOTE = "demote"
-    FENCE = "fence"
-
-
-@dataclass(slots=True, eq=False, repr=False)
-class Options:
-    """The cluster options, parsed and validated. The names are similar to those in `crm_config`."""
-
-    no_quorum_policy: QuorumPolicy = QuorumPolicy.STOP
-    symmetric: bool = True
-    maintenance_mode: bool = False
-    stop_all: bool = False
-    stop_removed_resources: bool = True
-    cancel_removed_actions: bool = True
-    start_failure_is_fatal: bool = True
-    startup_probes: bool = True
-    fencing_enabled: bool = True
-    fencing_action: str = "reboot"
-    fencing_timeout: str = "60s"
-    have_watchdog: bool = False
-    concurrent_fencing: bool = True
-    startup_fencing: bool = True
-    priority_fencing_delay_ms: int = 0
-    node_pending_timeout_ms: int = 0
-    fence_remote_without_quorum: bool = False
-    shutdown_lock: bool = False
-    shutdown_lock_limit_ms: int = 0
-    placement_strategy: str = "default"
-    health_strategy: str = "none"
-    health_base: int = 0
-    health_green: int = 0
-    health_yellow: int = 0
-    health_red: int = -INFINITY
-    cluster_delay: str = "60s"
-    batch_limit: str = "0"
-    migration_limit: str = "-1"
-    cluster_name: str | None = None
 
 
 _AVAILABILITY: Final = frozenset(
@@ -848,7 +804,7 @@ class WorkingSet:
     cib: objects.Document
     wall: datetime
     now_s: int
-    options: Options = field(default_factory=Options)
+    options: ClusterOptions = DEFAULTS
     quorate: bool = False
     quorum_panic: bool = False
     """The cluster has had quorum, so a loss of quorum may lead to fencing."""

@@ -24,7 +24,9 @@ if TYPE_CHECKING:
 
 _HIDDEN: Final = re.compile(r"\*{6,8}")
 """The stars that crmsh and pcsx print in place of a secret."""
-_WARNINGS: Final = frozenset(("never-promoted", "against-group", "fence-host"))
+_WARNINGS: Final = frozenset(
+    ("never-promoted", "against-group", "fence-host", "option-no-effect", "option-overridden")
+)
 """Warnings that every command prints. `verify` prints those about the whole configuration."""
 
 

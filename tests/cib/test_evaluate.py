@@ -12,6 +12,7 @@ from lxml import etree
 from pcsx.cib.evaluate import (
     Circumstances,
     compare_versions,
+    depends_on_node,
     duration_ms_of,
     fill,
     in_spec,
@@ -19,12 +20,12 @@ from pcsx.cib.evaluate import (
     later_by,
     moment_of,
     passes,
-    score_of,
+    period_ms_of,
     seconds_of,
 )
 from pcsx.cib.objects import DateSpec, Document, Duration, MetaAttributes, Rule
 from pcsx.cib.objects.base import XmlObject
-from pcsx.values import INFINITY
+from pcsx.values import INFINITY, TIMER_MS_MAX, parse_duration_ms, parse_score, score_of
 
 NOON = datetime(2005, 1, 20, 12, 0, tzinfo=UTC)
 
@@ -49,7 +50,7 @@ def holds(text: str, **attributes: str) -> bool:
     [
         ("10", 10_000), ("10s", 10_000), ("3.9s", 3_000), ("500ms", 500), ("2min", 120_000),
         ("1h", 3_600_000), ("PT2M", 120_000), ("P30S", 30_000), ("P1M", 2_592_000_000),
-        ("1d", 0), ("-5s", 0), ("x", 0), ("", 0), ("P1X", 0),
+        ("1d", 86_400_000), ("-5s", 0), ("x", 0), ("", 0), ("P1X", 0),
     ],
 )  # fmt: skip
 def test_a_duration_is_read_as_the_field_reads_it(text: str, ms: int) -> None:
@@ -65,7 +66,7 @@ def test_a_duration_in_seconds_is_never_rounded_to_nothing(ms: int, seconds: int
     ("text", "score"),
     [
         ("INFINITY", INFINITY), ("-INFINITY", -INFINITY), ("+INFINITY", INFINITY),
-        ("infinity", 7), ("10abc", 10), ("-3", -3), ("99999999999", INFINITY), ("", 7),
+        ("infinity", INFINITY), ("10abc", 10), ("-3", -3), ("99999999999", INFINITY), ("", 7),
         (None, 7),
     ],
 )  # fmt: skip
@@ -200,3 +201,54 @@ def test_a_block_that_stands_for_another_says_what_that_says() -> None:
     where = Circumstances(now=NOON)
     reference = MetaAttributes(id_ref="m")
     assert fill({}, (reference,), where, Document(cib)) == {"a": "1"}
+
+
+@given(st.from_regex(r" ?[+-]?\d{1,7} ?(|ms|usec|S|m|Min|hr|d|w) ?|P\d{1,2}DT\dM", fullmatch=True))
+def test_a_valid_duration_has_its_length_in_every_use(text: str) -> None:
+    if (ms := parse_duration_ms(text)) is not None:
+        assert period_ms_of(text) == ms
+        assert duration_ms_of(text) == min(ms, TIMER_MS_MAX)
+
+
+@pytest.mark.parametrize("text", ["inf", "-Inf", "+infinity", " 12 ", "-007", "0" * 30 + "5"])
+def test_a_valid_score_has_its_value_in_every_use(text: str) -> None:
+    assert score_of(text, 7) == parse_score(text) != 0
+
+
+@pytest.mark.parametrize("unit", ["years", "months", "weeks", "days", "hours", "seconds"])
+@pytest.mark.parametrize(("amount", "truth"), [("9" * 30, True), ("-" + "9" * 12, False)])
+def test_a_duration_may_end_outside_of_the_calendar(unit: str, amount: str, truth: bool) -> None:
+    inside = f'<date_expression start="2001-01-01"><duration {unit}="{amount}"/></date_expression>'
+    assert holds(f"<rule>{inside}</rule>") is truth
+
+
+def test_a_zone_that_does_not_exist_makes_a_time_invalid() -> None:
+    assert moment_of("2026-01-01 00:00 +99:00", UTC) is None
+
+
+def test_a_version_may_have_any_number_of_digits() -> None:
+    assert compare_versions("9" * 5000, "1") > 0
+
+
+class Rules:
+    def __init__(self, *texts: str) -> None:
+        self.rules = {each.id: each for each in map(rule, texts)}
+
+    def find(self, cls: type[XmlObject], element_id: str) -> Rule | None:
+        return self.rules.get(element_id)
+
+
+def test_a_rule_that_refers_to_itself_is_false() -> None:
+    found = Rules(
+        '<rule id="a"><rule id-ref="b"/></rule>', '<rule id="b"><rule id-ref="a"/></rule>'
+    )
+    assert not passes(found.rules["a"], Circumstances(NOON), found)
+    assert not depends_on_node(found.rules["a"], found)
+
+
+@pytest.mark.parametrize(("count", "truth"), [(60, True), (3000, False)])
+def test_rules_that_refer_to_each_other_twice_are_evaluated_once(count: int, truth: bool) -> None:
+    twice = '<rule id="r{0}"><rule id-ref="r{1}"/><rule id-ref="r{1}"/></rule>'
+    found = Rules(*(twice.format(n, n + 1) for n in range(count)), f'<rule id="r{count}"/>')
+    assert passes(found.rules["r0"], Circumstances(NOON), found) is truth
+    assert not depends_on_node(found.rules["r0"], found)

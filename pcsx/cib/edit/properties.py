@@ -1,38 +1,59 @@
-"""Cluster options, in the first set of properties."""
+"""Cluster options as text: set one so that it has its effect, and list those that are set."""
 
 from __future__ import annotations
 
-from typing import Final
+from datetime import datetime
 
 from lxml import etree
 
 from pcsx.cib.document import Cib
-from pcsx.cib.edit.tree import Element, Pairs, edited, put_pairs, section
-
-BOOTSTRAP: Final = "cib-bootstrap-options"
+from pcsx.cib.edit.tree import Element, Pairs, edited, free_id, put_pairs, section
+from pcsx.cib.property_sets import BOOTSTRAP, in_effect, key_of, settings_under
 
 
 def set_properties(cib: Cib, values: Pairs) -> Cib:
-    """Return *cib* with the cluster options *values*. An empty value removes one."""
+    """Return *cib* with the cluster options *values*. An empty value removes one.
+
+    Pairs that would compete with a new value are removed: those with another name of the option,
+    and those in other sets. Pairs under a rule stay, if the option takes rules.
+    """
 
     def change(conf: Element) -> None:
-        found = conf.find("crm_config/cluster_property_set")
-        if found is None:
-            found = etree.SubElement(
-                section(conf, "crm_config"), "cluster_property_set", id=BOOTSTRAP
-            )
-        put_pairs(conf, found, values, as_given=True)
+        target = _own_set(conf)
+        for name, value in values.items():
+            _remove_rivals(conf, target, name, value)
+            put_pairs(conf, target, {name: value}, as_given=True)
 
     return edited(cib, change)
 
 
-def properties(cib: Cib) -> dict[str, str]:
-    """Return the options that are set. Values of the first set override others."""
-    conf = cib.tree.find("configuration")
-    found: dict[str, str] = {}
-    if conf is None:
-        return found
-    for values in reversed(conf.findall("crm_config/cluster_property_set")):
-        for pair in values.findall("nvpair"):
-            found[pair.get("name", "")] = pair.get("value", "")
-    return found
+def _own_set(conf: Element) -> Element:
+    """Return the cluster's own set, or else the first one without a rule. Create it if needed."""
+    plain = [
+        block
+        for block in conf.iterfind("crm_config/cluster_property_set")
+        if block.find("rule") is None and block.get("id-ref") is None
+    ]
+    if plain:
+        return next((block for block in plain if block.get("id") == BOOTSTRAP), plain[0])
+    id = free_id(conf, BOOTSTRAP)
+    return etree.SubElement(section(conf, "crm_config"), "cluster_property_set", id=id)
+
+
+def _remove_rivals(conf: Element, target: Element, name: str, value: str) -> None:
+    kept = next((pair for pair in target.iterfind("nvpair") if pair.get("name") == name), None)
+    for setting in settings_under(conf):
+        option, pair = setting.option, setting.pair
+        if setting.key != key_of(name) or (pair is kept and pair.get("id-ref") is None):
+            continue
+        is_rival = not value if option is None else setting.rule is None or option.clockless
+        if is_rival and pair.getparent() is not None:  # a set may be listed twice, by reference
+            setting.block.remove(pair)
+
+
+def properties(cib: Cib, wall: datetime | None = None) -> dict[str, str]:
+    """Return the options that are set and count, by their configured names.
+
+    Sets with rules count if the rule is true at *wall*; without *wall*, they are ignored.
+    """
+    return {setting.name: setting.value for setting in in_effect(cib, wall).values()}

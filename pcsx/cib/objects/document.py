@@ -37,6 +37,7 @@ class Document:
     """A `Cib` as typed objects. Unknown elements of a section are ignored."""
 
     def __init__(self, cib: Cib) -> None:
+        self.cib = cib
         self._tree = cib.tree
         self.attributes: dict[str, str] = attributes_of(cib.tree)
         """Attributes of the `cib` element: versions, quorum, the DC."""

@@ -9,6 +9,7 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
 from pcsx.cib import Cib
+from pcsx.cib.cluster_options import cluster_options
 from pcsx.cib.fencing import Devices
 from pcsx.cib.remote import NodeKind
 from pcsx.daemon.cluster.cluster_state import ClusterState
@@ -193,8 +194,7 @@ def failed_of(
 
 def is_fencing_required(cib: Cib) -> bool:
     """Return whether `stonith-enabled` (or `fencing-enabled`) is on, which is the default."""
-    value = cib.cluster_option("fencing-enabled") or cib.cluster_option("stonith-enabled") or "true"
-    return value.lower() not in ("false", "off", "no", "n", "0")
+    return cluster_options(cib).fencing_enabled
 
 
 def nodes_of(cluster_state: ClusterState) -> list[dict[str, Any]]:

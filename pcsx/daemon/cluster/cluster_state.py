@@ -6,6 +6,8 @@ from dataclasses import field, replace
 from typing import Final
 
 from pcsx.cib import Cib
+from pcsx.cib.cluster_options import ClusterOptions, QuorumPolicy, cluster_options
+from pcsx.cib.edit.properties import set_properties
 from pcsx.cib.remote import (
     ImpliedNode,
     NodeKind,
@@ -16,7 +18,7 @@ from pcsx.cib.remote import (
     with_stopped,
     without_connections,
 )
-from pcsx.cib.status import NodeStateRecord, Situation, left_alone, with_property
+from pcsx.cib.status import NodeStateRecord, Situation, left_alone
 from pcsx.daemon.cluster.cib_members import like_ring
 from pcsx.daemon.cluster.ledger import Ledger
 from pcsx.daemon.cluster.left_running import is_record, read
@@ -26,16 +28,10 @@ from pcsx.lean import dataclass
 from pcsx.ring.config import RingConfig
 from pcsx.ring.port import PeerReach, Quorum, View
 from pcsx.ring.transport.frames import Boot, Reach, ReachReason
-from pcsx.values import NodeName, parse_bool
+from pcsx.values import NodeName
 
 GATHERED_AT_ONCE: Final = 400
 """Most histories that one turn encodes. That takes a few milliseconds."""
-
-
-def is_unsafe_pair(cib: Cib) -> bool:
-    """Return whether each of two nodes continues alone even if the other was not fenced."""
-    unsafe = parse_bool(cib.cluster_option("unsafe-two-node") or "") is True
-    return unsafe and cib.cluster_option("no-quorum-policy") == "ignore"
 
 
 @dataclass(slots=True)
@@ -130,20 +126,10 @@ class ClusterState:
             self._seen = (self.view, self.view.nodes if self.view is not None else ())
         return self._seen[1]
 
-    def is_on(self, option: str, *, default: bool) -> bool:
-        """Return a boolean cluster option; *default* if it is unset or invalid."""
-        on = parse_bool(self.ledger.replica.cib.cluster_option(option) or "")
-        return default if on is None else on
-
-    def number(self, option: str, default: int) -> int:
-        """Return a cluster option that is a number or a percentage; *default* if it is not."""
-        text = (self.ledger.replica.cib.cluster_option(option) or "").removesuffix("%")
-        return int(text) if text.isascii() and text.isdigit() else default
-
     @property
-    def no_quorum_policy(self) -> str:
-        """Return the configured `no-quorum-policy`."""
-        return self.ledger.replica.cib.cluster_option("no-quorum-policy") or "stop"
+    def options(self) -> ClusterOptions:
+        """Return the options of the committed configuration."""
+        return cluster_options(self.ledger.replica.cib)
 
     @property
     def all_heard(self) -> bool:
@@ -437,22 +423,24 @@ class ClusterState:
         cib = self._with_watchdog(self._local_part())
         if self.quorum.quorate:
             return cib
-        policy = cib.cluster_option("no-quorum-policy") or "stop"
-        if self.awaits_leader and policy in ("stop", "demote"):
+        policy = self.options.no_quorum_policy
+        if self.awaits_leader and policy in (QuorumPolicy.STOP, QuorumPolicy.DEMOTE):
             return self._with_policy(cib, "freeze")
         if not self.freezes_alone:
             # No node fences without quorum, so under `fence` each node stops its own resources.
-            ends = policy in ("fence", "suicide")
-            return self._with_policy(cib, "stop") if ends else cib
+            return self._with_policy(cib, "stop") if policy is QuorumPolicy.FENCE else cib
         return self._with_policy(cib, "freeze")
 
     @property
     def freezes_alone(self) -> bool:
         """Return whether a lone node of this pair keeps its resources and starts nothing."""
-        return bool(self.partner) and not is_unsafe_pair(self.ledger.replica.cib)
+        if not self.partner:
+            return False
+        options = self.options
+        return not (options.unsafe_two_node and options.no_quorum_policy is QuorumPolicy.IGNORE)
 
     def _with_watchdog(self, cib: Cib) -> Cib:
-        return with_property(cib, "have-watchdog", "true") if self.has_watchdog else cib
+        return set_properties(cib, {"have-watchdog": "true"}) if self.has_watchdog else cib
 
     def _local_part(self) -> Cib:
         """Return the committed configuration without remote nodes and nodes that are not members.
@@ -473,7 +461,7 @@ class ClusterState:
     def _with_policy(self, cib: Cib, policy: str) -> Cib:
         """Return *cib* with `no-quorum-policy` set to *policy*, cached."""
         if self._lowered is None or self._lowered[0] is not cib or self._lowered[1] != policy:
-            self._lowered = (cib, policy, with_property(cib, "no-quorum-policy", policy))
+            self._lowered = (cib, policy, set_properties(cib, {"no-quorum-policy": policy}))
         return self._lowered[2]
 
     def reaches(self, id: int) -> Reach:

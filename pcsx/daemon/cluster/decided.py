@@ -8,6 +8,7 @@ from typing import Final
 
 from pcsx.cib import Cib
 from pcsx.cib.agents import agents_of, traced_of
+from pcsx.cib.cluster_options import QuorumPolicy
 from pcsx.cib.fencing import devices_of
 from pcsx.cib.replica import Change
 from pcsx.cib.stop_time import stopping_of
@@ -204,10 +205,8 @@ class DecidedFacts:
         self.telling.alerts.wanted = listed is not None and listed.find("alert") is not None
 
     def _read_stopping(self, cib: Cib) -> None:
-        if not self.cluster_state.fencing or self.cluster_state.no_quorum_policy in (
-            "fence",
-            "suicide",
-        ):
+        policy = self.cluster_state.options.no_quorum_policy
+        if not self.cluster_state.fencing or policy is QuorumPolicy.FENCE:
             self.halting.rules = stopping_of(cib)
             self.takeover.configured(self.halting.rules)
 

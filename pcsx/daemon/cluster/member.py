@@ -60,7 +60,7 @@ from pcsx.daemon.executor.agent_metadata import MetadataReader
 from pcsx.daemon.executor.alerts import Alerts
 from pcsx.daemon.executor.local_node import LocalEffect, LocalNode
 from pcsx.daemon.executor.local_node import TellStatus as LocalTell
-from pcsx.daemon.executor.throttle import THRESHOLD, jobs_at_once
+from pcsx.daemon.executor.throttle import jobs_at_once
 from pcsx.daemon.fencing.fencer import Fencer
 from pcsx.daemon.fencing.member_fencing import Fences
 from pcsx.daemon.fencing.pair import Pair
@@ -138,7 +138,7 @@ class Member:
                 metadata=metadata,
                 fenced_since=lambda wall_s: self.ledger.fenced_since(wall_s),
             ),
-            lambda: self.cluster_state.is_on("start-failure-is-fatal", default=True),
+            lambda: self.cluster_state.options.start_failure_is_fatal,
         )
         self.local.set((LARGE,))
         alerts = Alerts(host, children=numbers(lambda event, _: list(alerts.step(event))))
@@ -339,9 +339,9 @@ class Member:
             case events.Load(percent, cores):
                 self.local.executor.parallel = jobs_at_once(
                     cores=cores,
-                    limit=self.cluster_state.number("node-action-limit", 0),
+                    limit=self.cluster_state.options.node_action_limit,
                     load=percent,
-                    threshold=self.cluster_state.number("load-threshold", THRESHOLD),
+                    threshold=self.cluster_state.options.load_threshold,
                 )
                 return self.crashes.look(now)
             case events.Crashed():

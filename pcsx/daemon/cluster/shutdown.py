@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from typing import Final
 
+from pcsx.cib.cluster_options import QuorumPolicy
 from pcsx.cib.stop_time import Stopping, stopping_of
 from pcsx.daemon.cluster import left_running, messages
 from pcsx.daemon.cluster.cluster_state import ClusterState
@@ -24,13 +25,11 @@ from pcsx.ring import port
 from pcsx.ring.quorum import keep_ms
 from pcsx.ring.ring import Ring
 from pcsx.ring.transport.frames import Unconfigure
-from pcsx.values import Now, earlier, parse_duration_ms
+from pcsx.values import Now, earlier
 
 STATUS_WAIT_MS: Final = 30_000
 """A leaving node stops its resources itself if no DC has been at work for this many ms."""
 
-ESCALATION_MS: Final = 1_200_000
-"""Default of `shutdown-escalation`, in ms: the longest wait for a DC that is at work."""
 
 PROBE_MS: Final = 20_000
 """Time in ms after the start of a boot in which a leaving node first waits to be probed."""
@@ -148,8 +147,7 @@ class Shutdown:
 
     @property
     def _escalation_ms(self) -> int:
-        limit = self._cluster_state.ledger.replica.cib.cluster_option("shutdown-escalation")
-        return parse_duration_ms(limit or "") or ESCALATION_MS
+        return self._cluster_state.options.shutdown_escalation_ms
 
     def released(self, now: Now) -> list[Effect]:
         """Leave with the DC's consent. Ignore a late consent that was meant for an earlier boot."""
@@ -240,7 +238,7 @@ class Shutdown:
     @property
     def is_maintenance(self) -> bool:
         """Return whether the cluster is in maintenance mode, in which nothing is stopped."""
-        return self._cluster_state.is_on("maintenance-mode", default=False)
+        return self._cluster_state.options.maintenance_mode
 
     # --- stopping resources -----------------------------------------------------------------------
 
@@ -260,8 +258,8 @@ class Shutdown:
         They do under the policy `fence`, and without fencing. In a pair, the other node needs proof
         before a takeover, so nothing is stopped here.
         """
-        rules, policy = self.rules, self._cluster_state.no_quorum_policy
-        self._ends_life = policy in ("fence", "suicide") and not self._machine.log.solo.partner
+        rules, policy = self.rules, self._cluster_state.options.no_quorum_policy
+        self._ends_life = policy is QuorumPolicy.FENCE and not self._machine.log.solo.partner
         self._cluster_state.halting = (
             self._ends_life
             or (not self._cluster_state.fencing and not self._machine.log.solo.partner)
@@ -319,9 +317,7 @@ class Shutdown:
             return [note]
         self.verdict, self.reason = kind, reason
         self._stopping = True
-        cib = self._cluster_state.ledger.replica.cib
-        reaction = cib.cluster_option("fencing-reaction") or cib.cluster_option("fence-reaction")
-        if kind == "FENCED" and reaction == "panic":
+        if kind == "FENCED" and self._cluster_state.options.fence_reaction == "panic":
             return [note, ResetMachine(f"this node was fenced and still runs: {reason}")]
         self._must_stop(now)
         why = f"the other nodes refuse this boot: {kind}"

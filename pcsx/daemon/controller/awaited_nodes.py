@@ -5,12 +5,14 @@ from __future__ import annotations
 from typing import Final
 
 from pcsx.daemon.cluster.cluster_state import ClusterState
-from pcsx.daemon.controller.unfenced_takeover import DC_DEADTIME_MS, UnfencedTakeover
+from pcsx.daemon.controller.unfenced_takeover import UnfencedTakeover
 from pcsx.ring.config import RingNode
 from pcsx.ring.transport.frames import Reach, ReachReason
 from pcsx.values import Now
 
 FOR_EVER_MS: Final = 1 << 40
+REJOIN_MS: Final = 20_000
+"""How long a daemon that answers again may take to become a member."""
 
 
 class AwaitedNodes:
@@ -63,7 +65,11 @@ class AwaitedNodes:
             self._ghosts.pop(node.id, None)
         if cluster_state.is_unseen(node.id) and cluster_state.quorum.quorate:
             wait = self._waits.of(node.id)
-            end_ms = FOR_EVER_MS if wait is not None and wait[1] is None else DC_DEADTIME_MS
+            end_ms = (
+                FOR_EVER_MS
+                if wait is not None and wait[1] is None
+                else cluster_state.options.dc_deadtime_ms
+            )
             until_ms = max(began_ms + end_ms, (wait and wait[1]) or 0)
             return until_ms, f"waiting for {node.name}, which has not been seen yet"
         if cluster_state.is_ghost(node.id):
@@ -73,13 +79,13 @@ class AwaitedNodes:
         if known is None or known.present:
             return None
         if known.left_running and known.recalled:
-            until_ms = began_ms + DC_DEADTIME_MS
+            until_ms = began_ms + cluster_state.options.dc_deadtime_ms
             return until_ms, f"waiting for {node.name}, which has not been seen yet"
         reach = cluster_state.reach.get(node.id)
         died = known.why is ReachReason.DIED and not cluster_state.is_clean_down(node.id)
         if reach is None or not (died or known.left_running):
             return None
         back = reach.reach is Reach.UP and not died
-        until_ms = reach.since_ms + (DC_DEADTIME_MS if back else down_ms)
+        until_ms = reach.since_ms + (REJOIN_MS if back else down_ms)
         ended = "died" if died else "was stopped"
         return until_ms, f"waiting for {node.name}, whose daemon {ended}, to come back"

@@ -11,7 +11,6 @@ from collections.abc import Callable
 from typing import Final
 
 from pcsx.agents import plain
-from pcsx.cib import Cib
 from pcsx.daemon.cluster.cluster_state import ClusterState
 from pcsx.daemon.cluster.ledger import (
     LEFT,
@@ -67,10 +66,8 @@ from pcsx.pe.run import RunEnded as RunOver
 from pcsx.ring.config import RingNode
 from pcsx.ring.port import Note, Priority
 from pcsx.ring.transport.frames import ReachReason
-from pcsx.values import Now, Tick, parse_duration_ms, parse_score
+from pcsx.values import TIMER_MS_MAX, Now, Tick, earlier, parse_duration_ms
 
-RECHECK_MS: Final = 15 * 60_000
-ATTEMPTS_MAX: Final = 10
 PLAN_GAP_MS: Final = 50
 """Shortest time between the starts of two plans, in ms, while the CIB changes again and again.
 
@@ -272,6 +269,8 @@ class Controller:
 
     def _stir(self, why: str, now: Now, *, paced: bool = False) -> list[ControllerEffect]:
         self._paced = paced and (self._paced or not self._dirty)
+        if not self._dirty and (delay_ms := self.cluster_state.options.transition_delay_ms):
+            self._pause_ms = max(self._pause_ms, now.ms + delay_ms)
         self._dirty, self.at_rest = True, False
         return self._of_run(self.run.step(Abort(why), now), now) if self.run is not None else []
 
@@ -289,6 +288,10 @@ class Controller:
         assert self.waits.began_ms is not None
         is_first = self._plan_began_ms < self.waits.began_ms
         self._hold_ms, self._hold_why = self._awaited.plan_from(now, is_first=is_first)
+        longest_ms = max(
+            self.cluster_state.options.transition_delay_ms, self.cluster_state.config.timers.beat_ms
+        )
+        self._pause_ms = min(self._pause_ms, now.ms + longest_ms)  # the option may be lower now
         if self._pause_ms > now.ms:
             self._hold_ms = max(self._hold_ms, self._pause_ms)
         if self._repeats.until_ms > now.ms:
@@ -326,7 +329,9 @@ class Controller:
         last = self.cluster_state.last_transition
         self.number, kept = self.decisions.decided(event, after=last)
         self.blocked, self.notices = transition.blocked, transition.notices
-        self._recheck_ms = _recheck_ms(transition, now)
+        self._recheck_ms = _recheck_ms(
+            transition, now, self.cluster_state.options.recheck_interval_ms
+        )
         self.run = TransitionRun(transition, moving=self._slow.moving)
         told = self._repeats.told
         self._repeats.begun(transition, now)
@@ -708,7 +713,7 @@ class Controller:
             if case.action == "on":
                 effects += self._unfenced(case.target, waiting, now)
         elif case.verdict == "failed":
-            most = attempts_max_of(self.cluster_state.ledger.replica.cib)
+            most = self.cluster_state.options.fencing_attempts_max
             self.pauses.failed(case.target, case.reason, now, attempts_max=most)
         later = case.action != "on" and case.boot < self.cluster_state.newest_boot(case.target)
         for action in waiting:
@@ -771,18 +776,13 @@ class Controller:
         return effects
 
 
-def attempts_max_of(cib: Cib) -> int:
-    """Return how many times in a row fencing of a node may fail before the cluster gives up."""
-    text = cib.cluster_option("fencing-max-attempts") or cib.cluster_option("stonith-max-attempts")
-    wanted = parse_score(text) if text else None
-    return wanted if wanted is not None and wanted > 0 else ATTEMPTS_MAX
-
-
-def _recheck_ms(transition: Transition, now: Now) -> int:
+def _recheck_ms(transition: Transition, now: Now, interval_ms: int) -> int | None:
+    """Return when to plan again without an event; None: never."""
+    regular_ms = now.ms + max(1000, interval_ms) if interval_ms else None
     if transition.recheck_at_s is None:
-        return now.ms + RECHECK_MS
+        return regular_ms
     wait_ms = int(transition.recheck_at_s * 1000 - now.wall.timestamp() * 1000)
-    return now.ms + min(RECHECK_MS, max(1000, wait_ms + 500))
+    return earlier(regular_ms, now.ms + min(TIMER_MS_MAX, max(1000, wait_ms + 500)))
 
 
 def _weight(line: str) -> Priority:

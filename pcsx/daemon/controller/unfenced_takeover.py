@@ -5,8 +5,6 @@
 
 from __future__ import annotations
 
-from typing import Final
-
 from pcsx.daemon.cluster.cluster_state import ClusterState
 from pcsx.daemon.cluster.ledger import BootEnded
 from pcsx.daemon.cluster.node_states import NodeStatusTable
@@ -14,9 +12,6 @@ from pcsx.daemon.controller.port import CommitFact
 from pcsx.daemon.controller.takeover_wait import Takeover, Wait
 from pcsx.ring.port import Note
 from pcsx.values import Now
-
-DC_DEADTIME_MS: Final = 20_000
-"""How long a new DC waits for nodes that no member has seen, before it has them fenced."""
 
 
 class UnfencedTakeover:
@@ -57,7 +52,7 @@ class UnfencedTakeover:
             return wait, None
         since_ms = max(self.began_ms, cluster_state.lost_ms.get(id, 0))
         if node_state is None:
-            since_ms = self.began_ms + DC_DEADTIME_MS
+            since_ms = self.began_ms + cluster_state.options.dc_deadtime_ms
         return wait, since_ms + wait.wait_ms
 
     def _wait_for(self, id: int, node_state: NodeStatusTable | None, beat_ms: int) -> Wait:

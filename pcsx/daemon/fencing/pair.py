@@ -10,6 +10,7 @@ from collections.abc import Iterable, Mapping
 from typing import Final
 
 from pcsx.cib import Cib
+from pcsx.cib.cluster_options import cluster_options
 from pcsx.cib.fencing import priorities_of
 from pcsx.daemon.cluster.answers import is_fencing_required
 from pcsx.daemon.cluster.cluster_state import ClusterState
@@ -23,10 +24,8 @@ from pcsx.ring.port import Note, SoloIntent
 from pcsx.ring.quorum import has_quorum
 from pcsx.ring.ring import Ring
 from pcsx.ring.transport.frames import Reach, ReachReason
-from pcsx.values import Now, parse_duration_ms
+from pcsx.values import Now
 
-OFF: Final = ("off", "poweroff")
-"""Values of stonith-action after which a node stays off."""
 HANDICAP_MS: Final = 1000
 """How long the node that did not lead waits before it fences, in ms, so that not both do.
 
@@ -95,8 +94,7 @@ class Pair:
         name = self._cluster_state.name_of(partner) if partner else ""
         if target is None:
             return Look(None, name)
-        action = cib.cluster_option("stonith-action") or "reboot"
-        action = "off" if action in OFF else "reboot"
+        action = cluster_options(cib).fencing_action
         lost_at_ms = self._lost_at_ms(partner)
         able = is_fencing_required(cib) and bool(self._fencer.known.candidates(name))
         return Look(
@@ -126,7 +124,7 @@ class Pair:
         if has_quorum(log.voters.newest, [self._cluster_state.me]):
             return []  # it goes on alone, and the other node may be off for repair
         name, cib = self._cluster_state.name_of(node), self._cluster_state.ledger.replica.cib
-        if log.solo.target is not None or cib.cluster_option("stonith-action") in OFF:
+        if log.solo.target is not None or cluster_options(cib).fencing_action == "off":
             return []
         if not is_fencing_required(cib) or not self._fencer.known.is_power(name):
             return []
@@ -162,7 +160,7 @@ class Pair:
 
         The node whose services have the lower priority waits, or else the node that did not lead.
         """
-        wanted_ms = parse_duration_ms(cib.cluster_option("priority-fencing-delay") or "") or 0
+        wanted_ms = cluster_options(cib).priority_fencing_delay_ms
         priorities = priorities_of(cib)
         mine, theirs = (self._weight(id, priorities) for id in (self._cluster_state.me, partner))
         if wanted_ms and mine != theirs:

@@ -346,7 +346,7 @@ class Connections:
     def _current_rules(self) -> RemoteRules:
         cib = self._cluster_state.ledger.replica.cib
         if self._rules[0] is not cib:
-            fatal = self._cluster_state.is_on("start-failure-is-fatal", default=True)
+            fatal = self._cluster_state.options.start_failure_is_fatal
             agents = tuple(sorted(key for key in agents_of(cib) if key[0] != "stonith"))
             traced = tuple(sorted(traced_of(cib)))
             stops = stopping_of(cib)

@@ -78,7 +78,7 @@ class MemberRemotes:
         facts = ContainerFacts(
             lambda name: cluster_state.ledger.remotes.named(name),
             cluster_state.last_known,
-            lambda: cluster_state.is_on("start-failure-is-fatal", default=True),
+            lambda: cluster_state.options.start_failure_is_fatal,
         )
         self.containers = Containers(facts, local, machine.log.sees_lease, self._numbers_for, boot)
         # The connection to a container must stay with it, so the container's failures count.

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from html import escape
 
+from pcsx.cib.cluster_options import cluster_options
 from pcsx.cib.remote import NodeKind, implied_nodes
 from pcsx.daemon.tools.port import (
     NO_QUORUM,
@@ -63,7 +64,7 @@ def corosync_cmapctl(
 
     The number of a node is its id, which does not change when others leave.
     """
-    known = {"totem.cluster_name (str)": facts.cib.cluster_option("cluster-name") or "pcsx"}
+    known = {"totem.cluster_name (str)": cluster_options(facts.cib).cluster_name or "pcsx"}
     for node in facts.nodes:
         known[f"nodelist.node.{node.id}.name (str)"] = node.name
         known[f"nodelist.node.{node.id}.nodeid (u32)"] = str(node.id)

@@ -6,9 +6,10 @@ makes the fencing required once everything is known.
 
 from __future__ import annotations
 
+from pcsx.cib.cluster_options import QuorumPolicy
 from pcsx.pe.actions.base import new_action
 from pcsx.pe.flags import OPTIONAL
-from pcsx.pe.model import Action, Node, QuorumPolicy, WorkingSet
+from pcsx.pe.model import Action, Node, WorkingSet
 
 
 def can_fence(work: WorkingSet, node: Node) -> bool:

@@ -7,10 +7,11 @@ from __future__ import annotations
 
 from typing import Final
 
+from pcsx.cib.cluster_options import QuorumPolicy
 from pcsx.pe.actions.base import key_of, matching, new_action, new_link
 from pcsx.pe.actions.fencing import can_fence, request
 from pcsx.pe.flags import ON_DC, OPTIONAL, PSEUDO, RUNNABLE
-from pcsx.pe.model import Action, Node, QuorumPolicy, Requires, Resource, Role, WorkingSet
+from pcsx.pe.model import Action, Node, Requires, Resource, Role, WorkingSet
 
 __all__ = ["ask", "judge_runnable", "key_of", "new_link"]
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from pcsx.cib.cluster_options import QuorumPolicy
 from pcsx.pe.assign.colocated import this_with, with_this
 from pcsx.pe.assign.colocation_effects import obey
 from pcsx.pe.assign.dispatch import assign, assigns
@@ -13,7 +14,6 @@ from pcsx.pe.model import (
     Colocation,
     Node,
     Primitive,
-    QuorumPolicy,
     Resource,
     ResourceKind,
     Role,

@@ -2,16 +2,17 @@
 
 from __future__ import annotations
 
-from pcsx.cib.evaluate import score_of
+from pcsx.cib.cluster_options import QuorumPolicy
 from pcsx.pe.assign.colocated import has_influence, this_with, with_this
 from pcsx.pe.assign.colocation_effects import affect, nodes_of, planned_role
 from pcsx.pe.assign.instances import compare_instances
 from pcsx.pe.assign.nodes import current_node, host_is_chosen
 from pcsx.pe.assign.preferences import NESTED, NONNEGATIVE, with_wishes
-from pcsx.pe.model import Clone, Location, Node, QuorumPolicy, Resource, Role, WorkingSet
+from pcsx.pe.model import Clone, Location, Node, Resource, Role, WorkingSet
 from pcsx.pe.reasons import Why, note
 from pcsx.pe.scores import INFINITY, NEVER, add_scores, ban_everywhere, factor_of, score_text
 from pcsx.pe.sorting import merge_sorted
+from pcsx.values import score_of
 
 
 def add_promotion_scores(work: WorkingSet, clone: Clone) -> None:

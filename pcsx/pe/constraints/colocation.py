@@ -7,7 +7,6 @@ from itertools import pairwise, takewhile
 from typing import Final
 
 from pcsx.cib import objects
-from pcsx.cib.evaluate import score_of
 from pcsx.lean import dataclass
 from pcsx.pe.assign.colocated import link
 from pcsx.pe.constraints.names import each_named, named, resolved_sets
@@ -25,7 +24,7 @@ from pcsx.pe.model import (
 )
 from pcsx.pe.read.meta import role_of
 from pcsx.pe.scores import INFINITY, NEVER
-from pcsx.values import parse_bool
+from pcsx.values import parse_bool, score_of
 
 CONNECTION_SCORE: Final = 10_000
 """Score of a bundle's connection for the node of its container.

@@ -9,14 +9,14 @@ import re
 from typing import Final
 
 from pcsx.cib import objects
-from pcsx.cib.evaluate import Circumstances, passes, score_of, substituted
+from pcsx.cib.evaluate import Circumstances, passes, substituted
 from pcsx.pe.constraints.names import all_named, listed
 from pcsx.pe.model import Location, Node, Resource, ResourceDiscovery, Role, Table, WorkingSet
 from pcsx.pe.read.meta import role_of
 from pcsx.pe.read.parameters import params_of
 from pcsx.pe.reasons import Why, note
 from pcsx.pe.scores import NEVER, score_text
-from pcsx.values import add_scores
+from pcsx.values import add_scores, score_of
 
 _DISCOVERY: Final = {
     "always": ResourceDiscovery.ALWAYS,

@@ -6,7 +6,7 @@ from dataclasses import replace
 from itertools import pairwise
 from typing import Final
 
-from pcsx.cib.evaluate import score_of, truth_of
+from pcsx.cib.evaluate import truth_of
 from pcsx.cib.objects import OrderConstraint, ResourceRef, ResourceSet
 from pcsx.lean import dataclass
 from pcsx.pe.actions.base import node_pseudo_action
@@ -14,7 +14,7 @@ from pcsx.pe.constraints.names import members, named
 from pcsx.pe.constraints.stored import order, order_after_action, order_before_action
 from pcsx.pe.flags import ASYM, BACK, BLOCK, COUNTED, FGRAPH, FWD, MIN, ORD, SER
 from pcsx.pe.model import Action, Clone, Resource, WorkingSet
-from pcsx.values import parse_bool
+from pcsx.values import parse_bool, score_of
 
 _MANDATORY: Final = "Mandatory"
 _OPTIONAL: Final = "Optional"

@@ -5,12 +5,12 @@ from __future__ import annotations
 import re
 from typing import Final
 
-from pcsx.cib.evaluate import integer_of, score_of, seconds_of
+from pcsx.cib.evaluate import integer_of, seconds_of
 from pcsx.cib.objects import HistoryOperation
 from pcsx.lean import dataclass
 from pcsx.pe.model import Node, Resource, ResourceKind, WorkingSet
 from pcsx.pe.read.operations import interval_of
-from pcsx.values import add_scores
+from pcsx.values import add_scores, score_of
 
 _COUNT: Final = "fail-count-"
 _LAST: Final = "last-failure-"
@@ -95,7 +95,7 @@ def _is_blocked(
     Pacemaker searches by the configured name, so failures recorded under the name of an instance do
     not count.
     """
-    blocking = [op for op in rsc.ops if op.on_fail == "block"]
+    blocking = [op for op in rsc.ops if (op.on_fail or "").lower() == "block"]
     if not blocking:
         return False
     name = rsc.base_id

@@ -4,17 +4,17 @@ from __future__ import annotations
 
 from typing import Final
 
-from pcsx.cib.evaluate import duration_ms_of, fill, integer_of, score_of, truth_of
+from pcsx.cib.cluster_options import QuorumPolicy
+from pcsx.cib.evaluate import duration_ms_of, fill, period_ms_of, truth_of
 from pcsx.pe.model import (
     MultipleActive,
-    QuorumPolicy,
     Requires,
     Resource,
     Role,
     WorkingSet,
 )
 from pcsx.pe.read.parameters import circumstances, params_of
-from pcsx.values import INFINITY, parse_bool
+from pcsx.values import INFINITY, RoleName, parse_bool, parse_role, score_of, whole_number_of
 
 INSTANCES_MAX: Final = 1000
 """Maximum number of instances of one clone. More would take minutes to schedule."""
@@ -28,19 +28,13 @@ _REQUIRES: Final = {
     "unfencing": Requires.UNFENCING,
 }
 _MULTIPLE: Final = {policy.value: policy for policy in MultipleActive}
-_ROLES: Final = {
-    "stopped": Role.STOPPED,
-    "started": Role.STARTED,
-    "unpromoted": Role.UNPROMOTED,
-    "slave": Role.UNPROMOTED,
-    "promoted": Role.PROMOTED,
-    "master": Role.PROMOTED,
-}
+_ROLES: Final = {name: Role[name.name] for name in RoleName}
 
 
 def role_of(text: str | None) -> Role | None:
     """Return the role *text*, by its current or its old name; None if it is unknown."""
-    return _ROLES.get(text.strip().lower()) if text else None
+    name = parse_role(text or "")
+    return None if name is None else _ROLES[name]
 
 
 def fill_meta(work: WorkingSet, rsc: Resource) -> None:
@@ -84,7 +78,7 @@ def apply_meta(work: WorkingSet, rsc: Resource) -> None:
     threshold = score_of(_unless_default(meta.get("migration-threshold")), INFINITY)
     rsc.migration_threshold = threshold if threshold >= 0 else INFINITY
     rsc.requires = _requires(work, rsc)
-    rsc.failure_timeout_ms = duration_ms_of(meta.get("failure-timeout"))
+    rsc.failure_timeout_ms = period_ms_of(meta.get("failure-timeout"))
     rsc.container_attribute_target = meta.get("container-attribute-target", "")
     rsc.allow_unhealthy_nodes = truth_of(meta.get("allow-unhealthy-nodes"))
     _apply_target_role(work, rsc)
@@ -141,7 +135,7 @@ def whole_of(meta: dict[str, str], names: tuple[str, ...], default: int) -> int:
     text = next((meta[name] for name in names if name in meta), None)
     if text is None:
         return default
-    return max(0, integer_of(text) or 0)
+    return max(0, whole_number_of(text))
 
 
 def limited_instances(work: WorkingSet, rsc: Resource, wanted: int, most: int) -> int:

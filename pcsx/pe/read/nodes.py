@@ -6,9 +6,10 @@ import re
 from bisect import insort
 from typing import Any
 
-from pcsx.cib.evaluate import Circumstances, fill, integer_of, score_of
+from pcsx.cib.evaluate import Circumstances, fill, integer_of
 from pcsx.cib.objects import Document
 from pcsx.pe.model import Node, WorkingSet
+from pcsx.values import score_of
 
 _RUNS = re.compile(r"\d+|\D")
 

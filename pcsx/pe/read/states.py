@@ -5,10 +5,11 @@ from __future__ import annotations
 import re
 from typing import Final
 
+from pcsx.cib.cluster_options import QuorumPolicy
 from pcsx.cib.evaluate import Circumstances, fill, integer_of, seconds_of, truth_of
 from pcsx.cib.objects import NodeState
 from pcsx.pe.actions import fencing
-from pcsx.pe.model import Node, QuorumPolicy, Ticket, WorkingSet
+from pcsx.pe.model import Node, Ticket, WorkingSet
 from pcsx.values import INFINITY, parse_bool
 
 _NUMBER: Final = re.compile(r"-?\d+")

@@ -42,7 +42,7 @@ def read(
     work.quorate = truth_of(attributes.get("have-quorum"))
     work.quorum_panic = bool(integer_of(attributes.get("no-quorum-panic")))
     work.dc_id = attributes.get("dc-uuid", "")
-    read_options(work, where)
+    read_options(work)
     work.fencing_available |= devices
     read_nodes(work, where)
     read_resources(work)

@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from pcsx.cib.cluster_options import cluster_options
 from pcsx.cib.edit import acls, properties
 from pcsx.cib.edit.acls import KINDS, SCOPES, TARGETS, Permission
 from pcsx.shell.core import args
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import IGNORED, CommandGroup, wrong_words
-from pcsx.values import parse_bool
 
 command = CommandGroup(
     "acl",
@@ -33,7 +33,7 @@ def config(run: Run, words: list[str]) -> None:
     """
     from pcsx.shell.output.others import acl_lines, acl_object
 
-    enabled = parse_bool(properties.properties(run.cib()).get("enable-acl", "false")) is True
+    enabled = cluster_options(run.cib()).enable_acl
     run.give(acl_object(run.cib(), enabled=enabled))
     run.say("\n".join(acl_lines(run.cib(), enabled=enabled)))
 

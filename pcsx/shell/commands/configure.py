@@ -355,19 +355,18 @@ class ConfigureLevel:
 
     def get_property(self, words: list[str]) -> None:
         """Print the values of cluster properties, or their defaults."""
+        from pcsx.cib.attributes import property_of
         from pcsx.cib.options import CLUSTER
 
         names = [word for word in words if word not in ("-t", "--true")]
         if not names:
             raise _usage("get-property")
-        crm_config = self.session.workspace.section("crm_config")
+        cib = self.session.document()
         for name in names:
-            option = CLUSTER.get(name)
-            aliases = {name} | ({option.name, *option.aliases} if option else set())
-            values = [e.get("value") for e in crm_config.walk() if e.get("name") in aliases]
-            if not values and option is None:
+            value = property_of(cib, name)
+            if value is None and name not in CLUSTER:
                 raise Refused([Finding.no_such("unknown", "property", name, CLUSTER)])
-            self.run.say(values[0] if values else option.default if option else "")
+            self.run.say(CLUSTER[name].default if value is None else value)
 
     def verify(self, _: list[str]) -> None:
         """Check the configuration and print all findings. The status is 1 if one is an error."""

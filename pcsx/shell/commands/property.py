@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from datetime import UTC, datetime
 from typing import Final
 
 from pcsx.cib import options
+from pcsx.cib.cluster_options import cluster_options
+from pcsx.cib.document import Cib
 from pcsx.cib.edit import properties
+from pcsx.cib.property_sets import BOOTSTRAP, key_of, settings_under
 from pcsx.errors import Finding, did_you_mean
 from pcsx.shell.core import args
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import IGNORED, CommandGroup
-from pcsx.values import parse_bool, parse_duration_ms
 
 command = CommandGroup(
     "property",
@@ -26,6 +29,7 @@ command = CommandGroup(
 
 WRITTEN: Final = ("cluster-name",)
 """Properties that this command does not set, because another command does."""
+_WATCHDOG: Final = "stonith-watchdog-timeout"
 
 SHOW_OPTIONS = {
     "all": "Include the default values.",
@@ -43,7 +47,7 @@ def config(run: Run, words: list[str]) -> None:
     Example:
         pcsx property config maintenance-mode
     """
-    found = properties.properties(run.cib())
+    found = properties.properties(run.cib(), datetime.now(UTC))
     values = dict(found)
     if run.flag("all") or run.flag("defaults") or words:
         defaults = {
@@ -51,9 +55,11 @@ def config(run: Run, words: list[str]) -> None:
             for option in options.CLUSTER.values()
             if not option.internal or option.default
         }
-        values = defaults if run.flag("defaults") else {**defaults, **found}
+        by_key = {key_of(name): value for name, value in found.items()}
+        values = defaults if run.flag("defaults") else {**defaults, **by_key, **found}
     if words:
-        values = {name: value for name, value in values.items() if name == words[0]}
+        key = key_of(words[0])
+        values = {words[0]: values[key]} if key in values else {}
     run.give(dict(sorted(values.items())))
     if run.option("output-format") == "json":
         from pcsx.shell.output.properties import properties_json
@@ -108,10 +114,10 @@ def unset(run: Run, words: list[str]) -> None:
 
 
 def _change(run: Run, values: Mapping[str, str]) -> None:
-    there = properties.properties(run.cib())
-    run.judge(_faults(values, there, idempotent=run.flag("idempotent")))
+    run.judge(_faults(values, run.cib(), idempotent=run.flag("idempotent")))
     if run.flag("idempotent"):
-        values = {name: v for name, v in values.items() if there.get(name, "") != v}
+        there = {key_of(name): value for name, value in properties.properties(run.cib()).items()}
+        values = {name: v for name, v in values.items() if there.get(key_of(name), "") != v}
     run.change(lambda base: properties.set_properties(base, values) if values else base)
 
 
@@ -140,27 +146,28 @@ def describe(run: Run, words: list[str]) -> None:
         run.say(f"  It must be {option.expected}; default: {option.default or '(none)'}")
 
 
-def _is_watched(value: str, there: Mapping[str, str]) -> bool:
-    """Return whether *value* may be set: 0 always may, other values need a watchdog."""
-    return parse_duration_ms(value) == 0 or parse_bool(there.get("have-watchdog", "")) is True
+def _is_watched(value: str, cib: Cib) -> bool:
+    """Return whether the watchdog's timeout may be *value*: all but 0 need a watchdog."""
+    return options.CLUSTER[_WATCHDOG].parse(value) == 0 or cluster_options(cib).have_watchdog
 
 
-def _faults(
-    values: Mapping[str, str], there: Mapping[str, str], *, idempotent: bool
-) -> Iterator[Finding]:
+def _faults(values: Mapping[str, str], cib: Cib, *, idempotent: bool) -> Iterator[Finding]:
+    there = {
+        each.key for conf in cib.tree.iterfind("configuration") for each in settings_under(conf)
+    }
     settable = sorted({o.name for o in options.CLUSTER.values() if not o.internal})
     for name, value in values.items():
         option = options.CLUSTER.get(name)
         if value == "":
-            if name not in there and not idempotent:
+            if key_of(name) not in there and not idempotent:
                 yield Finding.error(
                     "property-not-set",
                     name,
                     f"Cannot remove property '{name}', it is not present in property set "
-                    f"'{properties.BOOTSTRAP}'",
+                    f"'{BOOTSTRAP}'",
                     force="property-not-set",
                 )
-        elif name == "stonith-watchdog-timeout" and not _is_watched(value, there):
+        elif key_of(name) == _WATCHDOG and not _is_watched(value, cib):
             yield Finding.error(
                 "property-watchdog",
                 name,

@@ -12,7 +12,7 @@ from typing import Final
 import click
 
 from pcsx.cib import Cib
-from pcsx.cib.status import with_property
+from pcsx.cib.edit.properties import set_properties
 from pcsx.errors import Usage
 from pcsx.shell.core.run import Run
 from pcsx.shell.preview.explain import CibExplanation
@@ -92,7 +92,7 @@ def command(
     cib, wall = past(run, number) if number else (run.cib(), moment_of_file(run, at))
     alone = not number and run.is_live and _is_frozen(run, cib)
     if alone:
-        cib = with_property(cib, "no-quorum-policy", "freeze")
+        cib = set_properties(cib, {"no-quorum-policy": "freeze"})
     story = CibExplanation(cib, wall, sanitized=not run.is_live)
     if number and not transition:
         run.say(f"In transition {number}, decided {wall:%Y-%m-%d %H:%M:%S}:")

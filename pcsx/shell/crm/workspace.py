@@ -12,6 +12,7 @@ from typing import Final
 from pcsx.cib import SECTIONS as SECTION_ORDER
 from pcsx.cib.editable import COMMENTS, Element
 from pcsx.cib.elements import COLLECTIVES, ELEMENTS, NAMED, REFERENCES, RESOURCES
+from pcsx.cib.property_sets import key_of
 from pcsx.errors import Finding, Refused
 from pcsx.shell.crm.cluster import SECTIONS
 from pcsx.shell.crm.definition import Definition, MergeMode
@@ -530,11 +531,13 @@ def _is_same_set(mine: Element, other: Element) -> bool:
 
 
 def _merge_pairs(mine: Element, other: Element) -> None:
+    """Give the set *mine* the values of *other*. All names of a cluster option are one pair."""
+    key = key_of if mine.tag == "cluster_property_set" else str
     for pair in other.all("nvpair"):
-        old = next((p for p in mine.all("nvpair") if p.get("name") == pair.get("name")), None)
-        if old is None:
+        same = [p for p in mine.all("nvpair") if key(p.get("name")) == key(pair.get("name"))]
+        if not same:
             mine.children.append(pair)
-        else:
+        for old in same:
             old.attributes["value"] = pair.get("value")
 
 

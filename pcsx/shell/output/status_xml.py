@@ -14,7 +14,6 @@ from pcsx.pe.state import resource_object
 from pcsx.pe.status_details import RESULTS, STATES, shown_attributes
 from pcsx.shell.compat.mon_selection import ALL, Ban, Selection, bans, chosen_records, parts
 from pcsx.shell.output.operation_records import RecordedResource, task_of, time_text
-from pcsx.values import parse_duration_ms
 
 API: Final = "2.38"
 Told = Mapping[str, Any]
@@ -115,7 +114,7 @@ def _cluster_options(value: Told, work: WorkingSet) -> dict[str, object]:
         "no-quorum-policy": options.no_quorum_policy.value,
         "maintenance-mode": value["cluster"]["maintenance"],
         "stop-all-resources": options.stop_all,
-        "stonith-timeout-ms": parse_duration_ms(options.fencing_timeout) or 60_000,
+        "stonith-timeout-ms": options.fencing_timeout_ms,
         "priority-fencing-delay-ms": options.priority_fencing_delay_ms,
     }
 

@@ -4,9 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import field
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
+from pcsx.cib.cluster_options import cluster_options
 from pcsx.errors import PcsxError
 from pcsx.lean import dataclass
 
@@ -75,4 +77,4 @@ def _live(run: Run) -> tuple[PromptState, Cib]:
 
 
 def _in_maintenance(document: Cib) -> bool:
-    return (document.cluster_option("maintenance-mode") or "").lower() in ("true", "yes", "on", "1")
+    return cluster_options(document, datetime.now(UTC)).maintenance_mode

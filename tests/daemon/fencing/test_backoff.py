@@ -6,7 +6,7 @@ from datetime import UTC, datetime
 
 import pytest
 
-from pcsx.daemon.controller.controller import attempts_max_of
+from pcsx.cib.cluster_options import cluster_options
 from pcsx.daemon.fencing.backoff import FIRST_MS, GIVEN_UP_MS, LONGEST_MS, FencingBackoff
 from pcsx.values import Now
 from tests.pe.small import cluster
@@ -56,4 +56,5 @@ def test_success_and_a_new_configuration_begin_anew():
 )
 def test_how_often_fencing_may_fail_is_a_number_above_0_or_infinity(said: str, most: int):
     for name in ("stonith-max-attempts", "fencing-max-attempts"):
-        assert attempts_max_of(cluster("", options=f"{name}={said}" if said else "")) == most
+        cib = cluster("", options=f"{name}={said}" if said else "")
+        assert cluster_options(cib).fencing_attempts_max == most

@@ -1,3 +1,5 @@
+from dataclasses import replace
+
 from pcsx.pe.actions.fencing import can_fence, fence_action, request
 from pcsx.pe.flags import OPTIONAL
 
@@ -7,7 +9,8 @@ from ..small import Decision, cluster, decided, primitive, started
 
 def fencing_cluster(names: str):  # type: ignore[no-untyped-def]
     work = working_set(names)
-    work.options.fencing_enabled = work.fencing_available = True
+    work.options = replace(work.options, fencing_enabled=True)
+    work.fencing_available = True
     return work
 
 

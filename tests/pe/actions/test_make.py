@@ -1,7 +1,10 @@
+from dataclasses import replace
+
+from pcsx.cib.cluster_options import QuorumPolicy
 from pcsx.pe.actions.base import matching, new_link
 from pcsx.pe.actions.make import ask
 from pcsx.pe.flags import BLOCK, FWD, OPTIONAL, ORD, RUNNABLE
-from pcsx.pe.model import QuorumPolicy, Requires, Role
+from pcsx.pe.model import Requires, Role
 
 from ..assign.build import add_primitive, cluster
 
@@ -64,7 +67,7 @@ def test_without_quorum_what_needs_none_can_run_and_what_needs_it_cannot() -> No
 def test_a_frozen_partition_starts_nothing_new() -> None:
     work = cluster("a")
     work.quorate = False
-    work.options.no_quorum_policy = QuorumPolicy.FREEZE
+    work.options = replace(work.options, no_quorum_policy=QuorumPolicy.FREEZE)
     new, old = add_primitive(work, "new"), add_primitive(work, "old", active="a")
     for rsc in (new, old):
         rsc.requires = Requires.QUORUM
@@ -77,7 +80,7 @@ def test_a_frozen_partition_starts_nothing_new() -> None:
 def test_the_policy_demote_lowers_what_is_promoted_and_stops_the_rest() -> None:
     work = cluster("a")
     work.quorate = False
-    work.options.no_quorum_policy = QuorumPolicy.DEMOTE
+    work.options = replace(work.options, no_quorum_policy=QuorumPolicy.DEMOTE)
     rsc = add_primitive(work, "x", active="a")
     rsc.requires, rsc.role, rsc.next_role = Requires.QUORUM, Role.PROMOTED, Role.PROMOTED
     assert ask(work, rsc, "start", work.nodes[0], required=False).flags & RUNNABLE

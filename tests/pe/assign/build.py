@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from datetime import UTC, datetime
 
 from pcsx.cib import Cib
@@ -30,7 +31,7 @@ def cluster(names: str) -> WorkingSet:
     """Return a quorate cluster of online nodes, where nothing needs fencing."""
     document = Document(Cib.from_bytes(b"<cib><configuration/><status/></cib>"))
     work = WorkingSet(document, datetime(2026, 1, 1, tzinfo=UTC), 1767225600)
-    work.options.fencing_enabled = False
+    work.options = replace(work.options, fencing_enabled=False)
     work.quorate = True
     work.tell_scores = True
     for name in names.split():

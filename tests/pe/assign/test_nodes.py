@@ -1,5 +1,7 @@
 from __future__ import annotations
 
+from dataclasses import replace
+
 from pcsx.pe.assign.nodes import best_of, current_node, give_to, ranked, take_back
 from pcsx.pe.flags import OPTIONAL, RUNNABLE
 from pcsx.pe.model import Action, Requires, Role
@@ -41,7 +43,7 @@ def test_an_unavailable_node_counts_as_forbidden():
 
 def test_balanced_placement_prefers_the_node_with_more_capacity_left():
     work = cluster("a b")
-    work.options.placement_strategy = "balanced"
+    work.options = replace(work.options, placement_strategy="balanced")
     rsc = add_primitive(work, "x")
     node_of(work, "b").utilization = {"cpu": 2}
     node_of(work, "b").assigned_count = 5
@@ -50,7 +52,7 @@ def test_balanced_placement_prefers_the_node_with_more_capacity_left():
 
 def test_minimal_placement_looks_at_names_alone():
     work = cluster("a b")
-    work.options.placement_strategy = "minimal"
+    work.options = replace(work.options, placement_strategy="minimal")
     rsc = add_primitive(work, "x")
     node_of(work, "a").assigned_count = 5
     assert names(work, rsc, node_of(work, "b")) == ["a", "b"]

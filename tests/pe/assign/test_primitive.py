@@ -1,7 +1,10 @@
 from __future__ import annotations
 
+from dataclasses import replace
+
+from pcsx.cib.cluster_options import QuorumPolicy
 from pcsx.pe.assign.dispatch import assign
-from pcsx.pe.model import QuorumPolicy, Role
+from pcsx.pe.model import Role
 from pcsx.pe.reasons import Why
 from pcsx.pe.scores import NEVER
 from pcsx.values import INFINITY
@@ -60,7 +63,7 @@ def test_an_unmanaged_resource_stays_whatever_the_scores_say():
 
 def test_nothing_is_managed_while_fencing_is_wanted_and_there_is_no_device():
     work = cluster("a b")
-    work.options.fencing_enabled = True
+    work.options = replace(work.options, fencing_enabled=True)
     rsc = add_primitive(work, "x", "b=100", active="a")
     assign(work, rsc)
     assert place_of(rsc) == "a"
@@ -69,7 +72,7 @@ def test_nothing_is_managed_while_fencing_is_wanted_and_there_is_no_device():
 
 def test_stop_all_leaves_no_node():
     work = cluster("a")
-    work.options.stop_all = True
+    work.options = replace(work.options, stop_all=True)
     rsc = add_primitive(work, "x", "a=100", active="a")
     assign(work, rsc)
     assert place_of(rsc) is None
@@ -78,7 +81,7 @@ def test_stop_all_leaves_no_node():
 def test_a_frozen_partition_raises_no_role():
     work = cluster("a")
     work.quorate = False
-    work.options.no_quorum_policy = QuorumPolicy.FREEZE
+    work.options = replace(work.options, no_quorum_policy=QuorumPolicy.FREEZE)
     rsc = add_primitive(work, "x")
     rsc.next_role = Role.STARTED
     assign(work, rsc)

@@ -1,5 +1,7 @@
 from __future__ import annotations
 
+from dataclasses import replace
+
 from pcsx.cib.document import Cib
 from pcsx.pe.assign.dispatch import assign
 from pcsx.pe.assign.order import assign_all
@@ -11,7 +13,7 @@ from tests.pe.assign.build import add_group, add_primitive, cluster, colocate, n
 
 def spacious(names, **capacity):
     work = cluster(names)
-    work.options.placement_strategy = "utilization"
+    work.options = replace(work.options, placement_strategy="utilization")
     for name, cpu in capacity.items():
         node_of(work, name).utilization = {"cpu": cpu}
     return work
@@ -29,7 +31,7 @@ def test_a_node_without_room_is_forbidden_after_the_scores_are_told():
 
 def test_capacity_does_not_count_by_default():
     work = spacious("a b", a=1, b=2)
-    work.options.placement_strategy = "default"
+    work.options = replace(work.options, placement_strategy="default")
     rsc = add_primitive(work, "x", "a=100")
     rsc.utilization = {"cpu": 2}
     assign(work, rsc)

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from typing import Any, Final
 
+from pcsx.cib.cluster_options import cluster_options
 from pcsx.client import Client
 from pcsx.errors import Finding
 from pcsx.protocol import GetStatus, QuorumInfo
@@ -46,7 +47,7 @@ def _consequence(run: Run, rest: list[str]) -> str:
     from pcsx.shell.output.running import running_on
 
     cib, who = run.cib(), " and ".join(rest)
-    policy = cib.cluster_option("no-quorum-policy") or "stop"
+    policy = cluster_options(cib).no_quorum_policy.value
     running = sorted({id for name in rest for id in running_on(cib, name)})
     match policy:
         case "ignore":

@@ -72,10 +72,11 @@ def disable(run: Run, words: list[str]) -> None:
     Example:
         pcsx stonith sbd disable
     """
-    from pcsx.cib.edit import properties
+    from pcsx.cib.attributes import property_of
+    from pcsx.cib.cluster_options import cluster_options
 
-    value = properties.properties(run.cib()).get("stonith-watchdog-timeout", "0")
-    if value.strip("0s") != "":
+    if cluster_options(run.cib()).watchdog_timeout_ms:
+        value = property_of(run.cib(), "stonith-watchdog-timeout")
         raise NotSupported(
             f"fencing relies on watchdogs (stonith-watchdog-timeout={value})",
             "pcsx property unset stonith-watchdog-timeout; then delete watchdog in each pcsx.toml",
@@ -109,9 +110,9 @@ def config(run: Run, words: list[str]) -> None:
     Example:
         pcsx stonith sbd config
     """
-    from pcsx.cib.edit import properties
+    from pcsx.cib.attributes import property_of
 
-    value = properties.properties(run.cib()).get("stonith-watchdog-timeout", "0")
+    value = property_of(run.cib(), "stonith-watchdog-timeout") or "0"
     run.give({"stonith-watchdog-timeout": value})
     run.say(f"stonith-watchdog-timeout={value}")
     run.note("The watchdog of each node is set in its pcsx.toml: watchdog")

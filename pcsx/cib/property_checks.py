@@ -1,0 +1,36 @@
+"""Checks of the cluster's options across their sets: rules, and pairs that never count."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from pcsx.cib.property_sets import Setting, prevailing
+from pcsx.errors import Finding
+
+
+def check_settings(settings: list[Setting]) -> Iterator[Finding]:
+    """Yield an error for each rule that an option cannot take, and warn of overridden values."""
+    counting = prevailing(each for each in settings if each.rule is None)
+    for setting in settings:
+        option, id = setting.option, str(setting.block.get("id"))
+        if option is None:
+            continue
+        if setting.rule is not None and option.clockless:
+            yield Finding.error(
+                "option-rule", id,
+                f"{id}: {setting.name} cannot have a rule, because every node must know its value"
+                " whatever its clock shows",
+                hint=f"Set it without a rule: pcsx property set {setting.name}=VALUE",
+                force="option-rule",
+            )  # fmt: skip
+        winner = counting.get(option.name)
+        if setting.rule is not None or winner is None or not option.default:
+            continue
+        is_same_place = (winner.block, winner.name) == (setting.block, setting.name)
+        if not is_same_place and option.value_of(winner.value) != option.value_of(setting.value):
+            yield Finding.warning(
+                "option-overridden", id,
+                f"{setting.name}={setting.value} in {id} has no effect:"
+                f" {winner.name}={winner.value} in {winner.block.get('id')} overrides it",
+                hint=f"Keep one value: pcsx property set {setting.name}=VALUE",
+            )  # fmt: skip
