@@ -2,13 +2,9 @@
 
 from __future__ import annotations
 
-import contextlib
-import ctypes
 import os
 import signal
-import subprocess
 import sys
-from collections.abc import Iterator
 from typing import Final
 
 from pcsx.shell.core.run import Run
@@ -30,7 +26,6 @@ command = CommandGroup(
 )
 LOST: Final = 75
 """Exit status of `pcsx lock run` if the lock was lost and the command was ended."""
-_PR_SET_PDEATHSIG: Final = 1
 
 
 @command.verb("list")
@@ -113,15 +108,16 @@ def release(run: Run, words: list[str]) -> None:
 def hold(run: Run, words: list[str]) -> None:
     """Run a command while holding a lock. PCSX_LOCK_TOKEN has the token as EPOCH.PLACE.
 
-    The exit status is the command's. If the lock is lost, the command is ended, and the exit status
-    is 75.
+    The exit status is the command's. The lock is held until the command and its background jobs
+    have ended; daemons that it has started run on. If the lock is lost, the command and all its
+    processes get SIGTERM, and SIGKILL 0.1 s later, and the exit status is 75.
 
     \b
     Example:
         pcsx lock run backup -- /usr/local/bin/backup
     """
     from pcsx.client import Lock
-    from pcsx.errors import Failed
+    from pcsx.shell.locked_command import run_locked
 
     run.live_only("it asks the cluster")
     if not run.acts(f"hold the lock {words[0]}"):
@@ -129,50 +125,7 @@ def hold(run: Run, words: list[str]) -> None:
     with Lock(words[0], wait_s=run.wait_s) as lock:
         assert lock.token is not None
         environment = {**os.environ, "PCSX_LOCK_TOKEN": ".".join(map(str, lock.token))}
-        with _signals_as_interrupts():
-            try:
-                child = subprocess.Popen(words[1:], env=environment, preexec_fn=_end_with_parent)
-            except OSError as error:
-                raise Failed(f"cannot run {words[1]}: {error.strerror}") from error
-            try:
-                while (status := child.poll()) is None:
-                    if lock.lost(0.1):
-                        print(f"The lock {words[0]} was lost. Ending {words[1]}.", file=sys.stderr)
-                        _end(child)
-                        status = LOST
-                        break
-            except BaseException:
-                _end(child)
-                raise
-    run.exit_status = status if status >= 0 else 128 - status
-
-
-def _end_with_parent() -> None:
-    """Have the kernel end this process when its parent, which holds the lock, ends in any way."""
-    ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, signal.SIGKILL, 0, 0, 0)
-
-
-@contextlib.contextmanager
-def _signals_as_interrupts() -> Iterator[None]:
-    """Treat SIGTERM and SIGHUP like Ctrl-C, so that the command is ended before this process."""
-    before = {number: signal.getsignal(number) for number in (signal.SIGTERM, signal.SIGHUP)}
-    try:
-        for number in before:
-            signal.signal(number, _interrupted)
-        yield
-    finally:
-        for number, handler in before.items():
-            signal.signal(number, handler)
-
-
-def _interrupted(_number: int, _frame: object) -> None:
-    raise KeyboardInterrupt
-
-
-def _end(child: subprocess.Popen[bytes]) -> None:
-    child.terminate()
-    try:
-        child.wait(5)
-    except subprocess.TimeoutExpired:
-        child.kill()
-        child.wait()
+        status = run_locked(words[1:], environment, lock.lost)
+    if status is None:
+        print(f"The lock {words[0]} was lost. {words[1]} was ended.", file=sys.stderr)
+    run.exit_status = LOST if status is None else status
