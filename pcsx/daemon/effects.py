@@ -12,7 +12,15 @@ from pcsx.daemon.cluster.ledger import LedgerSnapshot
 from pcsx.daemon.cluster.messages import Errand, Forward
 from pcsx.group_wire import Arrived, Placed
 from pcsx.lean import dataclass
-from pcsx.ring.port import FetchSnapshot, Note, Persist, SendFrame, Snapshot, ToWitness
+from pcsx.ring.port import (
+    DiskReturned,
+    FetchSnapshot,
+    Note,
+    Persist,
+    SendFrame,
+    Snapshot,
+    ToWitness,
+)
 
 TellHeart = SendFrame
 """A frame for the heart, from the ring's machine or from another part of the brain."""
@@ -430,4 +438,5 @@ Effect = (
     | UseIdentity
     | ToWitness
     | FetchSnapshot
+    | DiskReturned
 )

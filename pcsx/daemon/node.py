@@ -53,7 +53,7 @@ from pcsx.daemon.requests.dispatch import RequestDispatch
 from pcsx.daemon.shortcut import Shortcut
 from pcsx.errors import Failed, NoCluster
 from pcsx.ring.config import RingConfig, RingNode
-from pcsx.ring.port import FetchSnapshot, Note, ToWitness
+from pcsx.ring.port import DiskReturned, FetchSnapshot, Note, ToWitness
 from pcsx.ring.transport.first_trust import fingerprint, public_of
 from pcsx.ring.transport.frames import Unconfigure
 from pcsx.values import Now, Tick, earlier
@@ -135,6 +135,7 @@ class Brain:
         self._does: Final[dict[type, Take]] = {
             UseIdentity: self._use_identity,
             LeftRing: self._left_ring,
+            DiskReturned: self._disk_returned,
             ToWitness: self.contacts.tell_witness,
             FetchSnapshot: self.contacts.fetch,
             ServeForward: self.requests.forwarded,
@@ -474,6 +475,15 @@ class Brain:
         if not effect.refused:
             return [*ended, *self._stay_out(member.cluster_state.config)]
         return [*ended, *self._barred(effect.refused, member)]
+
+    def _disk_returned(self, _effect: DiskReturned, _now: Now) -> list[Effect]:
+        """Begin a new boot, which votes again. A node that is leaving ends this boot anyway."""
+        if self._quitting or self._when_left or self.member is None or self.member.halting.verdict:
+            return []
+        return [
+            Note("node", "the disk works again: restarting the daemon"),
+            ExitDaemon(EXIT_REFUSED),
+        ]
 
     def _stay_out(self, config: RingConfig) -> list[Effect]:
         """Stay stopped in the cluster of *config* while the daemon runs on."""

@@ -6,6 +6,7 @@ message contains its sender and the sender's boot, which the session identifies.
 
 from __future__ import annotations
 
+from enum import IntEnum
 from typing import Final
 
 from pcsx.lean import dataclass
@@ -311,6 +312,22 @@ class ReadIndexResp:
     index: int
 
 
+class DiskHealth(IntEnum):
+    """The state of a node's disk."""
+
+    WORKS = 0
+    HANGS = 1
+    FAILED = 2
+    """The node neither votes nor leads again in this boot."""
+
+
+@dataclass(frozen=True, slots=True)
+class DiskReport:
+    """The state of the sender's disk. Releases before 0.3.0 drop this message."""
+
+    health: DiskHealth
+
+
 ViewMessage = Join | Prepare | Flush | RecoveryPlan | Complete | Install | ViewInstalled
 OrderMessage = Data | Ordered | Ack | Nack
 LogMessage = (
@@ -327,7 +344,7 @@ LogMessage = (
     | ReadIndex
     | ReadIndexResp
 )
-Message = ViewMessage | OrderMessage | LogMessage | Direct
+Message = ViewMessage | OrderMessage | LogMessage | Direct | DiskReport
 
 MESSAGES: Final[Codec[Message]] = Codec(
     1,
@@ -356,6 +373,7 @@ MESSAGES: Final[Codec[Message]] = Codec(
         49: Resigned,
         50: ReadIndex,
         51: ReadIndexResp,
+        52: DiskReport,
     },
 )
 """Codec of the messages between brains."""

@@ -73,6 +73,17 @@ class Outbox:
         """Return the number of tickets that the disk has not returned."""
         return len(self._waiting)
 
+    @property
+    def is_writing(self) -> bool:
+        """Return whether the disk has work, or gets some at the end of this step."""
+        return bool(self._waiting) or self._has_data
+
+    @property
+    def _has_data(self) -> bool:
+        return bool(
+            self._dirty or self._truncate_from or self._entries or self._snapshot or self._intents
+        )
+
     def emit(self, effect: MachineEffect) -> None:
         """Emit *effect* with this step."""
         self.effects.append(effect)
@@ -157,7 +168,7 @@ class Outbox:
             self._entries.clear()
             self._intents.clear()
             self._held.clear()
-        elif self._dirty or self._truncate_from or self._entries or self._snapshot or self._intents:
+        elif self._has_data:
             effects = [self._persist(), *effects]
         elif self._held and self._waiting:
             self._waiting[-1].held += self._held

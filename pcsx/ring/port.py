@@ -530,6 +530,18 @@ class Verdict:
 
 
 @dataclass(frozen=True, slots=True)
+class DiskTrouble:
+    """This node's disk hangs or has failed, as *text* after the node's name; empty: it works."""
+
+    text: str
+
+
+@dataclass(frozen=True, slots=True)
+class DiskReturned:
+    """The disk that was given up while it hung works again. Only a new boot can use it."""
+
+
+@dataclass(frozen=True, slots=True)
 class Left:
     """This node has left the ring."""
 
@@ -576,6 +588,8 @@ MachineEffect = (
     | Quorum
     | PeerReach
     | Verdict
+    | DiskTrouble
+    | DiskReturned
     | Left
     | Note
 )

@@ -175,8 +175,9 @@ def tally(voters: Voters, nodes: Collection[int]) -> Tally:
     if tie_breaker(config) in nodes and expected % 2 == 0:
         needed = max(1, expected // 2)
     quorate = voters.have_quorum(nodes)
-    away = [str(node.name) for node in voters.nodes if node.votes > 0 and node.id not in nodes]
-    if WITNESS in votes and WITNESS not in nodes:
+    absent = set(voters.ids).difference(nodes)
+    away = [str(node.name) for node in voters.nodes if node.id in absent]
+    if WITNESS in absent:
         away.append("the witness")
     missing = " ".join(away)
     if quorate:

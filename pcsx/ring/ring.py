@@ -17,6 +17,7 @@ from pcsx.ring.codec import Malformed
 from pcsx.ring.config import WITNESS, Address, RingConfig
 from pcsx.ring.feature_levels import FEATURES, Range, misfit, speaks
 from pcsx.ring.log import Log
+from pcsx.ring.log.disk_faults import DiskFaults
 from pcsx.ring.log.reconfiguration import held_back
 from pcsx.ring.messages import (
     Ack,
@@ -24,6 +25,7 @@ from pcsx.ring.messages import (
     Complete,
     Data,
     Direct,
+    DiskReport,
     Flush,
     Install,
     Join,
@@ -57,6 +59,7 @@ from pcsx.ring.port import (
     PeerReach,
     Persisted,
     PersistFailed,
+    Priority,
     Propose,
     Proposed,
     Quorum,
@@ -126,6 +129,7 @@ class Ring:
         self.out = Outbox(recovered.hard)
         self.log = Log(me, boot, recovered, random, self.out, self._on_config, features)
         self.views = Views(me, boot, self._config, self.out, lambda: self.log.report)
+        self._disks = DiskFaults(self.log)
         self._quorum: Quorum | None = None
         """The last reported quorum."""
         self._quorum_facts: object = None
@@ -342,6 +346,7 @@ class Ring:
                 self.views.tick(now)
                 self.log.tick(now)
             case Persisted(ticket=ticket):
+                self._disks.written()
                 for durable in self.out.persisted(ticket):
                     self.views.durable(durable.hard.view_epoch, now)
                     self.log.durable(durable, now)
@@ -393,9 +398,10 @@ class Ring:
             self.views.fresh_joins = False
             self._pass_joins(now)
         self.log.settle(now)
+        self._disks.settle(now)
         self.views.peers.leader = self.log.leader
         self._check_quorum(now)
-        self._log_due_ms = self.log.deadline_ms
+        self._log_due_ms = earlier(self.log.deadline_ms, self._disks.deadline_ms)
         if self.has_quorum:
             self._log_due_ms = earlier(self._log_due_ms, self._quorum_until_ms)
 
@@ -428,6 +434,10 @@ class Ring:
             return False
         elif isinstance(message, Direct):
             self.out.emit(Received(sender, message.payload))
+        elif isinstance(message, DiskReport):
+            self._disks.receive(sender, message, now)
+            if self._disks.must_give_up:
+                self._on_disk_failed("it hangs, and the other nodes go on without it", now)
         else:
             self.log.receive(sender, message, now)
         return True
@@ -528,8 +538,10 @@ class Ring:
     def _on_disk_failed(self, reason: str, now: Now) -> None:
         if self.out.failed:
             return
-        self.out.emit(Note("log", f"the disk failed: this node does not vote any more: {reason}"))
+        text = f"the disk failed: this node does not vote any more: {reason}"
+        self.out.emit(Note("log", text, Priority.ERROR))
         self.out.fail()
+        self._disks.failed(reason, now)
         self.log.disk_failed(now)
         self.views.disk_failed(now)
 

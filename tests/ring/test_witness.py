@@ -190,6 +190,22 @@ def test_survivor_of_a_pair_continues_with_the_witness(leads: bool):
     rest(world)
 
 
+@pytest.mark.parametrize("fault", ["fails", "hangs"])
+@pytest.mark.parametrize("leads", [True, False])
+def test_a_pair_continues_with_the_witness_beside_a_bad_disk(leads: bool, fault: str):
+    world = with_witness()
+    leader = world.leader()
+    assert leader is not None
+    sick = leader if leads else 3 - leader
+    setattr(world.sites[sick].disk, "failing" if fault == "fails" else "hangs", True)
+    world.propose(leader, b"first")
+    world.run(4 * DOWN + 3000)
+    assert world.leader() == 3 - sick and world.machine(3 - sick).has_quorum
+    ticket = world.propose(3 - sick, b"beside it")
+    world.run(500)
+    assert world.sites[3 - sick].proposed[ticket].index
+
+
 def test_only_the_side_with_the_witness_continues():
     for reaching in (1, 2):
         world = with_witness()

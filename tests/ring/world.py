@@ -103,6 +103,7 @@ class Disk:
     queue: list[Persist] = field(default_factory=list)
     busy: bool = False
     failing: bool = False
+    hangs: bool = False
 
     def remember(self, persist: Persist) -> None:
         """Make the hard state of *persist* durable, which is written before its log."""
@@ -532,7 +533,7 @@ class World:
     def _spin(self, site: Site) -> None:
         """Let the disk do the next thing that it was asked for."""
         disk, machine = site.disk, site.machine
-        if disk.busy or not disk.queue:
+        if disk.busy or disk.hangs or not disk.queue:
             return
         disk.busy = True
 

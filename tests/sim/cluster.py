@@ -382,6 +382,13 @@ class Cluster:
             machine.stood_until_ms = machine.paused_until_ms
         self.tell(machine, "sim", f"pauses {for_ms} ms{', its clock too' if clock else ''}")
 
+    def hang_disk(self, id: int, for_ms: int) -> None:
+        """Let no write of machine *id* complete for so long, or until its daemon starts again."""
+        machine = self.machines[id]
+        machine.hung_ms["disk"] = max(machine.hung_ms.get("disk", 0), self.now_ms + for_ms)
+        machine.pauses_end_ms.add(machine.hung_ms["disk"])
+        self.tell(machine, "sim", f"its disk hangs for {for_ms} ms")
+
     def go_on(self, machine: Machine) -> None:
         """Let a machine that stands still move at once, and all that has waited for it."""
         ends = {*machine.pauses_end_ms, *machine.hung_ms.values()}

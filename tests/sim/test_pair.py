@@ -77,6 +77,7 @@ def test_a_node_left_off_by_one_that_lost_its_own_power_is_switched_on_again():
     made.partition((1,), (2,))
     made.until(lambda: len(made.members()) == 1, 12_000, step_ms=1)  # *off*, and no *on* yet
     (survivor,) = made.members()
+    survivor.pending.clear()  # its decision to go on alone does not reach the disk
     made.power_off(survivor.id)
     made.partition()
     made.run(10_000)

@@ -51,6 +51,7 @@ class StateRepair:
         self._fault = ""
         self._left_out = ""
         """The entry that was skipped, and the reason, as text."""
+        self._disk_trouble = ""
         self.news = ""
         """Other news of this node for `pcsx status`, as text that follows its name."""
 
@@ -115,11 +116,18 @@ class StateRepair:
             return []
         return self._hands.ring(port.Mended(snapshot), now)
 
+    def disk_changed(self, trouble: port.DiskTrouble, now: Now) -> list[Effect]:
+        """Report to all members that this node's disk hangs, has failed, or works again."""
+        self._disk_trouble = trouble.text
+        return self.say_log(now)
+
     def say_log(self, now: Now) -> list[Effect]:
         """Report to all members whether and why this node does not fully take part in the log."""
         text = self._left_out or self.news
         if self._cluster_state.diverged:
             text = DIVERGED
+        elif self._disk_trouble:
+            text = self._disk_trouble
         elif self._machine.log.status(now).role == "amnesiac":
             text = "has lost its log, does not vote, and fetches the log from the leader"
         if self._local.attributes.get(LOG, "") == text:

@@ -142,9 +142,10 @@ class Leader:
             if not progress.snapshot and message.match + 1 < progress.next:
                 progress.refused(message.match)
                 self._replication.send_entries(leading, (sender,), now)
-        elif message.promise_ms and progress.acknowledged(
-            message.match, now.ms, last_index=state.flushed_index
-        ):
+        elif not message.promise_ms:
+            if progress.received(message.match) and progress.next <= state.flushed_index:
+                self._replication.send_entries(leading, (sender,), now)
+        elif progress.acknowledged(message.match, now.ms, last_index=state.flushed_index):
             if progress.snapshot and progress.match >= progress.snapshot:
                 progress.end_snapshot(now.ms, last_index=state.flushed_index)
             self._try_commit(leading, now)
@@ -250,7 +251,7 @@ class Follower:
         if message.entries:
             self._answer(sender, now, granted=True, match=last, round_=message.round, wait=True)
         elif message.round:
-            match = min(last, state.durable_index)
+            match = last if self._out.failed else min(last, state.durable_index)
             self._answer(sender, now, granted=True, match=match, round_=message.round)
 
     def tick(self, following: Following, now: Now) -> None:

@@ -24,7 +24,7 @@ from pcsx.ring.log.entries import joint_payload
 from pcsx.ring.log.replication import Replication
 from pcsx.ring.log.state import FollowerProgress, Leading, RaftState
 from pcsx.ring.port import MOVED, EntryKind, Proposed
-from pcsx.ring.quorum import Voters, is_on, is_voters_change, option, weights
+from pcsx.ring.quorum import Voters, has_quorum, is_on, is_voters_change, option, weights
 from pcsx.values import Now
 
 RESTORE: Final = "restore_votes"
@@ -113,7 +113,7 @@ class LeaderFacts:
     boots: Mapping[int, int]
     """Boot counters of the view's members."""
     amnesiacs: Collection[int]
-    """Members that have lost their logs."""
+    """Members that have lost their logs, or whose disks have failed."""
     gone: Collection[int]
     """Voters that left the view longer ago than `last_man_standing_window`."""
     caught_up: Collection[int]
@@ -125,11 +125,13 @@ class LeaderFacts:
 def automatic_change(config: RingConfig, facts: LeaderFacts) -> tuple[RingConfig, str] | None:
     """Return the next configuration that the leader wants by itself, and the reason, or None."""
     voters = weights(config)
+    # Without such a quorum the change would never be committed, and would end the solo rule.
+    can_commit = has_quorum(config, voters.keys() - set(facts.amnesiacs))
     for node in sorted(voters):
         if node == WITNESS:
             continue
-        if node in facts.amnesiacs and len(voters) > 1:
-            reason = f"node {node} has lost its log: it does not vote until it has a copy"
+        if node in facts.amnesiacs and can_commit:
+            reason = f"node {node} has lost its log or its disk: it does not vote until it has both"
             return without_vote(config, node), reason
         if node in facts.gone and len(voters) > 2 and is_on(config, "last_man_standing"):
             reason = f"node {node} is gone: it does not vote until it has caught up"
@@ -303,8 +305,9 @@ class Reconfiguration:
             return
         reports = state.log_states.items()
         amnesiacs = {node for node, log in reports if log.amnesiac and node in state.members}
+        failed = set(filter(state.has_failed_disk, state.failed_disks))
         learners = {node.id for node in state.committed_config.nodes if node.votes == 0}
-        for node in sorted(amnesiacs & learners & set(leading.progress)):
+        for node in sorted((amnesiacs - failed) & learners & set(leading.progress)):
             progress = leading.progress[node]
             if not progress.snapshot and not progress.match:
                 progress.begin_snapshot(state.snapshot.index, 0)
@@ -312,7 +315,7 @@ class Reconfiguration:
             return
         facts = LeaderFacts(
             boots={node: boot.counter for node, boot in state.members.items()},
-            amnesiacs=amnesiacs,
+            amnesiacs=amnesiacs | failed,
             gone=leading.gone,
             caught_up=[
                 node
@@ -325,6 +328,13 @@ class Reconfiguration:
         if change is not None:
             state.note(change[1])
             self._change(change[0], 0)
+
+    def disk_failed(self, node: int) -> None:
+        """Take the vote of *node*, whose disk has failed. It gets entries, but no snapshot."""
+        state, leading = self._state, self._state.role
+        if isinstance(leading, Leading) and node in leading.progress:
+            leading.progress[node] = FollowerProgress(state.flushed_index + 1)
+            self.automatic_changes()
 
     def watch_missing(self, leading: Leading, now: Now) -> None:
         """Record since when voters are missing from the view, with `last_man_standing`."""

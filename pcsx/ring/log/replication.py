@@ -224,6 +224,7 @@ class Replication:
             for node, heard_ms in leading.heard_ms.items()
             if node in state.members and now.ms - heard_ms < state.down_ms
         ]
+        answering = [node for node in answering if not state.has_failed_disk(node)]
         needed = not state.voters.have_quorum({state.me, *answering})
         last = state.durable_index if needed else 0
         if not round_ and last < progress.next:

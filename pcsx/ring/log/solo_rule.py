@@ -149,6 +149,16 @@ class SoloRule:
         if member is not None and member.counter > boot and self._state.is_amnesiac(partner):
             self.go_on(0, partner, boot, b"", now)
 
+    def check_failed_disk(self, now: Now) -> None:
+        """Go on alone if the other node of the pair has reported that its disk failed.
+
+        That boot never votes, leads or uses a proof again, and a later one is not admitted. The
+        node stays a member with its resources, so it is not fenced.
+        """
+        subject = self.subject
+        if subject is not None and self._state.has_failed_disk(subject[0]):
+            self._lead_alone(0, subject[0], b"", "has a failed disk", now)
+
     def go_on(self, ticket: int, node: int, boot: int, fact: bytes, now: Now) -> None:
         """Lead alone from now on, because *node* of the pair is dead in its boot *boot*.
 
@@ -168,7 +178,11 @@ class SoloRule:
         if refusal:
             self._out.emit(Proposed(ticket, 0, refusal))
             return
-        state.note(f"node {node} is confirmed dead: this node goes on alone")
+        self._lead_alone(ticket, node, fact, "is confirmed dead", now)
+
+    def _lead_alone(self, ticket: int, node: int, fact: bytes, why: str, now: Now) -> None:
+        state = self._state
+        state.note(f"node {node} {why}: this node goes on alone")
         state.promises.void_boot(node)
         config = alone(state.voters.newest, state.me, node)
         self._decide(ticket, config, (fact,) if fact else (), now)

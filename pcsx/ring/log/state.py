@@ -44,6 +44,8 @@ class FollowerProgress:
     """Index of the next entry to send."""
     match: int = 0
     """Index up to which the follower has every entry on disk."""
+    in_memory: int = 0
+    """Index up to which a follower whose disk has failed has every entry. It commits nothing."""
     snapshot: int = 0
     """Index of the snapshot that is being sent, or 0."""
     offset: int = 0
@@ -59,7 +61,8 @@ class FollowerProgress:
         """Return whether more entries may be sent before an acknowledgement."""
         if self.snapshot:
             return False
-        return self.next - 1 - self.match < WINDOW_ENTRIES and self.bytes_sent < WINDOW_BYTES
+        under_way = self.next - 1 - max(self.match, self.in_memory)
+        return under_way < WINDOW_ENTRIES and self.bytes_sent < WINDOW_BYTES
 
     def acknowledged(self, match: int, now_ms: int, *, last_index: int) -> bool:
         """Record that the follower has the entries up to *match*; return whether that is new."""
@@ -71,6 +74,14 @@ class FollowerProgress:
         self.retry.stop()
         if match < last_index:
             self.retry.start(now_ms)
+        return True
+
+    def received(self, index: int) -> bool:
+        """Record that the follower has entries up to *index* in memory; return if that is new."""
+        if index <= self.in_memory:
+            return False
+        self.in_memory, self.bytes_sent = index, 0
+        self.retry.stop()
         return True
 
     def refused(self, hint: int) -> None:
@@ -228,6 +239,8 @@ class RaftState:
         """The state of its log that each node reported while gathering."""
         self.log_state_boots: dict[int, int] = {}
         """Boot counter of each of these reports."""
+        self.failed_disks: dict[int, Boot] = {}
+        """The boot in which each node has reported that its disk failed."""
         self.candidate_stamps: dict[int, int] = {}
         """Clock stamps that came with votes."""
         self.lacks_until = 0
@@ -289,8 +302,14 @@ class RaftState:
         """Return whether a change of the configuration is under way."""
         return self.voters.joint is not None or self.entries.voters_index > self.commit_index
 
+    def has_failed_disk(self, node: int) -> bool:
+        """Return whether *node*, a member, reported in its present boot that its disk failed."""
+        return node in self.failed_disks and self.failed_disks[node] == self.members.get(node)
+
     def is_amnesiac(self, node: int) -> bool:
-        """Return whether *node*, a member, reported in its present boot that it lost its log."""
+        """Return whether *node*, a member, reported in this boot that it lost its log or disk."""
+        if self.has_failed_disk(node):
+            return True
         reported, member = self.log_states.get(node), self.members.get(node)
         if reported is None or member is None:
             return False

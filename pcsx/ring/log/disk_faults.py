@@ -1,0 +1,116 @@
+"""Disks that fail or hang, on this node and on other members (docs/RING.md 6.5, 6.31).
+
+A node whose disk has failed neither votes nor leads again in its boot, and reports that to the
+members every second. In a pair the report is a proof for the solo rule: the other node goes on as
+the only voter, and nobody is fenced.
+
+A disk that hangs is reported too, and members whose disks work answer. The node gives its disk up
+only if the log needs that disk and those members can go on without it. So a storage outage that
+hits all nodes at once costs no vote.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from typing import Final
+
+from pcsx.ring.log.raft import Log
+from pcsx.ring.messages import DiskHealth, DiskReport
+from pcsx.ring.port import DiskReturned, DiskTrouble, Note, Priority
+from pcsx.ring.quorum import keep_ms
+from pcsx.values import Now
+
+REPORT_MS: Final = 1000
+"""Interval in ms between reports of a disk that has failed or hangs."""
+ANSWERS: Final = 3
+"""Number of reports that a member must answer before its disk counts as working.
+
+Disks that hung together return at nearly the same moment, and one answer could fall in between.
+"""
+
+
+class DiskFaults:
+    """Watches the disk under *log*, and exchanges reports about disks with the members."""
+
+    def __init__(self, log: Log) -> None:
+        self._log, self._out = log, log.out
+        self._waits_since_ms: int | None = None
+        """Since when the disk has had work and completed none of it."""
+        self._report_ms: int | None = None
+        """When the next report is due; None: the disk works."""
+        self._answers = Counter[int]()
+        """The number of reports of the present hang that each member has answered."""
+
+    @property
+    def deadline_ms(self) -> int | None:
+        """Return when `settle` is due."""
+        if self._report_ms is not None or self._waits_since_ms is None:
+            return self._report_ms
+        return self._waits_since_ms + keep_ms(self._log.voters.timers)
+
+    @property
+    def must_give_up(self) -> bool:
+        """Return whether the disk hangs, holds up the log, and other nodes can go on without it."""
+        if not self._answers or self._out.failed:
+            return False
+        log = self._log
+        if log.voters.have_quorum(log.members.keys() - {log.me}):
+            return False
+        working = {node for node in log.members if self._answers[node] >= ANSWERS}
+        return log.solo.partner in working or log.voters.have_quorum(log.with_witness(working))
+
+    def settle(self, now: Now) -> None:
+        """End a step: notice a hang, and send the report if it is due."""
+        log, out = self._log, self._out
+        if self._waits_since_ms is None and out.is_writing:
+            self._waits_since_ms = now.ms
+        due_ms = self.deadline_ms
+        if due_ms is None or now.ms < due_ms:
+            return
+        if self._report_ms is None:
+            text = f"has not completed a write for {keep_ms(log.voters.timers) // 1000} s"
+            out.emit(Note("log", f"the disk {text}", Priority.ERROR))
+            out.emit(DiskTrouble(f"has a state disk that hangs: it {text}. Check its storage"))
+        self._report_ms = now.ms + REPORT_MS
+        health = DiskHealth.FAILED if out.failed else DiskHealth.HANGS
+        out.send(sorted(log.members.keys() - {log.me}), DiskReport(health))
+
+    def written(self) -> None:
+        """Note that the disk has completed a write."""
+        if self._out.failed:  # it was given up while it hung
+            self._out.emit(DiskReturned())
+            return
+        if self._report_ms is not None:
+            self._out.emit(Note("log", "the disk works again", Priority.NOTICE))
+            self._out.emit(DiskTrouble(""))
+        self._waits_since_ms = self._report_ms = None
+        self._answers.clear()
+
+    def failed(self, reason: str, now: Now) -> None:
+        """Report from now on that the disk has failed for *reason*."""
+        self._report_ms = now.ms
+        text = (
+            f"has a failed state disk and does not vote: {reason}. Repair the disk; if the node "
+            "does not vote again within a minute, reboot it"
+        )
+        self._out.emit(DiskTrouble(text))
+
+    def receive(self, sender: int, report: DiskReport, now: Now) -> None:
+        """Handle the *report* of a member."""
+        match report.health:
+            case DiskHealth.FAILED:
+                self._member_failed(sender, now)
+            case DiskHealth.HANGS:
+                since_ms = self._waits_since_ms
+                if self._log.can_vote and (since_ms is None or now.ms - since_ms < REPORT_MS):
+                    self._out.send((sender,), DiskReport(DiskHealth.WORKS))
+            case DiskHealth.WORKS if self._report_ms is not None:
+                self._answers[sender] += 1
+
+    def _member_failed(self, node: int, now: Now) -> None:
+        log = self._log
+        is_news = not log.has_failed_disk(node)
+        log.failed_disks[node] = log.members[node]
+        log.solo.check_failed_disk(now)
+        if is_news:
+            log.reconfiguration.disk_failed(node)
