@@ -7,17 +7,23 @@ STAMP := $(VENV)/.installed
 JOBS ?= 3
 # Files of live tests at the same time: their machines mostly wait for each other.
 LABS ?= 2
+# `make test LEVEL=all` adds the slow tests; `make test-live LEVEL=gate` runs only the gate's.
+LEVEL ?=
+STORM ?= --nodes 3 --seed 1 --minutes $(if $(filter gate,$(LEVEL)),1,10)
+PYTEST := $(BIN)/python -m tests.twice --durations=10
+PURE := not live$(if $(filter all,$(LEVEL)),, and not slow)
+LIVE := live$(if $(filter gate,$(LEVEL)), and gate)
 
-MARK ?= not live
 PREFIX ?= /opt/pcsx
 
-.PHONY: help setup compiled demo test tests again test-live test-machines bench lint generated deb install uninstall onefile clean
+.PHONY: help setup compiled demo test lint tests test-live test-machines storm bench generated deb install uninstall onefile clean
 
 help:
 	@echo "make demo       a cluster of three daemons on loopback survives the loss of a node"
-	@echo "make test       style, types and tests, without root, in at most ten minutes"
+	@echo "make test       style, types and tests, without root, in at most six minutes"
 	@echo "make test-live  real nodes in network namespaces (root; installs what it needs)"
 	@echo "make test-machines  Debian machines, installed from our package, lose power and cables"
+	@echo "make storm      real daemons under random faults, checked from outside (root)"
 	@echo "make deb        dist/pcsx_*.deb for Debian 12 and later"
 	@echo "make install    pcsx in /opt/pcsx, its units and manual, on any distribution (root)"
 	@echo "make uninstall  removes these again; settings and the cluster's state stay (root)"
@@ -49,21 +55,21 @@ test: setup
 	$(MAKE) --no-print-directory --jobs=2 lint tests
 
 tests: compiled
-	$(BIN)/python -m pytest -n $(JOBS) --dist worksteal -m "not live" --durations=10
+	$(PYTEST) -n $(JOBS) --dist worksteal -m "$(PURE)"
 
 test-live: compiled
 	./.ci/install-live
-	$(BIN)/python -m pytest -n $(LABS) --dist loadfile -m live --durations=10 \
-		tests/ansible tests/live tests/packaging tests/web
+	$(PYTEST) -n $(LABS) --dist loadfile -m "$(LIVE)" \
+		$$(grep -rl --include='test_*.py' --exclude-dir=machines 'mark.live' tests | sort)
 
 test-machines: compiled
 	./.ci/install-live
 	./.ci/install user-mode-linux mmdebstrap dlm-controld gfs2-utils ocfs2-tools ansible-core python3-apt
-	$(BIN)/python -m pytest -n0 -m live tests/machines --durations=10
+	$(PYTEST) -m "$(LIVE)" tests/machines
 
-# What failed last time alone: on a shared machine a stall may look like a fault; twice it is one.
-again: compiled
-	$(BIN)/python -m pytest -m "$(MARK)" --last-failed --last-failed-no-failures none
+storm: compiled
+	./.ci/install e2fsprogs iproute2 nftables util-linux
+	PATH="$(CURDIR)/$(BIN):$$PATH" $(BIN)/python -m tests.storm $(STORM)
 
 bench: compiled
 	$(BIN)/python -m tests.bench.cli

@@ -14,5 +14,6 @@ guard_frozen()
 signal.signal(signal.SIGINT, signal.default_int_handler)
 signal.signal(signal.SIGQUIT, signal.SIG_DFL)
 
-settings.register_profile("patient", deadline=None)
+# The same examples in every run: a failure follows from the change, never from chance.
+settings.register_profile("patient", deadline=None, derandomize=True)
 settings.load_profile("patient")

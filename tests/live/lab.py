@@ -35,6 +35,8 @@ from pathlib import Path
 from types import TracebackType
 from typing import ClassVar, Final
 
+from tests import waiting
+
 HERE: Final = Path(__file__).parent
 NAME: Final = "pxl"
 NET: Final = "10.79.0"
@@ -160,9 +162,10 @@ class Machine:
             self._inside(command), capture_output=True, text=True, timeout=timeout_s, check=False,
             stdin=subprocess.DEVNULL, env=self.lab.environment,
         )  # fmt: skip
-        assert not check or done.returncode == 0, (
-            f"{self.name}: {command}: {done.returncode}\n{done.stdout[-3000:]}{done.stderr[-3000:]}"
-        )
+        if check and done.returncode:
+            output = f"{done.stdout[-3000:]}{done.stderr[-3000:]}"
+            failure = waiting.failure_of(done.returncode)
+            raise failure(f"{self.name}: {command}: {done.returncode}\n{output}")
         return Ran(done.returncode, done.stdout, done.stderr)
 
     def spawn(self, command: str, log: str) -> None:
@@ -478,10 +481,7 @@ class Probe:
 
 def until(true: Callable[[], object], within_s: float, what: str, step_s: float = 0.02) -> float:
     """Wait until *true*() is; return the moment it was seen; fail after *within_s*."""
-    end = time.time() + within_s
-    while not true():
-        assert time.time() < end, f"not within {within_s:g} s: {what}"
-        time.sleep(step_s)
+    waiting.until(true, within_s, what, step_s)
     return time.time()
 
 

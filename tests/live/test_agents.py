@@ -47,6 +47,7 @@ def describable(standard: str) -> list[AgentName]:
 
 
 @pytest.mark.parametrize("standard", ["ocf", "stonith"])
+@pytest.mark.gate
 def test_every_installed_agents_metadata_is_read(standard: str, figure: Callable[..., None]):
     names = describable(standard)
     made = [metadata_invocation(name, HOST) for name in names]
@@ -74,13 +75,13 @@ def test_a_hundred_megabytes_of_output_are_read_and_the_end_is_kept():
     assert len(exit.stdout) <= 64 << 10
 
 
+@pytest.mark.gate
 def test_an_agent_that_leaves_a_daemon_with_its_output_does_not_hang(tmp_path: Path):
     (exit,) = ask(shell(f"setsid sleep 300 & echo $! >{tmp_path}/pid; exit 0"))
     assert (exit.code, exit.timed_out) == (0, False)
     os.kill(int((tmp_path / "pid").read_text()), 9)
 
 
-@pytest.mark.slow
 def test_ten_thousand_operations_leave_no_process_and_no_descriptor(
     figure: Callable[..., None],
 ):

@@ -93,6 +93,7 @@ def promoted(made: Cluster) -> list[str]:
     return [name for name, state in states(made).items() if state == "promoted"]
 
 
+@pytest.mark.gate
 def test_a_replica_is_promoted_and_tools_work_inside(bundled: Cluster):
     (name,) = promoted(bundled)
     bundled.settle()

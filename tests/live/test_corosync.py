@@ -56,6 +56,7 @@ def nodes_in(machine: Machine) -> list[int]:
     return [node for node, _ in changes[-1]] if changes else []
 
 
+@pytest.mark.gate
 def test_killed_programs_and_bridges_leave_their_group(lab: Lab):
     first, second, third = lab.machines
     for machine in lab.machines:

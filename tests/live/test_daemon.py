@@ -34,6 +34,7 @@ def daemons(machine: Machine) -> list[int]:
     return sorted(pid for pid, line in machine.processes().items() if "pcsx daemon" in line)
 
 
+@pytest.mark.gate
 def test_sigterm_hands_resources_over_and_leaves_in_good_order(made: Cluster):
     leaver = made.holder()
     signal_to(leaver, signal.SIGTERM)

@@ -37,6 +37,7 @@ def small() -> Iterator[Cluster]:
         yield made
 
 
+@pytest.mark.gate
 def test_a_full_disk_costs_one_node_its_vote_until_there_is_room(small: Cluster):
     victim = small.dc()
     others = [machine for machine in small.lab.machines if machine is not victim]

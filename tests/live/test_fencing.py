@@ -50,6 +50,7 @@ def other(made: Powered) -> Machine:
 
 
 @pytest.mark.parametrize("agent", AGENTS)
+@pytest.mark.gate
 def test_a_node_that_loses_power_is_fenced_by_its_bmc_and_the_service_answers_elsewhere(
     made: Powered, agent: str, figure: Callable[..., None]
 ):

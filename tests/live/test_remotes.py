@@ -70,6 +70,7 @@ def connected(made: Cluster, name: str) -> str:
     return next(iter(made.where(name)), "")
 
 
+@pytest.mark.gate
 def test_a_remote_node_serves_tools_and_status(served: Cluster):
     n4 = served.lab["n4"]
     until(lambda: connected(served, "n4"), 20, "it is connected")

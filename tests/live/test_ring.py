@@ -237,6 +237,7 @@ def test_a_dc_that_slept_for_a_minute_does_nothing_when_it_wakes(three: Cluster)
 # --- without fencing, and with fencing that is late -----------------------------------------------
 
 
+@pytest.mark.gate
 def test_without_fencing_a_partition_never_has_the_service_on_both_sides(figure: Figure):
     with Lab(3) as lab:
         made = Cluster(lab)

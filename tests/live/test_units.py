@@ -112,6 +112,7 @@ def node() -> Iterator[Node]:
             made.rig("kill")
 
 
+@pytest.mark.gate
 def test_a_unit_stopped_by_hand_is_noticed_at_once(node: Node, figure: Callable[..., None]):
     node.pcsx("resource create calm systemd:calm op monitor interval=600s --wait=30")
     assert node.state("calm") == "active"
@@ -175,6 +176,7 @@ def test_agents_call_their_tools_though_run_is_noexec(node: Node):
     node.pcsx("resource delete db")
 
 
+@pytest.mark.gate
 def test_when_systemd_stops_us_units_are_stopped_first_and_nobody_waits_for_the_other(
     node: Node, figure: Callable[..., None]
 ):

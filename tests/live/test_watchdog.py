@@ -86,6 +86,7 @@ def made() -> Iterator[tuple[Cluster, dict[str, Dog]]]:
                 dog.stop()
 
 
+@pytest.mark.gate
 def test_a_machine_that_is_cut_off_is_ended_by_its_watchdog_and_then_replaced(
     made: tuple[Cluster, dict[str, Dog]], figure: Callable[..., None]
 ):
@@ -183,7 +184,6 @@ def _with_python(root: Path) -> None:
     (own / "holder.py").write_text(HOLDER)
 
 
-@pytest.mark.slow
 @pytest.mark.skipif(bool(MISSING), reason=f"for an emulated machine, set or install: {MISSING}")
 def test_a_kernels_watchdog_is_timed_petted_disarmed_and_bites_when_its_holder_ends(
     tmp_path: Path, figure: Callable[..., None]

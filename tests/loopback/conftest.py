@@ -12,6 +12,7 @@ from typing import Any
 import pytest
 
 from pcsx.shell.demo.nodes import DemoNode, Nodes
+from tests.waiting import TimedOut
 
 
 class Town:
@@ -66,7 +67,7 @@ class Town:
             ran = self.run(at, *words)
             if ran.returncode == 0:
                 return
-        raise AssertionError(f"pcsx {' '.join(words)} at {at}: {ran.stderr}\n{self.logs()}")
+        raise TimedOut(f"pcsx {' '.join(words)} at {at}: {ran.stderr}\n{self.logs()}")
 
     def until_online(self, at: str, count: int, tries: int = 200) -> None:
         """Wait until *at* sees *count* nodes online, quorate, with a DC."""
@@ -77,7 +78,7 @@ class Town:
                 online = sum(node["online"] for node in value["nodes"])
                 if online == count and value["cluster"]["quorate"] and value["cluster"]["dc"]:
                     return
-        raise AssertionError(f"not {count} online: {ran.stdout}{ran.stderr}\n{self.logs()}")
+        raise TimedOut(f"not {count} online: {ran.stdout}{ran.stderr}\n{self.logs()}")
 
     def logs(self) -> str:
         """Return the end of every daemon's story."""

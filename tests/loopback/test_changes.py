@@ -52,7 +52,8 @@ def _as_user(name: str) -> Iterator[None]:
         os.seteuid(0)
 
 
-@pytest.mark.skipif(os.geteuid() != 0, reason="only root can ask as somebody else")
+@pytest.mark.live
+@pytest.mark.gate
 def test_access_lists_hold_for_whoever_asks_at_the_socket(
     cluster: Town, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ):

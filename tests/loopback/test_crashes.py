@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import os
 import sys
-import time
 from pathlib import Path
 from typing import Any
 
@@ -13,6 +12,7 @@ import pytest
 
 from pcsx.daemon.cluster.crashes import CRASHES_MAX
 from pcsx.daemon.io import faults
+from tests import waiting
 from tests.loopback.conftest import Town
 
 FAULTY = """
@@ -60,10 +60,7 @@ def held_out(cluster: Town, at: str, name: str) -> str:
 
 
 def until(question: Any) -> None:
-    limit = time.monotonic() + 90
-    while not question():
-        assert time.monotonic() < limit, "it did not come true"
-        time.sleep(0.2)
+    waiting.until(question, 90, "the wanted state", 0.2)
 
 
 def test_a_daemon_starts_again_after_an_exception_and_stays_down_after_a_loop(cluster: Town):

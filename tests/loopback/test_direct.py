@@ -7,6 +7,7 @@ import time
 from pcsx.client import Client, Group
 from pcsx.protocol import RingStats
 from tests.loopback.conftest import Town
+from tests.waiting import in_time, until
 
 
 def do(cluster: Town, at: str, *words: str) -> None:
@@ -21,10 +22,10 @@ def received(cluster: Town) -> int:
 
 def wait_until_direct(cluster: Town) -> None:
     """Send messages at n2 until some come back without its heart."""
-    before, limit = received(cluster), time.monotonic() + 60
+    before, began = received(cluster), time.monotonic()
     with Group("g", cluster["n2"].socket) as group:
         while received(cluster) < before + 20:
-            assert time.monotonic() < limit, cluster.logs()
+            in_time(began, 60, "messages take the direct path")
             group.send(b"hello" * 1000)
             assert next(line for line in group if "message" in line)["message"] == b"hello" * 1000
 
@@ -33,9 +34,8 @@ def test_the_direct_path_follows_links_and_a_stop_of_the_node(cluster: Town):
     wait_until_direct(cluster)
     second = [f"{name}={cluster[name].address}:6481" for name in ("n1", "n2", "n3")]
     do(cluster, "n1", "cluster", "link", "add", *second)
-    limit = time.monotonic() + 60
-    while cluster.run("n1", "cluster", "link", "status").stdout.count("both ways") < 4:
-        assert time.monotonic() < limit
+    status = ("n1", "cluster", "link", "status")
+    until(lambda: cluster.run(*status).stdout.count("both ways") >= 4, 60, "both links work")
     do(cluster, "n1", "cluster", "link", "remove", "0")
     wait_until_direct(cluster)
     do(cluster, "n2", "cluster", "stop")

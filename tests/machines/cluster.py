@@ -67,10 +67,10 @@ WantedBy=basic.target
 """
 
 
-def package(place: Path) -> Path:
-    """Build our Debian package; return its file in *place*, where no other build replaces it."""
-    sh("make", "-C", ROOT, "deb")
-    return Path(shutil.copy(next((ROOT / "dist").glob("pcsx_*.deb")), place))
+def package(place: Path, sources: Path = ROOT) -> Path:
+    """Build the Debian package; return its file in *place*, where no other build replaces it."""
+    sh("make", "-C", sources, "deb")
+    return Path(shutil.copy(next((sources / "dist").glob("pcsx_*.deb")), place))
 
 
 class Cluster:
@@ -200,6 +200,10 @@ class Cluster:
     def online(self) -> list[str]:
         """Return the nodes that are online."""
         return [str(node["name"]) for node in self.status()["nodes"] if node["online"]]
+
+    def fenced(self) -> list[str]:
+        """Return the nodes that were fenced so far, the last one first."""
+        return [str(each["target"]) for each in self.data("pcsx stonith history show")]
 
     def place(self, name: str, role: str = "Started") -> str:
         """Return the node on which the resource has that role, or nothing."""

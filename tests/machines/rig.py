@@ -36,6 +36,7 @@ from pathlib import Path
 from types import TracebackType
 from typing import Final
 
+from tests import waiting
 from tests.rigs import RIGS
 
 RIG: Final = RIGS / "machines/machines.py"
@@ -107,11 +108,7 @@ def sh(*words: str | Path, env: dict[str, str] | None = None, check: bool = True
 
 def until(holds: Callable[[], object], seconds: float, what: str, pause_s: float = 0.3) -> float:
     """Wait until something holds; return the seconds that it took."""
-    began = time.monotonic()
-    while not holds():
-        assert time.monotonic() - began < seconds, f"not within {seconds} s: {what}"
-        time.sleep(pause_s)
-    return time.monotonic() - began
+    return waiting.until(holds, seconds, what, pause_s)
 
 
 def image() -> Path:
@@ -285,10 +282,15 @@ class Machines:
                 while part := client.recv(65536):
                     parts.append(part)
         except OSError as error:
-            assert not check, f"{node}: {line}: {error}: {b''.join(parts).decode()[-3000:]}"
+            if check:
+                failure = waiting.TimedOut if isinstance(error, TimeoutError) else AssertionError
+                raise failure(
+                    f"{node}: {line}: {error}: {b''.join(parts).decode()[-3000:]}"
+                ) from error
         out, _, status = b"".join(parts).rpartition(b"\0")
         ran = Ran(int(status or 255), out.decode(errors="replace"))
-        assert not check or ran.status == 0, f"{node}: {line}: {ran.status}: {ran.out[-3000:]}"
+        if check and ran.status:
+            raise waiting.failure_of(ran.status)(f"{node}: {line}: {ran.status}: {ran.out[-3000:]}")
         return ran
 
     def everywhere(self, line: str, nodes: Iterable[str] = ()) -> list[Ran]:

@@ -3,19 +3,16 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 
 import pytest
 
 from tests.machines.cluster import WEB, Cluster
 from tests.machines.rig import until
+from tests.machines.scenario import PATIENCE_S, Took, move_by
 from tests.machines.watch import Client
 
 pytestmark = pytest.mark.live
-
-Took = Callable[[str, str, float], None]
-PATIENCE_S = 300
-"""On a busy host agents are slow; a test fails by a wrong state, not by a late one."""
 
 
 @pytest.fixture(autouse=True)
@@ -23,43 +20,19 @@ def whole(cluster: Cluster) -> Iterator[None]:
     """Begin and end each scenario with all nodes online and all services up, and nothing twice."""
     until(cluster.whole, PATIENCE_S, "all services run before the scenario")
     yield
-    until(cluster.whole, PATIENCE_S, "all nodes and services are back")
-    cluster.check_ran_once()
-
-
-def fenced(cluster: Cluster) -> list[str]:
-    """Return the nodes that were fenced so far, the last one first."""
-    return [str(each["target"]) for each in cluster.data("pcsx stonith history show")]
-
-
-def move_by(cluster: Cluster, took: Took, scenario: str, strike: Callable[[str], object]) -> str:
-    """Strike the machine that runs the web service until another one serves; return the first."""
-    active = cluster.place("web")
-    with Client(cluster.machines, WEB) as client:
-        until(lambda: client.last, 60, "the service answers before the scenario")
-        strike(active)
-        until(
-            lambda: cluster.place("web") not in ("", active), PATIENCE_S, "another machine serves"
-        )
-        moved = time.monotonic()
-        until(lambda: client.last > moved, 60, "the service answers after the scenario")
-    took(scenario, "longest time without an answer", client.longest_s)
-    return active
-
-
-def test_power_cut_of_the_active_machine(cluster: Cluster, took: Took):
-    before = fenced(cluster)
-    lost = move_by(cluster, took, "power cut", cluster.machines.cut_power)
-    assert fenced(cluster) == [lost, *before]
+    try:
+        until(cluster.whole, PATIENCE_S, "all nodes and services are back")
+    finally:
+        cluster.check_ran_once()
 
 
 def test_power_cut_of_the_leader(cluster: Cluster, took: Took):
-    leader, before = cluster.dc(), fenced(cluster)
+    leader, before = cluster.dc(), cluster.fenced()
     began = time.monotonic()
     cluster.machines.cut_power(leader)
     until(lambda: cluster.dc() not in ("", leader), PATIENCE_S, "another node leads")
     took("power cut of the leader", "another node leads", time.monotonic() - began)
-    until(lambda: fenced(cluster) == [leader, *before], PATIENCE_S, "the leader is fenced")
+    until(lambda: cluster.fenced() == [leader, *before], PATIENCE_S, "the leader is fenced")
     took("power cut of the leader", "the lost node is fenced", time.monotonic() - began)
 
 
@@ -88,30 +61,30 @@ def test_power_cut_of_the_primary_loses_no_data(cluster: Cluster, took: Took):
 
 
 def test_cable_cut_of_the_active_machine(cluster: Cluster, took: Took):
-    before = fenced(cluster)
+    before = cluster.fenced()
     lost = move_by(cluster, took, "cable cut", cluster.machines.cut_cable)
-    assert fenced(cluster) == [lost, *before]
+    assert cluster.fenced() == [lost, *before]
     cluster.machines.mend_cable(lost)
 
 
 def test_reboot_of_the_active_machine_fences_nothing(cluster: Cluster, took: Took):
-    before = fenced(cluster)
+    before = cluster.fenced()
     move_by(cluster, took, "reboot", lambda node: cluster.run("systemctl reboot", node))
     until(cluster.whole, PATIENCE_S, "all nodes and services are back")
-    assert fenced(cluster) == before
+    assert cluster.fenced() == before
 
 
 def test_stop_of_the_daemon_moves_its_services(cluster: Cluster, took: Took):
-    before = fenced(cluster)
+    before = cluster.fenced()
     stopped = move_by(
         cluster, took, "systemctl stop pcsx", lambda node: cluster.run("systemctl stop pcsx", node)
     )
     cluster.run("systemctl start pcsx", stopped)
-    assert fenced(cluster) == before
+    assert cluster.fenced() == before
 
 
 def test_restart_of_the_daemon_while_services_run(cluster: Cluster, took: Took):
-    active, before = cluster.place("web"), fenced(cluster)
+    active, before = cluster.place("web"), cluster.fenced()
     with Client(cluster.machines, WEB) as client:
         until(lambda: client.last, 60, "the service answers before the scenario")
         cluster.run("systemctl restart pcsx", active)
@@ -119,13 +92,13 @@ def test_restart_of_the_daemon_while_services_run(cluster: Cluster, took: Took):
         ended = time.monotonic()
         until(lambda: client.last > ended, 60, "the service answers after the scenario")
     took("systemctl restart pcsx", "longest time without an answer", client.longest_s)
-    assert fenced(cluster) == before
+    assert cluster.fenced() == before
 
 
 def test_report_and_journal_tell_the_failovers(cluster: Cluster, took: Took):
-    if not fenced(cluster):
+    if not cluster.fenced():
         move_by(cluster, took, "power cut, reported", cluster.machines.cut_power)
-    lost = fenced(cluster)[0]
+    lost = cluster.fenced()[0]
     journals = cluster.machines.everywhere("journalctl -t pcsx --no-pager")
     told = "".join(journal.out for journal in journals)
     assert f"fencing of {lost} done" in told

@@ -32,7 +32,6 @@ NEEDS = "[Unit]\nRequires=storage.service\n"
 
 pytestmark = [
     pytest.mark.live,
-    pytest.mark.slow,
 ]
 
 

@@ -28,11 +28,7 @@ mount --bind "$2" "$1/root/tmp/checkout"
 exec chroot "$1/root" /bin/bash -exc "cd /tmp/empty; $3" 2>&1
 """
 
-pytestmark = [
-    pytest.mark.live,
-    pytest.mark.slow,
-    pytest.mark.skipif(os.geteuid() != 0, reason="needs root: sudo make test-live"),
-]
+pytestmark = pytest.mark.live
 
 
 @pytest.fixture(scope="module")
@@ -70,6 +66,7 @@ def machine(checkout: Path, tmp_path: Path) -> Iterator[Callable[[str], str]]:
     return run
 
 
+@pytest.mark.gate
 def test_debian_package(machine: Callable[[str], str]):
     said = machine(
         """

@@ -12,8 +12,10 @@ RELEASED_VERSION = "0.2.0"
 
 
 def unpack_released(place: Path) -> None:
-    """Put its program and units into *place*, or skip the test."""
-    words = ["git", "-C", Path(__file__).parents[2], "archive", RELEASED, "pcsx", "contrib"]
+    """Put its sources without the tests into *place*, or skip the test."""
+    # Root runs this in the clone of another user.
+    git = ["git", "-c", "safe.directory=*", "-C", Path(__file__).parents[2]]
+    words = [*git, "archive", RELEASED, ".", ":!tests"]
     archive = subprocess.run(words, capture_output=True, check=False)
     if archive.returncode:
         pytest.skip(f"needs commit {RELEASED}: a clone with its history")

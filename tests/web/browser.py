@@ -13,6 +13,8 @@ from pathlib import Path
 
 import aiohttp
 
+from tests.waiting import TimedOut
+
 SWITCHES = (
     "--headless", "--disable-gpu", "--disable-quic", "--no-first-run", "--hide-scrollbars",
     "--disable-background-networking", "--disable-component-update", "--disable-sync",
@@ -127,7 +129,7 @@ class Browser:
                 while not (found := await self.run(f"Boolean({script})")):
                     await asyncio.sleep(0.05)
         except TimeoutError:
-            raise AssertionError(f"{script} stayed {found!r}:\n{await self.text()}") from None
+            raise TimedOut(f"{script} stayed {found!r}:\n{await self.text()}") from None
 
     async def key(self, key: str) -> None:
         """Press and release *key*."""

@@ -109,5 +109,6 @@ async def drag(page: Browser, here: str, there: str) -> None:
     await page.until("document.querySelector('#head.good')")
 
 
+@pytest.mark.gate
 def test_page_tells_the_whole_story_of_a_lost_node(tmp_path: Path):
     asyncio.run(play(tmp_path))

@@ -26,6 +26,7 @@ from pcsx.agents.bundled import FENCE_AGENTS
 from tests.agents.bundled.warm import Warm
 from tests.agents.running import run
 from tests.rigs import RIGS
+from tests.waiting import in_time
 
 HOST = Host(node="n1")
 
@@ -124,7 +125,7 @@ def test_off_ends_all_processes_of_the_node_and_of_no_other(demo: Demo):
     assert demo.ask("status", "n2").code == 0
     began = time.monotonic()
     assert demo.ask("off", "n2").code == 0
-    assert time.monotonic() - began < 5
+    in_time(began, 5, "the end")
     assert supervisor.wait(5) == -9 and service.wait(5) == -9
     assert neighbour.poll() is None and stranger.poll() is None
     assert demo.ask("status", "n2").code == 2
@@ -181,7 +182,6 @@ def test_only_what_cuts_power_is_delayed(demo: Demo):
 # --- BMCs -----------------------------------------------------------------------------------------
 
 
-@pytest.mark.slow
 @pytest.mark.skipif(shutil.which("ipmi_sim") is None, reason="needs openipmi")
 def test_ipmi_switches_a_bmc_and_believes_only_what_it_says(tmp_path: Path):
     rig = str(RIGS / "ipmi" / "bmc-rig.sh")
@@ -206,7 +206,6 @@ def test_ipmi_switches_a_bmc_and_believes_only_what_it_says(tmp_path: Path):
         subprocess.run(["sh", rig, "stop", str(tmp_path)], check=True)
 
 
-@pytest.mark.slow
 @pytest.mark.skipif(shutil.which("openssl") is None, reason="needs openssl")
 def test_redfish_switches_a_bmc_whose_certificate_it_knows(tmp_path: Path):
     key, certificate = tmp_path / "bmc.key", tmp_path / "bmc.crt"

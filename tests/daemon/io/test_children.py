@@ -18,6 +18,7 @@ import pytest
 
 from pcsx.agents import Exit, Invocation, OperationStatus, Secret, outcome_of
 from pcsx.daemon.io.children import TAIL, Children
+from tests.waiting import in_time
 
 ENV = (("PATH", "/usr/bin:/bin"),)
 
@@ -128,7 +129,7 @@ def test_a_child_over_its_limit_is_asked_and_then_killed():
     )
     assert asked.timed_out and asked.stdout == b"bye\n"
     assert stubborn.timed_out and stubborn.signal == signal.SIGKILL
-    assert time.monotonic() - began < 5
+    in_time(began, 5, "the end")
 
 
 def test_a_kill_takes_the_whole_group(tmp_path: Path):
@@ -197,7 +198,7 @@ def test_a_service_left_behind_keeps_running_and_is_not_waited_for():
     pid = int(exit.stdout)
     try:
         assert exit.code == 5
-        assert time.monotonic() - began < 10
+        in_time(began, 10, "the end")
         assert is_alive(pid)
     finally:
         os.kill(pid, signal.SIGKILL)

@@ -35,7 +35,6 @@ asyncio.run(main())
 """
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("address", ["10.7.0.1/24", "2001:db8:7::1/64"])
 def test_a_lobby_is_found(address: str) -> None:
     unshare = ("unshare", "--net", "--map-root-user")

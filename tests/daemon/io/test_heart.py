@@ -35,6 +35,7 @@ from pcsx.ring.transport.frames import (
 )
 from pcsx.ring.transport.packets import MAGIC
 from tests.ring.network import PSK, ring_of, secret_of
+from tests.waiting import in_time
 
 LIMIT_S = 60
 
@@ -209,7 +210,7 @@ def test_peers_learn_of_a_killed_brain_by_the_will_and_then_of_the_next_life(
         os.kill(int(pids.read_text().split()[0]), signal.SIGKILL)
         killed = time.monotonic()
         hearts.listen(1, PeerState, node=2, reach=Reach.DOWN, why=ReachReason.DIED, boot=Boot(1, 1))
-        assert time.monotonic() - killed < 2.0, "silence would have told as much"
+        in_time(killed, 2.0, "sooner than silence tells it")
         hearts.listen(1, PeerState, node=2, reach=Reach.UP, boot=Boot(2, 2))
     finally:
         os.kill(daemon, signal.SIGKILL)

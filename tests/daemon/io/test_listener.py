@@ -22,6 +22,7 @@ from pcsx.daemon.io import listener
 from pcsx.daemon.io.listener import Listener, caller_of
 from pcsx.group_wire import pack_send
 from pcsx.protocol import HEADER, GroupSend, pack
+from tests.waiting import in_time
 
 _CONNECT = "import socket, sys; s = socket.socket(socket.AF_UNIX); s.connect(sys.argv[1]); input()"
 STATUS = pack({"id": 1, "do": "status"})
@@ -69,7 +70,7 @@ def asked_by(
         writer.write(STATUS)
         began = time.monotonic()
         await asyncio.sleep(0.2)
-        assert time.monotonic() - began < 5  # the loop goes on
+        in_time(began, 5, "the loop goes on")
         before = len(found)
         answers.set()
         for _ in range(1000):

@@ -22,6 +22,7 @@ from pcsx.ring.transport.frames import Boot, ConfigureHeart, PeerState, Pulse, R
 from pcsx.ring.transport.heart_port import DeathNotice, StoreDeathNotices
 from tests.daemon.io.test_heart import Hearts
 from tests.ring.network import PSK, secret_of
+from tests.waiting import in_time
 
 SCRIPT = Path(__file__).parents[3] / "contrib/kdump/pcsx-panic"
 LEFT = StoreDeathNotices(
@@ -131,7 +132,7 @@ def test_peers_of_a_killed_daemon_learn_by_the_file_that_it_left(tmp_path: Path)
         killed = time.monotonic()
         assert panic.send(panic.read(str(path))) == 1
         hearts.listen(1, PeerState, node=2, reach=Reach.DOWN, why=ReachReason.PANIC)
-        assert time.monotonic() - killed < 2.0, "silence would have told as much"
+        in_time(killed, 2.0, "sooner than silence tells it")
     finally:
         with_what = int(pids.read_text())
         hearts.close()

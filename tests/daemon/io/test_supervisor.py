@@ -7,7 +7,6 @@ import os
 import signal
 import socket
 import sys
-import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
@@ -29,6 +28,7 @@ from pcsx.ring.config import Address
 from pcsx.ring.transport.death_notice import DEATH_NOTICES, opened_death_notice
 from pcsx.ring.transport.frames import Boot
 from pcsx.ring.transport.heart_port import DeathNotice, StoreDeathNotices
+from tests.waiting import until
 
 KEY = bytes(range(32))
 LIMIT_S = 20
@@ -36,10 +36,7 @@ LIMIT_S = 20
 
 def wait_for(question: Callable[[], bool]) -> None:
     """Return as soon as *question* is true."""
-    limit = time.monotonic() + LIMIT_S
-    while not question():
-        assert time.monotonic() < limit, "it did not come true"
-        time.sleep(0.005)
+    until(question, LIMIT_S, "the wanted state", 0.005)
 
 
 class Story:

@@ -13,6 +13,7 @@ from pcsx.daemon.events import UnitChanged
 from pcsx.daemon.io.children import boottime_ms
 from pcsx.daemon.io.units import Units
 from tests.daemon.io.fake_systemd import FakeManager
+from tests.waiting import TimedOut
 
 
 class Rig:
@@ -55,7 +56,7 @@ async def until(true: Callable[[], bool]) -> None:
         if true():
             return
         await asyncio.sleep(0.01)
-    raise AssertionError("it never came to that")
+    raise TimedOut("it never came to that")
 
 
 def with_rig(path: Path, body: Callable[[Rig], Awaitable[None]], **units: str) -> None:

@@ -25,7 +25,8 @@ def token_of(files: Files) -> Token:
     return Token.from_text(new_token(files, IDENTITY, ("192.0.2.1 5451",), 3600))
 
 
-@pytest.mark.skipif(os.geteuid() != 0, reason="needs root: files of another user")
+@pytest.mark.live
+@pytest.mark.gate
 def test_tokens_made_by_root_belong_to_the_owner_of_the_directory(files: Files):
     os.chown(files.path, 12345, 12346)
     token_of(files)

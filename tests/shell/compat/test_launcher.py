@@ -10,7 +10,6 @@ import socket
 import subprocess
 import sys
 import threading
-import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
@@ -23,6 +22,7 @@ from pcsx.daemon.io.compat import install
 from pcsx.daemon.tools.table import TOOLS
 from pcsx.protocol import HEADER, Tool, pack, parse
 from pcsx.shell.compat import launcher
+from tests import waiting
 
 
 class Daemon(threading.Thread):
@@ -135,10 +135,7 @@ def test_in_the_background_the_status_is_written_again_and_again(tmp_path: Path,
 
 
 def until(holds: Callable[[], bool]) -> None:
-    end = time.monotonic() + 20
-    while not holds():
-        assert time.monotonic() < end
-        time.sleep(0.02)
+    waiting.until(holds, 20, "the wanted state")
 
 
 def loaded(tmp_path: Path, *words: str) -> set[str]:

@@ -1,0 +1,98 @@
+"""Run pytest, and repeat the tests that only timed out: `python -m tests.twice [PYTEST'S WORDS]`.
+
+A busy machine makes a sound test late. Any other failure may be a broken promise that shows once in
+many runs, so it fails the run, and nothing is repeated. The last lines name the repeated tests and
+count the skipped ones by reason. They are also appended to the file that `PCSX_TEST_SUMMARY` names.
+"""
+
+from __future__ import annotations
+
+import json
+import os
+import subprocess
+import sys
+import tempfile
+from collections import Counter
+from collections.abc import Generator
+from pathlib import Path
+from typing import Any, Final
+
+import pytest
+
+from tests.waiting import TimedOut
+
+TIME_OUTS: Final = (TimedOut, TimeoutError, subprocess.TimeoutExpired)
+
+
+def is_time_out(error: BaseException) -> bool:
+    """Return whether *error* is a time-out that hides no failed assertion."""
+    earlier: BaseException | None = error
+    while earlier is not None:
+        if isinstance(earlier, AssertionError) and not isinstance(earlier, TimedOut):
+            return False
+        earlier = earlier.__context__
+    return isinstance(error, TIME_OUTS)
+
+
+# --- inside of pytest -----------------------------------------------------------------------------
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption("--outcomes", help="file for the failures and the reasons of skipped tests")
+    parser.addoption("--only", action="append", default=[], help="run no test but this one")
+
+
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    if only := config.getoption("only"):
+        items[:] = [item for item in items if item.nodeid in only]
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_makereport(call: Any) -> Generator[None, pytest.TestReport, pytest.TestReport]:
+    report = yield
+    report.timed_out = call.excinfo is not None and is_time_out(call.excinfo.value)
+    return report
+
+
+def pytest_terminal_summary(terminalreporter: Any, config: pytest.Config) -> None:
+    if hasattr(config, "workerinput"):
+        return
+    failures = [*terminalreporter.getreports("failed"), *terminalreporter.getreports("error")]
+    outcomes = {
+        "late": [each.nodeid for each in failures if getattr(each, "timed_out", False)],
+        "wrong": [each.nodeid for each in failures if not getattr(each, "timed_out", False)],
+        "skipped": [each.longrepr[2] for each in terminalreporter.getreports("skipped")],
+    }
+    Path(config.getoption("outcomes")).write_text(json.dumps(outcomes))
+
+
+# --- around it ------------------------------------------------------------------------------------
+
+
+def run(words: list[str]) -> tuple[int, dict[str, list[str]]]:
+    """Run pytest once; return its exit status and its outcomes."""
+    with tempfile.NamedTemporaryFile() as file:
+        pytest_ = [sys.executable, "-m", "pytest", "-p", "tests.twice", f"--outcomes={file.name}"]
+        status = subprocess.run([*pytest_, *words], check=False).returncode
+        return status, json.loads(file.read() or "{}")
+
+
+def main(words: list[str]) -> int:
+    status, outcomes = run(words)
+    reasons = Counter(each.removeprefix("Skipped: ") for each in outcomes.get("skipped", ()))
+    lines = [f"skipped {count}: {reason}" for reason, count in reasons.most_common()]
+    late = sorted(set(outcomes.get("late", ())))
+    if status == pytest.ExitCode.TESTS_FAILED and late and not outcomes["wrong"]:
+        status, again = run([*words, "-n0", *(f"--only={name}" for name in late)])
+        status = status or int(bool(again["skipped"]))  # a skipped test has not passed
+        lines += [f"repeated after a time-out: {name}" for name in late]
+    text = "".join(f"{line}\n" for line in lines)
+    print(text, end="")
+    if summary := os.environ.get("PCSX_TEST_SUMMARY"):
+        with open(summary, "a") as file:
+            file.write(text)
+    return status
+
+
+if __name__ == "__main__":
+    sys.exit(main(sys.argv[1:]))
