@@ -295,6 +295,16 @@ class WitnessReach:
     here: bool
 
 
+@dataclass(frozen=True, slots=True)
+class OthersSpeak:
+    """The remote nodes and the witness speak the feature levels up to *level*.
+
+    This counts for the present term of this node as the leader.
+    """
+
+    level: int
+
+
 MachineEvent = (
     FromHeart
     | Multicast
@@ -308,6 +318,7 @@ MachineEvent = (
     | Unblock
     | FromWitness
     | WitnessReach
+    | OthersSpeak
     | Persisted
     | PersistFailed
     | SnapshotTaken

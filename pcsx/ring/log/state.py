@@ -12,7 +12,7 @@ from typing import Final
 
 from pcsx.lean import dataclass
 from pcsx.ring.config import WITNESS, RingConfig
-from pcsx.ring.feature_levels import FEATURES, Range
+from pcsx.ring.feature_levels import FEATURES, NOISE, Range
 from pcsx.ring.log.entries import Entries
 from pcsx.ring.log.lease import Promises, ReadBarriers, Rounds, SeenLease
 from pcsx.ring.messages import LogState
@@ -146,6 +146,8 @@ class Leading:
     flush_due_ms: int | None = None
     noop_committed: bool = False
     """Whether the first entry of this term is committed. Only then does this node really lead."""
+    others_speak: int = NOISE - 1
+    """The highest feature level that remote nodes and the witness are known to follow."""
     reads: list[tuple[int, int, int]] = field(default_factory=list)
     """Read barriers that wait for a round: asking node (0: this one), number or ticket, round."""
     announce: bool = False
