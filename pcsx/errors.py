@@ -314,6 +314,22 @@ class NoQuorum(PcsxError):
         return "pcsx status shows which nodes are missing."
 
 
+@dataclass(eq=False)
+class InternalError(PcsxError):
+    """A bug in the daemon ended one request; *place* is the exception's kind and source lines."""
+
+    place: str
+    code: ClassVar[str] = "internal-error"
+    exit_status: ClassVar[int] = 70
+
+    def __str__(self) -> str:
+        return f"internal error in the daemon ({self.place}); nothing was changed"
+
+    @property
+    def hint(self) -> str:
+        return "Please report this message and the command."
+
+
 _FAMILY: dict[str, type[PcsxError]] = {
     cls.code: cls
     for cls in (
@@ -327,6 +343,7 @@ _FAMILY: dict[str, type[PcsxError]] = {
         NoCluster,
         TimedOut,
         NoQuorum,
+        InternalError,
     )
 }
 

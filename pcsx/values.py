@@ -209,6 +209,14 @@ def stored_duration_ms(text: str) -> int | None:
     return None if found is None else found[0]
 
 
+def parse_count(text: str) -> int | None:
+    """Return the number in *text* if that is only digits and fits 63 bits, else None."""
+    return int(text) if len(text) <= 18 and text.isascii() and text.isdigit() else None
+
+
+NOT_IN_XML: Final = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\ud800-\udfff\ufffe\uffff]")
+"""Matches a character that XML cannot hold, and so no name or value of the CIB."""
+
 _TRUE: Final = frozenset(("true", "on", "yes", "y", "1"))
 _FALSE: Final = frozenset(("false", "off", "no", "n", "0"))
 

@@ -244,10 +244,13 @@ def _says(clone: etree._Element, name: str) -> bool:
     )
 
 
-def found_by(cib: Cib, xpath: str) -> list[str]:
-    """Return the elements that *xpath* selects, as lines. Raise `ValueError` if it is invalid."""
+def found_by(cib: Cib, xpath: str, name: str = "") -> list[str]:
+    """Return the elements that *xpath* selects, as lines. Raise `ValueError` if it is invalid.
+
+    *name* is the value of the variable `$name`.
+    """
     try:
-        found = cib.tree.xpath(xpath)
+        found = cib.tree.xpath(xpath, name=name)
     except etree.XPathError as error:
         raise ValueError(str(error)) from None
     return [_text(element) for element in _elements(found)]

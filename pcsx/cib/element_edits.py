@@ -15,6 +15,7 @@ from lxml import etree
 
 from pcsx.cib.document import Cib
 from pcsx.cib.pacemaker_diff import VERSION, apply_difference
+from pcsx.values import parse_count
 
 Element = etree._Element
 _SECTIONS: Final = (
@@ -70,15 +71,19 @@ def _given(options: Mapping[str, str]) -> Element:
         raise Unfit(Misfit.WORDS, "missing element: use --xml-text, --xml-file or --xml-pipe")
     try:
         parser = etree.XMLParser(
+            remove_pis=True,
             encoding="utf-8",  # stronger than the declaration, which is about the file
             remove_blank_text=True,
             remove_comments=True,
             resolve_entities=False,
             no_network=True,
         )
-        return etree.fromstring(options["xml-text"].strip().encode(), parser)
+        given = etree.fromstring(options["xml-text"].strip().encode(), parser)
     except etree.XMLSyntaxError as error:
         raise Unfit(Misfit.INVALID, f"the element is not XML: {error}") from None
+    if getattr(given.getroottree().docinfo, "doctype", ""):
+        raise Unfit(Misfit.INVALID, "the element has a DTD, which is not allowed")
+    return given
 
 
 def _section(root: Element, options: Mapping[str, str], *, make: bool = False) -> Element | None:
@@ -140,11 +145,10 @@ def _merge(old: Element, new: Element) -> None:
 
 def _counted(old: Element, name: str, value: str) -> str:
     """Return *value*, or for `NAME++` and `NAME+=NUMBER` the sum with the attribute's number."""
-    step = re.fullmatch(rf"{re.escape(name)}\+(?:\+|=([0-9]+))", value)
+    step = re.fullmatch(rf"{re.escape(name)}\+(?:\+|=([0-9]{{1,18}}))", value)
     if step is None:
         return value
-    number = re.fullmatch("[0-9]+", old.get(name, ""))
-    return str(int(number[0] if number else 0) + int(step[1] or 1))
+    return str((parse_count(old.get(name, "")) or 0) + int(step[1] or 1))
 
 
 def _replace(root: Element, options: Mapping[str, str]) -> None:
@@ -166,7 +170,10 @@ def _replace(root: Element, options: Mapping[str, str]) -> None:
 
 
 def _version(cib: Element) -> list[int]:
-    return [int(cib.get(name) or 0) for name in VERSION]
+    numbers = [parse_count(cib.get(name) or "0") for name in VERSION]
+    if None in numbers:
+        raise Unfit(Misfit.INVALID, f"{VERSION[numbers.index(None)]} is not a whole number")
+    return [number or 0 for number in numbers]
 
 
 def _delete(root: Element, options: Mapping[str, str]) -> None:

@@ -6,7 +6,6 @@ they can do.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterator
 from dataclasses import field
 from datetime import UTC, datetime
@@ -19,9 +18,11 @@ from pcsx.cib.document import Cib
 from pcsx.cib.evaluate import Circumstances, fill
 from pcsx.cib.objects import Document, InstanceAttributes, MetaAttributes, NvBlock
 from pcsx.lean import dataclass
+from pcsx.patterns import BadPattern, compiled
 from pcsx.values import (
     INFINITY,
     RoleName,
+    parse_count,
     parse_role,
     score_of,
 )
@@ -84,8 +85,8 @@ class DeviceLevel:
             return self.target == node
         if self.pattern:
             try:
-                return re.search(self.pattern, node) is not None
-            except re.error:
+                return compiled(self.pattern).search(node) is not None
+            except BadPattern:
                 return False
         return self.attribute[0] != "" and self.attribute in attributes
 
@@ -237,7 +238,7 @@ class _Reader:
         for said in self._document.fencing_levels:
             devices = tuple((said.devices or "").replace(",", " ").split())
             index = said.index or ""
-            if not devices or not index.isascii() or not index.isdigit() or int(index) < 1:
+            if not devices or not parse_count(index):
                 continue
             attribute = (said.target_attribute or "", said.target_value or "")
             yield DeviceLevel(

@@ -97,7 +97,14 @@ def _copied(element: Element) -> Element:
 
 def apply_difference(cib: Element, diff: Element) -> None:
     """Apply *diff* to *cib*. Raise `Refused` if it does not fit."""
-    changes = diff.findall("change")
+    try:
+        _apply_changes(cib, diff.findall("change"))
+    except (ValueError, IndexError, OverflowError) as error:  # of a name, position or element
+        text = f"the patch is invalid: {error}"
+        raise Refused([Finding.error("patch-garbled", "", text)]) from None
+
+
+def _apply_changes(cib: Element, changes: list[Element]) -> None:
     for change in changes:
         if change.get("operation") == "delete":
             found = _found(cib, change)

@@ -16,6 +16,7 @@ from lxml import etree
 from pcsx.cib.document import Cib
 from pcsx.cib.tickets import Pairs, tickets_element
 from pcsx.lean import dataclass
+from pcsx.values import NOT_IN_XML
 
 LOST = "#lost"
 """A transient attribute of a lost node whose resources must not be recovered yet."""
@@ -149,7 +150,7 @@ def node_element(state: NodeStateRecord) -> etree._Element:
         id = _id(block or f"status-{state.id}")
         if id not in blocks:
             blocks[id] = etree.SubElement(transient, "instance_attributes", id=id)
-        etree.SubElement(blocks[id], "nvpair", id=_id(f"{id}-{name}"), name=name, value=value)
+        _add(blocks[id], "nvpair", {"id": _id(f"{id}-{name}"), "name": name, "value": value})
     lrm = etree.SubElement(element, "lrm", id=state.id)
     resources = etree.SubElement(lrm, "lrm_resources")
     resources.extend(history_element(resource) for resource in state.resources)
@@ -166,8 +167,17 @@ def history_element(resource: ResourceHistory) -> etree._Element:
     if resource.lock_s:
         entry.set("shutdown-lock", str(resource.lock_s))
     for operation in resource.operations:
-        etree.SubElement(entry, "lrm_rsc_op", {"id": operation.id, **dict(operation.attributes)})
+        _add(entry, "lrm_rsc_op", {"id": operation.id, **dict(operation.attributes)})
     return entry
+
+
+def _add(parent: etree._Element, tag: str, attributes: dict[str, str]) -> None:
+    """Add an element with texts that a node reported. Characters that XML lacks become `?`."""
+    try:
+        etree.SubElement(parent, tag, attributes)
+    except ValueError:
+        clean = {name: NOT_IN_XML.sub("?", value) for name, value in attributes.items()}
+        etree.SubElement(parent, tag, clean)
 
 
 def placed(kept: str) -> tuple[str, str]:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from pcsx.errors import Conflict, NotAuthorised
+from pcsx.errors import Conflict, InternalError, NotAuthorised
 from pcsx.protocol import Commit, Request, Tool
 from pcsx.ring.port import Note, Priority
 
@@ -12,13 +12,14 @@ from pcsx.ring.port import Note, Priority
 def note(request: Request, user: str, error: dict[str, Any]) -> list[Note]:
     """Return the journal line for *request* of *user*, refused with *error*.
 
-    A refused read gets a line only if the user lacks the right. A change that conflicts gets none,
-    because its client repeats it. A tool that an agent calls prints the refusal itself.
+    A refused read gets a line only if the user lacks the right, or after a bug. A change that
+    conflicts gets none, because its client repeats it. A tool that an agent calls prints the
+    refusal itself.
     """
-    is_denied = error.get("code") == NotAuthorised.code
+    is_serious = error.get("code") in (NotAuthorised.code, InternalError.code)
     is_quiet = request.only_reads or isinstance(request, Tool)
-    if (is_quiet and not is_denied) or error.get("code") == Conflict.code:
+    if (is_quiet and not is_serious) or error.get("code") == Conflict.code:
         return []
     what = request.command if isinstance(request, Commit) else request.do
     text = f"refused to {user}: {what}: {error.get('message', '')}"
-    return [Note("requests", text, Priority.WARNING if is_denied else Priority.NOTICE)]
+    return [Note("requests", text, Priority.WARNING if is_serious else Priority.NOTICE)]

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable, Mapping
 from typing import Final
 
@@ -26,6 +25,7 @@ from pcsx.daemon.tools.port import (
     no_node,
 )
 from pcsx.daemon.tools.words import Options, parsed
+from pcsx.patterns import BadPattern, compiled
 from pcsx.values import add_scores, parse_duration_ms, parse_score, score_text
 
 # --- crm_attribute, crm_master --------------------------------------------------------------------
@@ -103,10 +103,10 @@ def _several(options: Options, scope: str, node: NodeFacts | None, facts: ToolFa
 def _fitting(pattern: str, names: Iterable[str]) -> list[str]:
     """Return the *names* that match *pattern*, sorted."""
     try:
-        wanted = re.compile(pattern)
-    except re.error as error:
+        wanted = compiled(pattern)
+        return sorted(name for name in names if wanted.search(name) is not None)
+    except BadPattern as error:
         raise Wrong(f"'{pattern}' is not a pattern: {error}") from None
-    return sorted(name for name in names if wanted.search(name))
 
 
 def promotion_name(resource: str, cib: Cib) -> str:

@@ -19,6 +19,7 @@ from pcsx.daemon.tools.port import NO_SUCH, NO_SUCH_TEXT, ToolFacts, ToolResult,
 from pcsx.daemon.tools.words import Options, parsed
 from pcsx.pe.digests import escaped
 from pcsx.protocol import TicketSet
+from pcsx.values import parse_count
 
 NOT_ALLOWED: Final = 4
 TIME: Final = "%a %b %e %H:%M:%S %Y"
@@ -78,7 +79,7 @@ def _shown_tickets(
 ) -> ToolResult:
     name = options.get("ticket", "")
     if "constraints" in options:
-        texts = found_by(facts.cib, f"//rsc_ticket[@ticket='{name}']" if name else "//rsc_ticket")
+        texts = found_by(facts.cib, "//rsc_ticket[not($name) or @ticket=$name]", name=name)
         if texts:
             return ToolResult(stdout="\n".join(["Constraints XML:\n", *texts, ""]))
         return no_such(f"crm_ticket: Could not show ticket constraints: {NO_SUCH_TEXT}")
@@ -97,8 +98,9 @@ def _shown_tickets(
 def _ticket_line(name: str, state: Mapping[str, str], *, whole: bool) -> str:
     """Return a line with the time of the last grant, or with all attributes."""
     told = dict(state)
-    if told.get(LAST_GRANTED, "").isdigit():
-        told[LAST_GRANTED] = f"'{time.strftime(TIME, time.localtime(int(told[LAST_GRANTED])))}'"
+    granted_s = parse_count(told.get(LAST_GRANTED, ""))
+    if granted_s is not None and granted_s < 10**11:
+        told[LAST_GRANTED] = f"'{time.strftime(TIME, time.localtime(granted_s))}'"
     if whole:
         details = f"({', '.join(f'{key}={value}' for key, value in told.items())})"
     else:

@@ -2,9 +2,15 @@
 
 from __future__ import annotations
 
+from typing import Final
+
 from pcsx.daemon.tools.port import Wrong
 
 Options = dict[str, str]
+WORDS_MAX: Final = 4096
+"""Most arguments of a call."""
+_TOGETHER_MAX: Final = 32
+"""Most short options that are written together, as in `-qG`."""
 
 
 def parsed(words: tuple[str, ...], table: str) -> tuple[Options, list[str]]:
@@ -20,7 +26,9 @@ def parsed(words: tuple[str, ...], table: str) -> tuple[Options, list[str]]:
         known |= dict.fromkeys(names, (names[0], kind))
     found: Options = {}
     left: list[str] = []
-    queue = list(words)
+    if len(words) > WORDS_MAX:
+        raise Wrong(f"more than {WORDS_MAX} arguments")
+    queue, together = list(words), 0
     while queue:
         word = queue.pop(0)
         if not word.startswith("-") or word == "-":
@@ -35,6 +43,8 @@ def parsed(words: tuple[str, ...], table: str) -> tuple[Options, list[str]]:
             raise Wrong(f"unknown option {word}")
         option, kind = known[name]
         if not kind and equals and not word.startswith("--"):
+            if (together := together + 1) > _TOGETHER_MAX:
+                raise Wrong(f"more than {_TOGETHER_MAX} short options in one argument")
             queue.insert(0, f"-{value}")  # several short options in one word
         elif kind in ("=", "+") and not equals:
             if not queue:
