@@ -10,7 +10,9 @@ from pcsx.daemon.cluster.ledger import BootEnded
 from pcsx.daemon.cluster.node_states import NodeStatusTable
 from pcsx.daemon.controller.port import CommitFact
 from pcsx.daemon.controller.takeover_wait import Takeover, Wait
+from pcsx.ring.log.reconfiguration import owed_votes
 from pcsx.ring.port import Note
+from pcsx.ring.quorum import weights
 from pcsx.values import Now
 
 
@@ -62,6 +64,10 @@ class UnfencedTakeover:
         status.
         """
         cluster_state = self._cluster_state
+        config = cluster_state.config
+        if id in owed_votes(config) and len(weights(config)) == 1:
+            why = "it may still count as one of a pair, which keeps its services without quorum"
+            return Wait("never", None, "", why)
         view = cluster_state.view.id if cluster_state.view is not None else None
         life = (node_state.boot, node_state.why) if node_state is not None else None
         key = (view, cluster_state.all_heard, life, self._takeover.changes, beat_ms)

@@ -89,6 +89,7 @@ class DiskFaults:
     def failed(self, reason: str, now: Now) -> None:
         """Report from now on that the disk has failed for *reason*."""
         self._report_ms = now.ms
+        self._keep_quorum()
         text = (
             f"has a failed state disk and does not vote: {reason}. Repair the disk; if the node "
             "does not vote again within a minute, reboot it"
@@ -111,6 +112,13 @@ class DiskFaults:
         log = self._log
         is_news = not log.has_failed_disk(node)
         log.failed_disks[node] = log.members[node]
-        log.solo.check_failed_disk(now)
+        if log.solo.partner == node:
+            self._keep_quorum()
+            log.solo.check_failed_disk(now)
         if is_news:
             log.reconfiguration.disk_failed(node)
+
+    def _keep_quorum(self) -> None:
+        """Have quorum as long as a follower would, although this leader is about to step down."""
+        seen = self._log.seen_lease
+        seen.confirmed_ms = max(seen.confirmed_ms, self._log.confirmed_ms or 0)
