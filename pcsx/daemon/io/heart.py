@@ -92,6 +92,7 @@ def run_heart(
     brain: socket.socket, supervisor: socket.socket | None, settings: HeartSettings
 ) -> int:
     """Run the heart until the brain ends or SIGTERM comes, and return the exit status."""
+    journal.never_wait()
     try:
         loop = _Loop(brain, supervisor, settings)
         return loop.run()
@@ -375,6 +376,7 @@ class _Loop:
         if now.ms >= self._wall_due_ms:
             self._wall, self._wall_due_ms = datetime.now(UTC), now.ms + WALL_MS
             self._hand_over()
+            journal.send_kept()
         while self._spare and boottime_ms() >= self._spare_until_ms:
             self._spare.popitem()[1].close()
         if self._unbound and now.ms >= self._bind_due_ms:
@@ -390,11 +392,9 @@ class _Loop:
         self._failed[name] = self._failed.get(name, 0) + 1
 
     def _note(self, text: str, priority: Priority = Priority.WARNING) -> None:
-        """Write a line to stderr, unless that would block the heart."""
-        line = journal.line("heart", text, priority).encode(errors="replace")[:_LINE_MAX]
+        """Write a line to the journal."""
         with contextlib.suppress(OSError, ValueError):
-            if select.select((), (sys.stderr.fileno(),), (), 0)[1]:
-                os.write(sys.stderr.fileno(), line)
+            sys.stderr.write(journal.line("heart", text[:_LINE_MAX], priority))
 
 
 def _pressure_file(kind: str) -> int | None:

@@ -1,12 +1,27 @@
-"""Lines for the journal: with the time on a terminal, with priorities for systemd."""
+"""Lines for the journal: with the time on a terminal, with priorities for systemd.
+
+The journal may stop reading, as journald does on a slow disk. No process of the daemon waits for
+it: `never_wait` replaces stderr by a stream that keeps some lines and drops the rest.
+"""
 
 from __future__ import annotations
 
+import contextlib
+import io
 import os
+import select
+import socket
+import stat
 import sys
+import threading
+from collections import deque
 from datetime import datetime
+from typing import Final
 
 from pcsx.ring.port import Priority
+
+KEPT_BYTES: Final = 256 * 1024
+"""Most bytes of lines that a process keeps while the journal does not read."""
 
 
 def line(who: str, text: str, priority: Priority = Priority.INFO) -> str:
@@ -29,3 +44,100 @@ def reads_priorities() -> bool:
     except (OSError, ValueError):
         return False
     return (str(found.st_dev), str(found.st_ino)) == (device, inode)
+
+
+def never_wait() -> None:
+    """Replace stderr of this process and of its forks by a `KeptLines`, unless it is a file."""
+    with contextlib.suppress(OSError, ValueError):
+        fd = sys.stderr.fileno()
+        if not isinstance(sys.stderr, KeptLines) and not stat.S_ISREG(os.fstat(fd).st_mode):
+            sys.stderr = stream = KeptLines(fd)
+            os.register_at_fork(after_in_child=stream.reset)
+
+
+def send_kept() -> None:
+    """Send the lines that the journal did not take before. Call this now and then."""
+    if isinstance(sys.stderr, KeptLines):
+        sys.stderr.flush()
+
+
+class KeptLines(io.TextIOBase):
+    """A text stream to the pipe, socket or terminal *fd* that never blocks.
+
+    Text that does not fit now is sent by a later `write` or `flush`. Beyond `KEPT_BYTES` lines are
+    dropped, and a line with their number takes their place.
+    """
+
+    def __init__(self, fd: int) -> None:
+        self._fd = fd
+        self._is_socket = stat.S_ISSOCK(os.fstat(fd).st_mode)
+        self.reset()
+
+    def reset(self) -> None:
+        """Forget the kept lines. A fork does this, as its parent sends them."""
+        self._lock = threading.RLock()
+        self._kept = deque[bytes]()
+        self._size = self._dropped = 0
+
+    def fileno(self) -> int:
+        """Return the descriptor."""
+        return self._fd
+
+    def write(self, text: str) -> int:
+        """Send, keep or drop *text*; return its length."""
+        with self._lock:
+            self.flush()
+            if self._dropped or self._size >= KEPT_BYTES:
+                self._dropped += text.count("\n")
+            else:
+                self._keep(text)
+                self.flush()
+        return len(text)
+
+    def flush(self) -> None:
+        """Send as many of the kept lines as the reader takes now."""
+        with self._lock:
+            while self._kept or self._dropped:
+                if not self._kept:
+                    text = f"{self._dropped} lines were dropped, because the journal did not read"
+                    self._dropped = 0
+                    self._keep(line("journal", text, Priority.WARNING))
+                data = self._kept[0]
+                try:
+                    done = self._send(data)
+                except BlockingIOError:
+                    return
+                except OSError:  # there is no reader any more
+                    done = len(data)
+                self._size -= done
+                self._kept.popleft()
+                if done < len(data):
+                    self._kept.appendleft(data[done:])
+
+    def _keep(self, text: str) -> None:
+        if data := text.encode(errors="replace"):
+            self._kept.append(data)
+            self._size += len(data)
+
+    def _send(self, data: bytes) -> int:
+        """Return the number of bytes written; raise `BlockingIOError` if there is no room.
+
+        The descriptor itself stays blocking, because other programs may share it.
+        """
+        if self._is_socket:
+            end = socket.socket(fileno=self._fd)
+            try:
+                return end.send(data, socket.MSG_DONTWAIT | socket.MSG_NOSIGNAL)
+            finally:
+                end.detach()
+        flags = os.O_WRONLY | os.O_NONBLOCK | os.O_NOCTTY | os.O_CLOEXEC
+        try:
+            own = os.open(f"/proc/self/fd/{self._fd}", flags)
+        except OSError:  # it belongs to another user
+            if not select.select((), (self._fd,), (), 0)[1]:
+                raise BlockingIOError from None
+            return os.write(self._fd, data[: select.PIPE_BUF])
+        try:
+            return os.write(own, data)
+        finally:
+            os.close(own)

@@ -3,12 +3,17 @@
 from __future__ import annotations
 
 import os
+import pty
 import re
+import select
+import socket
 import subprocess
 import sys
 from pathlib import Path
 
-from pcsx.daemon.io.journal import line
+import pytest
+
+from pcsx.daemon.io.journal import KEPT_BYTES, KeptLines, line
 from pcsx.ring.port import Priority
 
 WORDS = "line('ring', 'a\\nb', 4)"
@@ -37,3 +42,37 @@ def test_another_stream_than_the_journal_gets_the_time():
         env=os.environ | {"JOURNAL_STREAM": "1:2"},
     )  # fmt: skip
     assert re.fullmatch(r"[\d:.]{12} ring a\nb\n", done.stderr)
+
+
+def _sockets() -> tuple[int, int]:
+    one, other = socket.socketpair()
+    return one.detach(), other.detach()
+
+
+@pytest.mark.parametrize("ends", [os.pipe, _sockets, pty.openpty])
+def test_a_journal_that_does_not_read_blocks_nobody_and_learns_what_it_missed(ends):
+    reader, writer = ends()
+    stream, count = KeptLines(writer), 4 * KEPT_BYTES // 1000
+    for number in range(count):
+        stream.write(f"{number} {'x' * 1000}\n")
+    got = b""
+    while not got.rstrip().endswith(b"did not read"):
+        stream.flush()
+        assert select.select((reader,), (), (), 30)[0]
+        got += os.read(reader, 1 << 16)
+    *lines, last = got.decode().splitlines()
+    assert lines == [f"{number} {'x' * 1000}" for number in range(len(lines))]
+    assert f" {count - len(lines)} lines were dropped" in last and os.get_blocking(writer)
+    os.close(reader)
+    stream.write("without a reader\n")
+    os.close(writer)
+
+
+def test_forks_of_the_daemon_do_not_wait_for_the_journal():
+    program = (
+        "import os, sys; from pcsx.daemon.io import journal; journal.never_wait(); "
+        "child = os.fork(); print('x' * 200_000, file=sys.stderr, flush=True); "
+        "child and os.waitpid(child, 0); os._exit(0)"
+    )
+    with subprocess.Popen([sys.executable, "-c", program], stderr=subprocess.PIPE) as daemon:
+        assert daemon.wait(60) == 0
