@@ -116,9 +116,13 @@ def held_back(work: WorkingSet, busy: Collection[tuple[str, str]]) -> Callable[[
         return lambda action: not _ends_lost(action)
     tops, cells = tops_of(work), Cells()
     nodes, moving = {node for _, node in busy}, {node for name, node in busy if not name}
-    waiting = {tops[rsc] for name, _ in busy for rsc in _called(work, name) if rsc in tops}
+    waiting = {tops[rsc] for name, _ in busy for rsc in called(work, name) if rsc in tops}
     changing = {tops[each.rsc] for each in work.actions if each.rsc is not None and enters(each)}
     ties = {node.name: _ties(node, tops) for node in work.nodes if node.connection is not None}
+    # Only its connection can bring the result of an operation on a node that is cut off.
+    changing.difference_update(
+        *(_ties(node, tops) for node in work.nodes if _is_cut_off(node, nodes))
+    )
     waiting.update(*(changing & ties[name] for name in nodes & ties.keys()))
     join_related(cells, work, tops, idle=set[Member]().union(*ties.values()) - waiting - changing)
     roots = {cells.root(member) for member in waiting}
@@ -141,6 +145,13 @@ def _ends_lost(action: Action) -> bool:
     return action.task == "stonith" and action.node is not None and not action.node.online
 
 
+def _is_cut_off(node: Node, names: Collection[str]) -> bool:
+    """Return whether *node* is a remote node among *names* whose connection runs on no member."""
+    if node.name not in names or not node.is_remote or node.connection is None:
+        return False
+    return not any(host.online and not host.unclean for host in node.connection.active)
+
+
 def _ties(node: Node, tops: dict[Resource, Member]) -> set[Member]:
     """Return the connection to the remote or guest *node*, and the resource that runs a guest."""
     connection = node.connection
@@ -149,7 +160,7 @@ def _ties(node: Node, tops: dict[Resource, Member]) -> set[Member]:
     return {tops[rsc] for rsc in found if rsc is not None and rsc in tops}
 
 
-def _called(work: WorkingSet, name: str) -> list[Resource]:
+def called(work: WorkingSet, name: str) -> list[Resource]:
     """Return the resources that *name* may mean in histories."""
     known = [work.by_id[name]] if name in work.by_id else []
     return [*known, *work.by_base_id.get(name, ()), *work.by_history_name.get(name, ())]

@@ -839,6 +839,8 @@ class WorkingSet:
     """The actions without a resource, by key."""
     next_action_id: int = 1
     containers_to_stop: list[Primitive] = field(default_factory=list)
+    unprobed: list[tuple[Primitive, Node]] = field(default_factory=list)
+    """Resources that an earlier boot of a node's daemon may have left running (`unknown.py`)."""
     failures: list[FailedOperation] = field(default_factory=list)
     failed_keys: set[tuple[Primitive, Node, str]] = field(default_factory=set)
     """The operations that `failures` already contains."""

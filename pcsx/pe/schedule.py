@@ -19,6 +19,7 @@ from pcsx.pe.model import WorkingSet
 from pcsx.pe.read.working_set import read_constraints, working_set
 from pcsx.pe.recursion import deep_recursion
 from pcsx.pe.transition import Transition
+from pcsx.pe.unknown import unprobed_first
 
 ROOMS: Final = (primitive, group, clone, bundle)
 """The modules that assign each kind of resource. They register themselves on import."""
@@ -59,4 +60,4 @@ def _decide(work: WorkingSet, busy: Collection[tuple[str, str]]) -> Transition:
     remote.order_remote_actions(work)
     fencing_orders.fence_and_shut_down(work)
     apply.apply_orderings(work)
-    return graph.build(work, held_back(work, busy) if busy else None)
+    return unprobed_first(work, graph.build(work, held_back(work, busy) if busy else None))

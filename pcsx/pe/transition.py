@@ -18,6 +18,9 @@ if TYPE_CHECKING:
 MOVES: Final = frozenset(("migrate_to", "migrate_from"))
 """The two tasks of a live migration: on the node that the resource leaves, and on the other."""
 
+UNPROBED: Final = "an earlier boot of the daemon may have left it running"
+"""The exit reason of a pending probe in a history that means just this (`unknown.py`)."""
+
 
 class ActionKind(StrEnum):
     """The kind of an action, by the part that executes it."""
@@ -71,6 +74,11 @@ class GraphAction:
     """(node id, in maintenance) of remote nodes whose recorded maintenance state is outdated."""
     shutdown_lock_s: int | None = None
     """When (epoch seconds) the resource was locked to this node by the node's shutdown."""
+
+    @property
+    def is_probe(self) -> bool:
+        """Return whether the action is a monitor that does not recur."""
+        return self.task == "monitor" and not self.interval_ms
 
     def meta_value(self, name: str, default: str = "") -> str:
         """Return the meta attribute *name*, or *default*."""

@@ -23,6 +23,7 @@ from pcsx.daemon.cluster.cib_members import like_ring
 from pcsx.daemon.cluster.ledger import Ledger
 from pcsx.daemon.cluster.left_running import is_record, read
 from pcsx.daemon.cluster.node_states import WATCHDOG, NodeTable
+from pcsx.daemon.cluster.open_orders import OpenOrders
 from pcsx.daemon.remote.registry import RemoteEntry
 from pcsx.lean import dataclass
 from pcsx.ring.config import RingConfig
@@ -42,6 +43,7 @@ class ClusterState:
     config: RingConfig
     ledger: Ledger
     node_table: NodeTable = field(default_factory=NodeTable)
+    open_orders: OpenOrders = field(default_factory=OpenOrders)
     view: View | None = None
     term: int = 0
     leader: int = 0

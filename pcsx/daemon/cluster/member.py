@@ -619,8 +619,8 @@ class Member:
         return NodeStatus(
             boot=self.boot,
             wall_s=int(now.wall.timestamp()),
-            attributes=tuple(sorted(self.local.attributes.items())),
-            records=self.local.history.records() if whole else (),
+            attributes=self.local.status_attributes(now),
+            records=self.local.status_records(now) if whole else (),
             lost=tuple(each for each in lost if each.node not in self.cluster_state.members),
             fencing=tuple(case for case in self.fences.fencer.unanswered if case > 0),
             fenced=self.fences.results,

@@ -77,8 +77,8 @@ class MessageDispatch:
                     cluster_state.last_transition = max(
                         cluster_state.last_transition, order.transition
                     )
-                self.halting.orders.add(orders, now)
                 orders, passed = self.remotes.pass_on(node, orders, now)
+                cluster_state.open_orders.add(node, orders, now)
                 ordered = cluster_state.node_table.nodes.get(node)
                 if ordered is not None:
                     ordered.told(orders)
@@ -140,7 +140,8 @@ class MessageDispatch:
                 known.hear(record, changed, int(now.wall.timestamp()))
                 known.answered(record.term, record.transition, record.action)
                 if record.status != PENDING:
-                    self.halting.orders.answered(record.term, record.transition, record.action, now)
+                    claim = (record.term, record.transition, record.action)
+                    self.cluster_state.open_orders.answered(*claim, now)
                 if record.task == "stop" and record.status == DONE:
                     self.takeover.stopped(record.resource, record.exec_ms)
                 alerted = (
@@ -168,7 +169,7 @@ class MessageDispatch:
         return []
 
     def _answered(self, answer: dc.Answered, now: Now) -> list[Effect]:
-        self.halting.orders.answered(answer.term, answer.transition, answer.action, now)
+        self.cluster_state.open_orders.answered(answer.term, answer.transition, answer.action, now)
         return self.hands.control(answer, now)
 
     def _obey(self, sender: int, orders: tuple[ActionOrder, ...], now: Now) -> list[Effect]:
@@ -203,6 +204,8 @@ class MessageDispatch:
 
     def _status(self, sender: int, status: NodeStatus, lost: list[int], now: Now) -> list[Effect]:
         """Follow a *status* that was stored. Its sender knows of the nodes *lost*."""
+        history = self.cluster_state.node_table.nodes[sender].history
+        self.cluster_state.open_orders.reported(sender, status, history, now)
         for number, carrier in self.cluster_state.ordered.items():
             if carrier == sender:
                 self.fences.is_at(sender, number)

@@ -19,7 +19,7 @@ from pcsx.daemon.cluster.messages import LostNode, NodeStatus, Pairs
 from pcsx.daemon.executor.recording import record_of
 from pcsx.daemon.executor.records import STARTS, ActionOrder, OpRecord
 from pcsx.lean import dataclass
-from pcsx.pe.transition import MOVES
+from pcsx.pe.transition import MOVES, UNPROBED
 from pcsx.ring.transport.frames import Boot, ReachReason
 from pcsx.values import NodeName, Now
 
@@ -211,6 +211,23 @@ class NodeHistory:
         """Return whether an operation of the resource *id* has failed, according to its history."""
         return any(failed(record) for record in self._slots.get(id, {}).values())
 
+    def is_pending(self, order: ActionOrder) -> bool:
+        """Return whether the operation of *order* has begun and has no result yet."""
+        name = (PENDING, order.term, order.transition, order.action)
+        records = self._slots.get(order.resource, {}).values()
+        return any(
+            (each.status, each.term, each.transition, each.action) == name for each in records
+        )
+
+    def pop_unprobed(self) -> list[OpRecord]:
+        """Delete and return the records of resources that an earlier boot may have left running."""
+        found = [
+            each for slots in self._slots.values() for each in slots.values() if _is_mark(each)
+        ]
+        for record in found:
+            self.forget(record.resource)
+        return found
+
     def count(self) -> int:
         """Return the number of resources with a history."""
         return len(self._slots)
@@ -366,6 +383,15 @@ def _is_probe(order: ActionOrder) -> bool:
     return order.task == "monitor" and not order.interval_ms
 
 
+def _is_mark(record: OpRecord) -> bool:
+    """Return whether *record* only tells that its resource may run, and was not probed yet."""
+    return record.status == PENDING and record.reason == UNPROBED
+
+
+def _as_start(record: OpRecord) -> OpRecord:
+    return replace(record, task="start", key=f"{record.resource}_start_0", reason="")
+
+
 def _slot(record: OpRecord) -> str:
     if record.interval_ms:
         return record.key
@@ -508,6 +534,8 @@ class NodeStatusTable:
             if _is_probe(order):
                 if self.why is ReachReason.LEFT or runs_elsewhere(order.resource):
                     continue
+                if self.history.may_run(order.resource):
+                    continue  # the record may show the promoted role
                 key = f"{order.resource}_start_0"
                 order = replace(order, task="start", key=key)
             self.history.take(
@@ -518,8 +546,7 @@ class NodeStatusTable:
             )  # fmt: skip
         for record in list(self.history.moves.values()):
             if record.task == "migrate_from":
-                key = f"{record.resource}_start_0"
-                self.history.take(replace(record, task="start", key=key))
+                self.history.take(_as_start(record))
         self._unanswered.clear()
 
     def set(self, pairs: Pairs) -> None:
@@ -577,6 +604,7 @@ class NodeTable:
         if before is not None and before.boot < status.boot:
             before.look_elsewhere()
             # The daemon alone may have ended: its services run on until this boot has probed them.
+            before.history.pop_unprobed()
             earlier = (*earlier, *before.history.records())
         self.nodes[node] = NodeStatusTable(
             status.boot,
@@ -621,12 +649,16 @@ class NodeTable:
             known.present, known.why, known.since_s = False, why, wall_s
             known.fencing = ()
             known.look_elsewhere()
-            known.give_up(wall_s, self._runs)
+            unprobed = known.history.pop_unprobed()
             count = known.history.count()
             known.recall()
             self.has_unshared_records |= known.history.count() > count or bool(
                 known.history.locked()
             )
+            for record in unprobed if why is not ReachReason.LEFT else ():
+                if not known.history.may_run(record.resource):
+                    known.history.take(_as_start(record))
+            known.give_up(wall_s, self._runs)
             if why is ReachReason.LEFT:
                 known.history = known.history.without_devices()
 

@@ -13,7 +13,6 @@ from pcsx.cib.stop_time import Stopping, stopping_of
 from pcsx.daemon.cluster import left_running, messages
 from pcsx.daemon.cluster.cluster_state import ClusterState
 from pcsx.daemon.cluster.context import MemberContext
-from pcsx.daemon.cluster.open_orders import OpenOrders
 from pcsx.daemon.controller.takeover_wait import Takeover
 from pcsx.daemon.effects import Effect, LeftRing, ResetMachine, TellHeart
 from pcsx.daemon.executor import executor
@@ -61,7 +60,6 @@ class Shutdown:
         self._fencer, self._takeover, self._hands = fencer, takeover, hands
         self.watchman = WatchdogPolicy()
         self.rules = Stopping(False, "never", (), ())
-        self.orders = OpenOrders()
         self.leaving = False
         self.verdict = ""
         self.reason = ""
@@ -140,7 +138,7 @@ class Shutdown:
         """Wait while the DC's orders are carried out, here or elsewhere; else stop without it."""
         assert self._going_since_ms is not None
         self._waits_until_ms = min(
-            min(self.orders.idle_from_ms, now.ms) + STATUS_WAIT_MS,
+            min(self._cluster_state.open_orders.idle_from_ms, now.ms) + STATUS_WAIT_MS,
             self._going_since_ms + self._escalation_ms,
         )
         return self._stop_by_ourselves(now) if self._waits_until_ms <= now.ms else []

@@ -26,10 +26,12 @@ from pcsx.daemon.cluster.messages import (
     Clean,
     Orders,
 )
-from pcsx.daemon.cluster.node_states import PENDING, SHUTDOWN
+from pcsx.daemon.cluster.node_states import PENDING, SHUTDOWN, failed
+from pcsx.daemon.cluster.open_orders import OpenOrder
 from pcsx.daemon.controller.awaited_nodes import AwaitedNodes
 from pcsx.daemon.controller.fencing_cases import Cases
 from pcsx.daemon.controller.live_migrations import find_moved, moving, targets_first, was_sent_to
+from pcsx.daemon.controller.owed_notifications import Office, OwedNotifications
 from pcsx.daemon.controller.past_decisions import Decisions
 from pcsx.daemon.controller.port import (
     Answered,
@@ -63,6 +65,7 @@ from pcsx.daemon.fencing.backoff import FencingBackoff
 from pcsx.pe import GraphAction, Transition, transition_lines
 from pcsx.pe.run import Abort, ActionConfirmed, Fail, Perform, RunBegins, RunEffect, TransitionRun
 from pcsx.pe.run import RunEnded as RunOver
+from pcsx.pe.unknown import probes_before_promotions
 from pcsx.ring.config import RingNode
 from pcsx.ring.port import Note, Priority
 from pcsx.ring.transport.frames import ReachReason
@@ -133,6 +136,7 @@ class Controller:
         self._ordered: dict[int, tuple[int, int]] = {}
         """Action of the run -> the node that was ordered to do it, and that node's boot counter."""
         self._slow = SlowOperations()
+        self._owed = OwedNotifications()
         self.waits = UnfencedTakeover(cluster_state, takeover)
         self._awaited = AwaitedNodes(cluster_state, self.waits)
         self.blocked: tuple[tuple[str, str], ...] = ()
@@ -216,6 +220,8 @@ class Controller:
                 self._cases.members_changed(now)
                 if view:
                     self._slow.clear()
+                if view and self.run is not None:
+                    self._owed.add(self._run_office, self.run, self._ordered, now)
                 effects += find_moved(self.cluster_state)
                 effects += self._see_off(now)
                 effects += self._stir(why, now)
@@ -264,6 +270,7 @@ class Controller:
         self._ordered.clear()
         self._awaited.clear()
         self._slow.clear()
+        self._owed.clear()
 
     # --- planning ---------------------------------------------------------------------------------
 
@@ -307,6 +314,8 @@ class Controller:
         self._plan_from_ms = now.ms + PLAN_GAP_MS
         self._job += 1
         self.decisions.asked(self._job, now.wall)
+        self._slow.find(self.cluster_state, now)
+        self._owed.keep(self._slow.has)
         busy = tuple(dict.fromkeys((*self._slow.busy, *moving(self.cluster_state))))
         return [PlanTransition(self._job, self.cluster_state.situation(), now.wall, busy)]
 
@@ -325,7 +334,7 @@ class Controller:
             self._stale_plans += 1
             return []
         self._stale_plans = 0
-        transition = targets_first(event.transition, self.cluster_state)
+        transition = probes_before_promotions(targets_first(event.transition, self.cluster_state))
         last = self.cluster_state.last_transition
         self.number, kept = self.decisions.decided(event, after=last)
         self.blocked, self.notices = transition.blocked, transition.notices
@@ -399,9 +408,28 @@ class Controller:
         run, running = self.run, in_flight(self.run)
         if not run.leave():
             return []
-        office = (self.cluster_state.order_term, self.number)
-        self._slow.add(office, running, self._ordered)
+        self._slow.add(self._run_office, running, self._ordered)
         return self._run_over(run.aborted)
+
+    @property
+    def _run_office(self) -> Office:
+        return self.cluster_state.order_term, self.number
+
+    def _notify(self, office: Office, ended: ActionConfirmed | Fail, now: Now) -> list[TellAll]:
+        """Send the notifications that an earlier transition owes once an action has *ended*."""
+        cluster_state, effects = self.cluster_state, list[TellAll]()
+        owed = self._owed.step(office, ended, now)
+        while owed and cluster_state.view is not None:
+            action = owed.pop(0)
+            member, node = self._member_of(action), cluster_state.id_of(action.node or "")
+            is_here = member is not None and member.id in cluster_state.members
+            if member is None or not is_here or node not in cluster_state.node_table.nodes:
+                owed += self._owed.step(office, ActionConfirmed(action.id), now)
+                continue
+            order = self._order(action, office)
+            self._slow.sent(OpenOrder(node, order, now.ms), cluster_state)
+            effects.append(TellAll(Orders(order.term, cluster_state.view.id, member.id, (order,))))
+        return effects
 
     def _tick(self, now: Now) -> list[ControllerEffect]:
         effects: list[ControllerEffect] = []
@@ -471,7 +499,7 @@ class Controller:
             case "maintenance_nodes":
                 return self.run.step(ActionConfirmed(action.id), now)
             case _:
-                orders.setdefault(node.id, []).append(self._order(action))
+                orders.setdefault(node.id, []).append(self._order(action, self._run_office))
                 self._ordered[action.id] = (
                     target,
                     self.cluster_state.node_table.nodes[target].boot.counter,
@@ -485,10 +513,10 @@ class Controller:
             return node
         return next((node for node in config.nodes if str(node.id) == action.node_id), None)
 
-    def _order(self, action: GraphAction) -> ActionOrder:
+    def _order(self, action: GraphAction, office: Office) -> ActionOrder:
         return ActionOrder(
-            term=self.cluster_state.order_term,
-            transition=self.number,
+            term=office[0],
+            transition=office[1],
             action=action.id,
             resource=action.resource or "",
             task="delete" if action.task == "lrm_delete" else action.task,
@@ -517,13 +545,12 @@ class Controller:
             assert self.run is not None
             action = self.run.actions[record.action]
             wanted = action.target_rc if action.target_rc is not None else record.target_rc
-            is_probe = action.task == "monitor" and action.interval_ms == 0
             is_expected = record.status == 0 and plain(record.rc) == wanted
-            if is_probe and was_sent_to(self.cluster_state, node, record.resource):
+            if action.is_probe and was_sent_to(self.cluster_state, node, record.resource):
                 is_expected = False  # the plan took the resource for running on its source
             if is_expected or action.task == "notify":
                 return self._of_run(self.run.step(ActionConfirmed(record.action), now), now)
-            if is_probe:
+            if action.is_probe:
                 # A probe that found an unexpected state is done, but the actions that follow it
                 # assume that the resource was not running. So first abort the run, then confirm the
                 # probe.
@@ -534,26 +561,32 @@ class Controller:
                 return effects
             why = f"rc={record.rc} {record.reason}".strip()
             return self._of_run(self.run.step(Fail(record.action, why), now), now)
-        self._slow.answered((record.term, record.transition), record.action)
-        return self._stir(f"{record.key} on {self.cluster_state.name_of(node)} rc={record.rc}", now)
+        office = (record.term, record.transition)
+        why = f"{record.key} on {self.cluster_state.name_of(node)} rc={record.rc}"
+        self._slow.answered(office, record.action)
+        ended = Fail(record.action, why) if failed(record) else ActionConfirmed(record.action)
+        return [*self._notify(office, ended, now), *self._stir(why, now)]
 
     def _answered(self, event: Answered, now: Now) -> list[ControllerEffect]:
-        if self._slow.answered((event.term, event.transition), event.action):
-            return self._stir(event.failure or "a slow operation has ended", now)
-        if not self._is_ours(event.term, event.transition, event.action):
-            return []
+        office = (event.term, event.transition)
+        ended = (
+            Fail(event.action, event.failure) if event.failure else ActionConfirmed(event.action)
+        )
+        if not self._is_ours(*office, event.action):
+            effects: list[ControllerEffect] = [*self._notify(office, ended, now)]
+            if self._slow.answered(office, event.action):
+                effects += self._stir(event.failure or "a slow operation has ended", now)
+            return effects
         assert self.run is not None
         if event.failure == "STALE":
             # The node does not see the leader's lease yet. The next round of the log informs it.
             self._pause_ms = now.ms + self.cluster_state.config.timers.beat_ms
-        if event.failure:
-            return self._of_run(self.run.step(Fail(event.action, event.failure), now), now)
-        return self._of_run(self.run.step(ActionConfirmed(event.action), now), now)
+        return self._of_run(self.run.step(ended, now), now)
 
     def _is_ours(self, term: int, transition: int, action: int) -> bool:
         return (
             self.run is not None
-            and (term, transition) == (self.cluster_state.order_term, self.number)
+            and (term, transition) == self._run_office
             and action in self.run.in_flight
         )
 
@@ -675,8 +708,8 @@ class Controller:
         """Fence nodes whose wait after a failure is over. An aborted run does not wait for that."""
         effects: list[ControllerEffect] = []
         while self._fencing_non_members and self.run is not None and self.run.aborted:
-            failed = Fail(self._fencing_non_members.pop(), "the node is not in the cluster")
-            effects += self._of_run(self.run.step(failed, now), now)
+            ended = Fail(self._fencing_non_members.pop(), "the node is not in the cluster")
+            effects += self._of_run(self.run.step(ended, now), now)
         for target in self._paused() if self._waiting and self._may_fence else ():
             if self.run is None:
                 break
@@ -722,7 +755,8 @@ class Controller:
             done = case.verdict == "done" and not later
             event = ActionConfirmed(action) if done else Fail(action, text)
             effects += self._of_run(self.run.step(event, now), now)
-        if not waiting or self.run is None:
+        # Beside slow operations, the plan has left out the actions that follow a fencing.
+        if not waiting or self.run is None or self._slow.operations:
             effects += self._stir(text, now)
         return effects
 
@@ -759,7 +793,7 @@ class Controller:
 
         After a change of the *view* these are all actions, also those of this node: orders that
         were not delivered in the last view are void, and each node's first status reports what came
-        of the others.
+        of the others. The next plan waits for those that still run (`SlowOperations.find`).
         """
 
         def is_here(node: int, boot: int) -> bool:

@@ -9,9 +9,13 @@ from collections import Counter
 from collections.abc import Callable, Collection, Mapping
 from typing import Final
 
+from pcsx.cib.remote import NodeKind
+from pcsx.daemon.cluster.cluster_state import ClusterState
+from pcsx.daemon.cluster.open_orders import OpenOrder
 from pcsx.lean import dataclass
 from pcsx.pe.run import TransitionRun
 from pcsx.pe.transition import MOVES
+from pcsx.ring.transport.frames import ReachReason
 from pcsx.values import Now
 
 SLOW_MS: Final = 3000
@@ -46,7 +50,7 @@ def in_flight(run: TransitionRun) -> list[SlowOperation]:
         action = run.actions[id]
         if action.task == "stonith":
             continue
-        task = "probe" if action.task == "monitor" and not action.interval_ms else action.task
+        task = "probe" if action.is_probe else action.task
         began_ms = lost_ms - delay_ms - action.timeout_ms
         ends = (action.meta_value("migrate_source", ""), action.meta_value("migrate_target", ""))
         others = tuple(name for name in ends if name and name != action.node)
@@ -57,6 +61,25 @@ def in_flight(run: TransitionRun) -> list[SlowOperation]:
             )
         )  # fmt: skip
     return found
+
+
+def _of_order(open: OpenOrder, cluster_state: ClusterState) -> SlowOperation:
+    order, node = open.order, cluster_state.name_of(open.node)
+    return SlowOperation(
+        order.action, order.resource, node, "probe" if order.task == "monitor" else order.task,
+        open.began_ms, order.timeout_ms, open.until_ms + cluster_state.options.cluster_delay_ms,
+    )  # fmt: skip
+
+
+def _may_answer(id: int, cluster_state: ClusterState) -> bool:
+    """Return whether the node *id* is present, or is a remote node that is being reconnected."""
+    node = cluster_state.node_table.nodes.get(id)
+    if node is None or node.present:
+        return node is not None
+    implied = cluster_state.implied.get(cluster_state.name_of(id))
+    is_machine = implied is not None and implied.kind is NodeKind.REMOTE
+    is_called = node.why is ReachReason.HEARD and not cluster_state.is_clean_down(id)
+    return is_machine and is_called and cluster_state.quorum.quorate
 
 
 def slow_text(operations: Collection[SlowOperation], now_ms: int) -> str:
@@ -77,6 +100,8 @@ class SlowOperations:
         self._left: dict[tuple[tuple[int, int], int], SlowOperation] = {}
         self._ordered: dict[tuple[tuple[int, int], int], tuple[int, int]] = {}
         """The node that was ordered to do each operation, and that node's boot counter."""
+        self._found: list[tuple[tuple[int, int], int]] = []
+        """The operations that `find` has added."""
 
     @property
     def operations(self) -> Collection[SlowOperation]:
@@ -121,6 +146,34 @@ class SlowOperations:
             if each.action in ordered:
                 self._ordered[transition, each.action] = ordered[each.action]
 
+    def sent(self, open: OpenOrder, cluster_state: ClusterState) -> None:
+        """Add an order that was just sent outside of a transition."""
+        order, boot = open.order, cluster_state.node_table.nodes[open.node].boot.counter
+        operation, ordered = _of_order(open, cluster_state), {order.action: (open.node, boot)}
+        self.add((order.term, order.transition), [operation], ordered)
+
+    def find(self, cluster_state: ClusterState, now: Now) -> None:
+        """Add the operations that were ordered in an earlier view or by another DC, and still run.
+
+        Call this only between two transitions.
+        """
+        for name in self._found:
+            self.answered(*name)
+        self._found.clear()
+        for open in cluster_state.open_orders.orders:
+            order = open.order
+            name = ((order.term, order.transition), order.action)
+            is_call = not order.interval_ms and order.task not in ("cancel", "delete")
+            if is_call and name not in self._left and _may_answer(open.node, cluster_state):
+                operation = _of_order(open, cluster_state)
+                if operation.lost_ms > now.ms:
+                    self._left[name] = operation
+                    self._found.append(name)
+
+    def has(self, transition: tuple[int, int], action: int) -> bool:
+        """Return whether the operation is one of these."""
+        return (transition, action) in self._left
+
     def answered(self, transition: tuple[int, int], action: int) -> bool:
         """Remove an operation that has ended; return whether it was one of these."""
         self._ordered.pop((transition, action), None)
@@ -139,6 +192,7 @@ class SlowOperations:
         return list(lost.values())
 
     def clear(self) -> None:
-        """Remove all operations. After a change of view or leader, the nodes report theirs anew."""
+        """Remove all operations. After a change of view or leader, `find` adds those that run."""
+        self._found.clear()
         self._left.clear()
         self._ordered.clear()

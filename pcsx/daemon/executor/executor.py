@@ -255,9 +255,17 @@ class Executor:
     @property
     def running(self) -> list[_Name]:
         """Return term, transition and action of each ordered operation that runs now."""
-        found = (each.running for each in self._resources.values())
-        orders = (each.order for each in found if each is not None and each.recurring is None)
+        orders = (each.order for each in self._ordered_now())
         return [(order.term, order.transition, order.action) for order in orders]
+
+    def under_way(self, now: Now) -> list[tuple[ActionOrder, int]]:
+        """Return each order of a DC that runs now, and for how long it has run, in ms."""
+        found = (each for each in self._ordered_now() if each.order.transition >= 0)
+        return [(each.order, now.ms - each.began_ms) for each in found]
+
+    def _ordered_now(self) -> Iterator[_Operation]:
+        found = (each.running for each in self._resources.values())
+        return (each for each in found if each is not None and each.recurring is None)
 
     def order_of(self, child: int) -> ActionOrder | None:
         """Return the order that *child* carries out, or None if it has ended."""

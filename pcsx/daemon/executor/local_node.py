@@ -36,6 +36,7 @@ from pcsx.daemon.executor.executor import (
 )
 from pcsx.daemon.executor.operation_log import OperationLog
 from pcsx.daemon.executor.records import ActionOrder, OpRecord
+from pcsx.daemon.executor.under_way import UNDER_WAY, encoded
 from pcsx.daemon.executor.unprobed import probes, unprobed
 from pcsx.lean import dataclass
 from pcsx.ring.port import Note
@@ -118,12 +119,21 @@ class LocalNode:
         return NodeStatus(
             boot=boot,
             wall_s=int(now.wall.timestamp()),
-            attributes=tuple(sorted(self.attributes.items())),
-            records=self.history.records(),
+            attributes=self.status_attributes(now),
+            records=self.status_records(now),
             lost=(), fencing=(), fenced=(), devices=(), applied=0,
             term=self.executor.term,
             transition=0,
         )  # fmt: skip
+
+    def status_attributes(self, now: Now) -> Pairs:
+        """Return the attributes for a status, with the operations that run now."""
+        running = {UNDER_WAY: encoded(self.executor.under_way(now))}
+        return tuple(sorted((self.attributes | running).items()))
+
+    def status_records(self, now: Now) -> tuple[OpRecord, ...]:
+        """Return the records for a status."""
+        return self.history.records()
 
     def _take(self, record: OpRecord) -> list[LocalEffect]:
         """Store *record*, count it if it is a failure, and report both."""

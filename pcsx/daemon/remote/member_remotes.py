@@ -176,6 +176,7 @@ class MemberRemotes:
                 continue
             if (state := self._cluster_state.node_table.nodes.get(remote.id)) is not None:
                 state.told((order,))
+            self._cluster_state.open_orders.add(remote.id, (order,), now)
             passed.setdefault(name, []).append(order)
         effects: list[Effect] = []
         for name, some in passed.items() if node == self._cluster_state.me else ():
@@ -257,6 +258,8 @@ class MemberRemotes:
                 self._cluster_state.attended_by[node] = host.boot
             self._takeover.heard(node, up_to_date=True)
             self._cluster_state.node_table.take(node, message, int(now.wall.timestamp()))
+            history = self._cluster_state.node_table.nodes[node].history
+            self._cluster_state.open_orders.reported(node, message, history, now)
             why = f"status of {self._cluster_state.name_of(node)}"
             effects += self._hands.control(dc.Came(why), now)
         return effects

@@ -141,6 +141,7 @@ def check_changes(work: WorkingSet) -> None:
     """Compare the histories of all working nodes with the configuration, and act on differences."""
     states = {state.uname.lower(): state for state in work.cib.states if state.uname}
     known: dict[str, list[Primitive]] = {}
+    unprobed = set(work.unprobed)
     for node in work.nodes:
         state = states.get(node.name.lower())
         if state is None or not (node.in_maintenance or node.available):
@@ -153,7 +154,8 @@ def check_changes(work: WorkingSet) -> None:
                 continue
             recorded = history.agent
             for rsc in found:
-                if rsc.removed or node in rsc.active or rsc.agent != recorded:
+                differs = rsc.removed or node in rsc.active or rsc.agent != recorded
+                if differs and (rsc, node) not in unprobed:
                     _check_history(work, rsc, node, history, recorded)
 
 

@@ -25,8 +25,13 @@ from pcsx.values import parse_bool
 
 def create_probes(work: WorkingSet) -> None:
     """Create the missing probes on each node. Fence remote nodes that cannot be probed."""
-    if not work.options.startup_probes:
-        return
+    if work.options.startup_probes:
+        _probe_nodes(work)
+    for rsc, node in work.unprobed:
+        _probe_anyway(work, rsc, node)
+
+
+def _probe_nodes(work: WorkingSet) -> None:
     hosted = [rsc for rsc in work.resources if not _is_for_members(rsc)]
     for node in work.nodes:
         if not node.online:
@@ -39,6 +44,15 @@ def create_probes(work: WorkingSet) -> None:
         elif not node.unclean and not _is_exempt(work, node):
             for rsc in hosted if node.is_pcmk_remote else work.resources:
                 _probe(work, rsc, node)
+
+
+def _probe_anyway(work: WorkingSet, rsc: Primitive, node: Node) -> None:
+    """Probe what an earlier boot left on *node*, even if it was removed or discovery is off."""
+    if not node.online or node.unclean:
+        return
+    same = [rsc] if rsc.globally_unique else work.by_base_id.get(rsc.base_id, ())
+    if not any(exactly(each, key_of(each, "monitor"), node) for each in (rsc, *same)):
+        _add_probe(work, rsc, node)
 
 
 def _is_for_members(rsc: Resource) -> bool:
@@ -77,6 +91,10 @@ def _probe_all(work: WorkingSet, resources: list[Resource], node: Node) -> bool:
 def _probe_primitive(work: WorkingSet, rsc: Primitive, node: Node) -> bool:
     if node in rsc.known or rsc.removed or not _may_be_active(rsc, node):
         return False
+    return _add_probe(work, rsc, node)
+
+
+def _add_probe(work: WorkingSet, rsc: Primitive, node: Node) -> bool:
     if node.is_guest and not _guest_answers(work, rsc, node):
         return False
     probe = ask(work, rsc, "monitor", node, required=True)

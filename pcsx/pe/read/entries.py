@@ -25,6 +25,7 @@ from pcsx.pe.read.expiry import is_expired
 from pcsx.pe.read.operations import on_fail, role_after_failure
 from pcsx.pe.reasons import Why, note
 from pcsx.pe.scores import ban, ban_everywhere
+from pcsx.pe.transition import UNPROBED
 from pcsx.values import INFINITY
 
 PENDING: Final = -1
@@ -177,7 +178,9 @@ class HistoryReader:
             and last.changed_s >= entry.changed_s
         ):
             return
-        if entry.task == "start":
+        if entry.task == "monitor" and entry.get("exit-reason") == UNPROBED:
+            self.work.unprobed.append((rsc, self.node))
+        elif entry.task == "start":
             rsc.start_pending = True
             self.make_active()
         elif entry.task == "promote":

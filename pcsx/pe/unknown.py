@@ -1,0 +1,101 @@
+"""Unknown is not stopped: actions wait for the probes of resources that may run unseen.
+
+A node whose daemon has restarted reports each resource that an earlier boot left there, as a
+pending probe with the reason `UNPROBED`. Pacemaker has no such records, so its CIBs are not
+concerned.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Hashable, Iterable
+from dataclasses import replace
+from typing import TYPE_CHECKING
+
+from pcsx.pe.components import Cells, called, join_related, member_of, tops_of
+from pcsx.pe.transition import ActionKind, GraphAction, Transition
+
+if TYPE_CHECKING:
+    from pcsx.pe.model import WorkingSet
+
+
+def unprobed_first(work: WorkingSet, transition: Transition) -> Transition:
+    """Return *transition* with the probes of `work.unprobed` before all else in their cells.
+
+    The shutdown of a node waits for these probes there, too. Fencing never waits.
+    """
+    if not work.unprobed:
+        return transition
+    tops, cells = tops_of(work), Cells()
+    of_nodes = {member_of(each, tops) for each in work.actions if each.rsc is None}
+    join_related(cells, work, tops, idle=of_nodes)
+    unprobed = {(tops[rsc], node.name) for rsc, node in work.unprobed}
+
+    def top_of(action: GraphAction) -> str:
+        return next((tops[rsc] for rsc in called(work, action.resource or "") if rsc in tops), "")
+
+    def cell_of(action: GraphAction) -> str:
+        return cells.root(top_of(action))
+
+    probes = [
+        each
+        for each in transition.actions
+        if each.is_probe and (top_of(each), each.node) in unprobed
+    ]
+    changes = [
+        each for each in transition.actions if each.kind is ActionKind.RSC and not each.is_probe
+    ]
+    shutdowns = [each for each in transition.actions if each.task == "do_shutdown"]
+    transition = _after(transition, probes, changes, cell_of)
+    return _after(transition, probes, shutdowns, lambda action: action.node)
+
+
+def probes_before_promotions(transition: Transition) -> Transition:
+    """Return *transition* with each promotion after the probes of its resource on all nodes.
+
+    A node without a history of the resource may have the promoted role. The scheduler orders
+    probes only before starts, as Pacemaker does.
+    """
+    promotions = [each for each in transition.actions if each.task == "promote" and each.agent]
+    names = set(map(_primitive_of, promotions))
+    if not names:
+        return transition
+    probes = [each for each in transition.actions if each.is_probe and _primitive_of(each) in names]
+    return _after(transition, probes, promotions, _primitive_of)
+
+
+def _primitive_of(action: GraphAction) -> str:
+    return (action.resource or "").partition(":")[0]
+
+
+def _after(
+    transition: Transition,
+    probes: Collection[GraphAction],
+    later: Iterable[GraphAction],
+    key: Callable[[GraphAction], Hashable],
+) -> Transition:
+    """Return *transition* with each of *later* waiting for the *probes* that have the same *key*.
+
+    Actions that one of the probes needs do not wait, so no loop arises.
+    """
+    if not probes:
+        return transition
+    inputs = {each.id: each.inputs for each in transition.actions}
+    needed: set[int] = set()
+    stack = [each.id for each in probes]
+    while stack:
+        new = [id for id in inputs.get(stack.pop(), ()) if id not in needed]
+        needed.update(new)
+        stack += new
+    firsts: dict[Hashable, list[int]] = {}
+    for probe in probes:
+        firsts.setdefault(key(probe), []).append(probe.id)
+    changed = {
+        each.id: tuple(sorted({*inputs[each.id], *firsts[key(each)]}))
+        for each in later
+        if each.id not in needed and key(each) in firsts
+    }
+    actions = tuple(
+        replace(each, inputs=changed[each.id]) if each.id in changed else each
+        for each in transition.actions
+    )
+    return replace(transition, actions=actions)
