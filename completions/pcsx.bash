@@ -192,6 +192,8 @@ _pcsx_options() {
         'acl role delete') printf '%s\n' '--autodelete' ;;
         'acl role unassign') printf '%s\n' '--autodelete' ;;
         'agent describe') printf '%s\n' '--full' ;;
+        'alert') printf '%s\n' '--show-secrets' ;;
+        'alert config') printf '%s\n' '--show-secrets' ;;
         'apply') printf '%s\n' '--plan' '--prune' '--yes' '--format=' ;;
         'booth') printf '%s\n' '--booth-conf=' '--booth-key=' '--name=' ;;
         'booth config') printf '%s\n' '--booth-conf=' '--booth-key=' '--name=' ;;
@@ -254,15 +256,15 @@ _pcsx_options() {
         'maintenance off') printf '%s\n' '--node=' '--resource=' ;;
         'maintenance on') printf '%s\n' '--for=' '--node=' '--resource=' ;;
         'metrics') printf '%s\n' '--listen=' '--output=' ;;
-        'node attribute') printf '%s\n' '--name=' '--output-format=' ;;
+        'node attribute') printf '%s\n' '--name=' '--output-format=' '--show-secrets' ;;
         'node maintenance') printf '%s\n' '--all' ;;
         'node standby') printf '%s\n' '--all' ;;
         'node unmaintenance') printf '%s\n' '--all' ;;
         'node unstandby') printf '%s\n' '--all' ;;
         'node utilization') printf '%s\n' '--name=' ;;
         'panic') printf '%s\n' '--file=' '--config=' '--force' ;;
-        'property') printf '%s\n' '--all' '--defaults' '--output-format=' '--full' ;;
-        'property config') printf '%s\n' '--all' '--defaults' '--output-format=' '--full' ;;
+        'property') printf '%s\n' '--all' '--defaults' '--output-format=' '--show-secrets' '--full' ;;
+        'property config') printf '%s\n' '--all' '--defaults' '--output-format=' '--show-secrets' '--full' ;;
         'property defaults') printf '%s\n' '--full' ;;
         'property describe') printf '%s\n' '--full' ;;
         'quorum device add') printf '%s\n' '--corosync_conf=' ;;

@@ -109,7 +109,9 @@ def crm_mon(words: tuple[str, ...]) -> int:
     run = Run(())
     value, work = read_state(run)
     if "nodes" in options:
-        print("\n".join(mon.show(run.cib(), value, options.get("node", ""))))
+        from pcsx.shell.secrets import shown_cib
+
+        print("\n".join(mon.show(shown_cib(run), value, options.get("node", ""))))
         return 0
     if "simple-status" in options:
         status, line = mon.as_line(value)
@@ -288,8 +290,7 @@ def crm_verify(words: tuple[str, ...]) -> int:
     else:
         raise Wrong("missing option: --live-check, --xml-file, --xml-text or --xml-pipe")
     if "save-xml" in options:
-        with open(options["save-xml"], "wb") as file:
-            file.write(cib.to_bytes())
+        Run(()).write_file(options["save-xml"], cib.to_bytes())
     errors = [each.text for each in check_cib(cib) if each.severity is Severity.ERROR]
     if _lacks_device(cib):
         errors.append("fencing is required, and there is no fence device: nothing will start")

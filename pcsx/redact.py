@@ -1,14 +1,18 @@
-"""Remove the values of secrets from texts and command lines; `is_secret` defines what is secret.
+"""What is secret, and texts and command lines without it.
 
-Everything that is printed for people, recorded or logged must pass through here.
+A secret is the value of a parameter whose name `is_secret`, or that its agent declares private
+(*also*). In any other value, it is the password of a URL, or the value of a `name=value` with such
+a name. Everything that is printed for people, recorded or logged must pass through here.
 """
 
 from __future__ import annotations
 
 import re
 from collections.abc import Collection, Iterable, Iterator
+from itertools import pairwise, repeat
 from typing import Any, Final
 
+from pcsx.plain_text import one_line
 from pcsx.values import is_secret
 
 HIDDEN: Final = "********"
@@ -16,7 +20,7 @@ _HIDDEN_LEAST: Final = 4
 """Shorter values are not replaced in text, because they are part of other words."""
 
 _VALUE: Final = r""""(?:\\.|[^"\\])*"|'[^']*'|[^\s"'<>]+"""
-_PAIR: Final = re.compile(rf"([A-Za-z_][\w-]*)(=|\s+value=)({_VALUE})")
+_PAIR: Final = re.compile(rf"(?<![\w-])([\w-]++)(=|\s+value=)({_VALUE})")
 _QUOTED_PAIR: Final = re.compile(r"""(["'])([A-Za-z_][\w-]*)=(?:(?!\1).)*\1""")
 """A pair in quotes, as a shell has it: its value may contain blanks."""
 _JSON: Final = re.compile(rf"""(["'])([A-Za-z_][\w.-]*)(\1\s*:\s*)({_VALUE})""")
@@ -24,6 +28,69 @@ _ELEMENT: Final = re.compile(r"""<[A-Za-z](?:=\s*+"[^"<]*+"|=\s*+'[^'<]*+'|[^<>]
 """A start tag. The values of its attributes may contain `>`."""
 _NAME: Final = re.compile(r"""\sname\s*=\s*(?:"([^"]*)"|'([^']*)')""")
 _XML_VALUE: Final = re.compile(r"""(\svalue\s*=\s*)("[^"]*"|'[^']*')""")
+_IN_URL: Final = re.compile(
+    r"""://[^\s/:\[]*+:(?!\d*/)([^\s"<>]{1,256}?)@(?![^\s/,;"<>]{0,256}@)"""
+)
+_NAMED: Final = re.compile(r"(?<![\w-])([\w-]++)=")
+_INNER_VALUE: Final = re.compile(r""""[^"]+"|'[^']+'|(?:(?![,;&][\w-]++=)[^\s"'<>])+""")
+"""A value within a value, up to a blank or the next pair of a list."""
+
+
+def _places(name: str, value: str, also: Collection[str]) -> list[tuple[int, int]]:
+    """Return where the secrets are in the *value* of the parameter *name*, in order."""
+    if name and is_secret(name, also):
+        return [(0, len(value))] if value else []
+    found = [each.span(1) for each in _IN_URL.finditer(value)] if "://" in value else []
+    end = 0
+    for named in _NAMED.finditer(value) if "=" in value else ():
+        is_new = named.start() >= end and is_secret(named[1], also)
+        if is_new and (inner := _INNER_VALUE.match(value, named.end())):
+            quoted, end = inner[0][0] in "\"'", inner.end()
+            found.append((inner.start() + quoted, end - quoted))
+    places: list[tuple[int, int]] = []
+    for start, end in sorted(found):
+        if places and start <= places[-1][1]:
+            start, earlier_end = places.pop()
+            end = max(end, earlier_end)
+        places.append((start, end))
+    return places
+
+
+def _filled(value: str, places: list[tuple[int, int]], texts: Iterable[str]) -> str:
+    """Return *value* with one of *texts* in each of *places*."""
+    parts, at = [], 0
+    for (start, end), text in zip(places, texts, strict=False):
+        parts += [value[at:start], text]
+        at = end
+    return "".join(parts) + value[at:]
+
+
+def secrets_in(name: str, value: str, also: Collection[str] = ()) -> list[str]:
+    """Return the secret texts in the *value* of the parameter *name*, which may be empty."""
+    return [value[start:end] for start, end in _places(name, value, also)]
+
+
+def masked(name: str, value: str, also: Collection[str] = ()) -> str:
+    """Return the *value* of the parameter *name* with stars in place of its secrets."""
+    return _filled(value, _places(name, value, also), repeat(HIDDEN))
+
+
+def unmasked(name: str, value: str, former: str, also: Collection[str] = ()) -> str | None:
+    """Return *value* with the secrets of its *former* text in place of stars.
+
+    Return None if the two do not have their secrets under the same names.
+    """
+    places, old_places = _places(name, value, also), _places(name, former, also)
+
+    def labels(text: str, found: list[tuple[int, int]]) -> list[str]:
+        return [re.split(r"[\s/,;&?]", text[:start])[-1] for start, _ in found]
+
+    if len(places) != len(old_places) or (
+        len(places) > 1 and labels(value, places) != labels(former, old_places)
+    ):
+        return None
+    both = zip(secrets_in(name, value, also), secrets_in(name, former, also), strict=True)
+    return _filled(value, places, (new if new.strip("*") else old for new, old in both))
 
 
 def redacted(text: str, also: Collection[str] = ()) -> str:
@@ -54,60 +121,59 @@ def redacted(text: str, also: Collection[str] = ()) -> str:
 
     if "=" in text:
         text = _PAIR.sub(pair, _QUOTED_PAIR.sub(whole, _ELEMENT.sub(element, text)))
-    return _JSON.sub(entry, text) if ":" in text else text
+    return masked("", _JSON.sub(entry, text) if ":" in text else text, also)
 
 
-def redacted_value(value: Any) -> Any:
+def redacted_value(value: Any, also: Collection[str] = ()) -> Any:
     """Return *value*, which consists of JSON types, with all texts in it redacted."""
     if isinstance(value, str):
-        return redacted(value)
+        return redacted(value, also)
     if isinstance(value, dict):
-        return {name: redacted_value(inner) for name, inner in value.items()}
-    return [redacted_value(inner) for inner in value] if isinstance(value, list) else value
+        return {name: redacted_value(inner, also) for name, inner in value.items()}
+    return [redacted_value(inner, also) for inner in value] if isinstance(value, list) else value
 
 
 def redacted_command(text: str) -> str:
-    """Return a recorded command line without its secrets."""
-    return " ".join(redacted_words(redacted(text).split(" ")))
+    """Return a recorded command line without its secrets, as one line."""
+    return one_line(" ".join(redacted_words(redacted(text).split(" "))))
 
 
-_VALUE_OPTIONS: Final = frozenset(
-    ("-v", "-U", "-B", "--attr-value", "--update", "--update-both", "--parameter-value")
+_VALUE_OPTION: Final = re.compile(
+    r"(-[A-Za-z]*?[vUB]|--(?:attr-v|upd|parameter-v)[a-z-]*=?)(.*)", re.S
 )
-_NAME_OPTIONS: Final = frozenset(("-n", "-p", "--name", "--attr-name", "--set-parameter"))
-
-
-def _parts(word: str) -> tuple[str, str, str]:
-    """Return option, `=` and value of `--name=value`, or of `-nvalue` with an empty string."""
-    if len(word) > 2 and word[:2] in _VALUE_OPTIONS | _NAME_OPTIONS:
-        return word[:2], "", word[2:]
-    return word.partition("=")
+_NAME_OPTION: Final = re.compile(r"(-[A-Za-z]*?[np]|--(?:na|attr-n|set-p)[a-z-]*=?)(.*)", re.S)
+"""Options of Pacemaker's tools, also combined or shortened, and the argument in the same word."""
+_SETTING: Final = re.compile(r"([\w.-]+)=(.*)", re.S)
 
 
 def redacted_words(words: Iterable[str], also: Collection[str] = ()) -> Iterator[str]:
     """Yield the words of a command line with secrets hidden.
 
-    A value may be a separate word: `set x.password VALUE`, `-n password -v VALUE`.
+    A value may be a separate word: `set x.password VALUE`, `-v VALUE -n password`.
     """
-    before, named, hides = "", False, False
+    words = list(words)
+    is_named = any(
+        is_secret(found[2] or following, also)
+        for word, following in pairwise([*words, ""])
+        if (found := _NAME_OPTION.fullmatch(word))
+    )
+    before, hides = "", False
     for word in words:
-        option, equals, value = _parts(word)
-        if hides or (named and value and option in _VALUE_OPTIONS):
-            yield f"{option}{equals}{HIDDEN}" if value and option in _VALUE_OPTIONS else HIDDEN
-            before, hides = word, False
-            continue
-        if equals and option.isidentifier() and is_secret(option, also):
-            yield f"{option}={HIDDEN}"  # the whole word, which may contain blanks
-            before = word
-            continue
-        by_option = before in _NAME_OPTIONS or (bool(value) and option in _NAME_OPTIONS)
-        name = value if by_option and value else word
-        if not equals or by_option:
-            secret = is_secret(name.rpartition(".")[2], also)
-            named = named or (secret and by_option)
-            hides = secret and not by_option and ("." in name or before == "set")
-            hides = hides or (named and word in _VALUE_OPTIONS)
-        yield redacted(word, also)
+        option = _VALUE_OPTION.fullmatch(word) if is_named else None
+        setting = _SETTING.fullmatch(word)
+        if hides:
+            yield HIDDEN
+        elif option and option[2]:
+            yield f"{option[1]}{HIDDEN}"
+        elif setting and is_secret(setting[1].rpartition(".")[2], also):
+            yield f"{setting[1]}={HIDDEN}"  # the whole word, which may contain blanks
+        else:
+            yield redacted(word, also)
+        is_name = "=" not in word and ("." in word or before == "set") and "/" not in word
+        announces = (option and not option[2]) or (word == "-p" and "auth" in words)
+        hides = not hides and bool(
+            announces or (is_name and is_secret(word.rpartition(".")[2], also))
+        )
         before = word
 
 
@@ -115,5 +181,5 @@ def without_values(text: bytes, hidden: Iterable[str]) -> bytes:
     """Return an agent's output *text* with all *hidden* values replaced, the longest first."""
     for value in sorted(hidden, key=len, reverse=True):
         if len(value) >= _HIDDEN_LEAST:
-            text = text.replace(value.encode(), HIDDEN.encode())
+            text = text.replace(value.encode(errors="replace"), HIDDEN.encode())
     return text

@@ -6,7 +6,18 @@ import shlex
 
 import pytest
 
-from pcsx.redact import redacted, redacted_command, redacted_words
+from pcsx.agents.invoke import Host, hidden_values
+from pcsx.agents.metadata import AgentDescription, Parameter
+from pcsx.redact import (
+    HIDDEN,
+    masked,
+    redacted,
+    redacted_command,
+    redacted_words,
+    secrets_in,
+    unmasked,
+    without_values,
+)
 from pcsx.values import is_secret
 
 
@@ -119,3 +130,47 @@ def test_an_argument_with_blanks_or_quotes_loses_its_secret(words: tuple[str, ..
 )
 def test_a_secret_is_hidden_however_its_xml_is_written(text: str):
     assert "hun" not in redacted(text) and "ter" not in redacted(text)
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "crm_resource -r db -v hunter2 -p password",
+        "crm_resource -r db --parameter-value hunter2 --set-parameter password",
+        "crm_resource -r db --parameter-val=hunter2 --set-par=pin",
+        "crm_attribute -qvhunter2 -qn password",
+        "attrd_updater -U hunter2 -n api_key",
+        "resource update db pin=hunter2",
+        "resource update db url=pg://app:hunter2@db/shop",
+        "configure set db.url pg://app:hunter2@db/shop",
+        "host auth n1 -u hacluster -p hunter2",
+    ],
+)
+def test_a_command_loses_its_secret_in_any_order_and_form(line: str):
+    words = list(redacted_words(line.split(), {"pin"}))
+    assert "hunter2" not in " ".join(words) and len(words) == len(line.split())
+
+
+@pytest.mark.parametrize(
+    ("value", "secrets"),
+    [
+        ("pg://app:p@ss@db:5432/shop", ["p@ss"]),
+        ("redis://:one@a,redis://:two@b", ["one", "two"]),
+        ("https://hook.example/x?token=abc&room=1", ["abc"]),
+        ("username=u,password=a,b,vers=3", ["a,b"]),
+        ("host=a password='x y' port=1", ["x y"]),
+        ("http://host:8080/~me@home", []),
+        ("http://[::1]:80/a@b mailto:a@b password_file=/etc/x", []),
+    ],
+)
+def test_secrets_within_a_value_are_found_hidden_and_put_back(value: str, secrets: list[str]):
+    assert secrets_in("options", value) == secrets
+    hidden = masked("options", value)
+    assert hidden.count(HIDDEN) == len(secrets) and unmasked("options", hidden, value) == value
+
+
+def test_an_agents_output_loses_private_values_and_passwords_of_urls():
+    agent = AgentDescription("db", parameters=(Parameter("pin", private=True),))
+    params = {"pin": "4711", "url": "pg://app:p%40ss@db/shop", "user": "shop"}
+    hidden = hidden_values(params, Host(), agent)
+    assert without_values(b"shop 4711 p%40ss p@ss", hidden) == b"shop" + b" ********" * 3

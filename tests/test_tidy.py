@@ -21,6 +21,7 @@ LAYERS = {
     "pcsx.redact": 1,
     "pcsx.json_input": 1,
     "pcsx.patterns": 1,
+    "pcsx.plain_text": 1,
     "pcsx.cib": 2,
     "pcsx.ring": 2,
     "pcsx.agents": 2,

@@ -7,12 +7,12 @@ agents read the old ones.
 
 from __future__ import annotations
 
-import re
 import sys
 from collections.abc import Mapping
 from dataclasses import field
 from pathlib import Path
 from typing import Final
+from urllib.parse import unquote
 
 from pcsx.agents.bundled import FENCE_AGENTS, HELPERS, OCF_AGENTS
 from pcsx.agents.metadata import AgentDescription
@@ -20,7 +20,7 @@ from pcsx.agents.names import AgentName, parse_agent
 from pcsx.agents.outcome import INSTALLED
 from pcsx.agents.types import Invocation, Kept, OperationStatus, Outcome, Secret, Started, UnitTask
 from pcsx.lean import dataclass
-from pcsx.values import is_secret
+from pcsx.redact import secrets_in
 
 Pairs = tuple[tuple[str, str], ...]
 
@@ -121,7 +121,9 @@ class Call:
     """Whether the agent writes each of its steps to stderr."""
 
 
-def invocation_of(call: Call, host: Host) -> Invocation | Outcome:
+def invocation_of(
+    call: Call, host: Host, metadata: AgentDescription | None = None
+) -> Invocation | Outcome:
     """Return the child process for *call*, or the outcome if the call is impossible.
 
     Fence devices are called by `fence_invocation`; `monitor` and `start` of one are unknown here.
@@ -140,7 +142,7 @@ def invocation_of(call: Call, host: Host) -> Invocation | Outcome:
         env["PCSX_TIMEOUT_MS"] = str(call.timeout_ms)
         script = f"{host.init_dir}/{call.agent[2]}" if call.agent[0] == "service" else ""
         unit = UnitTask(unit_of(call.agent[2]), call.task, script)
-    hidden = hidden_values(dict(call.params), host)
+    hidden = hidden_values(dict(call.params), host, metadata)
     return Invocation(argv, _pairs(env, host), b"", call.timeout_ms, unit, secrets, hidden)
 
 
@@ -171,16 +173,15 @@ def _secrets(call: Call, host: Host) -> tuple[Secret, ...]:
     )
 
 
-def hidden_values(params: Mapping[str, str], host: Host) -> tuple[str, ...]:
+def hidden_values(
+    params: Mapping[str, str], host: Host, metadata: AgentDescription | None = None
+) -> tuple[str, ...]:
     """Return the secret values, which must be hidden in the agent's output."""
-    given = sorted(params.items()) + list(host.environment)
-    hidden = [value for name, value in given if is_secret(name) and value != SECRET]
-    # A proxy's address may contain a password: http://user:password@host.
-    hidden += [found[1] for _, value in host.environment if (found := _IN_ADDRESS.search(value))]
-    return tuple(hidden)
-
-
-_IN_ADDRESS: Final = re.compile(r"://[^/@:]*:([^/@]+)@")
+    private = metadata.secrets if metadata is not None else ()
+    given = [pair for pair in (*sorted(params.items()), *host.environment) if pair[1] != SECRET]
+    found = [text for name, value in given for text in secrets_in(name, value, private)]
+    # An agent may print the password of a URL as it has decoded it.
+    return tuple(dict.fromkeys([*found, *map(unquote, found)]))
 
 
 def metadata_invocation(agent: AgentName, host: Host) -> Invocation | Outcome:
@@ -366,7 +367,7 @@ def fence_invocation(
     stdin = ("\n".join(lines) + "\n").encode()
     env = _pairs({**base_environment(host), **_FENCER}, host)
     # The list of a device is compared with node names, so nothing is hidden in it. It is not shown.
-    hidden = () if action in ("list", "list-status") else hidden_values(given, host)
+    hidden = () if action in ("list", "list-status") else hidden_values(given, host, metadata)
     return Invocation(fence_argv(type_, host), env, stdin, timeout_ms, hidden=hidden)
 
 

@@ -100,6 +100,11 @@ class AgentDescription:
         return tuple(known.name for known in self.parameters if known.private)
 
     @property
+    def secrets(self) -> tuple[str, ...]:
+        """Return the private parameters whose values are never shown: a script's path may be."""
+        return tuple(name for name in self.private if not name.endswith("_script"))
+
+    @property
     def restarting(self) -> tuple[str, ...] | None:
         """Return the parameters that need a restart if they change, or None if all of them do."""
         if not self.has_action("reload-agent"):

@@ -124,7 +124,8 @@ class Agents:
         if key not in self._seen:
             self._seen[key] = found = self._ask(name)
             if found is not None:
-                self._run.private.update(found.private)
+                self._run.private.update(found.secrets)
+            self._run.described.add(key)
         return self._seen[key]
 
     def _ask(self, name: AgentName) -> AgentDescription | None:
@@ -214,7 +215,7 @@ def private_names(run: Run, old: Cib, new: Cib) -> frozenset[str]:
         agents = agents or Agents(run)
         name = parse_agent(agent)
         metadata = agents.metadata(name) if name is not None else None
-        found |= set(metadata.private) if metadata is not None else set()
+        found |= set(metadata.secrets) if metadata is not None else set()
     return frozenset(found)
 
 

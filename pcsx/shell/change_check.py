@@ -7,23 +7,18 @@ are restored.
 
 from __future__ import annotations
 
-import re
 from typing import TYPE_CHECKING, Final
 
 from pcsx.cib import members
-from pcsx.cib.elements import RESOURCES
+from pcsx.cib.secrets import starred_names, with_secrets
 from pcsx.errors import Severity
-from pcsx.values import is_secret
+from pcsx.shell.secrets import learn_private_words, private_in
 
 if TYPE_CHECKING:
-    from lxml import etree
-
     from pcsx.cib.document import Cib
     from pcsx.shell.core.run import Run
 
 
-_HIDDEN: Final = re.compile(r"\*{6,8}")
-"""The stars that crmsh and pcsx print in place of a secret."""
 _WARNINGS: Final = frozenset(
     ("never-promoted", "against-group", "fence-host", "option-no-effect", "option-overridden")
 )
@@ -39,7 +34,10 @@ def checked(run: Run, base: Cib, new: Cib, *, shape: bool) -> Cib:
     """
     from pcsx.cib.change_check import check_change
 
-    new = with_secrets(with_members(run, base, new), base)
+    new = with_members(run, base, new)
+    learn_private_words(run, new)
+    if starred := starred_names(new):
+        new = with_secrets(new, base, private_in(run, new, starred))
     is_checked_there = run.is_live and not run.flag("dry-run")
     told = {(finding.code, finding.text) for finding in run.findings}
     run.judge(
@@ -91,51 +89,6 @@ def _warn_of_utilization(run: Run, base: Cib, new: Cib) -> None:
     for name, value in sorted(wrong(new) - wrong(base)):
         text = f"the utilization {name}={value} is not a whole number, and counts as 0"
         run.warn(text, code="utilization-value", subject=name)
-
-
-def with_secrets(new: Cib, old: Cib) -> Cib:
-    """Return *new* with the secrets of *old* in place of the stars that a copied text has.
-
-    Raises `Refused` if *old* has no such secret.
-    """
-    from pcsx.errors import Finding, Refused
-
-    def hidden(cib: Cib) -> dict[tuple[str, str], etree._Element]:
-        return {
-            (_resource_of(pair), str(pair.get("name"))): pair
-            for pair in cib.tree.iter("nvpair")
-            if _HIDDEN.fullmatch(pair.get("value", "")) and is_secret(pair.get("name", ""))
-        }
-
-    if not (wanted := hidden(new)).keys() - hidden(old).keys():
-        return new
-    known = {
-        (_resource_of(pair), str(pair.get("name"))): str(pair.get("value"))
-        for pair in old.tree.iter("nvpair")
-        if is_secret(pair.get("name", ""))
-    }
-    if unknown := [key for key in wanted if key not in known]:
-        text = "{0}: the value of {1} is hidden in this text"
-        hint = (
-            "Type the value itself, or start from a text with all values: pcsx configure save FILE"
-        )
-        raise Refused(
-            [Finding.error("hidden", key[0], text.format(*key), hint=hint) for key in unknown]
-        )
-
-    def change(tree: etree._Element) -> None:
-        for pair in tree.iter("nvpair"):
-            key = (_resource_of(pair), str(pair.get("name")))
-            if key in wanted:
-                pair.set("value", known[key])
-
-    return new.edited(change)
-
-
-def _resource_of(pair: etree._Element) -> str:
-    """Return the id of the resource, template, alert or node that *pair* belongs to."""
-    owner = next(pair.iterancestors(*RESOURCES, "template", "alert", "node"), None)
-    return "" if owner is None else str(owner.get("id"))
 
 
 def with_members(run: Run, base: Cib, new: Cib) -> Cib:

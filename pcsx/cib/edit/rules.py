@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
+from itertools import pairwise
 from typing import TYPE_CHECKING, Final
 
 from lxml import etree
@@ -271,18 +272,24 @@ def _is_spread(name: str, value: str, limits: Mapping[str, tuple[int, int]]) -> 
 
 
 def _split_brackets(words: Sequence[str]) -> Iterator[str]:
-    """Split brackets off the beginnings and ends of words."""
+    """Split brackets off the beginnings and ends of words. A value keeps its own pairs of them."""
     for word in words:
-        after: list[str] = []
-        while word.startswith("("):
-            yield "("
-            word = word[1:]
-        while word.endswith(")"):
-            after.append(")")
-            word = word[:-1]
-        if word:
-            yield word
-        yield from after
+        unclosed = word.count("(") - word.count(")")
+        opening = min(max(unclosed, 0), len(word) - len(word.lstrip("(")))
+        closing = min(max(-unclosed, 0), len(word) - len(word.rstrip(")")))
+        yield from "(" * opening
+        if (inside := word[opening : len(word) - closing]) or not word:
+            yield inside
+        yield from ")" * closing
+
+
+def _split_text(arguments: Sequence[str]) -> Iterator[str]:
+    """Yield the words of *arguments*. A value or a date that is one argument is one word."""
+    for before, argument in pairwise(["", *arguments]):
+        if before in (*COMPARISONS, *TYPES) or _ISO.fullmatch(argument):
+            yield argument
+        else:
+            yield from argument.replace("(", " ( ").replace(")", " ) ").split()
 
 
 def parse(
@@ -298,7 +305,7 @@ def parse(
     With *text*, each argument may contain several words, like a quoted rule.
     """
     if text:
-        words = " ".join(words).replace("(", " ( ").replace(")", " ) ").split()
+        words = list(_split_text(words))
     return _Words(words, agents=agents, operations=operations, nodes=nodes).whole()
 
 

@@ -40,6 +40,7 @@ from pcsx.daemon.fencing.member_fencing import Fences
 from pcsx.daemon.keys import tokens
 from pcsx.daemon.keys.member_keys import Keys
 from pcsx.lean import dataclass
+from pcsx.redact import redacted_command
 from pcsx.ring import port
 from pcsx.ring.quorum import keep_ms
 from pcsx.ring.ring import Ring
@@ -235,6 +236,6 @@ class DecidedFacts:
 def _line(change: Change, now: Now) -> str:
     """Return the journal line for *change*: author, command, version, and its time if it is old."""
     where = f"@{change.origin}" if change.origin else ""
-    text = f"{change.user}{where}: {change.command} -> {change.version}"
+    text = f"{change.user}{where}: {redacted_command(change.command)} -> {change.version}"
     is_late = (now.wall - datetime.fromisoformat(change.wall)).total_seconds() > LATE_S
     return f"{text}, at {change.wall}" if is_late else text

@@ -170,7 +170,7 @@ def alert_invocation(
         for name, value in sorted(env.items())
         if name and "=" not in name and "\0" not in name + value
     )
-    hidden = hidden_values(dict(teller.params), host)
+    hidden = hidden_values({**dict(teller.params), "": teller.recipient}, host)
     return Invocation((teller.path,), pairs, b"", teller.timeout_ms, hidden=hidden)
 
 

@@ -68,11 +68,12 @@ def run(context: RequestContext, request: RunAgent, now: Now) -> list[Effect]:
             key, request.task, request.resource, request.params, request.meta,
             timeout_ms=request.timeout_ms, traced=request.traced,
         )  # fmt: skip
-        made = invocation_of(call, context.node.host)
+        known = context.node.metadata.get(key)
+        made = invocation_of(call, context.node.host, known)
         if name.standard == "stonith":
             made = fence_invocation(
                 name.type, request.task, dict(request.params), context.node.host,
-                timeout_ms=request.timeout_ms,
+                timeout_ms=request.timeout_ms, metadata=known,
             )  # fmt: skip
         where = member.cluster_state.name
         if isinstance(made, AgentOutcome):

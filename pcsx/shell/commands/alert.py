@@ -22,7 +22,7 @@ command = CommandGroup(
 )
 
 
-@command.verb("config", "show", usage="")
+@command.verb("config", "show", usage="", options={"show-secrets": "Show passwords in clear text."})
 def config(run: Run, words: list[str]) -> None:
     """Show alerts and their recipients.
 
@@ -31,9 +31,10 @@ def config(run: Run, words: list[str]) -> None:
         pcsx alert config
     """
     from pcsx.shell.output.others import alert_lines, alert_objects
+    from pcsx.shell.secrets import shown_cib
 
     run.give(alert_objects(run.cib()))
-    run.say("\n".join(alert_lines(run.cib())))
+    run.say("\n".join(alert_lines(shown_cib(run))))
 
 
 def _settings(words: Sequence[str], known: Sequence[str]) -> tuple[dict[str, str], AlertSettings]:

@@ -53,8 +53,9 @@ def show(run: Run, words: list[str]) -> None:
     from pcsx.shell.output.others import alert_lines, alert_objects, tag_lines
     from pcsx.shell.output.pairs import indented
     from pcsx.shell.output.resources import resource_lines, resources_object
+    from pcsx.shell.secrets import shown_cib
 
-    cib = run.cib()
+    cib = shown_cib(run)
     if run.output_format == "cmd":
         from pcsx.shell.crm.formats import commands
 
@@ -81,12 +82,11 @@ def show(run: Run, words: list[str]) -> None:
     if run.output_format == "json":
         run.say(json.dumps(whole, ensure_ascii=False))
         return
-    open_ = run.flag("show-secrets")
     lines = [f"Cluster Name: {options.get('cluster-name', '')}".rstrip()]
     lines += ["Pacemaker Nodes:", f" {' '.join(read.node_names(cib))}", "", "Resources:"]
-    lines += indented(line for one in others for line in resource_lines(one, open=open_))
+    lines += indented(line for one in others for line in resource_lines(one))
     lines += ["", "Stonith Devices:"]
-    lines += indented(line for one in devices for line in resource_lines(one, open=open_))
+    lines += indented(line for one in devices for line in resource_lines(one))
     lines += ["Fencing Levels:", *indented(level_lines(levels.levels(cib))), ""]
     for kind in TITLES:
         lines += kind_lines(document, kind, ids=True, over=True)

@@ -35,7 +35,11 @@ class NotThere(Failed):
 @command.verb(
     "attribute",
     usage="[NODE [NAME=[VALUE]...]]",
-    options={"name": "Show only this attribute.", "output-format": "Print as text, cmd or json."},
+    options={
+        "name": "Show only this attribute.",
+        "output-format": "Print as text, cmd or json.",
+        "show-secrets": "Show passwords in clear text.",
+    },
 )
 def attribute(run: Run, words: list[str]) -> None:
     """Show or set permanent attributes of nodes; an empty value removes an attribute.
@@ -47,7 +51,9 @@ def attribute(run: Run, words: list[str]) -> None:
     if len(words) < 2:
         form = run.output_format
         if form == "text":
-            _tell(run, words, nodes.attributes(run.cib()), "Node Attributes")
+            from pcsx.shell.secrets import shown_cib
+
+            _tell(run, words, nodes.attributes(shown_cib(run)), "Node Attributes")
         else:
             _tell_as(run, words, form)
         return

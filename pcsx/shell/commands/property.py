@@ -35,6 +35,7 @@ SHOW_OPTIONS = {
     "all": "Include the default values.",
     "defaults": "Show only the default values.",
     "output-format": "Print as text, cmd or json.",
+    "show-secrets": "Show passwords in clear text.",
     "full": IGNORED,
 }
 
@@ -47,7 +48,9 @@ def config(run: Run, words: list[str]) -> None:
     Example:
         pcsx property config maintenance-mode
     """
-    found = properties.properties(run.cib(), datetime.now(UTC))
+    from pcsx.shell.secrets import shown_cib
+
+    found = properties.properties(shown_cib(run), datetime.now(UTC))
     values = dict(found)
     if run.flag("all") or run.flag("defaults") or words:
         defaults = {

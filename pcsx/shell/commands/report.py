@@ -11,6 +11,7 @@ import time
 from collections.abc import Callable, Iterator
 from typing import Any, Final
 
+from pcsx.cib.secrets import secrets_of, with_stars
 from pcsx.errors import Failed, PcsxError
 from pcsx.protocol import (
     Diary,
@@ -22,9 +23,11 @@ from pcsx.protocol import (
     RingStatus,
     Transitions,
 )
-from pcsx.shell.core.redact import secrets_of, without
+from pcsx.redact import redacted, without_values
+from pcsx.shell.core.files import write_bytes
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import Command
+from pcsx.shell.secrets import private_in
 
 ENDING: Final = ".tar.gz"
 LOG_S: Final = 60
@@ -58,7 +61,8 @@ def write(run: Run, words: list[str]) -> None:
     secrets, missing, parts = _secrets(run), [], {}
     for name, make in _parts(run):
         try:
-            parts[name] = without(make(), secrets)
+            data = without_values(make().encode(errors="replace"), secrets)
+            parts[name] = redacted(data.decode(), run.private)
         except PcsxError as error:
             missing.append(f"{name}: {error}")
     parts["README.txt"] = _contents(run, parts, missing)
@@ -76,15 +80,17 @@ def write(run: Run, words: list[str]) -> None:
 
 
 def _secrets(run: Run) -> list[str]:
+    """Return the secrets of the configuration, also in the form that they have in JSON."""
     try:
-        return secrets_of(run.cib())
+        found = secrets_of(run.cib(), private_in(run, run.cib()))
     except PcsxError:
         return []
+    return [*found, *(json.dumps(text)[1:-1] for text in found)]
 
 
 def _parts(run: Run) -> Iterator[tuple[str, Callable[[], str]]]:
     yield "configuration.crm", lambda: _configuration(run)
-    yield "configuration.xml", lambda: run.cib().to_bytes().decode()
+    yield "configuration.xml", lambda: with_stars(run.cib(), run.private).to_bytes().decode()
     yield "status.txt", lambda: _status(run)
     yield "changes.txt", lambda: _changes(run)
     if run.is_live:
@@ -98,7 +104,7 @@ def _configuration(run: Run) -> str:
     from pcsx.cib.editable import unseal
     from pcsx.shell.crm.printing import show
 
-    return show(unseal(run.cib()), masked=True)
+    return show(unseal(run.cib()), masked=True, private=run.private)
 
 
 def _status(run: Run) -> str:
@@ -146,7 +152,7 @@ def _contents(run: Run, parts: dict[str, str], missing: list[str]) -> str:
 
     lines = [
         f"pcsx {__version__}, {time.strftime('%Y-%m-%dT%H:%M:%S%z')}, {os.uname().nodename}",
-        "Values of parameters with secret names, such as password, are hidden everywhere.", "",
+        "Passwords, and parameters that their agents declare private, are hidden everywhere.", "",
         *sorted(parts), "",
     ]  # fmt: skip
     lines += [f"Missing: {text}" for text in missing]
@@ -155,16 +161,14 @@ def _contents(run: Run, parts: dict[str, str], missing: list[str]) -> str:
 
 def _pack(path: str, parts: dict[str, str]) -> None:
     top = os.path.basename(path).removesuffix(ENDING).removesuffix(".tgz")
-    try:
-        handle = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
-        with open(handle, "wb") as raw, tarfile.open(fileobj=raw, mode="w:gz") as tar:
-            for name, text in sorted(parts.items()):
-                data = text.encode(errors="replace")
-                entry = tarfile.TarInfo(f"{top}/{name}")
-                entry.size, entry.mtime, entry.mode = len(data), int(time.time()), 0o600
-                tar.addfile(entry, io.BytesIO(data))
-    except OSError as error:
-        raise Failed(f"cannot write {path}: {error.strerror}") from error
+    packed = io.BytesIO()
+    with tarfile.open(fileobj=packed, mode="w:gz") as tar:
+        for name, text in sorted(parts.items()):
+            data = text.encode(errors="replace")
+            entry = tarfile.TarInfo(f"{top}/{name}")
+            entry.size, entry.mtime, entry.mode = len(data), int(time.time()), 0o600
+            tar.addfile(entry, io.BytesIO(data))
+    write_bytes(path, packed.getvalue())
 
 
 command = Command(

@@ -221,13 +221,13 @@ def _tickets(given: tuple[str, ...]) -> dict[str, tuple[str, ...]]:
 
 
 def _save(run: Run, given: dict[str, Any], played: Played) -> None:
-    def _write(name: str | None, content: Callable[[], bytes]) -> None:
+    def _write(name: str | None, content: Callable[[], bytes], mode: int = 0o666) -> None:
         if name is not None:
-            run.write_file(name, content(), mode=0o666)
+            run.write_file(name, content(), mode=mode)
 
     if played.transition is not None:
         transition = played.transition
-        _write(given["save_graph"], lambda: graph_xml(transition).encode())
+        _write(given["save_graph"], lambda: graph_xml(transition).encode(), 0o600)
         _write(given["save_dotfile"], lambda: _picture(given, played))
         if (name := given["graph"]) is not None:
             from pcsx.shell.output.transition_graph import DRAWN
@@ -237,9 +237,9 @@ def _save(run: Run, given: dict[str, Any], played: Played) -> None:
                 raise Usage(f"--graph {name}: the ending is one of {', '.join(DRAWN)}")
             _write(name, lambda: DRAWN[kind](transition).encode())
     if played.modified is not None:
-        _write(given["save_input"], played.modified.to_bytes)
+        _write(given["save_input"], played.modified.to_bytes, 0o600)
         final = played.after or played.modified
-        _write(given["save_output"], final.to_bytes)
+        _write(given["save_output"], final.to_bytes, 0o600)
         read = given["xml_file"] or (None if given["xml_pipe"] else run.file)
         if given["in_place"] and read != "-":
             _write(read, final.to_bytes)

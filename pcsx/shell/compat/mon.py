@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from datetime import datetime
 from html import escape
@@ -12,6 +13,8 @@ from pcsx.cib.objects import HistoryOperation
 from pcsx.pe.digests import escaped
 from pcsx.pe.model import FailedOperation, WorkingSet
 from pcsx.pe.status_details import RESULTS, STATES, shown_attributes
+from pcsx.plain_text import one_line
+from pcsx.redact import masked
 from pcsx.shell.compat.mon_resources import ResourceLines
 from pcsx.shell.compat.mon_selection import Ban, Selection, bans, chosen_records, selection
 from pcsx.shell.output.operation_records import TIME, RecordedResource, task_of, time_text
@@ -90,7 +93,8 @@ def as_text(
         title = "Full List of Resources:" if everything else "Active Resources:"
         sections.append([title, *lines])
     if "attributes" in shown:
-        sections.append(_attributes(work, chosen))
+        is_page = options.get("output-as") == "html" or "as-html" in options
+        sections.append(_attributes(work, chosen, hides=is_page or sys.stdout.isatty()))
     if "operations" in shown:
         timed = "timing-details" in options
         sections.append(["Operations:", *_operations(work, chosen, timed=timed)])
@@ -224,10 +228,12 @@ def _nodes(value: Told, chosen: Selection, *, alone: bool) -> list[str]:
     return ["Node List:", *lines] if lines else []
 
 
-def _attributes(work: WorkingSet, chosen: Selection) -> list[str]:
+def _attributes(work: WorkingSet, chosen: Selection, *, hides: bool) -> list[str]:
     lines = ["Node Attributes:"]
     for node in work.nodes:
         shown = shown_attributes(node)
+        if hides:
+            shown = {name: one_line(masked(name, value)) for name, value in shown.items()}
         told = [f"    * {name:<32}\t: {value:<10}" for name, value in shown.items()]
         lines += [f"  * Node: {node.name}:", *told] if told and chosen.has_node(node.name) else []
     return lines if len(lines) > 1 else []

@@ -1,11 +1,13 @@
-"""Read text files in the forms that editors save: with a byte-order mark, UTF-16, any line ends.
+"""Read and write users' files. A file that cannot be used causes one message with the reason.
 
-A file that cannot be read causes one message, which names the reason.
+Text is read in the forms that editors save: with a byte-order mark, UTF-16, any line ends.
 """
 
 from __future__ import annotations
 
+import os
 import re
+import stat
 import sys
 from codecs import BOM_UTF8, BOM_UTF16_BE, BOM_UTF16_LE, BOM_UTF32_BE, BOM_UTF32_LE
 from typing import Final
@@ -48,6 +50,24 @@ def read_bytes(path: str, size_max: int = -1) -> bytes:
             return file.read(size_max)
     except OSError as error:
         raise Failed(f"cannot read {path}: {error.strerror}") from error
+
+
+def write_bytes(path: str, data: bytes, *, mode: int = 0o600) -> None:
+    """Write *data* to a file, or raise `Failed`.
+
+    With the default *mode*, for secrets, others lose their access to a file that exists.
+    """
+    try:
+        handle = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_CLOEXEC, mode)
+        with open(handle, "wb") as file:
+            found = os.fstat(handle).st_mode
+            if stat.S_ISREG(found):
+                if found & 0o077 and not mode & 0o077:
+                    os.fchmod(handle, found & 0o700)
+                file.truncate()
+            file.write(data)
+    except OSError as error:
+        raise Failed(f"cannot write {path}: {error.strerror}") from error
 
 
 def text_of(data: bytes, name: str) -> str:

@@ -10,14 +10,14 @@ from __future__ import annotations
 
 import json
 import os
-import shlex
 import sys
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Collection, Iterable
 from dataclasses import replace
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
 from pcsx.errors import Conflict, Failed, Finding, NoCluster, PcsxError, Refused, Severity, clipped
+from pcsx.plain_text import command_line, printable
 from pcsx.redact import redacted, redacted_value, redacted_words
 from pcsx.shell.core.envelope import SCHEMA, begun, ended
 
@@ -101,6 +101,8 @@ class Run:
         """A remark for undo that the history stores, such as the resource's previous node."""
         self.private: set[str] = set()
         """Parameters that the agents of this command declare private."""
+        self.described: set[str] = set()
+        """The agents whose parameters `private` has."""
         self._text: list[str] = []
         self._told = ("", "")
         self._line: WaitingLine | None = None
@@ -196,7 +198,7 @@ class Run:
         from pcsx.cib.history import REMARK
 
         remark = f"{REMARK}{self.remark}" if self.remark else ""
-        return shlex.join(["pcsx", *redacted_words(self.argv, self.private)]) + remark
+        return command_line(["pcsx", *redacted_words(self.argv, self.private)]) + remark
 
     # --- the configuration
 
@@ -372,12 +374,9 @@ class Run:
         """Write *data* to the file *path*, unless this is a dry run."""
         if not self.acts(f"write {path}"):
             return
-        try:
-            handle = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, mode)
-            with open(handle, "wb") as file:
-                file.write(data.encode() if isinstance(data, str) else data)
-        except OSError as error:
-            raise Failed(f"cannot write {path}: {error.strerror}") from error
+        from pcsx.shell.core.files import write_bytes
+
+        write_bytes(path, data.encode() if isinstance(data, str) else data, mode=mode)
 
     # --- output
 
@@ -387,7 +386,7 @@ class Run:
         if self.as_json:
             self._text.append(text)
         else:
-            print(text)
+            print(printable(text) if sys.stdout.isatty() else text)
 
     def give(self, value: Any) -> None:
         """Set the result that `--json` prints as `data`."""
@@ -424,13 +423,13 @@ class Run:
         self._end_line()
         if not self.as_json:
             lead = "Warning: " if finding.severity is Severity.WARNING else ""
-            print(f"{lead}{clipped(redacted(finding.text))}", file=sys.stderr)
+            print(lead + printable(clipped(redacted(finding.text, self.private))), file=sys.stderr)
 
     def progress(self, line: dict[str, Any]) -> None:
         """Print one line of progress while the command waits."""
         if self.as_json:
             return
-        text = line.get("text") or line.get("action") or ""
+        text = printable(line.get("text") or line.get("action") or "")
         count = f"{line['done']}/{line['of']} " if "done" in line and "of" in line else ""
         if not (text or count) or (count, text) == self._told:  # print a repeated line only once
             return
@@ -468,10 +467,10 @@ class Run:
         elif error is None and self.flag("dry-run") and self._before is not None:
             from pcsx.shell.preview import change
 
-            print("\n".join(change.told(*self._outlook())))
+            self.say("\n".join(change.told(*self._outlook())))
         elif error is not None:
             sys.stdout.flush()
-            for line in error_lines(error):
+            for line in error_lines(error, self.private):
                 print(line, file=sys.stderr)
             if sys.stderr.isatty() and (codes := _codes(error)):
                 print(f"More: pcsx explain {' '.join(codes)}", file=sys.stderr)
@@ -504,17 +503,17 @@ class Run:
         whole = begun(
             exit_status=status,
             changed=False if error is not None else self.changed,
-            findings=[redacted_value(finding.to_json()) for finding in self.findings],
+            findings=[redacted_value(finding.to_json(), self.private) for finding in self.findings],
         )
         if error is not None:
             whole["ok"] = False
-            whole["error"] = redacted_value(error.to_json())
+            whole["error"] = redacted_value(error.to_json(), self.private)
         elif self._before is not None:
             from pcsx.shell.preview import change
 
             whole |= change.as_json(*self._outlook())
             whole["warnings"] = [
-                redacted(finding.text)
+                redacted(finding.text, self.private)
                 for finding in self.findings
                 if finding.severity is Severity.WARNING
             ]
@@ -531,9 +530,9 @@ def _is_idempotent() -> bool:
     return os.environ.get("PCSX_IDEMPOTENT", "").lower() in ("1", "true", "yes", "on")
 
 
-def error_lines(error: PcsxError) -> list[str]:
+def error_lines(error: PcsxError, private: Collection[str] = ()) -> list[str]:
     """Return the lines that report *error* to a person: each fault, then what to do about it."""
-    return [redacted(line) for line in _error_lines(error)]
+    return [printable(redacted(line, private)) for line in _error_lines(error)]
 
 
 def _error_lines(error: PcsxError) -> list[str]:
@@ -560,7 +559,7 @@ def _codes(error: PcsxError) -> list[str]:
 
 
 def _lines(text: str) -> list[str]:
-    return clipped(text).splitlines()
+    return clipped(text).removesuffix("\n").split("\n") if text else []
 
 
 def _seconds(text: str) -> float:

@@ -137,7 +137,7 @@ def say_bundle(say: CrmFormatter, element: Element) -> str:
     parts = _say_description(element)
     for child in element.children:
         if child.tag in (*ENGINES, "network", "storage"):
-            words = [child.tag, *(pair(n, v) for n, v in child.attributes.items())]
+            words = [child.tag, *(say.value(n, v) for n, v in child.attributes.items())]
             for mapping in child.children:
                 words += [mapping.tag, *(pair(n, v) for n, v in mapping.attributes.items())]
             parts.append(" ".join(words))

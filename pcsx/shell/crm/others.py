@@ -177,7 +177,7 @@ def _say_select(say: CrmFormatter, select: Element) -> str:
 
 def _say_recipient(say: CrmFormatter, recipient: Element) -> str:
     say.only(recipient, ("id", "value", "description"))
-    words = ["to", *say.id_word(recipient), quote(recipient.get("value"))]
+    words = ["to", *say.id_word(recipient), quote(say.text(recipient.get("value")))]
     words += _say_described(recipient)
     for child in recipient.children:
         if child.tag not in ("instance_attributes", "meta_attributes"):

@@ -6,9 +6,8 @@ from collections.abc import Collection, Iterable
 from typing import Final
 
 from pcsx.cib.editable import COMMENTS, Element
-from pcsx.redact import HIDDEN
+from pcsx.redact import masked
 from pcsx.shell.crm.lexer import pair
-from pcsx.values import is_secret
 
 BREAK: Final = " \\\n\t"
 
@@ -55,9 +54,11 @@ class CrmFormatter:
 
     def value(self, name: str, value: str) -> str:
         """Return `name=value`; the value is hidden if it is secret and secrets are masked."""
-        if self._masked and value and is_secret(name, self._private):
-            return pair(name, HIDDEN)
-        return pair(name, value)
+        return pair(name, self.text(value, name))
+
+    def text(self, value: str, name: str = "") -> str:
+        """Return *value*, that of the parameter *name* if it has one; masked if secrets are."""
+        return masked(name, value, self._private) if self._masked else value
 
 
 def clauses(head: str, rest: Iterable[str]) -> str:

@@ -30,6 +30,7 @@ from pcsx.shell.crm.ids import Maker, ids_in
 from pcsx.shell.crm.lexer import LogicalLine
 from pcsx.shell.crm.reading import READERS, plain_agent, read_definition
 from pcsx.shell.crm.workspace import name_of
+from pcsx.shell.secrets import private_in
 from pcsx.values import parse_bool, parse_role
 
 if TYPE_CHECKING:
@@ -98,11 +99,13 @@ class Session:
         brief: bool = False,
     ) -> str:
         """Return the working copy as text in crm's language."""
-        return show(self.workspace.root, wanted, masked=masked, brief=brief)
+        private = private_in(self.run, self.base) if masked else ()
+        return show(self.workspace.root, wanted, masked=masked, private=private, brief=brief)
 
     def difference(self) -> str:
         """Return the changes since the last commit, as lines with - and +."""
-        before = show(unseal(self.base), masked=True).splitlines()
+        private = private_in(self.run, self.base)
+        before = show(unseal(self.base), masked=True, private=private).splitlines()
         after = self.text(masked=True).splitlines()
         lines = difflib.unified_diff(before, after, "committed", "changed", lineterm="")
         text = "\n".join(lines)

@@ -13,7 +13,7 @@ from pcsx.cib.objects.constraints import (
     TicketConstraint,
 )
 from pcsx.cib.objects.rules import Rule
-from pcsx.shell.output.rules import condition_text
+from pcsx.shell.output.rules import condition_words
 
 SET_OPTIONS = ("action", "require_all", "role", "sequential")
 
@@ -76,7 +76,7 @@ def _rule_words(rule: Rule) -> str:
         words.append(f"score-attribute={_q(rule.score_attribute)}")
     elif rule.score:
         words.append(f"score={rule.score}")
-    return " ".join([*words, *(shlex.quote(word) for word in condition_text(rule).split())])
+    return " ".join([*words, shlex.join(condition_words(rule))])
 
 
 def _order_command(one: OrderConstraint) -> str:

@@ -11,7 +11,8 @@ from pcsx.cib.edit import defaults
 from pcsx.cib.objects.document import Document
 from pcsx.cib.objects.nvpairs import NvBlock
 from pcsx.shell.output.pairs import indented, pair_text, pair_word, pairs_of
-from pcsx.shell.output.rules import condition_text, is_over, is_to_come, rule_lines
+from pcsx.shell.output.rules import condition_words, is_over, is_to_come, rule_lines
+from pcsx.shell.secrets import shown_cib
 
 if TYPE_CHECKING:
     from pcsx.shell.core.run import Run
@@ -21,7 +22,7 @@ def show_defaults(run: Run, kind: str) -> None:
     """Show the defaults of *kind* (`rsc_defaults` or `op_defaults`)."""
     from pcsx.shell.output.resources import block_object
 
-    document = Document(run.cib())
+    document = Document(shown_cib(run))
     blocks = document.rsc_defaults if kind == defaults.RESOURCES else document.op_defaults
     value = {"instance_attributes": [], "meta_attributes": [block_object(b) for b in blocks]}
     run.give(value)
@@ -73,7 +74,6 @@ def defaults_commands(blocks: Sequence[NvBlock], kind: str) -> list[str]:
         if words:
             parts.append(f"  meta {words}")
         if block.rule is not None:
-            rule = " ".join(shlex.quote(word) for word in condition_text(block.rule).split())
-            parts.append(f"  rule {rule}")
+            parts.append(f"  rule {shlex.join(condition_words(block.rule))}")
         commands.append(" \\\n".join(parts))
     return commands

@@ -1,15 +1,12 @@
-"""Names and values as text, quoted if necessary; secrets are hidden on a terminal."""
+"""Names and values as text, quoted if necessary."""
 
 from __future__ import annotations
 
 import re
 import shlex
-import sys
 from collections.abc import Iterable
 
 from pcsx.cib.objects.nvpairs import NvBlock
-from pcsx.redact import HIDDEN
-from pcsx.values import is_secret
 
 
 def quoted(value: str) -> str:
@@ -35,13 +32,6 @@ def pair_word(name: str, value: str) -> str:
 def pairs_of(block: NvBlock) -> list[tuple[str, str]]:
     """Return the pairs of *block*, sorted by name."""
     return sorted((pair.name or "", pair.value or "") for pair in block.pairs)
-
-
-def shown(name: str, value: str, *, open: bool) -> str:
-    """Return *value*, or stars for a secret on a terminal unless *open* is true."""
-    if open or not sys.stdout.isatty() or not is_secret(name):
-        return value
-    return HIDDEN
 
 
 def indented(lines: Iterable[str], by: int = 2) -> list[str]:

@@ -20,7 +20,8 @@ from pcsx.cib.objects.resources import (
     Template,
 )
 from pcsx.errors import Failed
-from pcsx.shell.output.pairs import indented, pair_text, pair_word, pairs_of, shown
+from pcsx.shell.output.pairs import indented, pair_text, pair_word, pairs_of
+from pcsx.shell.secrets import shown_cib
 
 if TYPE_CHECKING:
     from pcsx.shell.core.run import Run
@@ -36,7 +37,7 @@ def show_resources(run: Run, words: Sequence[str], *, stonith: bool) -> None:
     from pcsx.cib.edit import levels
     from pcsx.shell.output.levels import level_lines
 
-    document = Document(run.cib())
+    document = Document(shown_cib(run))
     chosen = _chosen(run, document, words, stonith=stonith)
     form = run.output_format
     value = resources_object(chosen)
@@ -48,9 +49,7 @@ def show_resources(run: Run, words: Sequence[str], *, stonith: bool) -> None:
         text = ";\n".join(resource_commands(chosen))
     else:
         text = "\n".join(
-            line
-            for resource in sorted(chosen, key=_kind_rank)
-            for line in resource_lines(resource, open=run.flag("show-secrets"))
+            line for resource in sorted(chosen, key=_kind_rank) for line in resource_lines(resource)
         )
     if stonith and not words and form == "text":
         found = level_lines(levels.levels(run.cib()))
@@ -111,11 +110,11 @@ def _is_stonith(resource: ResourceDefinition) -> bool:
 # --- text
 
 
-def resource_lines(resource: ResourceDefinition, *, open: bool = True) -> list[str]:
-    """Return *resource* as lines; secrets are readable only if *open* is true."""
+def resource_lines(resource: ResourceDefinition) -> list[str]:
+    """Return *resource* as lines."""
     match resource:
         case PrimitiveDefinition():
-            return _primitive_lines(resource, open=open)
+            return _primitive_lines(resource)
         case BundleDefinition():
             lines = _bundle_lines(resource)
             title = f"Bundle: {resource.id}"
@@ -125,33 +124,33 @@ def resource_lines(resource: ResourceDefinition, *, open: bool = True) -> list[s
             title, lines = f"Group: {resource.id}", []
     if resource.description:
         lines.insert(0, f"Description: {resource.description}")
-    lines += _blocks_lines("Attributes", resource.params, open=open)
-    lines += _blocks_lines("Meta Attributes", resource.meta, open=open)
+    lines += _blocks_lines("Attributes", resource.params)
+    lines += _blocks_lines("Meta Attributes", resource.meta)
     for member in members_of(resource):
-        lines += resource_lines(member, open=open)
+        lines += resource_lines(member)
     return [title, *indented(lines)]
 
 
-def _blocks_lines(title: str, blocks: Sequence[NvBlock], *, open: bool) -> list[str]:
-    return [line for block in blocks for line in _block_lines(title, block, open=open)]
+def _blocks_lines(title: str, blocks: Sequence[NvBlock]) -> list[str]:
+    return [line for block in blocks for line in _block_lines(title, block)]
 
 
-def _block_lines(title: str, block: NvBlock, *, open: bool) -> list[str]:
+def _block_lines(title: str, block: NvBlock) -> list[str]:
     if not block.pairs and block.rule is None:
         return []
-    lines = [pair_text(name, shown(name, value, open=open)) for name, value in pairs_of(block)]
+    lines = [pair_text(name, value) for name, value in pairs_of(block)]
     return [f"{title}: {block.id}", *indented(lines)]
 
 
-def _primitive_lines(primitive: PrimitiveDefinition, *, open: bool) -> list[str]:
+def _primitive_lines(primitive: PrimitiveDefinition) -> list[str]:
     parts = [f"class={primitive.class_}"] if primitive.class_ else []
     parts += [f"provider={primitive.provider}"] if primitive.provider else []
     parts += [f"type={primitive.type}"] if primitive.type else []
     parts += [f"template={primitive.template}"] if primitive.template else []
     lines = [f"Description: {primitive.description}"] if primitive.description else []
-    lines += _blocks_lines("Attributes", primitive.params, open=open)
-    lines += _blocks_lines("Meta Attributes", primitive.meta, open=open)
-    lines += _blocks_lines("Utilization", primitive.utilization, open=open)
+    lines += _blocks_lines("Attributes", primitive.params)
+    lines += _blocks_lines("Meta Attributes", primitive.meta)
+    lines += _blocks_lines("Utilization", primitive.utilization)
     ops = primitive.operations.ops if primitive.operations is not None else ()
     if ops:
         lines.append("Operations:")

@@ -63,13 +63,30 @@ def condition_text(condition: Condition) -> str:
     return text
 
 
+def condition_words(condition: Condition) -> list[str]:
+    """Return *condition* as the arguments of a command; a name or a value is one argument."""
+    if isinstance(condition, Expression):
+        return _attribute_words(condition)
+    if isinstance(condition, DateExpression) and condition.date_spec is None:
+        length = attributes_text(condition.duration) if condition.duration is not None else ""
+        return [*_date_words(condition), *length.split()]
+    if not isinstance(condition, Rule):
+        return condition_text(condition).split()
+    words: list[str] = []
+    for inner in condition.conditions:
+        words += [condition.boolean_op or "and"] if words else []
+        own = condition_words(inner)
+        words += ["(", *own, ")"] if isinstance(inner, Rule) else own
+    return words
+
+
 def _condition_lines(condition: Condition, *, ids: bool) -> list[str]:
     if isinstance(condition, Rule):
         return rule_lines(condition, ids=ids)
     tail = f" (id:{condition.id})" if ids and condition.id else ""
     match condition:
         case Expression():
-            return [f"Expression: {_attribute_text(condition)}{tail}"]
+            return [f"Expression: {' '.join(_attribute_words(condition))}{tail}"]
         case RscExpression():
             parts = (condition.class_ or "", condition.provider or "", condition.type or "")
             return [f"Expression: resource {':'.join(parts)}{tail}"]
@@ -80,14 +97,21 @@ def _condition_lines(condition: Condition, *, ids: bool) -> list[str]:
             return _date_lines(condition, tail, ids=ids)
 
 
-def _attribute_text(condition: Expression) -> str:
+def _attribute_words(condition: Expression) -> list[str]:
     if condition.operation in ("defined", "not_defined"):
-        return f"{condition.operation} {condition.attribute_}"
+        return [condition.operation, condition.attribute_ or ""]
     words = [condition.attribute_ or "", condition.operation or ""]
     if condition.type:
         words.append(condition.type)
-    words.append(condition.value or "")
-    return " ".join(words)
+    return [*words, condition.value or ""]
+
+
+def _date_words(condition: DateExpression) -> list[str]:
+    words = ["date", condition.operation or ""]
+    if condition.operation != "in_range":
+        return [*words, condition.start or condition.end or ""]
+    words += [condition.start] if condition.start else []
+    return [*words, "to", "duration" if condition.duration is not None else condition.end or ""]
 
 
 def _date_lines(condition: DateExpression, tail: str, *, ids: bool) -> list[str]:
@@ -96,14 +120,7 @@ def _date_lines(condition: DateExpression, tail: str, *, ids: bool) -> list[str]
         lines = [f"Expression:{tail}"]
         inner = f" (id:{spec.id})" if ids and spec.id else ""
         return [*lines, f"  Date Spec: {attributes_text(spec)}{inner}"]
-    words = ["date", condition.operation or ""]
-    if condition.operation == "in_range":
-        words += [condition.start] if condition.start else []
-        words.append("to")
-        words.append("duration" if condition.duration is not None else condition.end or "")
-    else:
-        words.append(condition.start or condition.end or "")
-    lines = [f"Expression: {' '.join(words)}{tail}"]
+    lines = [f"Expression: {' '.join(_date_words(condition))}{tail}"]
     if condition.duration is not None:
         length = condition.duration
         inner = f" (id:{length.id})" if ids and length.id else ""

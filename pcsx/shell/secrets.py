@@ -1,0 +1,53 @@
+"""Secrets in the shell: which parameters the agents declare private, and what a terminal shows."""
+
+from __future__ import annotations
+
+import re
+import sys
+from collections.abc import Collection
+from typing import TYPE_CHECKING
+
+from pcsx.cib.edit.read import agents_everywhere
+from pcsx.cib.secrets import with_stars
+from pcsx.plain_text import one_line
+
+if TYPE_CHECKING:
+    from pcsx.cib.document import Cib
+    from pcsx.shell.core.run import Run
+
+
+def private_in(run: Run, cib: Cib, names: Collection[str] | None = None) -> frozenset[str]:
+    """Return the parameters that the agents of *cib* declare private; `run.private` gets them too.
+
+    With *names*, only the agents of resources that have such a parameter are asked.
+    """
+    owners = {
+        owner.get("id")
+        for pair in cib.tree.iterfind("configuration/resources//instance_attributes/nvpair")
+        if names is None or pair.get("name") in names
+        for owner in pair.iterancestors("primitive", "template")
+    }
+    if owners:
+        from pcsx.agents.names import parse_agent
+        from pcsx.shell.agents import Agents
+
+        users = (each for each in cib.tree.iter("primitive") if each.get("template") in owners)
+        owners |= {each.get("id") for each in users}
+        agents = Agents(run)
+        for agent in sorted({agent for id, agent in agents_everywhere(cib) if id in owners}):
+            if (name := parse_agent(agent)) is not None and str(name) not in run.described:
+                agents.metadata(name)
+    return frozenset(run.private)
+
+
+def learn_private_words(run: Run, cib: Cib) -> None:
+    """Have `run.private` know the parameters of *cib* that the command line names."""
+    private_in(run, cib, {name for word in run.argv for name in re.findall(r"[\w-]+", word)})
+
+
+def shown_cib(run: Run) -> Cib:
+    """Return the configuration for printing: without secrets, if a person reads it as text."""
+    is_text = run.output_format == "text" and not run.as_json
+    if not (is_text and sys.stdout.isatty()) or run.flag("show-secrets"):
+        return run.cib()
+    return with_stars(run.cib(), private_in(run, run.cib()), one_line)
