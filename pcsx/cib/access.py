@@ -1,28 +1,30 @@
-"""Access control: what a user may read and change, by the roles in `acls`.
+"""Access control: what a subject may read and change, by the roles in `acls`.
 
 A permission selects elements by XPath, by id, or by tag (optionally with a required attribute). For
 an element, the permission of the nearest selected ancestor applies, or its own. If several select
 the same element, deny overrides write, and write overrides read. Without a permission, access is
-denied. Access control applies only with `enable-acl`, and never to root, hacluster and the daemon.
+denied. The lists apply only with `enable-acl`, and never to root, hacluster and the daemon on a
+cluster node.
+
+A remote node or container has the roles of its name, and its `AgentRights` unless a role denies
+them. A container is limited even without `enable-acl`.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from enum import IntEnum
 from typing import Final
 
 from lxml import etree
 
+from pcsx.cib.agent_rights import COMMAND_LINE, AgentRights
 from pcsx.cib.cluster_options import cluster_options
 from pcsx.cib.document import Cib
-from pcsx.cib.patch import BOOKKEEPING, Edit, Key, diff, keys_of
-from pcsx.cib.replica import Proposal
-from pcsx.cib.touched import Touched
-from pcsx.errors import Finding, NotAuthorised
-
-PRIVILEGED: Final = frozenset(("root", "hacluster", "pcsx"))
-"""Users without restrictions. The last one is the daemon itself."""
+from pcsx.cib.patch import Key
+from pcsx.cib.subject import Subject
+from pcsx.cib.xpaths import BadXPath, select
+from pcsx.errors import NotAuthorised
 
 
 class Mode(IntEnum):
@@ -34,50 +36,96 @@ class Mode(IntEnum):
 
 
 _MODES: Final = {"read": Mode.READ, "write": Mode.WRITE, "deny": Mode.DENY}
+_READS: Final = (Mode.READ, Mode.WRITE)
+_WRITES: Final = (Mode.WRITE,)
 
 
-class Rights:
-    """The rights of one user in one CIB."""
+class _Roles:
+    """The *permissions* of one user or node, applied to the CIB with the root *tree*."""
 
-    __slots__ = ("_everything", "_modes")
+    __slots__ = ("modes",)
 
-    def __init__(
-        self, cib: Cib, user: str, groups: Sequence[str] = (), *, lists: Cib | None = None
-    ) -> None:
-        """Find the rights in *cib* of *user*, who is a member of *groups*.
-
-        The access lists are those of *lists*, by default of *cib* itself.
-        """
-        lists = cib if lists is None else lists
-        self._everything = user in PRIVILEGED or not is_enabled(lists)
-        self._modes: dict[etree._Element, Mode] = {}
-        if self._everything:
-            return
-        for permission in _permissions_of(lists.tree, user, groups):
+    def __init__(self, tree: etree._Element, permissions: Iterable[etree._Element]) -> None:
+        self.modes: dict[etree._Element, Mode] = {}
+        for permission in permissions:
             mode = _MODES.get(permission.get("kind") or permission.tag)
             if mode is None:
                 continue
-            for element in _selected(cib.tree, permission):
-                self._modes[element] = max(mode, self._modes.get(element, mode))
+            try:
+                selected = _selected(tree, permission)
+            except BadXPath:
+                if mode is Mode.DENY:  # it could mean any element
+                    self.modes = {tree: mode}
+                    return
+                continue
+            for element in selected:
+                self.modes[element] = max(mode, self.modes.get(element, mode))
 
-    def mode_of(self, element: etree._Element) -> Mode:
+    def mode_of(self, element: etree._Element) -> Mode | None:
         """Return the permission for *element*: its own, or else that of the nearest ancestor."""
-        if self._everything:
-            return Mode.WRITE
-        at: etree._Element | None = element
+        at = element if self.modes else None
         while at is not None:
-            if (mode := self._modes.get(at)) is not None:
+            if (mode := self.modes.get(at)) is not None:
                 return mode
             at = at.getparent()
-        return Mode.DENY
+        return None
+
+
+class Rights:
+    """The rights of one subject in one CIB."""
+
+    __slots__ = ("_node", "_user")
+
+    def __init__(self, cib: Cib, subject: Subject, *, lists: Cib | None = None) -> None:
+        """Find the rights of *subject* in *cib*, by the lists in *lists* or else in *cib*."""
+        lists = cib if lists is None else lists
+        self._user: _Roles | None = None
+        self._node: tuple[_Roles, AgentRights] | None = None
+        if not is_limited(lists, subject):
+            return
+        acls = lists.tree.find("configuration/acls") if is_enabled(lists) else None
+        if is_enabled(lists) and not subject.is_privileged:
+            self._user = _Roles(cib.tree, _permissions_of(acls, subject.account, subject.groups))
+        if subject.node is not None:
+            roles = _Roles(cib.tree, _permissions_of(acls, subject.node.name))
+            self._node = (roles, AgentRights(cib, subject.node))
 
     def may_read(self, element: etree._Element) -> bool:
-        """Return whether the user may see *element* and its attributes."""
-        return self.mode_of(element) is not Mode.DENY
+        """Return whether the subject may see *element* and its attributes."""
+        return self._may(element, _READS, lambda agents: agents.may_read(element))
 
     def may_write(self, element: etree._Element) -> bool:
-        """Return whether the user may change the attributes of *element* and add children to it."""
-        return self.mode_of(element) is Mode.WRITE
+        """Return whether the subject may create, change and delete *element*."""
+        return self._may(element, _WRITES, lambda agents: agents.may_write(element))
+
+    def may_set(self, element: etree._Element, node: str, name: str) -> bool:
+        """Return whether the subject may set the transient attribute *name* of *node*.
+
+        *element* stands for the attribute in the status section.
+        """
+        return self._may(element, _WRITES, lambda agents: agents.may_set(node, name))
+
+    def _may(
+        self, element: etree._Element, enough: tuple[Mode, ...], ask: Callable[[AgentRights], bool]
+    ) -> bool:
+        if self._user is not None and self._user.mode_of(element) not in enough:
+            return False
+        if self._node is None:
+            return True
+        roles, agents = self._node
+        mode = roles.mode_of(element)
+        return mode in enough or (mode is not Mode.DENY and ask(agents))
+
+    @property
+    def may_read_any(self) -> bool:
+        """Return whether the user's roles show any element."""
+        return self._user is None or any(m is not Mode.DENY for m in self._user.modes.values())
+
+    def attributes_of(self, element: etree._Element) -> dict[str, str]:
+        """Return the attributes that the subject sees of *element*, which they may read."""
+        is_agents = self._node is not None and self._node[0].mode_of(element) is None
+        hidden = COMMAND_LINE if is_agents else ()
+        return {str(name): str(value) for name, value in element.items() if name not in hidden}
 
 
 def is_enabled(cib: Cib) -> bool:
@@ -85,90 +133,85 @@ def is_enabled(cib: Cib) -> bool:
     return cluster_options(cib).enable_acl
 
 
-def can(cib: Cib, user: str, xpath: str, mode: Mode, groups: Sequence[str] = ()) -> bool:
-    """Return whether *user* has the permission *mode* for all elements that *xpath* selects.
+def is_limited(cib: Cib, subject: Subject) -> bool:
+    """Return whether the rights of *subject* need to be checked in *cib*."""
+    if subject.node is None and subject.is_privileged:
+        return False
+    return subject.is_container or is_enabled(cib)
+
+
+def has_roles(cib: Cib, name: str) -> bool:
+    """Return whether enabled access lists have a permission for the user or node *name*."""
+    permissions = _permissions_of(cib.tree.find("configuration/acls"), name)
+    return is_enabled(cib) and any(True for _ in permissions)
+
+
+def can(cib: Cib, subject: Subject, xpath: str, mode: Mode) -> bool:
+    """Return whether *subject* has the permission *mode* for all elements that *xpath* selects.
 
     If it selects no element, the result is false.
     """
-    rights = Rights(cib, user, groups)
-    elements = _elements(cib.tree, xpath)
+    rights = Rights(cib, subject)
+    elements = _elements_if_valid(cib.tree, xpath)
     ask = rights.may_write if mode is Mode.WRITE else rights.may_read
     return bool(elements) and all(map(ask, elements))
 
 
-def judged(
-    cib: Cib, user: str, xpath: str, groups: Sequence[str] = ()
-) -> list[tuple[str, tuple[str, ...]]]:
-    """Return each element that *xpath* selects, with the permissions of *user*: `read`, `write`."""
-    rights = Rights(cib, user, groups)
-    found = []
-    for element in _elements(cib.tree, xpath):
-        path = "/".join(
-            _step((str(e.tag), e.get("id", ""), 0))
-            for e in [*reversed(list(element.iterancestors())), element]
-        )
-        asked = (("read", rights.may_read), ("write", rights.may_write))
-        found.append((f"/{path}", tuple(word for word, may in asked if may(element))))
-    return found
+def judged(cib: Cib, subject: Subject, xpath: str) -> list[tuple[str, tuple[str, ...]]]:
+    """Return each element that *xpath* selects, with the subject's permissions: `read`, `write`."""
+    rights = Rights(cib, subject)
+    asked = (("read", rights.may_read), ("write", rights.may_write))
+    return [
+        (path_of(element), tuple(word for word, may in asked if may(element)))
+        for element in _elements_if_valid(cib.tree, xpath)
+    ]
 
 
-def readable(cib: Cib, user: str, groups: Sequence[str] = ()) -> Cib:
-    """Return the part of *cib* that *user* may read. Raise `NotAuthorised` if it is empty.
+def readable(cib: Cib, subject: Subject) -> Cib:
+    """Return the part of *cib* that *subject* may read. Raise `NotAuthorised` if it is empty.
 
     Ancestors of readable elements remain, with only their tag and id.
     """
-    rights = Rights(cib, user, groups)
-    if rights._everything:
+    if not is_limited(cib, subject):
         return cib
-    kept = _readable_part(cib.tree, rights)
+    kept = _readable_part(cib.tree, Rights(cib, subject))
     if kept is None:
-        raise NotAuthorised(user, "read the configuration")
+        raise NotAuthorised(subject.name, "read the configuration")
     for name in ("validate-with", "admin_epoch", "epoch", "num_updates"):
         if (value := cib.tree.get(name)) is not None:
             kept.set(name, value)
     return Cib(kept)
 
 
-def check_rights(
-    old: Cib, new: Cib, proposal: Proposal, _touched: Sequence[Touched] | None = None
-) -> list[Finding]:
-    """Raise `NotAuthorised` if the author of *proposal* may not change *old* to *new*.
-
-    The access lists of *old* apply, so nobody can give themselves more rights with the same change.
-    """
-    if proposal.user in PRIVILEGED or not is_enabled(old):
-        return []
-    for path in forbidden_places(old, new, proposal.user, proposal.groups):
-        raise NotAuthorised(proposal.user, f"change {path}")
-    return []
+def path_of(element: etree._Element) -> str:
+    """Return the path of *element* for a message."""
+    steps = (*reversed(list(element.iterancestors())), element)
+    return "".join(f"/{step((str(each.tag), each.get('id', ''), 0))}" for each in steps)
 
 
-def forbidden_places(old: Cib, new: Cib, user: str, groups: Sequence[str] = ()) -> Iterator[str]:
-    """Yield the path of each difference that *user* may not make."""
-    patch = diff(old, new)
-    if patch.root is None:
-        return
-    before, after = Rights(old, user, groups), Rights(new, user, groups, lists=old)
-    yield from _forbidden(patch.root, (old.tree, before), (new.tree, after))
+def step(key: Key) -> str:
+    """Return the step to the child *key* in a path."""
+    return f"{key[0]}[@id='{key[1]}']" if key[1] else key[0]
+
+
+def holder_of(target: etree._Element) -> str:
+    """Return the user or group that has the roles in *target*."""
+    return target.get("name") or target.get("id", "")
 
 
 # --- access lists ------------------------------------------------------------------------------
 
 
 def _permissions_of(
-    tree: etree._Element, user: str, groups: Sequence[str]
+    acls: etree._Element | None, user: str, groups: Sequence[str] = ()
 ) -> Iterator[etree._Element]:
-    acls = tree.find("configuration/acls")
     if acls is None:
         return
     roles = {role.get("id"): role for role in acls.iterfind("acl_role")}
-    for subject in acls:
-        mine = (subject.tag in ("acl_target", "acl_user") and subject.get("id") == user) or (
-            subject.tag == "acl_group" and subject.get("id") in groups
-        )
-        if not mine:
+    for target in acls.iterchildren("acl_target", "acl_user", "acl_group"):
+        if holder_of(target) not in (groups if target.tag == "acl_group" else (user,)):
             continue
-        for child in subject:
+        for child in target:
             if child.tag in ("role", "role_ref"):
                 yield from roles.get(child.get("id"), ())
             else:
@@ -176,6 +219,7 @@ def _permissions_of(
 
 
 def _selected(tree: etree._Element, permission: etree._Element) -> list[etree._Element]:
+    """Return the elements that *permission* selects. Raise `BadXPath`."""
     if xpath := permission.get("xpath"):
         return _elements(tree, xpath)
     if reference := permission.get("reference") or permission.get("ref"):
@@ -187,22 +231,20 @@ def _selected(tree: etree._Element, permission: etree._Element) -> list[etree._E
 
 
 def _elements(tree: etree._Element, xpath: str) -> list[etree._Element]:
-    """Return the elements that *xpath* selects, or that have a selected attribute.
+    """Return the elements that *xpath* selects, or that have a selected attribute."""
+    if xpath.strip() == "/":  # the document stands for its root, and lxml does not return it
+        return [tree]
+    found = (
+        item if isinstance(item, etree._Element) else _owner(item) for item in select(tree, xpath)
+    )
+    return list(dict.fromkeys(element for element in found if element is not None))
 
-    The result is empty if *xpath* is invalid.
-    """
+
+def _elements_if_valid(tree: etree._Element, xpath: str) -> list[etree._Element]:
     try:
-        found = tree.getroottree().xpath(xpath)
-    except etree.XPathError:
+        return _elements(tree, xpath)
+    except BadXPath:
         return []
-    if not isinstance(found, list):
-        return []
-    elements: dict[etree._Element, None] = {}
-    for item in found:
-        element = item if isinstance(item, etree._Element) else _owner(item)
-        if element is not None:
-            elements[element] = None
-    return list(elements)
 
 
 def _owner(item: object) -> etree._Element | None:
@@ -211,58 +253,14 @@ def _owner(item: object) -> etree._Element | None:
     return owner if isinstance(owner, etree._Element) else None
 
 
-# --- permissions for elements ------------------------------------------------------------------
-
-
 def _readable_part(element: etree._Element, rights: Rights) -> etree._Element | None:
     children = [part for child in element if (part := _readable_part(child, rights)) is not None]
-    seen = rights.may_read(element)
-    if not seen and not children:
+    if rights.may_read(element):
+        attributes = rights.attributes_of(element)
+    elif children:
+        attributes = {"id": name} if (name := element.get("id")) is not None else {}
+    else:
         return None
-    kept = etree.Element(element.tag)
-    for name, value in element.attrib.items():
-        if seen or name == "id":
-            kept.set(name, value)
+    kept = etree.Element(element.tag, attributes)
     kept.extend(children)
     return kept
-
-
-_Side = tuple[etree._Element, Rights]
-"""An element of the old or the new CIB, and the user's rights there."""
-
-
-def _forbidden(edit: Edit, old: _Side, new: _Side, path: str = "") -> Iterator[str]:
-    was, before = old
-    now, after = new
-    path = f"{path}/{_step(edit.key)}"
-    changed = [a for a in edit.attributes if was.tag != "cib" or a.name not in BOOKKEEPING]
-    moved = [placed for placed in edit.come if placed.xml is None]
-    may = before.may_write(was) and after.may_write(now)
-    if (changed or moved or was.tag == "acls") and not may:
-        yield path
-        return
-    if was.tag == "acls":  # the rights apply to the lists as a whole
-        return
-    old_at, new_at = _children(was), _children(now)
-    for placed in edit.gone:
-        if placed.xml is not None and not _all(old_at[placed.key], before):
-            yield f"{path}/{_step(placed.key)}"
-    for placed in edit.come:
-        if placed.xml is not None and not _all(new_at[placed.key], after):
-            yield f"{path}/{_step(placed.key)}"
-    for child in edit.inside:
-        sides = (old_at[child.key], before), (new_at[child.key], after)
-        yield from _forbidden(child, *sides, path)
-
-
-def _children(element: etree._Element) -> dict[Key, etree._Element]:
-    children = list(element)
-    return dict(zip(keys_of(children), children, strict=True))
-
-
-def _all(element: etree._Element, rights: Rights) -> bool:
-    return all(rights.may_write(inner) for inner in element.iter())
-
-
-def _step(key: Key) -> str:
-    return f"{key[0]}[@id='{key[1]}']" if key[1] else key[0]

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-from pcsx.cib.access import check_rights
 from pcsx.cib.change_check import check_change
 from pcsx.cib.document import Cib
 from pcsx.cib.members import check_members
@@ -21,5 +20,5 @@ def _check_proposed(
     return check_change(old, new, touched)
 
 
-CHECKS: Final[tuple[Check, ...]] = (check_rights, check_members, check_remote, _check_proposed)
-"""They check the author's rights, the members, the remote nodes, and the configuration."""
+CHECKS: Final[tuple[Check, ...]] = (check_members, check_remote, _check_proposed)
+"""They check the members, the remote nodes, and the configuration."""

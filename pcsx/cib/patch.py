@@ -4,7 +4,7 @@ A `Patch` is a tree of `Edit`s with the structure of the CIB. Elements are ident
 or without an id by tag and number among their siblings. So a patch fits another CIB in which other
 places have changed. `apply` is exact: every node applies committed changes with it. `rebase` and
 `merge` accept other changes made in the meantime, and raise `Conflict` if both affect the same
-place. `access.py` checks permissions, and `check.py` the result.
+place. `change_rights.py` checks permissions, and `check.py` the result.
 """
 
 from __future__ import annotations
@@ -43,6 +43,9 @@ BOOKKEEPING: Final = frozenset(
 
 ORDERED: Final = frozenset(("group", "resource_set", "acl_role", "rule", "operations"))
 """Elements whose children have a relevant order. A lost position in them is a conflict."""
+
+_FREE_TEXT: Final = ("value", "options", "run-command")
+"""Attributes that may have a secret. A conflict does not show their values."""
 
 _FORMAT: Final = 1
 _T = TypeVar("_T")
@@ -446,8 +449,10 @@ class _Hand:
             self.bent |= present != attribute.old
             return
         if present != attribute.old:
+            told = f"is {present!r}, and was {attribute.old!r}"
+            may_be_secret = attribute.name in _FREE_TEXT
             raise self.conflict(
-                f"{path}/@{attribute.name}", f"is {present!r}, and was {attribute.old!r}"
+                f"{path}/@{attribute.name}", "was changed" if may_be_secret else told
             )
         if attribute.new is None:
             del element.attrib[attribute.name]

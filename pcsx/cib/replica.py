@@ -16,8 +16,10 @@ from dataclasses import asdict, fields
 from functools import cache
 from typing import Any, ClassVar, Final, TypeVar, cast
 
+from pcsx.cib.change_rights import require_change, require_places
 from pcsx.cib.document import SLICE, Cib, Version
 from pcsx.cib.patch import BOOKKEEPING, Edit, Patch, apply, between, diff, rebased, surely_changes
+from pcsx.cib.subject import AskingNode, Subject
 from pcsx.cib.touched import Touched, touched_children
 from pcsx.errors import Conflict, Failed, Finding, PcsxError, Refused, Severity
 from pcsx.lean import dataclass
@@ -182,27 +184,29 @@ class Replica:
         """Return the number of accepted changes that are not committed yet."""
         return len(self._pending)
 
-    def judge(self, proposal: Proposal) -> Change | ChangeCommitted:
+    def judge(self, proposal: Proposal, node: AskingNode | None = None) -> Change | ChangeCommitted:
         """Check *proposal*. Return the entry to log, or the result if there is nothing to do.
 
         There is nothing to do if the proposal is a retry of a committed one, or if the CIB already
-        has the change. Raise `Conflict` if others changed the same place, `Refused` with all
-        findings, and `Failed` for a retry that comes too late or too early.
+        has the change. Raise `NotAuthorised` if its user, on *node* if given, lacks a right,
+        `Conflict` if others changed the same place, `Refused` with all findings, and `Failed` for a
+        retry that comes too late or too early.
         """
         if (known := self._known(proposal)) is not None:
             return known
-        tip = self.tip
-        new, edit = self._wished(tip, proposal)
+        tip, subject = self.tip, Subject(proposal.user, proposal.groups, node)
+        new, edit = _wished(tip, proposal, subject)
         if not (edit is not None and surely_changes(edit)) and new == tip:
             return ChangeCommitted(tip.version, tip.digest, changed=False)
+        require_change(tip, new, subject)
         touched = touched_children(tip, new, edit)
         findings = [f for check in self._checks for f in check(tip, new, proposal, touched)]
         if any(is_stopping(finding, proposal.force) for finding in findings):
             raise Refused(findings)
-        after = _stamped(tip, new, proposal)
+        after = _stamped(tip, new, proposal, subject.name)
         patch = between(tip, after, edit)
         change = Change(
-            patch.to_bytes(), tip.digest, after.version, after.digest, proposal.user,
+            patch.to_bytes(), tip.digest, after.version, after.digest, subject.name,
             proposal.command, proposal.wall, proposal.client_id, proposal.seq, proposal.origin,
         )  # fmt: skip
         self._pending.append((change, after))
@@ -279,16 +283,6 @@ class Replica:
             "Check whether the configuration already contains it.",
         )
 
-    def _wished(self, tip: Cib, proposal: Proposal) -> tuple[Cib, Edit | None]:
-        """Return the requested CIB, and the edit to it if that is already known."""
-        patch = Patch.from_bytes(proposal.patch)
-        if proposal.base_digest == tip.digest:
-            new, edit = apply(tip, patch), patch.root
-        else:
-            new, edit = rebased(tip, patch)
-        bare = _without_status(new)
-        return bare, edit if bare is new else None
-
     def _replayed(self, change: Change) -> Cib:
         version = str(change.version)
         if self._committed.digest != change.base_digest:
@@ -323,6 +317,18 @@ def is_stopping(finding: Finding, force: Sequence[str]) -> bool:
     return not (finding.force and ("*" in force or finding.force in force))
 
 
+def _wished(tip: Cib, proposal: Proposal, subject: Subject) -> tuple[Cib, Edit | None]:
+    """Return the requested CIB, and the edit to it if that is already known."""
+    patch = Patch.from_bytes(proposal.patch)
+    require_places(tip, patch, subject)
+    if proposal.base_digest == tip.digest:
+        new, edit = apply(tip, patch), patch.root
+    else:
+        new, edit = rebased(tip, patch)
+    bare = _without_status(new)
+    return bare, edit if bare is new else None
+
+
 def _without_status(cib: Cib) -> Cib:
     if not cib.holds("status"):
         return cib
@@ -334,7 +340,7 @@ def _without_status(cib: Cib) -> Cib:
     return cib.edited(strip)
 
 
-def _stamped(tip: Cib, new: Cib, proposal: Proposal) -> Cib:
+def _stamped(tip: Cib, new: Cib, proposal: Proposal, author: str) -> Cib:
     """Return *new* with the next version after *tip*, and with its author and time.
 
     A proposal can increase `admin_epoch`, but not decrease it. The leader sets the rest of the
@@ -346,7 +352,7 @@ def _stamped(tip: Cib, new: Cib, proposal: Proposal) -> Cib:
         "cib-last-written": proposal.wall,
         "update-origin": proposal.origin,
         "update-client": proposal.command.split(" ", 1)[0],
-        "update-user": proposal.user,
+        "update-user": author,
     }
 
     def stamp(tree: Any) -> None:

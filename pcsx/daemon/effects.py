@@ -262,6 +262,8 @@ class RemoteAsks:
     request: dict[str, Any]
     user: str
     groups: tuple[str, ...]
+    container: str = ""
+    """The node of a bundle, if the client is a tool in its container."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -23,6 +23,8 @@ class Caller:
     pid: int
     user: str
     groups: tuple[str, ...] = ()
+    container: str = ""
+    """The node of a bundle, if a tool in its container asks through pipes."""
 
 
 HeartSays = FromHeart

@@ -228,6 +228,7 @@ def run_brain(
     try:
         life = state.open(cluster) if cluster and not stopped else None
         away = state.last_config(cluster) if stopped else None
+        away_cib = state.last_cib(cluster) if stopped else None
     except (OSError, ValueError, KeyError) as error:
         log("main", f"the state in {settings.state_dir} cannot be read: {error}")
         return EXIT_SETTINGS
@@ -238,6 +239,7 @@ def run_brain(
         entropy=os.urandom,
         life=life,
         away=away,
+        away_cib=away_cib,
         discovery=settings.discovery,
     )
     return _run(world, node, cluster if life is not None else "")

@@ -19,6 +19,7 @@ from typing import Any, Final, cast
 from pcsx.agents import AgentDescription, Host
 from pcsx.agents.types import Invocation
 from pcsx.cib import Cib
+from pcsx.cib.access import is_enabled
 from pcsx.cib.status import Situation
 from pcsx.daemon import events
 from pcsx.daemon.cluster.contacts import Contacts
@@ -84,6 +85,7 @@ class Brain:
         entropy: Callable[[int], bytes],
         life: events.BootRecord | None = None,
         away: RingConfig | None = None,
+        away_cib: Cib | None = None,
         discovery: bool = True,
     ) -> None:
         """Start in the cluster of *life*, or stopped in that of *away*, or else in the lobby."""
@@ -98,6 +100,8 @@ class Brain:
         """The UUID of the cluster whose state is on this disk."""
         self.away = away
         """The last configuration of the cluster, while this node is stopped in it."""
+        self._away_cib = away_cib
+        """The CIB with which this node left the ring; None if it is unknown."""
         self.superseded = ""
         """Why the cluster no longer accepts this node; empty if no reason is known."""
         self.misfit = ""
@@ -261,6 +265,16 @@ class Brain:
     def last_config(self) -> RingConfig | None:
         """Return the newest known configuration of this node's cluster, even if it is stopped."""
         return self.member.cluster_state.config if self.member is not None else self.away
+
+    @property
+    def last_cib(self) -> Cib | None:
+        """Return the newest known CIB of this node's cluster, even if it is stopped."""
+        return self.member.ledger.replica.cib if self.member is not None else self._away_cib
+
+    @property
+    def has_access_lists(self) -> bool:
+        """Return whether access lists are enabled, so that the groups of a client matter."""
+        return self.last_cib is not None and is_enabled(self.last_cib)
 
     @property
     def cluster_name(self) -> str:
@@ -453,7 +467,7 @@ class Brain:
         member, self.member = self.member, None
         if member is None:
             return []
-        member.gone = True
+        member.gone, self._away_cib = True, member.ledger.replica.cib
         ended = member.fences.fencer.end_agents()
         return [*ended, *member.halting.dismiss_watchdog(), TellHeart(Unconfigure())]
 
@@ -462,7 +476,7 @@ class Brain:
         member, self.member = self.member, None
         if member is None:
             return []
-        member.gone = True
+        member.gone, self._away_cib = True, member.ledger.replica.cib
         ended: list[Effect] = [*member.services.ended(NoCluster("this node has left the ring"))]
         ended += member.forwards.end()
         ended += self.requests.member_gone()
@@ -525,6 +539,7 @@ class Brain:
 
         def stored(event: events.Stored, later: Now) -> list[Effect]:
             self.away, self.cluster, self.visitors.lobby.cluster = None, "", ""
+            self._away_cib = None
             return then(event.failure, later)
 
         return [Forget(self.owners.number(stored), self.cluster)]

@@ -6,7 +6,10 @@ import pytest
 from lxml import etree
 
 from pcsx.cib import Cib
-from pcsx.cib.access import Mode, can, check_rights, forbidden_places, readable
+from pcsx.cib.access import Mode, can, readable
+from pcsx.cib.change_rights import forbidden_places
+from pcsx.cib.replica import Change, Replica
+from pcsx.cib.subject import Subject
 from pcsx.errors import NotAuthorised
 
 from .test_replica import wish
@@ -48,44 +51,44 @@ def changed(cib: Cib, xpath: str, name: str = "type", value: str = "x") -> Cib:
 
 
 def places(old: Cib, new: Cib, user: str, *groups: str) -> list[str]:
-    return list(forbidden_places(old, new, user, groups))
+    return list(forbidden_places(old, new, Subject(user, groups)))
 
 
 @pytest.mark.parametrize("user", ("root", "hacluster"))
 def test_the_privileged_may_everything(user: str) -> None:
-    assert can(document(), user, "//primitive", Mode.WRITE)
+    assert can(document(), Subject(user), "//primitive", Mode.WRITE)
 
 
 def test_without_enable_acl_everyone_may_everything() -> None:
-    assert can(document("false"), "nobody", "//primitive", Mode.WRITE)
+    assert can(document("false"), Subject("nobody"), "//primitive", Mode.WRITE)
 
 
 def test_what_nobody_names_is_denied() -> None:
-    assert not can(document(), "nobody", "//primitive", Mode.READ)
+    assert not can(document(), Subject("nobody"), "//primitive", Mode.READ)
     with pytest.raises(NotAuthorised):
-        readable(document(), "nobody")
+        readable(document(), Subject("nobody"))
 
 
 def test_deny_beats_what_its_parent_allows() -> None:
-    assert can(document(), "ann", "//primitive[@id='a']", Mode.WRITE)
-    assert not can(document(), "ann", "//primitive[@id='secret']", Mode.READ)
+    assert can(document(), Subject("ann"), "//primitive[@id='a']", Mode.WRITE)
+    assert not can(document(), Subject("ann"), "//primitive[@id='secret']", Mode.READ)
 
 
 def test_roles_come_by_user_group_and_the_old_form() -> None:
     for user, groups in (("bob", ()), ("x", ("staff",)), ("old", ())):
-        assert can(document(), user, "//primitive[@id='a']", Mode.READ, groups)
-        assert not can(document(), user, "//primitive[@id='a']", Mode.WRITE, groups)
+        assert can(document(), Subject(user, groups), "//primitive[@id='a']", Mode.READ)
+        assert not can(document(), Subject(user, groups), "//primitive[@id='a']", Mode.WRITE)
 
 
 def test_an_attribute_selects_elements_that_have_it() -> None:
-    assert can(document(), "ann", "//node", Mode.WRITE)
+    assert can(document(), Subject("ann"), "//node", Mode.WRITE)
 
 
 def test_reading_gives_what_may_be_read_and_the_way_to_it() -> None:
-    seen = readable(document(), "bob")
+    seen = readable(document(), Subject("bob"))
     assert [e.get("id") for e in seen.tree.iter("primitive")] == ["a", "secret"]
     assert seen.tree.find(".//node") is None
-    assert readable(document(), "root") == document()
+    assert readable(document(), Subject("root")) == document()
 
 
 def test_changes_are_allowed_or_named_by_place() -> None:
@@ -122,5 +125,5 @@ def test_as_a_check_of_the_replica_it_raises() -> None:
     old = document()
     proposal = replace(wish(old, changed(old, ".//primitive")), user="bob")
     with pytest.raises(NotAuthorised):
-        check_rights(old, changed(old, ".//primitive"), proposal)
-    assert check_rights(old, changed(old, ".//primitive"), replace(proposal, user="root")) == []
+        Replica(old).judge(proposal)
+    assert isinstance(Replica(old).judge(replace(proposal, user="root")), Change)

@@ -7,6 +7,7 @@ from typing import Any
 import pytest
 from lxml import etree
 
+from pcsx.cib.subject import Subject
 from pcsx.daemon.cluster import messages
 from pcsx.daemon.cluster.ledger import FenceClosed, encode
 from pcsx.daemon.cluster.message_dispatch import MessageDispatch
@@ -151,7 +152,7 @@ def test_what_a_tool_does_needs_the_right_to_do_it():
         ("root", ("attrd_updater", "-n", "x", "-U", "1")),
         ("reader", ("attrd_updater", "-n", "x", "-Q")),
     ):
-        context = RequestContext(node, Tool(words[0], words[1:]), user, answer)
+        context = RequestContext(node, Tool(words[0], words[1:]), Subject(user), answer)
         node.requests.serve(context.request.to_json(), context, now)
     assert [isinstance(each, NotAuthorised) for each in said] == [True, True, True, False, False]
     assert said[-1]["stdout"] == 'name="x" host="n1" value="1"\n'

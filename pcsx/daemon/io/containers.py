@@ -36,6 +36,7 @@ PLACE: Final = "containers"
 """The name of the scripts' directory in the state directory, and of the pipes' in `/run/pcsx`."""
 TOOLS: Final = (
     "crm_attribute", "crm_master", "crm_node", "attrd_updater", "crm_resource", "crm_mon",
+    "cibadmin",
 )  # fmt: skip
 """Tools that agents inside a container may call."""
 PIPES: Final = ("ask", "calls")
@@ -46,6 +47,8 @@ AGAIN_S: Final = 0.005
 TRIES: Final = 2000
 
 _REPLY: Final = re.compile(r"r\d{1,10}")
+_ESCAPED: Final = re.compile("\x1e([nur])")
+_MEANS: Final = {"n": "\n", "u": "\x1f", "r": "\x1e"}
 
 
 def install(tools: Path) -> None:
@@ -154,7 +157,7 @@ class ContainerDoors:
         if len(door.unread) > LONGEST:
             door.unread = b""
         for line in lines:
-            self._asked(door, line.decode("utf-8", "replace").split("\x1f"))
+            self._asked(door, _words_of(line))
 
     def _asked(self, door: _Door, words: list[str]) -> None:
         match words:
@@ -162,14 +165,16 @@ class ContainerDoors:
                 door.is_ready = True
             case ["ended", name, code]:
                 self._calls.ended(name, code, door.directory)
-        if len(words) < 5 or not _REPLY.fullmatch(words[0]) or words[1] not in TOOLS:
+        if len(words) < 4 or not _REPLY.fullmatch(words[0]) or words[1] not in TOOLS:
             return
         reply, tool, resource, node, *rest = words
         env = (("OCF_RESOURCE_INSTANCE", resource), ("PCSX_NODE", node or door.node))
-        wish = Tool(tool, tuple(rest) if rest != [""] else (), env)
+        wish = Tool(tool, tuple(rest), env)
         client = -next(self._numbers)
         self._waiting[client] = (door, reply)
-        self._feed(Requested(client, 1, wish.to_json(), Caller(0, 0, 0, "root")))
+        self._feed(
+            Requested(client, 1, wish.to_json(), Caller(0, 0, 0, "root", container=door.node))
+        )
 
     def reply(self, client: int, reply: dict[str, Any]) -> None:
         """Send the answer to the tool that asked as *client*."""
@@ -197,6 +202,12 @@ class ContainerDoors:
             return
         again = asyncio.get_running_loop().call_later
         again(AGAIN_S, self._send, door, name, text, tries - 1, pipe)
+
+
+def _words_of(line: bytes) -> list[str]:
+    """Return the words in a line as `container_call.sh` writes it."""
+    words = line.decode("utf-8", "replace").split("\x1f")
+    return [_ESCAPED.sub(lambda found: _MEANS[found[1]], word) for word in words]
 
 
 def _make_pipes(path: Path, *, fresh: bool) -> tuple[int, list[int]]:

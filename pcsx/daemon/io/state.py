@@ -22,6 +22,8 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import Final
 
+from pcsx.cib import Cib
+from pcsx.daemon.cluster.stored_cib import stored_cib
 from pcsx.daemon.effects import KeepDecision, KeepIdentity, StoreFounding
 from pcsx.daemon.events import BootRecord
 from pcsx.daemon.io import disk
@@ -128,6 +130,10 @@ class StateDirectory:
         entries = Entries(snapshot.index, snapshot.term, snapshot.config)
         entries.append(recovered.entries)
         return entries.voters.newest
+
+    def last_cib(self, cluster: str) -> Cib | None:
+        """Return the newest stored CIB of *cluster*; None if it cannot be read."""
+        return stored_cib(disk.recover(self.path / cluster))
 
     def found(self, order: StoreFounding) -> None:
         """Store a new cluster's state, completely or not at all."""

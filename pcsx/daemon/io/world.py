@@ -22,7 +22,6 @@ from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
-from pcsx.cib.access import is_enabled
 from pcsx.cib.status import Situation
 from pcsx.daemon import effects as out
 from pcsx.daemon import events
@@ -182,8 +181,7 @@ class World:
 
     def _needs_groups(self) -> bool:
         """Return whether ACLs are on, so that the groups of a client matter."""
-        member = self._node.member if self._node is not None else None
-        return member is not None and is_enabled(member.ledger.replica.cib)
+        return self._node is not None and self._node.has_access_lists
 
     async def run(self, node: Brain | RemoteNode, cluster: str) -> int:
         """Run *node* until it ends. *cluster* is the UUID of the cluster on disk, or ""."""

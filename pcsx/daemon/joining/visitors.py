@@ -9,6 +9,7 @@ from __future__ import annotations
 from functools import partial
 from typing import TYPE_CHECKING, Any
 
+from pcsx.cib.subject import DAEMON, Subject
 from pcsx.daemon.effects import Effect, Forget
 from pcsx.daemon.events import StreamOpened
 from pcsx.daemon.joining import port
@@ -135,7 +136,7 @@ class Visitors:
         hosts = tuple(f"{host} {port}" for found in addresses if found for host, port in (found,))
         request = NodeAdmit(newcomer.token.hex(), name, hosts, newcomer.key.hex())
         context = RequestContext(
-            self._node, request, "pcsx", partial(self._welcome, newcomer, name)
+            self._node, request, Subject(DAEMON), partial(self._welcome, newcomer, name)
         )
         return self._node.requests.serve(request.to_json(), context, now)
 

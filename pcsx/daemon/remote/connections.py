@@ -13,6 +13,7 @@ from functools import partial
 from typing import Any, Final
 
 from pcsx.agents.types import Exit
+from pcsx.cib.access import is_enabled
 from pcsx.cib.agents import agents_of, traced_of
 from pcsx.cib.remote import CONNECTION, NodeKind
 from pcsx.cib.stop_time import stopping_of
@@ -43,7 +44,7 @@ from pcsx.daemon.remote.port import (
 from pcsx.daemon.remote.registry import RemoteEntry
 from pcsx.daemon.remote.relay import Relays
 from pcsx.daemon.remote.unconfirmed import Unconfirmed
-from pcsx.daemon.remote.words import PING_MS, Claim, RemoteRules, claim_of, unwrapped, wrapped
+from pcsx.daemon.remote.words import PING_MS, Claim, RemoteRules, claim_of, report_of, wrapped
 from pcsx.lean import dataclass
 from pcsx.ring.codec import Malformed
 from pcsx.ring.config import Address
@@ -353,7 +354,13 @@ class Connections:
             self._rules = (
                 cib,
                 RemoteRules(
-                    self._cluster_state.fencing, fatal, agents, traced, stops.limits, stops.before
+                    self._cluster_state.fencing,
+                    fatal,
+                    agents,
+                    traced,
+                    stops.limits,
+                    stops.before,
+                    access_lists=is_enabled(cib),
                 ),
             )
         inside = tuple((each.name, each.id) for each in self._cluster_state.ledger.remotes.inside)
@@ -426,7 +433,7 @@ class Connections:
                 line.unconfirmed.ping_answered()
                 return self._lease(line, int(said["pong"]), now)
             if "told" in said:
-                told = [unwrapped(text) for text in said["told"]]
+                told = [report_of(text, line.remote.id) for text in said["told"]]
                 for report in told:
                     line.unconfirmed.reported(report)
                 return [Report(self._told(line, told))]
@@ -437,7 +444,8 @@ class Connections:
                 asks = said["asks"]
                 groups = tuple(str(group) for group in asks["groups"])
                 ticket, user = int(asks["ticket"]), str(asks["user"])
-                return [RemoteAsks(line.remote.id, ticket, dict(asks["request"]), user, groups)]
+                request, container = dict(asks["request"]), str(asks.get("container", ""))
+                return [RemoteAsks(line.remote.id, ticket, request, user, groups, container)]
         except (KeyError, TypeError, ValueError, Malformed) as error:
             return self._call_again(line, f"its message is invalid: {error!r}", now)
         return []
@@ -455,7 +463,7 @@ class Connections:
 
     def _attended(self, line: _Line, said: dict[str, Any], now: Now) -> list[ConnectionEffect]:
         """Report the whole status of a remote node that accepts this connection from now on."""
-        status = unwrapped(said["status"])
+        status = report_of(said["status"], line.remote.id)
         if not isinstance(status, NodeStatus):
             raise TypeError("its status is none")
         if status.boot != line.boot:
@@ -474,12 +482,7 @@ class Connections:
         return effects
 
     def _told(self, line: _Line, told: list[ViewMessage]) -> RemoteTold:
-        id = line.remote.id
-        named = (
-            replace(message, node=id) if isinstance(message, AttributesChanged) else message
-            for message in told
-        )
-        return RemoteTold(id, tuple(encode(message) for message in named))
+        return RemoteTold(line.remote.id, tuple(encode(message) for message in told))
 
     # --- what goes to remote nodes ----------------------------------------------------------------
 

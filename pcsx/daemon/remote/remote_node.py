@@ -15,6 +15,7 @@ from itertools import count
 from typing import Any, Final
 
 from pcsx.agents import AgentDescription, Host
+from pcsx.cib.subject import Subject
 from pcsx.daemon import events
 from pcsx.daemon.cluster.messages import AttributesChanged, Clean, NodeStatus
 from pcsx.daemon.effects import (
@@ -48,7 +49,7 @@ from pcsx.daemon.owners import Owners
 from pcsx.daemon.remote.remote_containers import ContainerHost, RemoteContainers
 from pcsx.daemon.remote.seat import RemoteSeat
 from pcsx.daemon.remote.words import Claim, RemoteRules, claim_of, orders_of, unwrapped, wrapped
-from pcsx.errors import Failed, NoCluster, PcsxError
+from pcsx.errors import Failed, NoCluster, NotAuthorised, PcsxError
 from pcsx.json_input import json_object
 from pcsx.lean import dataclass
 from pcsx.ring.codec import Malformed
@@ -162,6 +163,11 @@ class RemoteNode:
         )
         due_ms = earlier(due_ms, self.inside.containers.deadline_ms)
         return earlier(earlier(due_ms, self._alone_ms), self._quit_ms)
+
+    @property
+    def has_access_lists(self) -> bool:
+        """Return whether access lists may be enabled, so that the groups of a client matter."""
+        return self.rules.access_lists
 
     @property
     def _alone_ms(self) -> int | None:
@@ -487,6 +493,7 @@ class RemoteNode:
         ticket = next(self._tickets)
         user, groups = caller.user, list(caller.groups)
         asks = {"ticket": ticket, "request": request, "user": user, "groups": groups}
+        asks["container"] = caller.container
         until_ms = now.ms + (ANSWER_MS if is_tool else LONG_MS)
         self._asked[ticket] = _Question(event.client, event.id, {"asks": asks}, until_ms)
         return self._tell({"asks": asks})
@@ -500,6 +507,9 @@ class RemoteNode:
         return [Reply(event.client, event.id, {"error": error.to_json()}, True)]
 
     def _destroy(self, event: events.Requested, now: Now) -> list[Effect]:
+        subject = Subject.of_account(event.caller.user)
+        if self.has_access_lists and not subject.is_privileged:  # the lists are not known here
+            return self._refuse(event, NotAuthorised(subject.name, "do this (destroy)"))
         if self._line:
             hint = f"On a cluster node: pcsx cluster node delete-remote {self.seat.name}"
             return self._refuse(event, Failed("the cluster uses this remote node", hint))

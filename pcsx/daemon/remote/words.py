@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import base64
 from collections.abc import Iterable
+from dataclasses import replace
 from typing import Any, Final
 
 from pcsx.daemon.cluster import messages
@@ -46,6 +47,21 @@ def orders_of(text: Any) -> tuple[ActionOrder, ...]:
     return message.orders
 
 
+def report_of(text: Any, node: int) -> ViewMessage:
+    """Return a report of the remote node *node* about itself; raise `Malformed` or TypeError.
+
+    Members treat a report like a member's message, so no other kind of message is accepted.
+    """
+    match message := unwrapped(text):
+        case messages.NodeStatus():
+            return replace(message, lost=(), fencing=(), fenced=(), devices=())
+        case messages.AttributesChanged():
+            return replace(message, node=node)
+        case messages.Ran() | messages.Declined() | messages.Forgot() | messages.Acknowledged():
+            return message
+    raise TypeError(f"a remote node does not send {type(message).__name__}")
+
+
 def claim_of(value: Any) -> Claim:
     """Return the claim in *value*; raise ValueError or TypeError if it is invalid."""
     term, transition, action = value
@@ -72,6 +88,8 @@ class RemoteRules:
     """Pairs of primitives, of which the first must be stopped first."""
     inside: tuple[tuple[str, int], ...] = ()
     """Name and id of each node in a container of a bundle."""
+    access_lists: bool = True
+    """Whether access lists are enabled. A remote node assumes so until a member reports it."""
 
     def to_json(self) -> dict[str, Any]:
         """Return the rules as plain JSON."""
@@ -83,6 +101,7 @@ class RemoteRules:
             "limits": [list(pair) for pair in self.limits],
             "before": [list(pair) for pair in self.before],
             "inside": [list(pair) for pair in self.inside],
+            "access_lists": self.access_lists,
         }
 
     @classmethod
@@ -95,7 +114,8 @@ class RemoteRules:
         limits = tuple((str(name), int(limit_ms)) for name, limit_ms in plain["limits"])
         inside = tuple((str(name), int(id)) for name, id in plain.get("inside", ()))
         is_fatal = plain["fatal"] is not False
-        return cls(plain["fencing"] is not False, is_fatal, agents, traced, limits, before, inside)
+        fencing, lists = plain["fencing"] is not False, plain.get("access_lists") is not False
+        return cls(fencing, is_fatal, agents, traced, limits, before, inside, lists)
 
 
 def _three(words: Iterable[Any]) -> tuple[str, str, str]:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from pcsx.cib import Version
+from pcsx.cib.change_rights import require_patch
 from pcsx.cib.replica import Change, ChangeCommitted, Proposal
 from pcsx.daemon.cluster.answers import cluster_of, nodes_of, rest_of
 from pcsx.daemon.cluster.change_size import check_members, check_size
@@ -65,6 +66,8 @@ def _known(context: RequestContext) -> dict[str, object]:
         devices=member.fences.fencer.known.devices,
         version=context.node.own.me.version,
     )
+    if context.subject.node is not None:
+        cluster["me"] = context.subject.node.name
     cluster["rest"] = rest_of(cluster_state, member.controller, rested=member.controller.at_rest)
     return {"cluster": cluster, "nodes": nodes_of(cluster_state)}
 
@@ -94,8 +97,11 @@ def cib(context: RequestContext, request: GetCib, now: Now) -> list[Effect]:
 
 def commit(context: RequestContext, request: Commit, now: Now) -> list[Effect]:
     """Check the change and propose it to the log. Answer when this node has applied it."""
+    subject = context.subject
     if not context.passed:  # else the node that was asked did this
         check_size(request.patch.encode())
+        if subject.node is not None:  # a leader of release 0.2.0 knows only the user
+            require_patch(context.member.ledger.replica.cib, request.patch.encode(), subject)
 
     def here(member: Member) -> list[Effect]:
         replica = member.ledger.replica
@@ -103,16 +109,18 @@ def commit(context: RequestContext, request: Commit, now: Now) -> list[Effect]:
             base=Version(*request.base),
             base_digest=request.base_digest,
             patch=request.patch.encode(),
-            user=context.user,
+            user=subject.user,
             command=request.command,
             wall=now.wall.isoformat(timespec="seconds"),
             client_id=request.client,
             seq=request.seq,
             force=request.force,
-            groups=context.groups,
-            origin=context.origin or member.cluster_state.name,
+            groups=subject.groups,
+            origin=subject.node.name
+            if subject.node
+            else context.origin or member.cluster_state.name,
         )
-        judged = replica.judge(proposal)
+        judged = replica.judge(proposal, subject.node)
         if isinstance(judged, ChangeCommitted):
             told = _told(judged.version, judged.digest, changed=judged.changed)
             return context.ok(told) if judged.changed else unchanged(context, told, now)

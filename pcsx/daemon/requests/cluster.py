@@ -18,7 +18,7 @@ from pcsx.daemon.events import ChildExited
 from pcsx.daemon.joining import managers
 from pcsx.daemon.joining.port import describe
 from pcsx.daemon.joining.start_stop import NodeAnswers, as_answer
-from pcsx.daemon.requests.context import RequestContext, who
+from pcsx.daemon.requests.context import RequestContext
 from pcsx.daemon.requests.reading import node_named
 from pcsx.errors import Failed, Finding, NoCluster, NotAuthorised, PcsxError, Refused
 from pcsx.protocol import (
@@ -70,6 +70,9 @@ def info(context: RequestContext, request: LobbyInfo, now: Now) -> list[Effect]:
     config = context.node.last_config
     names = [str(node.name) for node in config.nodes] if config is not None else []
     told = {**describe(context.node.own.me, context.node.cluster_name), "nodes": names}
+    if (asking := context.subject.node) is not None:  # the rest describes the member's machine
+        mine = {"name": asking.name, "address": "", "port": 0, "fingerprint": "", "version": ""}
+        return context.ok(told | mine | ({"managers": []} if request.managers else {}))
     if not request.managers:
         return context.ok(told)
     name = context.node.own.me.name
@@ -97,7 +100,7 @@ def stop(context: RequestContext, request: NodeStop, now: Now) -> list[Effect]:
     if node.id not in member.cluster_state.members:
         return context.ok({"stopping": name, "already": True})
     wish = json.dumps(NodeStop().to_json()).encode()
-    caller = who(context.user, context.groups)
+    caller = context.subject.to_text()
     asked = member.forwards.send(node.id, wish, caller, lambda _told, _last: [], now)
     return [*asked, *context.ok({"stopping": name})]
 
@@ -189,7 +192,7 @@ def destroy(context: RequestContext, request: Destroy, now: Now) -> list[Effect]
         if node is None or node.id not in member.cluster_state.members:
             raise Failed(f"{request.node} is not in the ring", f"Run this on {request.node}.")
         wish = json.dumps(Destroy(request.cluster).to_json()).encode()
-        caller = who(context.user, context.groups)
+        caller = context.subject.to_text()
         done = {"destroying": request.node}
 
         def left(told: Any, _last: bool) -> list[Effect]:
@@ -292,7 +295,7 @@ def transitions(context: RequestContext, request: Transitions, now: Now) -> list
     member = context.member
     dc = 0 if context.passed or member.cluster_state.dc == member.me else member.cluster_state.dc
     asked = json.dumps(request.to_json()).encode()
-    caller = who(context.user, context.groups)
+    caller = context.subject.to_text()
     if not request.number:
         rows = _decisions_of(member)
         while context.passed and len(json.dumps(rows)) > _TOLD_ON_MAX:

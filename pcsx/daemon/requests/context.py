@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from pcsx.cib import Cib
 from pcsx.cib.access import readable
+from pcsx.cib.subject import Subject
 from pcsx.daemon.cluster.context import Answerer, NotLeading
 from pcsx.daemon.cluster.leader_requests import LeaderRequest
 from pcsx.daemon.cluster.member import Member
@@ -30,18 +31,21 @@ class RequestContext:
 
     node: Brain
     request: Request
-    user: str
+    subject: Subject
     answer: Answerer
     passed: bool = False
     """Whether another member forwarded the request. Then it must not be forwarded again."""
-    groups: tuple[str, ...] = ()
-    """The user's groups."""
     client: int = 0
     """The number of the client's connection, if it is a client of this node."""
     pid: int = 0
     """The client's process id, as the kernel reports it."""
     origin: str = ""
     """The node on which the request was made; empty: this one."""
+
+    @property
+    def user(self) -> str:
+        """Return the name under which the request is recorded: its user's, or its remote node's."""
+        return self.subject.name
 
     @property
     def member(self) -> Member:
@@ -69,7 +73,7 @@ class RequestContext:
     def followed_by(self, request: Request, answer: Answerer) -> RequestContext:
         """Return the context of a further *request* that this one needs, for the same user."""
         return RequestContext(
-            self.node, request, self.user, answer, self.passed, self.groups, origin=self.origin
+            self.node, request, self.subject, answer, self.passed, origin=self.origin
         )
 
     def ok(self, answer: dict[str, Any]) -> list[Effect]:
@@ -100,7 +104,7 @@ class RequestContext:
             raise NotLeading(f"{member.cluster_state.name} does not lead the cluster")
         if self.passed or (leads and not repeatable):
             return here(member)
-        caller = who(self.user, self.groups)
+        caller = self.subject.to_text()
         asked = LeaderRequest(self.request, caller, self.answer, dc, straight, repeatable, lookup)
         if not leads:
             return list(member.forwards.to_leader.ask(asked, now))
@@ -109,7 +113,7 @@ class RequestContext:
 
     def readable(self, document: Cib) -> Cib:
         """Return the part of *document* that the user may read; raise `NotAuthorised` if none."""
-        return readable(document, self.user, self.groups)
+        return readable(document, self.subject)
 
     def on_node(self, name: str, here: Callable[[Member], list[Effect]], now: Now) -> list[Effect]:
         """Call *here* if *name* is this node or empty; else forward the request to that node.
@@ -122,17 +126,6 @@ class RequestContext:
         node = node_named(member.cluster_state.config, name)
         if node.id not in member.cluster_state.members:
             raise Failed(f"{name} is not online, so it cannot answer")
-        caller = who(self.user, self.groups)
+        caller = self.subject.to_text()
         asked = json.dumps(self.request.to_json()).encode()
         return list(member.forwards.send(node.id, asked, caller, self.answer, now))
-
-
-def who(user: str, groups: tuple[str, ...]) -> str:
-    """Return a user and their groups as one text, for another node."""
-    return f"{user}:{','.join(groups)}"
-
-
-def of(caller: str) -> tuple[str, tuple[str, ...]]:
-    """Return the user and the groups in a text of `who`."""
-    user, _, groups = caller.partition(":")
-    return user, tuple(filter(None, groups.split(",")))

@@ -5,15 +5,23 @@ from __future__ import annotations
 import json
 from typing import TYPE_CHECKING, Any, Final
 
+from pcsx.cib.subject import DAEMON, AskingNode, Subject
 from pcsx.daemon import events
 from pcsx.daemon.cluster.context import AGAIN, NotLeading
 from pcsx.daemon.effects import Effect, RemoteAsks, Reply, ServeForward
-from pcsx.daemon.requests.context import RequestContext, of
+from pcsx.daemon.requests.context import RequestContext
 from pcsx.daemon.requests.refusals import note
+from pcsx.daemon.requests.remote_rights import (
+    container_node,
+    is_own_business,
+    remote_node,
+    require_served,
+)
 from pcsx.daemon.requests.rights import require_right
 from pcsx.daemon.requests.table import TABLE
+from pcsx.daemon.requests.tool_rights import ReadableParts
 from pcsx.daemon.services.service import Answerer
-from pcsx.errors import NoCluster, PcsxError
+from pcsx.errors import NoCluster, NotAuthorised, PcsxError
 from pcsx.group_wire import NO_ANSWER, Arrived, Placed
 from pcsx.protocol import (
     Accept,
@@ -28,6 +36,7 @@ from pcsx.protocol import (
     Request,
     parse,
 )
+from pcsx.ring.port import Note
 from pcsx.values import Now
 
 if TYPE_CHECKING:
@@ -60,8 +69,8 @@ def answerer_of(sent: events.Requested) -> Answerer:
 
 def require_right_to_send(member: Member, caller: events.Caller) -> None:
     """Raise `NotAuthorised` if *caller* may not send messages to groups."""
-    document = member.cluster_state.document
-    require_right(document, _SEND_RIGHT, GroupSend.do, caller.user, caller.groups)
+    cib, subject = member.ledger.replica.cib, Subject.of_account(caller.user, caller.groups)
+    require_right(cib, member.cluster_state.document, _SEND_RIGHT, GroupSend.do, subject)
 
 
 class RequestDispatch:
@@ -71,6 +80,7 @@ class RequestDispatch:
         self._node = node
         self._open: dict[tuple[int, int], RequestContext] = {}
         """Requests of local clients without a last answer, by client and number."""
+        self.readable_parts = ReadableParts()
 
     def requested(self, event: events.Requested, now: Now) -> list[Effect]:
         """Serve a request of a local client."""
@@ -87,7 +97,7 @@ class RequestDispatch:
             if isinstance(reply, dict):
                 error = reply.get("error")
             refused = error is not None and last and context.request is not _UNREAD
-            notes = note(context.request, caller.user, error) if refused and error else []
+            notes = note(context.request, context.user, error) if refused and error else []
             if (client, id) not in self._open:
                 return list(notes)
             if last:
@@ -98,11 +108,18 @@ class RequestDispatch:
                 return [Reply(client, id, {"ok": reply}, True)]
             return [*notes, Reply(client, id, reply, last)]
 
-        context = RequestContext(
-            self._node, _UNREAD, caller.user, answer, False, caller.groups, client, caller.pid
-        )
+        subject = self._subject_of(caller)
+        context = RequestContext(self._node, _UNREAD, subject, answer, False, client, caller.pid)
         self._open[client, id] = context
         return self.serve(event.request, context, now)
+
+    def _subject_of(self, caller: events.Caller) -> Subject:
+        node, member = None, self._node.member
+        if caller.container:
+            node = AskingNode(caller.container, is_container=True)
+            if member is not None:
+                node = container_node(member.cluster_state, caller.container)
+        return Subject.of_account(caller.user, caller.groups, node)
 
     def _send(
         self, event: events.Requested, request: GroupSend, member: Member, now: Now
@@ -148,16 +165,8 @@ class RequestDispatch:
                 text[AGAIN] = True
             return member.forwards.answer(node, forward, text, self._node.now, last=last)
 
-        user, groups = of(forward.caller)
-        context = RequestContext(
-            self._node,
-            _UNREAD,
-            user,
-            answer,
-            True,
-            groups,
-            origin=member.cluster_state.name_of(node),
-        )
+        subject, origin = Subject.from_text(forward.caller), member.cluster_state.name_of(node)
+        context = RequestContext(self._node, _UNREAD, subject, answer, True, origin=origin)
         return self.serve(json.loads(forward.request), context, now)
 
     def remote_asks(self, asked: RemoteAsks, now: Now) -> list[Effect]:
@@ -166,22 +175,31 @@ class RequestDispatch:
         if member is None:
             return []
 
+        origin = member.cluster_state.name_of(asked.node)
+        context: RequestContext | None = None
+
         def answer(reply: dict[str, Any] | PcsxError, last: bool) -> list[Effect]:
+            notes: list[Note] = []
             if isinstance(reply, PcsxError):
                 reply = {"error": reply.to_json()}
-            elif last and "error" not in reply:
+                if context is not None and context.request is not _UNREAD:
+                    notes = note(context.request, context.user, reply["error"])
+            elif last:
                 reply = {"ok": reply}
-            return member.remotes.answer(asked.node, asked.ticket, reply, self._node.now, last=last)
+            now = self._node.now
+            return [*notes, *member.remotes.answer(asked.node, asked.ticket, reply, now, last=last)]
 
-        context = RequestContext(
-            self._node, _UNREAD, asked.user, answer, groups=asked.groups,
-            origin=member.cluster_state.name_of(asked.node),
-        )  # fmt: skip
+        try:
+            node = remote_node(member.cluster_state, asked.node, asked.container)
+        except NotAuthorised as error:
+            return answer(error, True)
+        subject = Subject.of_account(asked.user, asked.groups, node)
+        context = RequestContext(self._node, _UNREAD, subject, answer, origin=origin)
         return self.serve(asked.request, context, now)
 
     def ask(self, request: Request, now: Now) -> list[Effect]:
         """Serve a *request* of the node itself, which needs no answer."""
-        context = RequestContext(self._node, request, "pcsx", lambda _reply, _last: [])
+        context = RequestContext(self._node, request, Subject(DAEMON), lambda _reply, _last: [])
         return self.serve(request.to_json(), context, now)
 
     def serve(
@@ -193,17 +211,25 @@ class RequestDispatch:
             request = parse(message) if isinstance(message, dict) else message
             if (member := self._node.member) is not None:
                 effects += member.follow(now)
-                self.check(member, request, context)
             context.request = request
+            self.check(request, context.subject)
             handle, _ = TABLE[type(request)]
             effects += handle(context, request, now)
         except PcsxError as error:
             effects += context.answer(error, True)
         return effects
 
-    def check(self, member: Member, request: Request, context: RequestContext) -> None:
-        """Raise `NotAuthorised` if the user of *context* lacks the right for *request*."""
-        _, right = TABLE[type(request)]
-        require_right(
-            member.cluster_state.document, right, request.do, context.user, context.groups
-        )
+    def check(self, request: Request, subject: Subject) -> None:
+        """Raise `NotAuthorised` if *subject* lacks the right for *request*.
+
+        A stopped node goes by its last configuration. The lobby has no access lists.
+        """
+        require_served(request, subject)
+        node, (_, right) = self._node, TABLE[type(request)]
+        member, cib = node.member, node.last_cib
+        if member is None and not node.cluster:
+            return
+        if cib is not None and is_own_business(request, subject, cib):
+            return
+        document = member.cluster_state.document if member is not None else None
+        require_right(cib, document, right, request.do, subject)

@@ -11,7 +11,8 @@ from collections.abc import Callable
 from typing import Final
 
 from pcsx.cib import Cib
-from pcsx.cib.access import PRIVILEGED, Mode, can, is_enabled
+from pcsx.cib.access import Mode, Rights, can, is_limited
+from pcsx.cib.subject import Subject
 from pcsx.errors import NotAuthorised
 from pcsx.lean import dataclass
 
@@ -30,18 +31,33 @@ class Right:
 
 OPEN: Final = Right("", Mode.READ, "")
 """For all users, or checked by the handler itself."""
+SOME: Final = Right("", Mode.READ, "read the state of the cluster")
+"""For all users who may read any part of the CIB."""
 READ: Final = Right("//*", Mode.READ, "read the whole configuration")
 STATUS: Final = Right("/cib/status", Mode.WRITE, "change the status section")
 WRITE: Final = Right("//*", Mode.WRITE, "do this")
 
 
 def require_right(
-    document: Callable[[], Cib], right: Right, do: str, user: str, groups: tuple[str, ...]
+    cib: Cib | None, document: Callable[[], Cib] | None, right: Right, do: str, subject: Subject
 ) -> None:
-    """Raise `NotAuthorised` if *user* lacks *right* for the request *do*."""
-    if user in PRIVILEGED or right is OPEN:
+    """Raise `NotAuthorised` if *subject* lacks *right* for the request *do*.
+
+    *cib* is the configuration. If that is unknown, only root and hacluster have rights. *document*
+    returns it with the status section, which a stopped node does not have.
+    """
+    if right is OPEN:
         return
-    cib = document()
-    if is_enabled(cib) and not can(cib, user, right.xpath, right.mode, groups):
-        what = f"{right.what} ({do})" if right is WRITE else right.what
-        raise NotAuthorised(user, what)
+    if cib is None:
+        is_allowed = subject.is_privileged
+    elif not is_limited(cib, subject):
+        return
+    else:
+        whole = document() if document is not None else cib
+        is_allowed = (
+            Rights(whole, subject).may_read_any
+            if right is SOME
+            else can(whole, subject, right.xpath, right.mode)
+        )
+    if not is_allowed:
+        raise NotAuthorised(subject.name, f"{right.what} ({do})" if right is WRITE else right.what)

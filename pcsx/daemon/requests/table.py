@@ -24,7 +24,7 @@ from pcsx.daemon.requests import (
     witness,
 )
 from pcsx.daemon.requests.context import Handler
-from pcsx.daemon.requests.rights import OPEN, READ, STATUS, WRITE, Right
+from pcsx.daemon.requests.rights import OPEN, READ, SOME, STATUS, WRITE, Right
 from pcsx.daemon.services.services import REQUESTS
 
 TABLE: Final[dict[type[ask.Request], tuple[Handler, Right]]] = {
@@ -35,7 +35,7 @@ TABLE: Final[dict[type[ask.Request], tuple[Handler, Right]]] = {
     ask.Commit: (cib.commit, OPEN),
     ask.Confirm: (cib.confirm, WRITE),
     ask.Changes: (cib.changes, READ),
-    ask.WaitIdle: (cib.wait, OPEN),
+    ask.WaitIdle: (cib.wait, SOME),
     ask.Cleanup: (cluster.cleanup, STATUS),
     ask.FailResource: (cluster.fail_resource, STATUS),
     ask.Fence: (fencing.fence, WRITE),
@@ -60,7 +60,7 @@ TABLE: Final[dict[type[ask.Request], tuple[Handler, Right]]] = {
     ask.QuorumUnblock: (quorum.unblock, WRITE),
     ask.WitnessAdd: (witness.add, WRITE),
     ask.WitnessSet: (witness.decide, WRITE),
-    ask.Tool: (tools.tool, READ),
+    ask.Tool: (tools.tool, OPEN),
     ask.Transitions: (cluster.transitions, READ),
     ask.ClusterToken: (membership.token, WRITE),
     ask.TokenRecord: (membership.record, WRITE),
@@ -77,7 +77,7 @@ TABLE: Final[dict[type[ask.Request], tuple[Handler, Right]]] = {
     ask.KeyStatus: (membership.key_status, WRITE),
     ask.ClusterDiscover: (membership.discover, WRITE),
     ask.RingStats: (services.stats, OPEN),
-    ask.StoreGet: (services.store_get, OPEN),
+    ask.StoreGet: (services.store_get, SOME),
     **{request: (services.ask, right) for request, right in REQUESTS.items()},
     ask.Diary: (cluster.diary, READ),
     ask.RunAgent: (agents.run, WRITE),

@@ -23,10 +23,11 @@ from pcsx.daemon.remote.registry import RemoteEntry
 from pcsx.daemon.requests.cib import commit
 from pcsx.daemon.requests.context import RequestContext
 from pcsx.daemon.requests.newest import when_newest
+from pcsx.daemon.requests.tool_rights import require_attributes, visible
 from pcsx.daemon.tools.port import ERROR, NodeFacts, Running, ToolFacts, ToolResult
 from pcsx.daemon.tools.table import answer
 from pcsx.errors import PcsxError
-from pcsx.protocol import Cleanup, Commit, Request, Tool
+from pcsx.protocol import Commit, Request, Tool
 from pcsx.redact import redacted_words
 from pcsx.ring.config import RingNode
 from pcsx.values import Now, parse_bool
@@ -40,18 +41,19 @@ def tool(
     A write that changes nothing is tried again on the newest configuration, so it needs quorum. An
     agent's is not: agents repeat their writes, and a stop must not fail for the lack of quorum.
     """
-    member = context.member
-    facts = replace(facts_of(member), wall=now.wall)
+    member, subject = context.member, context.subject
+    whole = replace(facts_of(member), wall=now.wall)
     if context.origin:  # a remote node, whose tools speak of that node
-        facts = replace(facts, me=context.origin)
+        whole = replace(whole, me=context.origin)
+    facts = visible(whole, request.tool, subject, context.node.requests.readable_parts)
     said = answer(request.tool, request.words, dict(request.env), facts)
     if said.cib is not None and said.cib == facts.cib:
         if not (is_newest or is_agent(dict(request.env))):
             return when_newest(context, partial(tool, context, request, is_newest=True), now)
         said = replace(said, cib=None)
-    # The call itself needs the right to read. Each change needs its own right.
-    for wish in ([Cleanup()] if said.transient else []) + ([said.then] if said.then else []):
-        context.node.requests.check(member, wish, context)
+    require_attributes(whole, said.transient, subject)
+    if said.then is not None:
+        context.node.requests.check(said.then, subject)
     for event in said.transient:
         # All changes are checked before the first one is sent, because none can be undone.
         check_attribute(member.cluster_state, event)
@@ -62,7 +64,7 @@ def tool(
         return [*effects, *_after(context, request, said, said.then, now)]
     if said.cib is None:
         return [*effects, *context.ok(_told(said))]
-    return [*effects, *_commit(context, request, said, now)]
+    return [*effects, *_commit(context, request, facts.cib, said, now)]
 
 
 def facts_of(member: Member) -> ToolFacts:
@@ -178,10 +180,11 @@ def _after(
     return context.node.requests.serve(wish, context.followed_by(wish, answer), now)
 
 
-def _commit(context: RequestContext, request: Tool, said: ToolResult, now: Now) -> list[Effect]:
-    """Commit the changed configuration like a client's change, and answer as the tool does."""
+def _commit(
+    context: RequestContext, request: Tool, base: Cib, said: ToolResult, now: Now
+) -> list[Effect]:
+    """Commit the change of *base* like a client's change, and answer as the tool does."""
     member = context.member
-    base = member.cluster_state.ledger.replica.cib
     assert said.cib is not None
 
     def answer(told: dict[str, Any] | PcsxError, last: bool) -> list[Effect]:

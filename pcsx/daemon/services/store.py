@@ -6,7 +6,7 @@ from collections.abc import Collection
 from typing import Any
 
 from pcsx.daemon.effects import Effect
-from pcsx.daemon.requests.rights import OPEN, WRITE
+from pcsx.daemon.requests.rights import SOME, WRITE
 from pcsx.daemon.services.service import Answerer, Service, ServicePlace, first_lines
 from pcsx.errors import Failed, PcsxError
 from pcsx.protocol import ProcessShow, Request, StoreSet, StoreWatch
@@ -41,7 +41,7 @@ class StoreService(Service):
     """Serves the store."""
 
     MESSAGES = {5: Written}
-    REQUESTS = {StoreSet: WRITE, StoreWatch: OPEN, ProcessShow: WRITE}
+    REQUESTS = {StoreSet: WRITE, StoreWatch: SOME, ProcessShow: WRITE}
 
     def __init__(self, place: ServicePlace, boot: str) -> None:
         """Begin empty. *boot* identifies the boot of this node."""

@@ -5,13 +5,15 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Final
 
-from pcsx.cib.access import forbidden_places, readable
+from pcsx.cib.access import readable
 from pcsx.cib.attributes import found_by
 from pcsx.cib.change_check import check_change
+from pcsx.cib.change_rights import forbidden_places
 from pcsx.cib.document import Cib
 from pcsx.cib.element_edits import EDITS, Misfit, Unfit, matches, path_of, without_children
 from pcsx.cib.new_cluster import FEATURE_SET, SCHEMA
 from pcsx.cib.pacemaker_digest import digest_of
+from pcsx.cib.subject import Subject
 from pcsx.daemon.tools.port import (
     EXISTS,
     NO_SUCH,
@@ -98,7 +100,7 @@ def _edited(name: str, options: Options, cib: Cib) -> ToolResult:
     if errors:
         lines = "".join(f"cibadmin: {each.text}\n" for each in errors)
         return ToolResult(INVALID, stderr=lines)
-    if (user := options.get("user")) and any(forbidden_places(cib, new, user)):
+    if (user := options.get("user")) and any(forbidden_places(cib, new, Subject.of_account(user))):
         return _denied()
     return ToolResult(cib=new)
 
@@ -111,7 +113,7 @@ def _queried(options: Options, facts: ToolFacts) -> ToolResult:
     document = facts.document()
     if user := options.get("user"):
         try:
-            document = readable(document, user)
+            document = readable(document, Subject.of_account(user))
         except NotAuthorised:
             return _denied()
     path = options.get("xpath") or (f"//{options['scope']}" if "scope" in options else "/cib")

@@ -220,11 +220,12 @@ def can(run: Run, words: list[str]) -> None:
         pcsx acl can ann //constraints write
     """
     from pcsx.cib.access import judged
+    from pcsx.cib.subject import Subject
 
     user, path = words[0], words[1]
     wanted = words[2:] or ["read", "write"]
     groups = _groups_of(user)
-    found = judged(run.cib(), user, path, groups)
+    found = judged(run.cib(), Subject.of_account(user, groups), path)
     if not found:
         raise wrong_words(
             f"'{path}' selects nothing in this configuration, or is not a valid XPath"

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import os
+import shutil
 import threading
 from collections.abc import Callable
 from pathlib import Path
@@ -53,7 +54,46 @@ def test_a_tool_gets_status_output_and_errors(tmp_path: Path):
     (request,) = served(tmp_path, listen, line)
     assert request.request["words"] == ("-n", "a b", "-G")
     assert dict(request.request["env"]) == {"OCF_RESOURCE_INSTANCE": "sql", "PCSX_NODE": "box-0"}
+    assert request.caller.container == "box-0"
     assert os.read(pipes[0], 100) == b"3 2\none\ntwo\nwhy\n"
+
+
+def called(place: Path, shell: str, *words: str) -> tuple[int | None, list[Requested]]:
+    """Return the exit status of the real `crm_attribute` of a container, and its requests."""
+    heard: list[Requested] = []
+
+    async def run() -> int | None:
+        def answer(request: Requested) -> None:
+            heard.append(request)
+            doors.reply(request.client, SAID)
+
+        doors = ContainerDoors(place / "tools", place, answer, unasked)
+        await doors.open("io", "box-0", fresh=False)
+        tool = place / "tools/crm_attribute"
+        tool.write_text(tool.read_text().replace("/run/pcsx", str(place)))
+        child = await asyncio.create_subprocess_exec(*shell.split(), tool, *words)
+        await asyncio.wait_for(child.wait(), 60)
+        doors.close("io")
+        return child.returncode
+
+    return asyncio.run(run()), heard
+
+
+SHELLS = [each for each in ("sh", "bash", "busybox sh") if shutil.which(each.split()[0])]
+
+
+@pytest.mark.parametrize("shell", SHELLS)
+@pytest.mark.parametrize(
+    "words",
+    [(), ("",), ("-v", "one\ntwo\n", "-l", "reboot"), ("a\x1fb\x1en", "\n\x1e", "*[é]\\\n$x ", "")],
+)
+def test_arguments_arrive_as_they_were_given(tmp_path: Path, shell: str, words: tuple[str, ...]):
+    status, (request,) = called(tmp_path, shell, *words)
+    assert (status, request.request["words"]) == (3, words)
+
+
+def test_a_call_that_is_too_long_is_refused_as_a_whole(tmp_path: Path):
+    assert called(tmp_path, "sh", "-v", "x" * 70_000) == (64, [])
 
 
 def test_a_link_in_place_of_a_pipe_is_not_followed(tmp_path: Path):

@@ -5,11 +5,24 @@ from __future__ import annotations
 import pytest
 
 from pcsx.cib import Cib
-from pcsx.daemon.requests.context import of, who
+from pcsx.cib.subject import AskingNode, Subject
 from pcsx.daemon.requests.rights import OPEN, require_right
 from pcsx.daemon.requests.table import TABLE
 from pcsx.errors import NotAuthorised
-from pcsx.protocol import REQUESTS, Changes, Cleanup, Commit, Fence, GetCib, GroupSend, Request
+from pcsx.protocol import (
+    REQUESTS,
+    Changes,
+    Cleanup,
+    Commit,
+    Fence,
+    GetCib,
+    GroupSend,
+    Request,
+    StoreGet,
+    StoreWatch,
+    Tool,
+    WaitIdle,
+)
 
 LISTS = """<cib><configuration><crm_config><cluster_property_set id="o">
 <nvpair id="e" name="enable-acl" value="{on}"/></cluster_property_set></crm_config><acls>
@@ -27,7 +40,7 @@ FENCE = Fence("n1")
 def may(user: str, request: Request, *groups: str, on: str = "true") -> bool:
     cib = Cib.from_bytes(LISTS.format(on=on).encode())
     try:
-        require_right(lambda: cib, TABLE[type(request)][1], request.do, user, groups)
+        require_right(cib, None, TABLE[type(request)][1], request.do, Subject(user, groups))
     except NotAuthorised:
         return False
     return True
@@ -66,9 +79,29 @@ def test_each_request_has_a_row_in_the_table() -> None:
 
 def test_an_open_request_changes_nothing_or_is_checked_place_by_place() -> None:
     changing = {kind for kind, (_, right) in TABLE.items() if right is OPEN and not kind.only_reads}
-    assert changing == {Commit}
+    assert changing == {Commit, Tool}
 
 
 def test_a_user_and_their_groups_travel_as_one_word() -> None:
-    assert of(who("ann", ("users", "admins"))) == ("ann", ("users", "admins"))
-    assert of(who("ann", ())) == ("ann", ())
+    for groups in ((), ("users", "admins")):
+        for node in (None, AskingNode("r5", ("a", "b")), AskingNode("db-0", is_container=True)):
+            subject = Subject("ann", groups, node)
+            assert Subject.from_text(subject.to_text()) == subject
+    assert Subject("ann", ("users", "admins")).to_text() == "ann:users,admins"
+
+
+def test_a_remote_node_cannot_hide_behind_the_names_that_it_reports() -> None:
+    node = AskingNode("r5")
+    for user, group in (("root:", ""), ('root:,:["n1", [], false]', ",:"), ("", ',:["x",[],0]')):
+        assert Subject.from_text(Subject(user, (group,), node).to_text()).node == node
+
+
+@pytest.mark.parametrize("request_", [StoreGet(), StoreWatch(), WaitIdle()])
+def test_the_store_and_the_progress_of_actions_need_a_role(request_: Request) -> None:
+    assert may("cleaner", request_) and not may("stranger", request_)
+
+
+def test_without_a_known_configuration_only_root_has_rights() -> None:
+    require_right(None, None, TABLE[Fence][1], FENCE.do, Subject("root"))
+    with pytest.raises(NotAuthorised):
+        require_right(None, None, TABLE[Fence][1], FENCE.do, Subject("ann"))

@@ -1,0 +1,142 @@
+"""What the agents in a container or on a remote node may do without any role.
+
+They read the status, and the configuration except access lists, alerts and the parameters of other
+resources. They write node attributes, properties that are not cluster options, some values of their
+own resources, and the bans of those. None of this makes another machine run a program.
+"""
+
+from __future__ import annotations
+
+import re
+from functools import cached_property
+from typing import Final
+
+from lxml import etree
+
+from pcsx.cib.document import Cib
+from pcsx.cib.elements import RESOURCES
+from pcsx.cib.options import CLUSTER
+from pcsx.cib.subject import AskingNode
+
+COMMAND_LINE: Final = frozenset(("options", "run-command"))
+"""Attributes of a bundle's engine that agents do not see, because they may have passwords."""
+
+_HIDDEN_SECTIONS: Final = frozenset(("acls", "alerts"))
+_CONTROLS: Final = frozenset(
+    ("standby", "maintenance", "terminate", "shutdown", "resource-discovery-enabled", "site-name")
+)
+"""Node attributes on which the cluster itself acts, besides those that begin with `#`."""
+_OF_A_RESOURCE: Final = re.compile(r"(?:master|fail-count|last-failure)-([^:#]*)")
+_OPTION_NAME: Final = re.compile(r"\w[\w.\-]*")
+"""The name of a secret parameter is that of a file on the host, so it must not be a path."""
+_TIES: Final = ("remote-", "container")
+"""Beginnings of the meta attributes that tie a resource to a node or to another resource."""
+
+
+class AgentRights:
+    """The rights that *node* has in *cib* for the sake of its agents."""
+
+    def __init__(self, cib: Cib, node: AskingNode) -> None:
+        self._tree, self._node = cib.tree, node
+
+    def may_read(self, element: etree._Element) -> bool:
+        """Return whether agents may see *element*."""
+        path = _path_to(element)
+        section = _section_of(path)
+        if section != "resources":
+            return section not in _HIDDEN_SECTIONS
+        if all(each.tag != "instance_attributes" for each in path):
+            return True
+        return any(each.tag == "primitive" and each.get("id") in self.own for each in path)
+
+    def may_write(self, element: etree._Element) -> bool:
+        """Return whether agents may create, change and delete *element*."""
+        path = _path_to(element)
+        section = _section_of(path)
+        if section == "constraints":
+            return len(path) > 3 and self._is_own_ban(path[3])
+        if section == "nodes" and element.tag == "node":  # made with its first attribute
+            me = self._node.name
+            return dict(element.items()) == {"id": me, "uname": me, "type": "remote"}
+        name = element.get("name")
+        if element.tag != "nvpair" or not name or len(path) < 5 or self._is_shared(element):
+            return False
+        owner, kind = path[-3], path[-2].tag
+        match section:
+            case "crm_config":
+                return name.replace("_", "-") not in CLUSTER
+            case "nodes" if kind == "instance_attributes":
+                return self.may_set(owner.get("uname", ""), name)
+            case "nodes":
+                return owner.get("uname") == self._node.name
+            case "resources" if owner.tag in RESOURCES and owner.get("id") in self.own:
+                return self._may_change(owner, str(kind), name)
+        return False
+
+    def may_set(self, node: str, name: str) -> bool:
+        """Return whether agents may set the attribute *name* of *node*.
+
+        Agents of replicated services set attributes of their peers and of their hosts.
+        """
+        if node == self._node.name:
+            return True
+        if name in _CONTROLS or name.startswith("#"):
+            return False
+        about = _OF_A_RESOURCE.match(name)
+        return about is None or about[1] in self.own or about[1] not in self._resources
+
+    @cached_property
+    def own(self) -> frozenset[str]:
+        """Return the ids of the node's primitives and of the resources around them."""
+        found = (self._resources.get(id) for id in self._node.resources)
+        return frozenset(
+            str(each.get("id"))
+            for primitive in found
+            if primitive is not None and not self._is_fence_device(primitive)
+            for each in (primitive, *primitive.iterancestors(*RESOURCES))
+        )
+
+    def _may_change(self, resource: etree._Element, kind: str, name: str) -> bool:
+        """Return whether agents may change the option *name* in a set of their own *resource*.
+
+        Only a container changes parameters: the resource of a remote node may also run elsewhere.
+        """
+        if kind == "utilization" or (kind, name) == ("meta_attributes", "target-role"):
+            return True
+        is_inside = self._node.is_container and resource.tag == "primitive"
+        is_tie = kind == "meta_attributes" and name.startswith(_TIES)
+        return is_inside and not is_tie and bool(_OPTION_NAME.fullmatch(name))
+
+    def _is_own_ban(self, constraint: etree._Element) -> bool:
+        """Return whether `crm_resource` made *constraint* to ban or move an own resource."""
+        is_move = constraint.tag == "rsc_location" and constraint.get("id", "").startswith("cli-")
+        return is_move and constraint.get("rsc") in self.own
+
+    def _is_shared(self, pair: etree._Element) -> bool:
+        """Return whether *pair* refers to another element, or another one to it or to its set."""
+        ids = {each.get("id") for each in (pair, pair.getparent()) if each is not None}
+        return "id-ref" in pair.attrib or not ids.isdisjoint(self._referred)
+
+    def _is_fence_device(self, primitive: etree._Element) -> bool:
+        templates = self._tree.iterfind("configuration/resources/template")
+        used = (each for each in templates if each.get("id") == primitive.get("template"))
+        return next(used, primitive).get("class") == "stonith"
+
+    @cached_property
+    def _resources(self) -> dict[str, etree._Element]:
+        sections = self._tree.iterfind("configuration/resources")
+        return {each.get("id", ""): each for part in sections for each in part.iter(*RESOURCES)}
+
+    @cached_property
+    def _referred(self) -> frozenset[str]:
+        return frozenset(each.get("id-ref", "") for each in self._tree.iterfind(".//*[@id-ref]"))
+
+
+def _path_to(element: etree._Element) -> list[etree._Element]:
+    """Return the elements from the root down to *element*."""
+    return [*reversed(list(element.iterancestors())), element]
+
+
+def _section_of(path: list[etree._Element]) -> str:
+    """Return the section of the configuration that *path* leads into, or an empty string."""
+    return str(path[2].tag) if len(path) > 2 and path[1].tag == "configuration" else ""

@@ -1,0 +1,123 @@
+"""The check of a change against its author's rights: before it is applied, and afterwards.
+
+A conflict, and the answer that nothing has changed, both show what the CIB contains. So a patch is
+applied only where its author has rights. New elements are checked in the result.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from lxml import etree
+
+from pcsx.cib.access import Rights, is_limited, path_of, step
+from pcsx.cib.document import Cib
+from pcsx.cib.patch import BOOKKEEPING, Edit, Key, Patch, diff, keys_of, rebase
+from pcsx.cib.subject import Subject
+from pcsx.errors import NotAuthorised
+
+
+def require_places(cib: Cib, patch: Patch, subject: Subject) -> None:
+    """Raise `NotAuthorised` if *patch* touches a place in *cib* that *subject* may not change."""
+    if not is_limited(cib, subject):
+        return
+    rights = Rights(cib, subject)
+    if not rights.may_read_any:
+        raise NotAuthorised(subject.name, "change the configuration")
+    for path in _touched(patch.root, cib.tree, rights) if patch.root is not None else ():
+        raise NotAuthorised(subject.name, f"change {path}")
+
+
+def require_change(old: Cib, new: Cib, subject: Subject) -> None:
+    """Raise `NotAuthorised` if *subject* may not change *old* to *new*."""
+    for path in forbidden_places(old, new, subject):
+        raise NotAuthorised(subject.name, f"change {path}")
+
+
+def require_patch(cib: Cib, text: bytes, subject: Subject) -> None:
+    """Make both checks for the patch *text*, without the leader. It may also raise `Conflict`."""
+    if is_limited(cib, subject):
+        patch = Patch.from_bytes(text)
+        require_places(cib, patch, subject)
+        require_change(cib, rebase(cib, patch), subject)
+
+
+def forbidden_places(old: Cib, new: Cib, subject: Subject) -> Iterator[str]:
+    """Yield the path of each difference that *subject* may not make.
+
+    The access lists of *old* apply, so nobody can give themselves more rights with the same change.
+    """
+    root = diff(old, new).root if is_limited(old, subject) else None
+    if root is None:
+        return
+    before, after = Rights(old, subject), Rights(new, subject, lists=old)
+    is_only_version = not (root.gone or root.come or root.inside)
+    if is_only_version or new.version.admin_epoch > old.version.admin_epoch:
+        yield from () if before.may_write(old.tree) else ("/cib",)
+    paths = [*_touched(root, old.tree, before), *_made(root, new.tree, after)]
+    yield from dict.fromkeys(paths)
+
+
+def _touched(edit: Edit, element: etree._Element, rights: Rights) -> Iterator[str]:
+    """Yield the forbidden ones of the existing places that *edit* changes or compares."""
+    path = path_of(element)
+    if _changes_itself(edit, element) and not rights.may_write(element):
+        yield path
+        return
+    children = _children(element)
+    for placed in edit.gone:
+        there = children.get(placed.key)
+        if there is None:
+            is_allowed = rights.may_read(element)
+        else:
+            is_allowed = placed.xml is None or _may_own(there, rights)
+        if not is_allowed:
+            yield f"{path}/{step(placed.key)}"
+    for placed in edit.come:
+        there = children.get(placed.key) if placed.xml is not None else None
+        if there is not None and not all(map(rights.may_read, there.iter(etree.Element))):
+            yield f"{path}/{step(placed.key)}"
+    for child in edit.inside:
+        if child.key in children:
+            yield from _touched(child, children[child.key], rights)
+        elif not rights.may_read(element):
+            yield f"{path}/{step(child.key)}"
+
+
+def _made(edit: Edit, element: etree._Element, rights: Rights) -> Iterator[str]:
+    """Yield the forbidden ones of the places that *edit* has made. *element* is its result."""
+    if _changes_itself(edit, element) and not rights.may_write(element):
+        yield path_of(element)
+        return
+    children = _children(element)
+    for placed in edit.come:
+        if placed.xml is not None and not _may_own(children[placed.key], rights):
+            yield path_of(children[placed.key])
+    for child in edit.inside:
+        yield from _made(child, children[child.key], rights)
+
+
+def _changes_itself(edit: Edit, element: etree._Element) -> bool:
+    """Return whether *edit* changes attributes of *element*, or the order of its children."""
+    ignored = BOOKKEEPING if element.getparent() is None else ()
+    is_moved = any(placed.xml is None for placed in (*edit.gone, *edit.come))
+    return is_moved or any(each.name not in ignored for each in edit.attributes)
+
+
+def _may_own(element: etree._Element, rights: Rights) -> bool:
+    """Return whether *element* may be created or deleted with all its content.
+
+    Scaffolding needs no right: an element outside of the access lists that has only an id, and
+    encloses elements that may be written.
+    """
+    children = list(element.iterchildren(etree.Element))
+    if not rights.may_write(element):
+        is_in_lists = element.tag == "acls" or any(True for _ in element.iterancestors("acls"))
+        if is_in_lists or not children or set(element.attrib) - {"id"}:
+            return False
+    return all(_may_own(child, rights) for child in children)
+
+
+def _children(element: etree._Element) -> dict[Key, etree._Element]:
+    children = list(element)
+    return dict(zip(keys_of(children), children, strict=True))

@@ -1,0 +1,85 @@
+"""The subject of a request: the user, and the remote node or container that it comes from."""
+
+from __future__ import annotations
+
+import json
+from typing import Final
+
+from pcsx.lean import dataclass
+
+DAEMON: Final = "pcsx"
+"""The user in whose name the daemon itself acts."""
+_PRIVILEGED: Final = frozenset(("root", "hacluster", DAEMON))
+_NAMESAKE: Final = f"{DAEMON} (account)"
+"""The user of an account that has the daemon's name."""
+_NODE: Final = ",:"
+"""Separates the node from the groups in a text. The name of a group has no colon."""
+
+
+@dataclass(frozen=True, slots=True)
+class AskingNode:
+    """A remote node, guest node or container that asks. *resources* are its own primitives."""
+
+    name: str
+    resources: tuple[str, ...] = ()
+    is_container: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Subject:
+    """A *user* with their *groups*, on a cluster node or else on *node*.
+
+    Nothing proves the user that *node* reports, so that user can only lower the node's rights.
+    """
+
+    user: str
+    groups: tuple[str, ...] = ()
+    node: AskingNode | None = None
+
+    @classmethod
+    def of_account(
+        cls, account: str, groups: tuple[str, ...] = (), node: AskingNode | None = None
+    ) -> Subject:
+        """Return the subject for an account of the system, which is never the daemon."""
+        return cls(_NAMESAKE if account == DAEMON else account, groups, node)
+
+    @property
+    def account(self) -> str:
+        """Return the name that the user has in access lists."""
+        return DAEMON if self.user == _NAMESAKE else self.user
+
+    @property
+    def name(self) -> str:
+        """Return the name for the history and for refusals."""
+        return self.user if self.node is None else self.node.name
+
+    @property
+    def is_privileged(self) -> bool:
+        """Return whether access lists never limit the user: root, hacluster, or the daemon."""
+        return self.user in _PRIVILEGED
+
+    @property
+    def is_container(self) -> bool:
+        """Return whether the request comes from a container of a bundle."""
+        return self.node is not None and self.node.is_container
+
+    def to_text(self) -> str:
+        """Return the subject as text, for another member.
+
+        Release 0.2.0 takes the node for further groups, which have no roles.
+        """
+        text, node = f"{self.user}:{','.join(self.groups)}", self.node
+        if node is None:
+            return text
+        return text + _NODE + json.dumps([node.name, node.resources, node.is_container])
+
+    @classmethod
+    def from_text(cls, text: str) -> Subject:
+        """Return the subject that `to_text` wrote."""
+        node = None
+        if _NODE in text:
+            text, _, plain = text.rpartition(_NODE)
+            name, resources, is_container = json.loads(plain)
+            node = AskingNode(name, tuple(resources), is_container)
+        user, _, groups = text.partition(":")
+        return cls(user, tuple(filter(None, groups.split(","))), node)

@@ -1,0 +1,63 @@
+"""The limits of remote nodes, guest nodes and containers, which no role lifts.
+
+A member serves their requests, but they are not members. They never get a request about keys,
+tokens or membership, one that acts on the member's machine, or one that lasts as long as a
+connection to the member's socket.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from pcsx import protocol as ask
+from pcsx.cib import Cib
+from pcsx.cib.agent_rights import AgentRights
+from pcsx.cib.attributes import members
+from pcsx.cib.subject import AskingNode, Subject
+from pcsx.daemon.cluster.cluster_state import ClusterState
+from pcsx.errors import NotAuthorised
+
+SERVED: Final = frozenset(
+    (
+        ask.GetStatus, ask.GetState, ask.NextChange, ask.GetCib, ask.Changes, ask.WaitIdle,
+        ask.Transitions, ask.Diary, ask.FenceHistory, ask.AgentMetadata, ask.LobbyInfo,
+        ask.RingStatus, ask.RingStats, ask.QuorumInfo, ask.StoreGet, ask.LockList, ask.GroupList,
+        ask.Tool, ask.Commit, ask.Confirm, ask.Cleanup, ask.FailResource, ask.TicketSet,
+        ask.Fence, ask.ForgetFences,
+    )
+)  # fmt: skip
+"""The kinds of request that a remote node may send, as far as its rights go."""
+
+
+def require_served(request: ask.Request, subject: Subject) -> None:
+    """Raise `NotAuthorised` if *request* is only for cluster nodes, and *subject* is not on one."""
+    if subject.node is not None and type(request) not in SERVED:
+        raise NotAuthorised(subject.name, f"do this ({request.do}): run it on a cluster node")
+
+
+def is_own_business(request: ask.Request, subject: Subject, cib: Cib) -> bool:
+    """Return whether an agent cleans up or fails its own resource with *request*."""
+    if subject.node is None or not isinstance(request, ask.Cleanup | ask.FailResource):
+        return False
+    own = AgentRights(cib, subject.node).own
+    return subject.is_privileged and request.resource.partition(":")[0] in own
+
+
+def remote_node(cluster_state: ClusterState, node: int, container: str) -> AskingNode:
+    """Return the remote node *node*, or else the node *container*, which must run there."""
+    name = cluster_state.name_of(node)
+    if container:
+        host = cluster_state.remote_hosts().get(container)
+        if host is None or host.id != node:
+            raise NotAuthorised(name, "ask for a container that does not run there")
+        return container_node(cluster_state, container)
+    state = cluster_state.node_table.nodes.get(node)
+    running = state.history.active if state is not None else ()
+    return AskingNode(name, tuple(sorted({id.partition(":")[0] for id in running})))
+
+
+def container_node(cluster_state: ClusterState, name: str) -> AskingNode:
+    """Return the node *name* in a container of a bundle."""
+    implied, cib = cluster_state.implied.get(name), cluster_state.ledger.replica.cib
+    inside = members(cib, implied.resource) if implied is not None else ()
+    return AskingNode(name, tuple(inside), is_container=True)

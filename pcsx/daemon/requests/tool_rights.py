@@ -1,0 +1,134 @@
+"""The rights in a call of a tool: the facts that it sees, and the attributes that it may set."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from functools import cache
+from typing import Final
+
+from pcsx.cib import Cib
+from pcsx.cib.access import Mode, Rights, can, has_roles, is_limited, readable
+from pcsx.cib.agent_rights import AgentRights
+from pcsx.cib.attributes import primitives, transient_attributes, with_transient_attribute
+from pcsx.cib.status import placed
+from pcsx.cib.subject import Subject
+from pcsx.daemon.cluster.node_states import PRIVATE
+from pcsx.daemon.executor.attributes import AttributeEvent, Delay, Update
+from pcsx.daemon.tools.port import NodeFacts, ToolFacts
+from pcsx.errors import NotAuthorised
+
+_OF_THE_RING: Final = ("crm_node", "pacemakerd")
+"""Tools that print nothing of the CIB, so that they need no role."""
+_PARTS_MAX: Final = 64
+
+
+class ReadableParts:
+    """The part of the configuration that each subject may read, stored until the next change.
+
+    Agents in containers call tools at every monitor, and filtering visits the whole configuration.
+    """
+
+    def __init__(self) -> None:
+        self._whole: Cib | None = None
+        self._parts: dict[Subject, Cib] = {}
+
+    def of(self, cib: Cib, subject: Subject) -> Cib:
+        """Return the part of *cib* that *subject* may read; raise `NotAuthorised` if none."""
+        if not _is_only_agent(cib, subject):
+            return readable(cib, subject)
+        assert subject.node is not None
+        # Without roles, the part depends only on the node's resources.
+        key = Subject("root", node=replace(subject.node, name=""))
+        if cib is not self._whole or len(self._parts) >= _PARTS_MAX:
+            self._whole, self._parts = cib, {}
+        if key not in self._parts:
+            self._parts[key] = readable(cib, subject)
+        return self._parts[key]
+
+
+def visible(facts: ToolFacts, tool: str, subject: Subject, parts: ReadableParts) -> ToolFacts:
+    """Return the *facts* that *subject* may read with *tool*; raise `NotAuthorised` if none."""
+    if not is_limited(facts.cib, subject) or tool in _OF_THE_RING:
+        return facts
+    document = cache(lambda: readable(facts.document(), subject))
+    if _is_only_agent(facts.cib, subject):
+        return replace(facts, cib=parts.of(facts.cib, subject), document=document)
+    try:
+        cib = parts.of(facts.cib, subject)
+    except NotAuthorised:  # a role may show only the status section
+        cib = document()
+    shown = set(primitives(cib))
+    histories = {
+        (state.get("uname"), each.get("id", "").partition(":")[0])
+        for state in document().tree.iterfind("status/node_state")
+        for each in state.iterfind("lrm/lrm_resources/lrm_resource")
+    }
+    sees_status = can(facts.document(), subject, "/cib/status | /cib/status//*", Mode.READ)
+
+    def is_shown(node: str, resource: str) -> bool:
+        id = resource.partition(":")[0]
+        return id in shown and (node, id) in histories
+
+    def of_node(node: NodeFacts) -> NodeFacts:
+        if sees_status:
+            return node
+        names = transient_attributes(document(), node.name)
+        return replace(node, attributes={n: v for n, v in node.attributes.items() if n in names})
+
+    return replace(
+        facts,
+        cib=cib,
+        document=document,
+        nodes=tuple(map(of_node, facts.nodes)),
+        remotes=tuple(map(of_node, facts.remotes)),
+        running=lambda: tuple(e for e in facts.running() if is_shown(e.node, e.resource)),
+        records=lambda: tuple(e for e in facts.records() if is_shown(e[0], e[1].resource)),
+        devices=lambda target: tuple(id for id in facts.devices(target) if id in shown),
+    )
+
+
+def require_attributes(
+    facts: ToolFacts, events: Sequence[AttributeEvent], subject: Subject
+) -> None:
+    """Raise `NotAuthorised` if *subject* may not make one of the changes of transient attributes.
+
+    *facts* are the unfiltered ones.
+    """
+    if not events or not is_limited(facts.cib, subject):
+        return
+    names = {node.id: node.name for node in (*facts.nodes, *facts.remotes)}
+    for event in events:
+        # A delay concerns the attribute on all nodes, and a flush all attributes.
+        node = names[event.node] if isinstance(event, Update) else ""
+        kept = event.name if isinstance(event, Update | Delay) else ""
+        name = placed(kept.removeprefix(PRIVATE))[1]
+        if not _may_set(facts, node, name, subject):
+            what = f"the attribute {name} of {node}" if node else "the status section"
+            raise NotAuthorised(subject.name, f"change {what}")
+
+
+def _may_set(facts: ToolFacts, node: str, name: str, subject: Subject) -> bool:
+    if _is_only_agent(facts.cib, subject):
+        assert subject.node is not None
+        return AgentRights(facts.cib, subject.node).may_set(node, name)
+    document = facts.document()
+    if node and name not in transient_attributes(document, node):
+        document = with_transient_attribute(document, node, name, "0")
+    pairs = [
+        pair
+        for state in document.tree.iterfind("status/node_state")
+        for pair in state.iterfind("transient_attributes/instance_attributes/nvpair")
+        if state.get("uname") == node and pair.get("name") == name
+    ]
+    rights = Rights(document, subject)
+    return all(
+        rights.may_set(each, node, name) for each in pairs or document.tree.findall("status")
+    )
+
+
+def _is_only_agent(cib: Cib, subject: Subject) -> bool:
+    """Return whether the rights of *subject* are those of a node's agents, and no role matters."""
+    if subject.node is None or not subject.is_privileged:
+        return False
+    return not has_roles(cib, subject.node.name)

@@ -1,0 +1,191 @@
+"""Rights hold in tools, on stopped nodes, and for remote nodes and containers on any member."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+from lxml import etree
+
+from pcsx import protocol as ask
+from pcsx.daemon.cluster import messages
+from pcsx.daemon.cluster.stored_cib import stored_cib
+from pcsx.daemon.remote.words import wrapped
+from pcsx.daemon.requests.remote_rights import SERVED
+from pcsx.ring.port import Recovered
+from tests.daemon.requests.asking import ROOT, asked, code_of, user
+from tests.sim.cluster import Cluster, set_property
+from tests.sim.remotes.world import RemoteCluster
+
+RESOURCES = """<primitive id="power" class="stonith" type="fence_pcsx_demo">
+<instance_attributes id="i"><nvpair id="p" name="password" value="MARKER"/></instance_attributes>
+</primitive><primitive id="web" class="ocf" provider="pcsx" type="dummy"/>"""
+LISTS = """<acls><acl_role id="admin"><acl_permission id="a" kind="write" xpath="/cib"/></acl_role>
+<acl_role id="operator"><acl_permission id="o1" kind="read" xpath="/cib"/>
+<acl_permission id="o2" kind="deny" reference="power"/>
+<acl_permission id="o3" kind="write" xpath="//nvpair[@name='target-role' or @name='mine']"/>
+<acl_permission id="o4" kind="deny" xpath="//nvpair[@name='hidden']"/></acl_role>
+<acl_target id="carol"><role id="operator"/></acl_target>
+<acl_group id="admins"><role id="admin"/></acl_group></acls>"""
+DENIED = "not-authorised"
+CAROL, BOB = user("carol"), user("bob")
+
+
+def enable_lists(tree):
+    tree.find("configuration").append(etree.fromstring(LISTS))
+    set_property(tree, "enable-acl", "true")
+
+
+def tool(made, at, caller, line):
+    name, *words = line.split()
+    return asked(made, at, ask.Tool(name, tuple(words)), caller)
+
+
+@pytest.fixture(scope="module")
+def made():
+    """Three members with access lists. The remote node n4 runs `web` and a container."""
+    made = RemoteCluster(1, 3, resources=RESOURCES)
+    made.boot()
+    made.until(made.at_rest, 20_000)
+    made.add_remote()
+    made.prefer("web", "n4")
+    made.add_bundle(2, on=("n4",))
+    made.until(lambda: len(made.inside()) == 2 and made.active("web") == ["n4"], 40_000)
+    made.edit(enable_lists)
+    made.until(made.at_rest, 20_000)
+    return made
+
+
+def ledger(made):
+    made.run(200)
+    return made.machines[1].node.member.ledger
+
+
+def containers(made):
+    """Return the machine and the caller of each container."""
+    return [
+        (id, replace(ROOT, container=name.partition("/")[0].replace("-podman", "")))
+        for id, machine in made.machines.items()
+        for name in machine.services
+        if "/" in name
+    ]
+
+
+@pytest.mark.parametrize("at", [1, 2, 3])
+def test_an_operator_s_tools_work_on_the_readable_part(made, at):
+    for line in ("cibadmin -Q", "crm_mon -1", "crm_resource -L", "crm_resource -O"):
+        text = tool(made, at, CAROL, line)["ok"]["stdout"]
+        assert "MARKER" not in text and ("power" not in text or line == "cibadmin -Q")
+        assert "web" in text or line == "crm_resource -O"
+    line = f"crm_resource -r web --meta -p target-role -v {'Started' if at % 2 else 'started'}"
+    assert code_of(tool(made, at, CAROL, line)) == 0
+    assert ledger(made).history.find("last").change.user == "carol"
+    assert code_of(tool(made, at, CAROL, "crm_attribute -n batch-limit -v 3")) == DENIED
+
+
+def test_transient_attributes_follow_the_lists_one_by_one(made):
+    assert code_of(tool(made, 1, CAROL, "attrd_updater -n mine -U 1")) == 0
+    assert code_of(tool(made, 1, CAROL, "attrd_updater -n other -U 1")) == DENIED
+    assert code_of(tool(made, 1, ROOT, "attrd_updater -n hidden -U 1")) == 0
+    made.run(200)
+    assert code_of(tool(made, 2, CAROL, "attrd_updater -n mine -Q -A")) == 0
+    assert code_of(tool(made, 2, CAROL, "attrd_updater -n hidden -Q -A")) == 105
+
+
+@pytest.mark.parametrize("caller", [BOB, user("pcsx")])
+def test_a_user_without_a_role_sees_the_nodes_and_nothing_of_the_cib(made, caller):
+    assert "n2 member" in tool(made, 1, caller, "crm_node -l")["ok"]["stdout"]
+    assert code_of(tool(made, 1, caller, "crm_mon -1")) == DENIED
+
+
+def test_a_container_has_the_rights_of_its_agent_on_any_host(made):
+    assert 4 in dict(containers(made)) and len(containers(made)) == 2
+    for at, caller in containers(made):
+        name = caller.container
+        for line in (
+            "crm_attribute -N n2 -l reboot -n sql-bootstrap -v true",
+            "crm_master -r sql -N n2 -l reboot -v 1",
+            "crm_resource --cleanup -r sql -N n2",
+            "cibadmin -Q --xpath //node_state",
+            f"crm_resource -r sql -p writer -v {name}",
+            f"crm_attribute --type crm_config -s replication -n sql_REPL_INFO -v {name}",
+        ):
+            assert code_of(tool(made, at, caller, line)) == 0, line
+        change = ledger(made).history.find("last").change
+        assert (change.user, change.origin) == (name, name)
+        for line in (
+            "crm_attribute -n enable-acl -v false",
+            "crm_attribute -N n2 -l reboot -n terminate -v true",
+            "attrd_updater -N n2 -n standby -s mine -U on",
+            "attrd_updater -n standby --update-delay -d 1h",
+            "crm_resource -r web -p state -v /etc/passwd",
+            "crm_resource --fail -r power -N n2",
+            "crm_resource --refresh",
+        ):
+            assert code_of(tool(made, at, caller, line)) == DENIED, line
+        for line in (
+            "crm_resource -r power -g password",
+            "crm_resource -r power -q",
+            "cibadmin -Q",
+        ):
+            assert "MARKER" not in str(tool(made, at, caller, line))
+
+
+def test_a_remote_node_speaks_only_for_its_own_containers(made):
+    (other,) = [caller for at, caller in containers(made) if at != 4]
+    for caller in (other, replace(ROOT, container="carol")):
+        assert code_of(tool(made, 4, caller, "crm_mon -1")) == DENIED
+
+
+def test_a_remote_node_acts_under_its_own_name(made):
+    assert asked(made, 4, ask.LobbyInfo())["ok"]["name"] == "n4"
+    status = asked(made, 4, ask.GetStatus())["ok"]
+    assert status["cluster"]["me"] == "n4" and "MARKER" not in status["cib"]
+    assert code_of(tool(made, 4, ROOT, "crm_resource -r web -z -p cpu -v 2")) == 0
+    change = ledger(made).history.find("last").change
+    assert (change.user, change.origin) == ("n4", "n4")
+    assert code_of(tool(made, 4, BOB, "attrd_updater -n own -U 1")) == DENIED
+    for caller in (ROOT, user("ann", "admins")):
+        assert code_of(tool(made, 4, caller, "crm_attribute -n enable-acl -v false")) == DENIED
+        assert code_of(asked(made, 4, ask.Fence("n1"), caller)) == DENIED
+
+
+def test_a_remote_node_is_not_a_member_even_without_access_lists():
+    made = RemoteCluster(1, 2, resources=RESOURCES)
+    made.boot()
+    made.until(made.at_rest, 20_000)
+    remote = made.add_remote()
+    made.until(lambda: made.online("n3"), 20_000)
+    for request in (
+        ask.ClusterToken(), ask.KeyRotate(), ask.NodeStop(), ask.NodeStop("n1"),
+        ask.NodeRemove("n2", force=True), ask.ConfirmFence("n2"), ask.LockAcquire("x"),
+        ask.StoreSet("view.node.n1.x", "1"), ask.RunAgent("ocf:pcsx:dummy", "start", "x"),
+    ):  # fmt: skip
+        assert code_of(asked(made, 3, request)) == DENIED, request
+    assert code_of(tool(made, 3, ROOT, "crm_attribute -n batch-limit -v 3")) == 0
+    report = wrapped(messages.AskedToStop(1))
+    made._perform(remote, remote.node._tell({"told": [report]}))
+    made.run(5000)
+    assert len(made.quorate()) == 2 and made.online("n3")
+
+
+def test_no_request_of_membership_is_served_to_a_remote_node():
+    words = ("key", "token", "node-", "cluster-", "link", "witness", "remote", "setup", "accept")
+    assert not [kind.do for kind in SERVED if any(word in kind.do for word in words)]
+
+
+def test_access_lists_hold_on_a_stopped_node():
+    made = Cluster(1, 3, resources=RESOURCES)
+    made.boot()
+    made.until(made.at_rest, 20_000)
+    call = made.commit(3, enable_lists)
+    made.until(lambda: call.done, 5000)
+    cib = made.machines[3].node.last_cib
+    assert code_of(asked(made, 3, ask.NodeStop())) == 0
+    for request in (ask.Destroy("sim"), ask.NodeStop("n2"), ask.NodeStart(), ask.ClusterRejoin()):
+        assert {code_of(asked(made, 3, request, each)) for each in (BOB, CAROL)} == {DENIED}
+    disk = made.machines[3].disk
+    recovered = Recovered(disk.hard, disk.snapshot, tuple(disk.entries))
+    assert stored_cib(recovered) == cib
+    assert stored_cib(replace(recovered, snapshot=replace(disk.snapshot, state=b"{"))) is None
+    assert code_of(asked(made, 3, ask.NodeStart(), user("ann", "admins"))) == 0
