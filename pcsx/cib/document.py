@@ -7,7 +7,6 @@ replicates CIBs, `objects/` interprets them.
 
 from __future__ import annotations
 
-from _blake2 import blake2s  # as in hashlib, which would also load OpenSSL
 from collections.abc import Callable, Collection, Iterator, Mapping
 from copy import deepcopy
 from functools import wraps
@@ -15,6 +14,7 @@ from typing import Any, Final, NamedTuple, TypeVar, cast
 
 from lxml import etree
 
+from pcsx.checksums import checksum_of
 from pcsx.errors import Finding, Refused
 from pcsx.lean import dataclass
 
@@ -204,10 +204,7 @@ class Cib:
     def digest(self) -> str:
         """Return a digest of the CIB, 32 hex digits. The order of attributes does not matter."""
         if self._digest is None:
-            state = blake2s(digest_size=16)
-            for piece in self._pieces():
-                state.update(piece)
-            self._digest = state.hexdigest()
+            self._digest = checksum_of(self._pieces())
         return self._digest
 
     @property

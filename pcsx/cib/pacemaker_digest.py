@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from _md5 import md5  # type: ignore[import-not-found]  # hashlib, without OpenSSL
 from typing import Final
 
 from lxml import etree
 
+from pcsx.checksums import md5_of
 from pcsx.errors import Finding, Refused
 
 _ORIGIN: Final = frozenset(
@@ -30,8 +30,7 @@ def digest_of(text: str, *, versioned: bool) -> str:
         raise Refused([Finding.error("cib-not-xml", "", f"this is not XML: {error}")]) from None
     is_newer = versioned and _version(str(root.get("crm_feature_set") or "")) >= _FIRST_VERSIONED
     written = _written(root, _ORIGIN) if is_newer else f" {_written(root, frozenset())}\n"
-    digest: str = md5(written.encode()).hexdigest()
-    return digest
+    return md5_of(written.encode())
 
 
 def _version(text: str) -> tuple[int, ...]:

@@ -6,9 +6,10 @@ so both use this module. The callers decide which parameters belong to an operat
 
 from __future__ import annotations
 
-from _md5 import md5  # type: ignore[import-not-found]  # hashlib, without OpenSSL
 from collections.abc import Iterable, Mapping
 from typing import Final
+
+from pcsx.checksums import md5_of
 
 _LEFT_OUT: Final = frozenset(
     ("id", "crm_feature_set", "op-digest", "on_node", "on_node_uuid", "pcmk_external_ip")
@@ -50,8 +51,7 @@ def digest_of(params: Mapping[str, str]) -> str:
     """
     attributes = "".join(f' {name}="{escaped(params[name])}"' for name in sorted(params))
     text = f" <parameters{attributes}/>\n"
-    digest: str = md5(text.encode()).hexdigest()
-    return digest
+    return md5_of(text.encode())
 
 
 def restart_digest_of(params: Mapping[str, str], names: Iterable[str]) -> str:

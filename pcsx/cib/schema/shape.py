@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from _blake2 import blake2s  # as in hashlib, which would also load OpenSSL
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from functools import lru_cache
@@ -10,13 +9,14 @@ from typing import Final
 
 from lxml import etree
 
+from pcsx.checksums import checksum_of
 from pcsx.cib.document import COMMENTS, Cib, canonical
 from pcsx.cib.schema.grammar import GRAMMAR, ROOT, Shape
 from pcsx.cib.touched import Touched
 from pcsx.errors import Finding
 
 PIECES_MAX: Final = 16384
-_PIECES: Final[dict[tuple[bytes, str], tuple[Finding, ...]]] = {}
+_PIECES: Final[dict[tuple[str, str], tuple[Finding, ...]]] = {}
 """Findings in children of sections, by digest and path."""
 
 
@@ -93,7 +93,7 @@ def _check_piece(element: etree._Element, path: str) -> Iterable[Finding]:
     """Check one child of a section. The result is cached: a change usually affects only one."""
     # The element comes from canonical text, so the fast `tostring` is canonical too.
     text = etree.tostring(element, with_tail=False)
-    key = (blake2s(text, digest_size=16).digest(), path)
+    key = (checksum_of((text,)), path)
     found = _PIECES.get(key)
     if found is None:
         if len(_PIECES) >= PIECES_MAX:

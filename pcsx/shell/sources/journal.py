@@ -10,12 +10,12 @@ from __future__ import annotations
 import contextlib
 import os
 import pwd
-from _blake2 import blake2s  # the same as in hashlib, which would load OpenSSL
 from dataclasses import replace
 from datetime import datetime
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
+from pcsx.checksums import checksum_of
 from pcsx.shell.core import user_dirs
 
 if TYPE_CHECKING:
@@ -32,7 +32,7 @@ class Journal:
     def __init__(self, file: Path) -> None:
         """Use the journal of *file*, which must be an absolute path."""
         path = str(file).encode("utf-8", "surrogateescape")
-        name = blake2s(path, digest_size=16).hexdigest()
+        name = checksum_of((path,))
         self.path = user_dirs.directory("files") / f"{name}.journal"
         self._client = f"file-{os.urandom(8).hex()}"
 
