@@ -57,7 +57,7 @@ class Files:
     """The files of a witness. Tokens may be created while its daemon runs.
 
     The daemon may run as a user of its own while root creates tokens. Files that root writes then
-    get the owner of the directory.
+    get the owner of the directory, and root follows no link there.
     """
 
     def __init__(self, path: str) -> None:
@@ -89,9 +89,9 @@ class Files:
 
     def _hand_over(self, file: Path) -> None:
         """Change the owner of *file* to the directory's owner, if they differ."""
-        owner, now = self.path.stat(), file.stat()
+        owner, now = self.path.stat(), file.lstat()
         if (now.st_uid, now.st_gid) != (owner.st_uid, owner.st_gid) and os.geteuid() == 0:
-            os.chown(file, owner.st_uid, owner.st_gid)
+            os.lchown(file, owner.st_uid, owner.st_gid)
 
     def keep(self, cluster: str, data: bytes) -> None:
         """Write the seat of *cluster* durably, and completely or not at all."""
@@ -105,7 +105,8 @@ class Files:
     @contextlib.contextmanager
     def _tokens(self) -> Iterator[list[dict[str, Any]]]:
         """Yield the valid tokens for changes, and write them afterwards if necessary."""
-        with open(self.path / "tokens.lock", "a", encoding="ascii") as lock:
+        flags = os.O_WRONLY | os.O_CREAT | os.O_NOFOLLOW | os.O_NONBLOCK
+        with open(os.open(self.path / "tokens.lock", flags, 0o600), "wb") as lock:
             fcntl.flock(lock, fcntl.LOCK_EX)
             self._hand_over(self.path / "tokens.lock")
             file = self.path / "tokens.json"

@@ -47,13 +47,22 @@ def metrics(run: Run, words: list[str]) -> None:
 
 def _write(path: Path, text: str) -> None:
     """Replace the file *path* in one step, so that a collector never reads half of it."""
+    import os
+    import tempfile
+
     from pcsx.errors import Failed
 
-    draft = path.with_name(f".{path.name}.new")
     try:
-        draft.write_text(text, encoding="utf-8")
-        draft.chmod(0o644)
-        draft.replace(path)
+        # The directory may be another account's: only a new file is written, never through a link.
+        handle, draft = tempfile.mkstemp(".new", f".{path.name}.", path.parent)
+        try:
+            with open(handle, "w", encoding="utf-8") as file:
+                os.fchmod(handle, 0o644)
+                file.write(text)
+            os.replace(draft, path)
+        except OSError:
+            os.unlink(draft)
+            raise
     except OSError as error:
         raise Failed(f"cannot write {path}: {error.strerror}") from error
 
