@@ -17,6 +17,7 @@ FILES = sorted(PACKAGE.rglob("*.py"))
 
 LAYERS = {
     "pcsx.values": 1,
+    "pcsx.checksums": 1,
     "pcsx.errors": 1,
     "pcsx.redact": 1,
     "pcsx.json_input": 1,
@@ -69,6 +70,11 @@ LIBRARIES = {
         "pcsx.ring.transport.seal",
         "pcsx.ring.transport.session",
         "pcsx.ring.transport.first_trust",
+        "pcsx.ring.transport.noise",
+        "pcsx.ring.transport.old_handshakes",
+        "pcsx.ring.transport.primitives",
+        "pcsx.ring.transport.ring_handshake",
+        "pcsx.ring.transport.tcp_handshake",
         "pcsx.web.certificate",
     ),
     "aiohttp": ("pcsx.web", "pcsx.shell.commands.web"),

@@ -38,15 +38,15 @@ class Handshakes:
     def call(self, association: Association, now_ms: int, out: list[HeartEffect]) -> None:
         """Call the peer on all links at once."""
         state = self._state
-        packet = association.attempt(now_ms)
         state.counters.handshakes += 1
         links = len(state.config.node(state.local.me).addresses)
-        for index, address in enumerate(association.peer.addresses[:links]):
-            out.append(SendDatagram(index, address, packet))
         peer = state.peers.get(association.peer.id)
-        for link in peer.links if peer is not None else ():
-            if (second := link.second_target()) is not None:
-                out.append(SendDatagram(link.index, second, packet))
+        for packet in association.attempt(now_ms):
+            for index, address in enumerate(association.peer.addresses[:links]):
+                out.append(SendDatagram(index, address, packet))
+            for link in peer.links if peer is not None else ():
+                if (second := link.second_target()) is not None:
+                    out.append(SendDatagram(link.index, second, packet))
 
     def answered(
         self, attempt: object, kind: int, event: Datagram, now_ms: int, out: list[HeartEffect]
@@ -93,6 +93,8 @@ class Handshakes:
                 self.call(association, now_ms, out)
             return
         association.psk_of(event.data)
+        if header.flags & packets.TWIN_FLAG and state.local.noise_flag:
+            return
         addresses = association.peer.addresses
         if event.link >= len(addresses):
             raise Dropped("link")

@@ -51,6 +51,10 @@ QUIET: Final = 1
 not from when it is read."""
 FRAGMENT: Final = 2
 """Flag: a `DIRECT` packet has a fragment, not a whole message."""
+NOISE_FLAG: Final = 4
+"""Flag: a packet of the Noise handshake, or a `CALL` that asks for one. Not in release 0.2."""
+TWIN_FLAG: Final = 8
+"""Flag: an `INIT` for a program of release 0.2, which is sent beside one of the Noise handshake."""
 
 PACKET_SIZES: Final = (1200, 1432, 8932)
 """Packet sizes that are probed on a path. The first fits everywhere and is not probed."""

@@ -128,6 +128,8 @@ class RingHeart(HeartState):
             if tidies:
                 association.expire(now_ms)
                 peer.assembly.expire(now_ms)
+            if association.end_if_expired(now_ms):
+                self.notices_changed = True
             silent = peer.health.reach is not Reach.UP and peer.health.why is not ReachReason.BRAIN
             if association.wants(now_ms, silent=silent):
                 self._handshakes.call(association, now_ms, out)

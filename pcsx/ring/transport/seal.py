@@ -43,6 +43,10 @@ CHACHA20_POLY1305: Final = 2
 SUITES: Final[Suites] = {AES_256_GCM: AESGCM, CHACHA20_POLY1305: ChaCha20Poly1305}
 
 
+def _expired(_nonce: bytes, _data: bytes, _associated: bytes | None, /) -> bytes:
+    raise Dropped("expired")
+
+
 class SealedChannel:
     """One session with one boot of a peer: its keys, counters and replay window."""
 
@@ -117,6 +121,11 @@ class SealedChannel:
         else:
             self._mask |= 1 << age
         return plain
+
+    def expire(self) -> None:
+        """Forget the keys of packets. Those of the death notices stay."""
+        self._encrypt = self._decrypt = _expired
+        self.direct_keys = None
 
     @property
     def worn(self) -> int:

@@ -1,9 +1,11 @@
-"""Sessions between two nodes: a handshake in the shape of Noise KKpsk2, and its renewal.
+"""Sessions between two nodes: calls, their answers, and the renewal and end of sessions.
 
 The node with the lower id calls and the other answers; a node that is called and has no session
-asks for a call (`CALL`). So two handshakes never cross. One round trip and four Diffie-Hellman
-products bind both static keys, both ephemeral keys and the cluster's key. HKDF over the whole
-transcript gives a key for each direction, and the keys of both death notices.
+asks for a call (`CALL`). So two handshakes never cross. `ring_handshake.py` has the cryptography.
+
+While the cluster may have nodes of release 0.2, each call has a twin in their handshake. Only they
+answer it. From the feature level `NOISE` on, that handshake can only tell them that they are
+refused.
 
 A caller's `(boot counter, handshake number)` must rise above all that the peer has seen, so a
 replayed handshake fails. The called node uses a new session only after a packet of the caller has
@@ -13,31 +15,37 @@ cluster's key pass. Under a flood of calls a cookie must prove the address too.
 
 from __future__ import annotations
 
+import hashlib
 import hmac
 import struct
 from collections.abc import Callable, Iterator
+from contextlib import suppress
 from dataclasses import replace
-from hashlib import blake2s, sha256
+from itertools import product
 from typing import Final
 
 from cryptography.exceptions import InvalidTag
-from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey, X25519PublicKey
+from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey
 from cryptography.hazmat.primitives.ciphers.aead import ChaCha20Poly1305
 
 from pcsx.lean import dataclass
 from pcsx.ring.codec import Malformed
 from pcsx.ring.config import Address, RingConfig, RingNode, generation_of
-from pcsx.ring.feature_levels import FEATURES, Range, misfit, speaks
-from pcsx.ring.transport.first_trust import public_bytes
+from pcsx.ring.feature_levels import FEATURES, NOISE, Range, misfit, speaks
 from pcsx.ring.transport.frames import Boot, ConfigureHeart, DirectKeys, FeatureOffer
+from pcsx.ring.transport.noise import KEY_BYTES, BadMessage, VoidKey, public_bytes
+from pcsx.ring.transport.old_handshakes import OldRingHandshake
 from pcsx.ring.transport.packets import (
     CALL,
     COOKIE,
+    FLAGS_AT,
     HEADER,
     HEADER_SIZE,
     INIT,
     MAGIC,
+    NOISE_FLAG,
     RESPONSE,
+    TWIN_FLAG,
     WIRE,
     Dropped,
     Header,
@@ -45,10 +53,13 @@ from pcsx.ring.transport.packets import (
     Refusal,
     Welcome,
 )
+from pcsx.ring.transport.ring_handshake import Parties, RingHandshake
 from pcsx.ring.transport.seal import SealedChannel, Suites
 
 REKEY_MS: Final = 120_000
 REKEY_PACKETS: Final = 2**32
+EXPIRE_MS: Final = 180_000
+"""Age in ms at which a session ends that could not be renewed."""
 OVERLAP_MS: Final = 10_000
 """Time in ms for which a replaced session still decrypts packets; also a handshake's time limit."""
 RETRY_MS: Final = (100, 200, 300, 500, 1000)
@@ -58,13 +69,12 @@ OLDER_MAX: Final = 2
 once."""
 COOKIE_MS: Final = 60_000
 
-_PROTOCOL: Final = b"pcsx KKpsk2 25519 ChaChaPoly HKDF-SHA256 1"
-_INIT: Final = struct.Struct(">BBQ32s")
-_RESPONSE: Final = struct.Struct(">BBI32s")
+_INIT: Final = struct.Struct(">BBQ")
+_RESPONSE: Final = struct.Struct(">BBI")
 _CALL: Final = struct.Struct(">BBQQ")
 _MAC: Final = 16
-_NONCE: Final = bytes(12)
 
+_Handshake = RingHandshake | OldRingHandshake
 
 Identity = tuple[X25519PrivateKey, bytes]
 """A node's static private key, and its public key."""
@@ -114,10 +124,10 @@ class LocalIdentity:
         """Return all keys of this node, the one in its configuration first."""
         return ((self.private, self.public), *self.others)
 
-    def new_key(self) -> tuple[X25519PrivateKey, bytes]:
-        """Return a new ephemeral key and its public key."""
-        private = X25519PrivateKey.from_private_bytes(self.entropy(32))
-        return private, public_bytes(private)
+    @property
+    def noise_flag(self) -> int:
+        """Return the flag of this program's own handshake."""
+        return NOISE_FLAG if self.features[1] >= NOISE else 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -125,9 +135,8 @@ class Attempt:
     """A call that may still be answered."""
 
     association: Association
-    ephemeral: X25519PrivateKey
-    chain: bytes
-    transcript: bytes
+    handshakes: dict[int, _Handshake]
+    """The call and perhaps its twin, by `NOISE_FLAG` in the answer."""
     psk: bytes
     identity: Identity
     seq: int
@@ -160,20 +169,10 @@ def _identity(private: bytes) -> Identity:
     return key, public_bytes(key)
 
 
-def _derive(chain: bytes, secret: bytes, count: int) -> tuple[bytes, ...]:
-    """Return *count* keys from *secret* and the chaining key: HKDF-SHA256."""
-    root = hmac.digest(chain, secret, "sha256")
-    keys: list[bytes] = []
-    for number in range(1, count + 1):
-        before = keys[-1] if keys else b""
-        keys.append(hmac.digest(root, before + bytes((number,)), "sha256"))
-    return tuple(keys)
-
-
 def _mac(psk: bytes, receiver: bytes, packet: bytes) -> bytes:
     """Return the proof for *receiver* that the sender of *packet* has the cluster's key."""
-    key = blake2s(b"pcsx mac1" + receiver, key=psk).digest()
-    return blake2s(packet, key=key, digest_size=_MAC).digest()
+    key = hashlib.blake2s(b"pcsx mac1" + receiver, key=psk).digest()
+    return hashlib.blake2s(packet, key=key, digest_size=_MAC).digest()
 
 
 def parties_of(data: bytes) -> tuple[int, int]:
@@ -228,6 +227,11 @@ class Association:
         self._directory = directory
         self._older: list[SealedChannel] = []
         self._pending: list[SealedChannel] = []
+        self._expired: SealedChannel | None = None
+        """The last session, if it has expired. A crash kernel may still send its notice."""
+        self._must_renew = False
+        self._is_old = False
+        """Whether the peer has asked for a call as a program of release 0.2 does."""
         self._attempts: dict[int, Attempt] = {}
         self._numbers = numbers
         """Numbers for this node's calls; they rise during a boot."""
@@ -235,7 +239,7 @@ class Association:
         self._refused_ms: int | None = None
         self._cookie = b""
         self._cookie_ms = 0
-        self._last_mac = b""
+        self._last_macs: list[bytes] = []
         self._tries = 0
         self._next_try_ms = 0
         self._asked_by = b""
@@ -243,9 +247,6 @@ class Association:
         """
         self._shown = b""
         """This node's public key that its last call proved."""
-        self._shared: dict[bytes, bytes] = {}
-        """Diffie-Hellman product of the two static keys, by this node's public key."""
-        self._public = X25519PublicKey.from_public_bytes(peer.key)
 
     @property
     def calls(self) -> bool:
@@ -268,6 +269,8 @@ class Association:
         if not self.calls:
             return False
         channel = self.current
+        if self._must_renew:
+            return True
         age_ms = now_ms - channel.born_ms
         return age_ms > REKEY_MS + channel.mine % OVERLAP_MS or channel.worn > REKEY_PACKETS
 
@@ -284,9 +287,15 @@ class Association:
     def renew(self) -> None:
         """Make a new session as soon as possible, because a key has changed."""
         self._asked_by = self._shown = b""
-        if self.current is not None:
-            self.current.born_ms = -REKEY_MS * 2
-        self._next_try_ms = 0
+        self._must_renew, self._next_try_ms = True, 0
+
+    def end_if_expired(self, now_ms: int) -> bool:
+        """End the current session if it is too old; return whether it was."""
+        if self.current is None or now_ms - self.current.born_ms < EXPIRE_MS:
+            return False
+        self._expired, self.current = self.current, None
+        self._expired.expire()
+        return True
 
     def expire(self, now_ms: int) -> None:
         """Forget old replaced sessions, and calls without an answer."""
@@ -309,21 +318,23 @@ class Association:
         """Forget all sessions and calls, but not the peer's highest handshake number."""
         for mine in (*(c.mine for c in self.channels), *self._attempts):
             del self._directory[mine]
+        self._forget_expired()
         self.current = None
         self._older, self._pending, self._attempts = [], [], {}
         self._tries, self._next_try_ms = 0, 0
 
     # --- calling ------------------------------------------------------------------------------
 
-    def attempt(self, now_ms: int) -> bytes:
-        """Return a packet that begins a session, or asks the peer to begin one."""
+    def attempt(self, now_ms: int) -> list[bytes]:
+        """Return the packets that begin a session, or ask the peer to begin one."""
         self._next_try_ms = now_ms + RETRY_MS[min(self._tries, len(RETRY_MS) - 1)]
         self._tries += 1
-        return self._call(now_ms) if self.calls else self._ask()
+        self._last_macs = []
+        return self._call(now_ms) if self.calls else [self._ask()]
 
     def _ask(self) -> bytes:
         local = self.local
-        head = HEADER.pack(MAGIC, CALL, 0, 0, 0, 0)
+        head = HEADER.pack(MAGIC, CALL, local.noise_flag, 0, 0, 0)
         body = _CALL.pack(local.me, self.peer.id, local.boot.counter, local.boot.nonce)
         return self._proved(head + body, local.psks[0])
 
@@ -337,7 +348,7 @@ class Association:
         psks = self.local.psks
         return self._asked_by if self._asked_by in psks else psks[0]
 
-    def _call(self, now_ms: int) -> bytes:
+    def _call(self, now_ms: int) -> list[bytes]:
         local = self.local
         psk = self._calling_key
         # While this node's key changes, the peer may know another one than the configuration.
@@ -347,27 +358,29 @@ class Association:
             del self._attempts[oldest], self._directory[oldest]
         seq = next(self._numbers)
         mine = self._free_number()
-        ephemeral, public = local.new_key()
-        head = HEADER.pack(MAGIC, INIT, 0, 0, mine, seq)
-        packet = head + _INIT.pack(local.me, self.peer.id, local.boot.counter, public)
-        chain, transcript = self._start(identity[1], self.peer.key, packet, public)
-        chain, _ = _derive(chain, ephemeral.exchange(self._public), 2)
-        chain, key = _derive(chain, self._static_product(identity), 2)
-        hello = Hello(local.lineage, local.boot, local.features, tuple(local.suites))
-        sealed = ChaCha20Poly1305(key).encrypt(_NONCE, WIRE.encode(hello), transcript)
-        transcript = sha256(transcript + sealed).digest()
-        attempt = Attempt(self, ephemeral, chain, transcript, psk, identity, seq, now_ms)
+        attempt = Attempt(self, {}, psk, identity, seq, now_ms)
         self._attempts[mine] = self._directory[mine] = attempt
-        fresh = now_ms - self._cookie_ms < COOKIE_MS
-        return self._proved(packet + sealed, psk, cookie=self._cookie if fresh else b"")
+        hello = WIRE.encode(Hello(local.lineage, local.boot, local.features, tuple(local.suites)))
+        cookie = self._cookie if now_ms - self._cookie_ms < COOKIE_MS else b""
+        has_twin = local.noise_flag and (local.level < NOISE or self._is_old)
+        self._is_old, packets = False, []
+        for flags in (local.noise_flag, TWIN_FLAG) if has_twin else (local.noise_flag,):
+            head = HEADER.pack(MAGIC, INIT, flags, 0, mine, seq)
+            head += _INIT.pack(local.me, self.peer.id, local.boot.counter)
+            handshake = attempt.handshakes[flags & NOISE_FLAG] = self._handshake(
+                head, identity, psk
+            )
+            with suppress(VoidKey):  # the configuration has a key that nobody can own
+                packets.append(self._proved(head + handshake.write(head, hello), psk, cookie))
+        return packets
 
     def _proved(self, packet: bytes, psk: bytes, cookie: bytes = b"") -> bytes:
         """Return *packet* with a proof of the cluster's key and, if needed, of the address."""
-        self._last_mac = _mac(psk, self.peer.key, packet)
-        packet += self._last_mac
+        self._last_macs.append(_mac(psk, self.peer.key, packet))
+        packet += self._last_macs[-1]
         if not cookie:
             return packet + bytes(_MAC)
-        return packet + blake2s(packet, key=cookie, digest_size=_MAC).digest()
+        return packet + hashlib.blake2s(packet, key=cookie, digest_size=_MAC).digest()
 
     # --- being called -------------------------------------------------------------------------
 
@@ -390,6 +403,7 @@ class Association:
         _, _, counter, nonce = _CALL.unpack_from(data, HEADER_SIZE)
         if not self.calls:
             return False
+        self._is_old = not data[FLAGS_AT] & NOISE_FLAG
         known = self.current is not None and self.current.boot == Boot(counter, nonce)
         if known and not silent and identity[1] == self._shown:
             return False
@@ -405,21 +419,17 @@ class Association:
         """Return the answer to a call: a session that waits for its first packet, or a refusal."""
         psk, identity = self.keys_of(data)
         end = HEADER_SIZE + _INIT.size
-        if len(data) <= end + 2 * _MAC or self.calls:
+        if len(data) <= end + KEY_BYTES + 2 * _MAC or self.calls:
             raise Dropped("malformed")
-        _, _, counter, public = _INIT.unpack_from(data, HEADER_SIZE)
+        _, _, counter = _INIT.unpack_from(data, HEADER_SIZE)
         rises = (counter, header.counter) > self._heard
         if not rises and counter == self._heard[0]:
             raise Dropped("replay")
         if not rises and not self._may_refuse(now_ms):
             raise Dropped("refused")
         local = self.local
-        theirs = self._public_of(public)
-        sealed = data[end : -2 * _MAC]
-        chain, transcript = self._start(self.peer.key, identity[1], data[:end], public)
-        chain, _ = _derive(chain, self._product(identity[0], theirs), 2)
-        chain, key = _derive(chain, self._static_product(identity), 2)
-        hello = self._opened(key, sealed, transcript)
+        handshake = self._handshake(data[:end], identity, psk)
+        hello = self._read(handshake, data[:end], data[end : -2 * _MAC])
         if not isinstance(hello, Hello) or hello.boot.counter != counter:
             raise Dropped("malformed")
         if hello.boot == self.ended:
@@ -435,28 +445,20 @@ class Association:
             if rises and not self._may_refuse(now_ms):
                 raise Dropped("refused")
             self._refused_ms = now_ms
-        transcript = sha256(transcript + sealed).digest()
         mine = self._free_number()
         welcome = Welcome(local.lineage, local.boot, local.features, suite)
         if refusal is not None:
             welcome = replace(
                 welcome, suite=0, verdict=refusal.verdict, reason=refusal.reason[:300]
             )
-        ephemeral, own = local.new_key()
-        head = HEADER.pack(MAGIC, RESPONSE, 0, 0, header.session, 0)
-        packet = head + _RESPONSE.pack(local.me, self.peer.id, mine, own)
-        chain, transcript = self._set_state(chain, transcript, packet, own)
-        chain, _ = _derive(chain, self._product(ephemeral, theirs), 2)
-        chain, _ = _derive(chain, self._product(ephemeral, self._public), 2)
-        chain, bound, key = _derive(chain, psk, 3)
-        transcript = sha256(transcript + bound).digest()
-        sealed = ChaCha20Poly1305(key).encrypt(_NONCE, WIRE.encode(welcome), transcript)
-        reply = packet + sealed
+        head = HEADER.pack(MAGIC, RESPONSE, header.flags & local.noise_flag, 0, header.session, 0)
+        head += _RESPONSE.pack(local.me, self.peer.id, mine)
+        reply = head + handshake.write(head, WIRE.encode(welcome))
         reply += _mac(psk, self.peer.key, reply)
         if refusal is None:
             self._heard = (counter, header.counter)
             channel = self._channel(
-                chain, suite, hello.boot, header.counter, mine, header.session, now_ms
+                handshake, suite, hello.boot, header.counter, mine, header.session, now_ms
             )
             self._keep_pending(channel)
         other = hello.lineage != local.lineage and not self.removed
@@ -468,15 +470,11 @@ class Association:
         end = HEADER_SIZE + _RESPONSE.size
         if (psk, identity[1]) != (attempt.psk, attempt.identity[1]) or len(data) <= end + _MAC:
             raise Dropped("malformed")
-        _, _, theirs, public = _RESPONSE.unpack_from(data, HEADER_SIZE)
-        ephemeral = self._public_of(public)
-        local = self.local
-        chain, transcript = self._set_state(attempt.chain, attempt.transcript, data[:end], public)
-        chain, _ = _derive(chain, self._product(attempt.ephemeral, ephemeral), 2)
-        chain, _ = _derive(chain, self._product(identity[0], ephemeral), 2)
-        chain, bound, key = _derive(chain, psk, 3)
-        transcript = sha256(transcript + bound).digest()
-        welcome = self._opened(key, data[end:-_MAC], transcript)
+        _, _, theirs = _RESPONSE.unpack_from(data, HEADER_SIZE)
+        handshake, local = attempt.handshakes.get(data[FLAGS_AT] & NOISE_FLAG), self.local
+        if handshake is None:
+            raise Dropped("version")
+        welcome = self._read(handshake, data[:end], data[end:-_MAC])
         if not isinstance(welcome, Welcome):
             raise Dropped("malformed")
         header = HEADER.unpack_from(data)
@@ -491,7 +489,7 @@ class Association:
         if self.current is not None and attempt.seq < self.current.seq:
             raise Dropped("late")
         channel = self._channel(
-            chain, welcome.suite, welcome.boot, attempt.seq, header[4], theirs, now_ms
+            handshake, welcome.suite, welcome.boot, attempt.seq, header[4], theirs, now_ms
         )
         refusal = self._refusal(welcome.lineage, welcome.boot) or self._misfit(welcome.features)
         if refusal is not None:
@@ -535,9 +533,15 @@ class Association:
             for old in [c for c in kept if c.boot != channel.boot]:
                 kept.remove(old)
                 del self._directory[old.mine]
-        self.current = channel
+        self._forget_expired()
+        self.current, self._must_renew = channel, False
         self.newest_boot = channel.boot
         self._tries, self._next_try_ms = 0, now_ms + RETRY_MS[-1]
+
+    def _forget_expired(self) -> None:
+        if self._expired is not None:
+            del self._directory[self._expired.mine]
+        self._expired = None
 
     def _retire(self, channel: SealedChannel, now_ms: int) -> None:
         channel.ends_ms = now_ms + OVERLAP_MS
@@ -594,55 +598,38 @@ class Association:
             if number and number not in self._directory:
                 return number
 
-    def _start(
-        self, caller: bytes, called: bytes, packet: bytes, public: bytes
-    ) -> tuple[bytes, bytes]:
-        """Return the chaining key and transcript after the first, clear half of a call."""
-        names = sha256(_PROTOCOL + self.local.cluster + caller + called).digest()
-        return self._set_state(names, names, packet, public)
+    def _handshake(self, head: bytes, identity: Identity, psk: bytes) -> _Handshake:
+        """Return this node's end of the call that begins with *head*."""
+        local = self.local
+        parties = Parties(self.calls, local.cluster, identity[0], self.peer.key, psk, local.entropy)
+        if head[FLAGS_AT] & local.noise_flag:
+            return RingHandshake(parties, head)
+        return OldRingHandshake(parties)
 
-    def _set_state(
-        self, chain: bytes, transcript: bytes, packet: bytes, public: bytes
-    ) -> tuple[bytes, bytes]:
-        return _derive(chain, public, 1)[0], sha256(transcript + packet).digest()
-
-    def _static_product(self, identity: Identity) -> bytes:
-        private, public = identity
-        if public not in self._shared:
-            self._shared = {**self._shared, public: self._product(private, self._public)}
-        return self._shared[public]
-
-    def _product(self, private: X25519PrivateKey, public: X25519PublicKey) -> bytes:
+    def _read(self, handshake: _Handshake, head: bytes, message: bytes) -> object:
+        """Return the peer's `Hello` or `Welcome`. Programs that speak Noise use nothing else."""
         try:
-            return private.exchange(public)
-        except ValueError:
-            raise Dropped("key") from None
-
-    def _public_of(self, public: bytes) -> X25519PublicKey:
-        return X25519PublicKey.from_public_bytes(public)
-
-    def _opened(self, key: bytes, sealed: bytes, transcript: bytes) -> object:
-        try:
-            return WIRE.decode(ChaCha20Poly1305(key).decrypt(_NONCE, sealed, transcript))
-        except InvalidTag:
-            raise Dropped("handshake") from None
+            said = WIRE.decode(handshake.read(head, message))
+        except BadMessage as error:
+            raise Dropped("key" if isinstance(error, VoidKey) else "handshake") from None
         except Malformed:
             raise Dropped("malformed") from None
+        is_old = self.local.noise_flag and isinstance(handshake, OldRingHandshake)
+        if is_old and isinstance(said, Hello | Welcome) and said.features[1] >= NOISE:
+            raise Dropped("version")
+        return said
 
     def _channel(
-        self, chain: bytes, suite: int, boot: Boot, seq: int, mine: int, theirs: int, now_ms: int
-    ) -> SealedChannel:
-        caller, called, caller_notice, called_notice, *direct = _derive(chain, b"", 6)
-        if not self.calls:
-            caller, called = called, caller
-            caller_notice, called_notice = called_notice, caller_notice
-            direct.reverse()
+        self, handshake: _Handshake, suite: int, boot: Boot, seq: int, mine: int, theirs: int,
+        now_ms: int,
+    ) -> SealedChannel:  # fmt: skip
+        sending, receiving = handshake.keys()
         make = self.local.suites[suite]
         return SealedChannel(
             node=self.peer.id, boot=boot, seq=seq, mine=mine, theirs=theirs, born_ms=now_ms,
-            seal_out=make(caller), seal_in=make(called),
-            notice_key_out=caller_notice, notice_key_in=called_notice,
-            direct_keys=DirectKeys(suite, *direct),
+            seal_out=make(sending.packets), seal_in=make(receiving.packets),
+            notice_key_out=sending.notice, notice_key_in=receiving.notice,
+            direct_keys=DirectKeys(suite, sending.direct, receiving.direct),
         )  # fmt: skip
 
     # --- cookies ------------------------------------------------------------------------------
@@ -652,10 +639,10 @@ class Association:
         sealed, nonce = data[HEADER_SIZE + 12 :], data[HEADER_SIZE : HEADER_SIZE + 12]
         if len(sealed) != 2 * _MAC:
             raise Dropped("malformed")
-        for psk in self.local.psks:
+        for psk, mac in product(self.local.psks, self._last_macs):
             key = _cookie_key(psk, self.peer.key)
             try:
-                cookie = ChaCha20Poly1305(key).decrypt(nonce, sealed, self._last_mac)
+                cookie = ChaCha20Poly1305(key).decrypt(nonce, sealed, mac)
             except InvalidTag:
                 continue
             self._cookie, self._cookie_ms = cookie, now_ms
@@ -665,7 +652,7 @@ class Association:
 
 
 def _cookie_key(psk: bytes, giver: bytes) -> bytes:
-    return blake2s(b"pcsx cookie" + giver, key=psk).digest()
+    return hashlib.blake2s(b"pcsx cookie" + giver, key=psk).digest()
 
 
 def _other_lineage(ours: int, theirs: int) -> Refusal:
@@ -703,7 +690,7 @@ class Gate:
             self._secret, self._secret_ms = self._entropy(32), now_ms
         if self._count >= self.BUSY:
             cookie = self._cookie(source)
-            proof = blake2s(data[:-_MAC], key=cookie, digest_size=_MAC).digest()
+            proof = hashlib.blake2s(data[:-_MAC], key=cookie, digest_size=_MAC).digest()
             if not hmac.compare_digest(proof, data[-_MAC:]):
                 return False
         self._count += 1
@@ -722,4 +709,4 @@ class Gate:
 
     def _cookie(self, source: Address) -> bytes:
         where = f"{source.host} {source.port}".encode()
-        return blake2s(where, key=self._secret, digest_size=_MAC).digest()
+        return hashlib.blake2s(where, key=self._secret, digest_size=_MAC).digest()

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from contextlib import suppress
 from dataclasses import replace
 from itertools import count
 from random import Random
@@ -13,7 +14,16 @@ from pcsx.ring.config import Address
 from pcsx.ring.feature_levels import FEATURES, Range
 from pcsx.ring.transport.first_trust import public_of
 from pcsx.ring.transport.frames import Boot
-from pcsx.ring.transport.packets import BEAT, COOKIE, HEADER, INIT, RESPONSE, Dropped, Header
+from pcsx.ring.transport.packets import (
+    BEAT,
+    COOKIE,
+    HEADER,
+    INIT,
+    NOISE_FLAG,
+    RESPONSE,
+    Dropped,
+    Header,
+)
 from pcsx.ring.transport.seal import (
     AES_256_GCM,
     CHACHA20_POLY1305,
@@ -23,6 +33,7 @@ from pcsx.ring.transport.seal import (
     Suites,
 )
 from pcsx.ring.transport.session import (
+    EXPIRE_MS,
     OLDER_MAX,
     OVERLAP_MS,
     REKEY_MS,
@@ -61,7 +72,7 @@ def header(packet: bytes) -> Header:
 
 
 def joined(one: Association, two: Association) -> tuple[SealedChannel, SealedChannel]:
-    call = one.attempt(0)
+    call = one.attempt(0)[0]
     answer = two.answer(call, header(call), 0)
     attempt = one._directory[header(answer.packet).session]
     assert isinstance(attempt, Attempt)
@@ -105,8 +116,8 @@ def test_peer_with_the_previous_key_is_called_with_that_key() -> None:
     one, two = association(1, psk=new), association(2, psk=old)
     one.local = replace(one.local, psks=(new, old))
     with pytest.raises(Dropped, match="mac"):
-        two.answer(call := one.attempt(0), header(call), 0)
-    ask = two.attempt(200)
+        two.answer(call := one.attempt(0)[0], header(call), 0)
+    ask = two.attempt(200)[0]
     assert one.asked(ask, 200, silent=True)
     joined(one, two)
     assert not one.outdated
@@ -114,9 +125,9 @@ def test_peer_with_the_previous_key_is_called_with_that_key() -> None:
     assert one.outdated
     one.renew()
     with pytest.raises(Dropped, match="mac"):
-        two.answer(call := one.attempt(20_000), header(call), 20_000)
+        two.answer(call := one.attempt(20_000)[0], header(call), 20_000)
     with pytest.raises(Dropped, match="mac"):
-        one.asked(two.attempt(20_000), 20_000, silent=True)
+        one.asked(two.attempt(20_000)[0], 20_000, silent=True)
 
 
 def test_caller_renews_its_session_after_its_key_changed() -> None:
@@ -127,7 +138,7 @@ def test_caller_renews_its_session_after_its_key_changed() -> None:
         one.local, private=identity_of(9), public=public_of(coming), others=(former,)
     )
     with pytest.raises(Dropped, match="handshake"):
-        two.answer(call := one.attempt(0), header(call), 0)
+        two.answer(call := one.attempt(0)[0], header(call), 0)
     joined(one, two)
     assert not one.outdated
     one.local = replace(one.local, others=())
@@ -140,30 +151,30 @@ def test_a_peer_is_called_at_once_with_the_key_by_which_it_asks() -> None:
     one, two = association(1), association(2)
     former, new = (one.local.private, one.local.public), public_of(secret_of(9))
     one.local = replace(one.local, private=identity_of(9), public=new, others=(former,))
-    assert one.asked(two.attempt(0), 0, silent=True)
+    assert one.asked(two.attempt(0)[0], 0, silent=True)
     joined(one, two)
-    assert not one.asked(two.attempt(1), 1, silent=False)
+    assert not one.asked(two.attempt(1)[0], 1, silent=False)
 
     informed = Association(two.local, replace(two.peer, key=new), {}, count(1))
     informed.succeed(two)
-    assert one.asked(informed.attempt(2), 2, silent=False)
+    assert one.asked(informed.attempt(2)[0], 2, silent=False)
     joined(one, informed)
-    assert not one.asked(informed.attempt(3), 3, silent=False)
+    assert not one.asked(informed.attempt(3)[0], 3, silent=False)
 
 
 def test_a_call_from_before_the_session_holds_up_no_new_one() -> None:
     one, two = association(1), association(2)
     one.attempt(0)
     joined(one, two)
-    assert one.asked(two.attempt(10), 10, silent=True)
+    assert one.asked(two.attempt(10)[0], 10, silent=True)
     one.attempt(10)
-    assert not one.asked(two.attempt(11), 11, silent=True)
+    assert not one.asked(two.attempt(11)[0], 11, silent=True)
 
 
 def test_missing_common_suite_is_reported() -> None:
     one = association(1, suites={1: SUITES[1]})
     two = association(2, suites={2: SUITES[2]})
-    call = one.attempt(0)
+    call = one.attempt(0)[0]
     answer = two.answer(call, header(call), 0)
     attempt = one._directory[header(answer.packet).session]
     assert isinstance(attempt, Attempt)
@@ -173,7 +184,7 @@ def test_missing_common_suite_is_reported() -> None:
 
 def met(one: Association, two: Association) -> tuple[str, str]:
     """Return what the caller *one* hears, and what *two* would hear, of a verdict."""
-    call = one.attempt(0)
+    call = one.attempt(0)[0 if two.local.noise_flag else -1]
     answer = two.answer(call, header(call), 0)
     attempt = one._directory[header(answer.packet).session]
     assert isinstance(attempt, Attempt)
@@ -225,7 +236,7 @@ def test_node_that_missed_a_level_step_is_admitted(caller_missed: bool) -> None:
 def test_outdated_node_refuses_no_peer() -> None:
     one = association(1, level=2, features=(1, 2))
     two = association(2, level=2, features=(1, 1))
-    call = one.attempt(0)
+    call = one.attempt(0)[0]
     with pytest.raises(Dropped, match="version"):
         two.answer(call, header(call), 0)
 
@@ -240,7 +251,7 @@ def test_the_called_side_uses_a_session_only_once_the_caller_has() -> None:
 
 def test_a_call_is_answered_once() -> None:
     one, two = association(1), association(2)
-    call = one.attempt(0)
+    call = one.attempt(0)[0]
     two.answer(call, header(call), 0)
     with pytest.raises(Dropped, match="replay"):
         two.answer(call, header(call), 0)
@@ -248,7 +259,7 @@ def test_a_call_is_answered_once() -> None:
 
 def test_every_flipped_byte_of_a_call_and_of_an_answer_is_noticed() -> None:
     one, two = association(1), association(2)
-    call = one.attempt(0)
+    call = one.attempt(0)[0]
     for at in range(16, len(call) - 16):
         bad = bytearray(call)
         bad[at] ^= 1
@@ -269,7 +280,7 @@ def test_the_key_of_the_cluster_alone_makes_no_session() -> None:
     one, two = association(1), association(2)
     thief = association(1)
     object.__setattr__(thief.local, "private", identity_of(9))
-    call = thief.attempt(0)
+    call = thief.attempt(0)[0]
     with pytest.raises(Dropped, match="handshake"):
         two.answer(call, header(call), 0)
     assert one.newest_boot is None and two.newest_boot is None
@@ -278,14 +289,14 @@ def test_the_key_of_the_cluster_alone_makes_no_session() -> None:
 def test_a_caller_in_a_flood_gets_in_with_a_cookie_and_only_from_its_address() -> None:
     one, two = association(1), association(2)
     gate = Gate(Random(5).randbytes)
-    call = one.attempt(0)
+    call = one.attempt(0)[0]
     for _ in range(Gate.BUSY):
         assert gate.admits(call, HERE, 0)
     assert not gate.admits(call, HERE, 0)
     cookie = gate.cookie_for(call, header(call), HERE, two)
     assert header(cookie).type == COOKIE and len(cookie) <= len(call)
     one.take_cookie(cookie, 1)
-    again = one.attempt(1)
+    again = one.attempt(1)[0]
     assert gate.admits(again, HERE, 1)
     assert not gate.admits(again, Address("10.9.9.9", 5450), 1)
     assert header(two.answer(again, header(again), 1).packet).type == RESPONSE
@@ -302,7 +313,7 @@ def test_cookie_of_another_caller_is_dropped() -> None:
 def test_unanswered_calls_do_not_pile_up() -> None:
     one = association(1)
     for at in range(0, 60_000, 1000):
-        assert header(one.attempt(at)).type == INIT
+        assert header(one.attempt(at)[0]).type == INIT
     assert len(one._directory) == 4
     one.expire(80_000)
     assert one._directory == {}
@@ -315,8 +326,10 @@ class _Untouched(Exception):
 class _Key:
     """A private key that nobody may use."""
 
-    def exchange(self, _public: object) -> bytes:
+    def exchange(self, _public: object = None) -> bytes:
         raise _Untouched
+
+    public_key = exchange
 
 
 def _no_chance(_size: int) -> bytes:
@@ -325,15 +338,14 @@ def _no_chance(_size: int) -> bytes:
 
 def test_no_product_is_computed_before_the_clusters_key_is_proved() -> None:
     one, two = association(1), association(2)
-    call, ask = one.attempt(0), two.attempt(0)
+    call, ask = one.attempt(0)[0], two.attempt(0)[0]
     answer = two.answer(call, header(call), 0).packet
     attempt = one._directory[header(answer).session]
     assert isinstance(attempt, Attempt)
     key: Any = _Key()
     for each in (one, two):
         each.local = replace(each.local, private=key, entropy=_no_chance)
-        each._shared = {}
-    attempt = replace(attempt, ephemeral=key)
+    attempt.handshakes[NOISE_FLAG]._noise._own = {"e": key, "s": key}  # type: ignore[union-attr]
     for packet, take in (
         (call, lambda bad: two.answer(bad, header(bad), 5)),
         (ask, lambda bad: one.asked(bad, 5, silent=True)),
@@ -378,7 +390,7 @@ def test_only_the_caller_renews_old_or_worn_sessions() -> None:
 def test_a_session_that_was_replaced_opens_for_ten_seconds_more() -> None:
     one, two = association(1), association(2)
     old, _ = established(one, two)
-    call = one.attempt(5000)
+    call = one.attempt(5000)[0]
     answer = two.answer(call, header(call), 5000)
     attempt = one._directory[header(answer.packet).session]
     assert isinstance(attempt, Attempt)
@@ -404,3 +416,49 @@ def test_no_counter_is_used_beyond_its_last() -> None:
     here.seal(BEAT, b"the last one")
     with pytest.raises(AssertionError, match="outlived"):
         here.seal(BEAT, b"one too many")
+
+
+@pytest.mark.parametrize(
+    ("caller", "called", "flags"),
+    [(FEATURES, FEATURES, NOISE_FLAG), (FEATURES, (1, 2), 0), ((1, 2), FEATURES, 0)],
+)
+def test_only_a_program_of_the_last_release_gets_its_handshake(
+    caller: Range, called: Range, flags: int
+) -> None:
+    one, two = association(1, features=caller), association(2, features=called)
+    answers = []
+    for call in one.attempt(0)[::-1]:
+        with suppress(Dropped):
+            answers.append(two.answer(call, header(call), 0).packet)
+    assert [header(answer).flags for answer in answers] == [flags]
+    attempt = one._directory[header(answers[0]).session]
+    assert isinstance(attempt, Attempt)
+    assert one.finish(attempt, answers[0], 0).channel is one.current is not None
+
+
+def test_from_level_three_on_the_old_handshake_only_carries_a_refusal() -> None:
+    one, two = association(1, level=3), association(2, features=(1, 2))
+    assert [header(call).flags for call in one.attempt(0)] == [NOISE_FLAG]
+    assert one.asked(two.attempt(1000)[0], 1000, silent=True)
+    twin = one.attempt(1000)[1]
+    answer = two.answer(twin, header(twin), 1000).packet
+    attempt = one._directory[header(answer).session]
+    assert isinstance(attempt, Attempt)
+    refusal = one.finish(attempt, answer, 1000).refuse
+    assert refusal is not None and refusal.verdict == "VERSION" and one.current is None
+    assert len(one.attempt(2000)) == 1
+
+
+def test_a_session_that_is_not_renewed_expires_on_both_ends() -> None:
+    one, two = association(1), association(2)
+    here, there = established(one, two)
+    packet = here.seal(BEAT, b"late")
+    for end, channel in ((one, here), (two, there)):
+        assert not end.end_if_expired(EXPIRE_MS - 1)
+        assert end.end_if_expired(EXPIRE_MS) and end.current is None
+        assert end.wants(EXPIRE_MS, silent=False)
+        assert end._directory[channel.mine] is channel, "a crash kernel's notice needs it"
+    with pytest.raises(Dropped, match="expired"):
+        there.open(packet, header(packet).counter)
+    here, there = established(one, two)
+    assert (list(one._directory), list(two._directory)) == ([here.mine], [there.mine])
