@@ -10,6 +10,7 @@ ever failed is kept in `corpus/`, made small, and is run for ever. To look at on
 from __future__ import annotations
 
 import os
+import zlib
 from pathlib import Path
 
 import pytest
@@ -19,6 +20,8 @@ from tests.sim.shrink import Case, shrunk
 
 SEEDS = int(os.environ.get("PCSX_SEEDS", "500"))
 BATCH = 10
+NEW_FROM = 100_000_000
+PACKAGE = Path(__file__).parents[2] / "pcsx"
 OPEN: frozenset[int] = frozenset()
 """Seeds that show a fault that is open (docs/RING.md 13); a mended one leaves the list."""
 CORPUS = sorted(Path(__file__).with_name("corpus").glob("*.json"))
@@ -36,13 +39,30 @@ def run_all(seeds: range) -> None:
             assert seed not in OPEN, f"seed {seed} is mended: take it off the list"
 
 
-@pytest.mark.parametrize("first", range(0, SEEDS, BATCH))
+def batches(first: int, count: int) -> list[object]:
+    """Return the first seed of each batch. The gate runs one batch of each kind of seeds."""
+    return [
+        pytest.param(each, marks=() if each in (0, SWARM_FROM, RARE_FROM) else pytest.mark.slow)
+        for each in range(first, first + count, BATCH)
+    ]
+
+
+@pytest.mark.parametrize("first", batches(0, SEEDS))
 def test_no_seed_breaks_an_invariant(first: int):
     run_all(range(first, min(first + BATCH, SEEDS)))
 
 
-@pytest.mark.parametrize("first", range(RARE_FROM, RARE_FROM + SEEDS // 10, BATCH))
+@pytest.mark.parametrize("first", batches(RARE_FROM, SEEDS // 10))
 def test_no_rare_trouble_breaks_an_invariant(first: int):
+    run_all(range(first, first + BATCH))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("batch", range(10))
+def test_no_new_seed_breaks_an_invariant(batch: int):
+    """Each version of the program gets a hundred seeds that no other one had."""
+    sources = b"".join(file.read_bytes() for file in sorted(PACKAGE.rglob("*.py")))
+    first = NEW_FROM + zlib.crc32(sources) // 100 * 100 + batch * BATCH
     run_all(range(first, first + BATCH))
 
 
