@@ -18,6 +18,7 @@ from collections import deque
 from datetime import datetime
 from typing import Final
 
+from pcsx.plain_text import printable
 from pcsx.ring.port import Priority
 
 KEPT_BYTES: Final = 256 * 1024
@@ -25,7 +26,11 @@ KEPT_BYTES: Final = 256 * 1024
 
 
 def line(who: str, text: str, priority: Priority = Priority.INFO) -> str:
-    """Return the line on stderr with which the part *who* reports *text*."""
+    """Return the line on stderr with which the part *who* reports *text*.
+
+    Further lines of *text* begin with a bar, so that no text can imitate an entry.
+    """
+    text = printable(text.rstrip("\n")).replace("\n", "\n| ")
     if not reads_priorities():
         stamp = datetime.now().astimezone().strftime("%H:%M:%S.%f")[:-3]
         return f"{stamp} {who} {text}\n"

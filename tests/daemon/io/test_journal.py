@@ -33,7 +33,7 @@ def test_the_journal_gets_the_priority_of_each_line(tmp_path: Path):
         subprocess.run(
             [sys.executable, "-c", SAY], stderr=file, env=os.environ | stream, check=True
         )
-    assert (tmp_path / "stderr").read_text() == "<4>ring a\n<4>b\n"
+    assert (tmp_path / "stderr").read_text() == "<4>ring a\n<4>| b\n"
 
 
 def test_another_stream_than_the_journal_gets_the_time():
@@ -41,7 +41,7 @@ def test_another_stream_than_the_journal_gets_the_time():
         [sys.executable, "-c", SAY], capture_output=True, text=True, check=True,
         env=os.environ | {"JOURNAL_STREAM": "1:2"},
     )  # fmt: skip
-    assert re.fullmatch(r"[\d:.]{12} ring a\nb\n", done.stderr)
+    assert re.fullmatch(r"[\d:.]{12} ring a\n\| b\n", done.stderr)
 
 
 def _sockets() -> tuple[int, int]:
