@@ -9,6 +9,7 @@ from __future__ import annotations
 from typing import Final
 
 from pcsx.cib.cluster_options import QuorumPolicy
+from pcsx.cib.left_alone import instances_of, left_alone, nodes_left_alone
 from pcsx.cib.stop_time import Stopping, stopping_of
 from pcsx.daemon.cluster import left_running, messages
 from pcsx.daemon.cluster.cluster_state import ClusterState
@@ -24,7 +25,7 @@ from pcsx.ring import port
 from pcsx.ring.quorum import keep_ms
 from pcsx.ring.ring import Ring
 from pcsx.ring.transport.frames import Unconfigure
-from pcsx.values import Now, earlier
+from pcsx.values import Now, earlier, parse_bool
 
 STATUS_WAIT_MS: Final = 30_000
 """A leaving node stops its resources itself if no DC has been at work for this many ms."""
@@ -189,10 +190,27 @@ class Shutdown:
         return self._stop_all("this daemon stops, and no DC has moved its services in time", now)
 
     def _stop_all(self, why: str, now: Now) -> list[Effect]:
-        """Stop all resources here, those that only a probe finds too, and then leave."""
+        """Stop the resources here, those that only a probe finds too, and then leave."""
         self._stopping = True
-        limits = stopping_of(self._cluster_state.ledger.replica.cib).limits
-        return self._hands.run(executor.StopAll(why, limits=limits, unprobed=self._unprobed), now)
+        limits, unprobed = (
+            stopping_of(self._cluster_state.ledger.replica.cib).limits,
+            self._unprobed,
+        )
+        stop = executor.StopAll(
+            why, limits=limits, unprobed=unprobed, spared=self._spared(unprobed)
+        )
+        return self._hands.run(stop, now)
+
+    def _spared(self, unprobed: tuple[ActionOrder, ...]) -> frozenset[str]:
+        """Return the resources that are unmanaged or in maintenance. A refused boot spares none."""
+        if self.verdict:
+            return frozenset()
+        cib, local = self._cluster_state.ledger.replica.cib, self._local
+        here = {*local.history.resources, *local.executor.active, *(o.resource for o in unprobed)}
+        until_reboot = parse_bool(local.attributes.get("maintenance", ""))
+        if until_reboot or nodes_left_alone(cib, (self._cluster_state.name,)):
+            return frozenset(here)
+        return instances_of(left_alone(cib), here)
 
     def leave(self, now: Now) -> list[Effect]:
         """Leave the ring, once all unrecorded resources here are stopped.
@@ -224,14 +242,14 @@ class Shutdown:
 
     @property
     def _runs_on_unrecorded(self) -> bool:
-        """Return whether resources keep running here and the log cannot record that.
+        """Return whether resources keep running here and the DC has not recorded that.
 
-        So it is when maintenance mode begins while this node is being emptied without quorum.
+        So it is when this node has stopped the others by itself, and when maintenance mode begins
+        while this node is being emptied without quorum.
         """
         state = self._cluster_state
-        if state.view is None or state.quorum.quorate or not self.is_maintenance:
-            return False
-        return bool(self._local.history.left_running)
+        is_alone = self._stopping or (self.is_maintenance and not state.quorum.quorate)
+        return state.view is not None and is_alone and bool(self._local.history.left_running)
 
     @property
     def is_maintenance(self) -> bool:

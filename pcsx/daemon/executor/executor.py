@@ -521,7 +521,7 @@ class Executor:
             order.agent, order.task, name, order.params, order.meta, order.interval_ms,
             order.timeout_ms, self.is_traced(order),
         )  # fmt: skip
-        made = invocation_of(call, self.host)
+        made = invocation_of(call, self.host, self._metadata.get(order.agent))
         if isinstance(made, Outcome):
             return made
         params = _lasting(order.params)
@@ -806,6 +806,8 @@ class Executor:
         if self._stopping is not None:
             # Another reason for stops that are under way or done. If done, `AllStopped` is sent
             # again.
+            first = self._stopping.event
+            self._stopping.event = replace(first, spared=first.spared & event.spared)
             over, self._stopping.over = self._stopping.over, False
             return [Note("executor", f"stopping all: {event.why}")] if over else []
         self._stopping = _Stopping(event)
@@ -822,7 +824,8 @@ class Executor:
         stopping = self._stopping
         if stopping is None or stopping.over:
             return None
-        left = [name for name in self._active if name not in stopping.tried]
+        meant = [name for name in self._active if name not in stopping.event.spared]
+        left = [name for name in meant if name not in stopping.tried]
         if left and stopping.event.before is not None:
             ready = [name for name in left if not self._waits_for_stops(name, stopping)]
             if not ready and self.idle:
@@ -835,7 +838,7 @@ class Executor:
             if not self.idle:
                 return None
             stopping.over = True
-            return [AllStopped(tuple(sorted(self._active)))]
+            return [AllStopped(tuple(sorted(meant)))]
         for name in ready:
             self._queue_stop(name, stopping, now)
         return [] if ready else None
@@ -847,6 +850,7 @@ class Executor:
         return any(
             _base(other) in firsts and (other not in stopping.tried or self._is_busy(other))
             for other in self._active
+            if other not in stopping.event.spared
         )
 
     def _is_busy(self, name: str) -> bool:

@@ -46,7 +46,8 @@ class StopAll:
     pairs of primitives, of which the first is stopped first; all others are stopped at the same
     time, because other nodes wait no longer than that before they take over. Without *before*,
     resources are stopped one by one, the last started first. The *unprobed* are probed first,
-    because an earlier daemon may have left them running. `AllStopped` reports the end.
+    because an earlier daemon may have left them running. The *spared* are not stopped, unless a
+    later `StopAll` lacks them. `AllStopped` reports the end.
     """
 
     why: str
@@ -54,6 +55,7 @@ class StopAll:
     limits: tuple[tuple[str, int], ...] = ()
     before: tuple[tuple[str, str], ...] | None = None
     unprobed: tuple[ActionOrder, ...] = ()
+    spared: frozenset[str] = frozenset()
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,0 +1,60 @@
+"""A leaving node that stops its resources by itself leaves those alone that it must not manage."""
+
+from __future__ import annotations
+
+import pytest
+
+from pcsx.cib import Cib
+from pcsx.cib.left_alone import instances_of, left_alone
+from pcsx.daemon import events
+from tests.sim.test_left_running import made_of, maintain, prefer, shown
+
+
+@pytest.mark.parametrize("scope", ["resource", "node"])
+def test_they_run_on_and_are_remembered_if_the_dc_waits_for_a_fencing(scope):
+    made = made_of(5)
+    made.commit(1, lambda tree: prefer(tree, "db", "n5"))
+    made.until(lambda: made.active("db") == ["n5"] and made.at_rest(), 10_000)
+    maintain(made, scope, 5, on=True)
+    made.faults.fence_fails = 1.0
+    made.power_off(4)
+    made.run(6000)
+    made.hand(made.machines[5], events.Terminate())
+    made.until(lambda: made.machines[5].quits == [0], 60_000)
+    assert any("n5 executor stopping all" in line for line in made.story)
+    assert ("n5" in made.active("sentry")) is (scope == "node")
+    made.run(1000)
+    assert made.active("db") == shown(made, "db") == ["n5"]
+    made.faults.fence_fails = 0.0
+    maintain(made, scope, 5, on=False)
+    made.until(lambda: made.active("db") not in ([], ["n5"]), 240_000, 500)
+    assert "n5" in {name for _, name, _ in made.judge.fencings}
+
+
+def meta(name: str, value: str, rule: str = "") -> str:
+    return f'<meta_attributes>{rule}<nvpair name="{name}" value="{value}"/></meta_attributes>'
+
+
+OFF, ON = meta("is-managed", "no"), meta("is-managed", "true")
+
+
+@pytest.mark.parametrize(
+    ("resources", "defaults", "spared"),
+    [
+        ('<primitive id="a"/>', "", set()),
+        (f'<primitive id="a"/><primitive id="b">{ON}</primitive>', OFF, {"a", "a:1"}),
+        (
+            f'<clone>{meta("maintenance", "1")}<primitive id="a">{ON}</primitive></clone>',
+            "",
+            {"a", "a:1"},
+        ),
+        (f'<template id="t">{OFF}</template><primitive id="b" template="t"/>', "", {"b"}),
+        (f'<primitive id="b">{meta("is-managed", "1", "<rule/>")}</primitive>', OFF, {"b"}),
+        (f'<bundle id="a">{OFF}</bundle>', "", {"a-podman-0", "a-ip-192.0.2.1", "a-0"}),
+    ],
+)
+def test_what_is_left_alone_follows_templates_parents_and_defaults(resources, defaults, spared):
+    parts = f"<resources>{resources}</resources><rsc_defaults>{defaults}</rsc_defaults>"
+    cib = Cib.from_bytes(f"<cib><configuration>{parts}</configuration></cib>".encode())
+    names = ("a", "a:1", "b", "a-podman-0", "a-ip-192.0.2.1", "a-0")
+    assert instances_of(left_alone(cib), names) == spared
