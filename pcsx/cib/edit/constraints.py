@@ -46,14 +46,14 @@ TICKET: Final = re.compile(r"[A-Za-z0-9_-]{1,63}")
 
 
 @dataclass(frozen=True, slots=True)
-class Subject:
+class LocationSubject:
     """The subject of a location constraint: a resource, or all that match a pattern."""
 
     id: str = ""
     pattern: str = ""
 
     @classmethod
-    def parse(cls, text: str) -> Subject:
+    def parse(cls, text: str) -> LocationSubject:
         """Parse a subject: ID, %ID, resource%ID or regexp%PATTERN."""
         kind, percent, rest = text.partition("%")
         if not percent:
@@ -121,7 +121,7 @@ def require_constrainable(conf: Element, id: str, *, force: bool) -> None:
 
 def locate(
     cib: Cib,
-    subject: Subject,
+    subject: LocationSubject,
     node: str,
     score: str,
     *,
@@ -187,7 +187,7 @@ def unlocate(cib: Cib, id: str) -> Cib:
 
 def locate_by_rule(
     cib: Cib,
-    subject: Subject,
+    subject: LocationSubject,
     part: rules.Part,
     *,
     id: str = "",

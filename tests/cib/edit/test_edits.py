@@ -55,7 +55,7 @@ EDITS: dict[str, Callable[[Cib], Cib]] = {
     "disable": lambda cib: resources.disable(cib, ["a", "b"]),
     "unmanage": lambda cib: resources.unmanage(cib, ["a"], monitors=True),
     "operation": lambda cib: operations.add(cib, "a", {"name": "start", "timeout": "5s"}),
-    "prefer": lambda cib: constraints.locate(cib, constraints.Subject("a"), "n1", "5"),
+    "prefer": lambda cib: constraints.locate(cib, constraints.LocationSubject("a"), "n1", "5"),
     "order": lambda cib: constraints.order(cib, "a", "b", {}),
     "colocate": lambda cib: constraints.colocate(cib, "a", "b", {}),
     "ticket": lambda cib: constraints.ticket(cib, "T", "a", options={}),

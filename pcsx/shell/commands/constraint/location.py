@@ -8,7 +8,7 @@ from typing import Final
 
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import constraints, operations, read, rules
-from pcsx.cib.edit.constraints import DISCOVERY, Subject
+from pcsx.cib.edit.constraints import DISCOVERY, LocationSubject
 from pcsx.errors import Finding
 from pcsx.shell.core import args
 from pcsx.shell.core.run import Run
@@ -75,7 +75,7 @@ def of(run: Run, words: list[str]) -> None:
     if not words:
         config(run, [])
         return
-    subject = Subject.parse(words[0])
+    subject = LocationSubject.parse(words[0])
     if words[1] == "rule":
         _by_rule(run, subject, words[2:])
         return
@@ -125,7 +125,7 @@ def add(run: Run, words: list[str]) -> None:
     """
     id, subject_text, node, score = words[:4]
     options = args.filled(words[4:])
-    subject = Subject.parse(subject_text)
+    subject = LocationSubject.parse(subject_text)
     run.judge(_discovery_faults(options))
     _judge_nodes(run, [node])
     run.change(
@@ -203,7 +203,7 @@ def rule_words(
     return options, ordered, rules.parse(rest)
 
 
-def _by_rule(run: Run, subject: Subject, words: list[str]) -> None:
+def _by_rule(run: Run, subject: LocationSubject, words: list[str]) -> None:
     options, attributes, part = rule_words(words, ("id", "constraint-id", "resource-discovery"))
     discovery = {k: v for k, v in options.items() if k == "resource-discovery"}
     run.judge(_discovery_faults(discovery))
