@@ -464,6 +464,11 @@ class NodeStatusTable:
             if order.task in STARTS or _is_probe(order):
                 self._unanswered[(order.term, order.transition, order.action)] = order
 
+    @property
+    def starting(self) -> list[str]:
+        """Return the ids of the resources whose start was ordered, and has no result yet."""
+        return [order.resource for order in self._unanswered.values() if order.task in STARTS]
+
     def hear(self, record: OpRecord, changed: Pairs, wall_s: int) -> None:
         """Store a result and the attributes that it *changed*, received at *wall_s*.
 

@@ -52,7 +52,7 @@ def remote_node(cluster_state: ClusterState, node: int, container: str) -> Askin
             raise NotAuthorised(name, "ask for a container that does not run there")
         return container_node(cluster_state, container)
     state = cluster_state.node_table.nodes.get(node)
-    running = state.history.active if state is not None else ()
+    running = (*state.history.active, *state.starting) if state is not None else ()
     return AskingNode(name, tuple(sorted({id.partition(":")[0] for id in running})))
 
 

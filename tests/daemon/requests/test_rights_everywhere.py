@@ -10,8 +10,9 @@ from lxml import etree
 from pcsx import protocol as ask
 from pcsx.daemon.cluster import messages
 from pcsx.daemon.cluster.stored_cib import stored_cib
+from pcsx.daemon.executor.records import ActionOrder
 from pcsx.daemon.remote.words import wrapped
-from pcsx.daemon.requests.remote_rights import SERVED
+from pcsx.daemon.requests.remote_rights import SERVED, remote_node
 from pcsx.ring.port import Recovered
 from tests.daemon.requests.asking import ROOT, asked, code_of, user
 from tests.sim.cluster import Cluster, set_property
@@ -148,6 +149,16 @@ def test_a_remote_node_acts_under_its_own_name(made):
     for caller in (ROOT, user("ann", "admins")):
         assert code_of(tool(made, 4, caller, "crm_attribute -n enable-acl -v false")) == DENIED
         assert code_of(asked(made, 4, ask.Fence("n1"), caller)) == DENIED
+
+
+def test_a_resource_is_a_remote_node_s_own_from_the_order_to_start_it(made):
+    cluster_state, id = made.machines[1].node.member.cluster_state, made.remote_id("n4")
+    state = cluster_state.node_table.nodes[id]
+    order = ActionOrder(9, 9, 9, "new:0", "start", "new:0_start_0", ("", "", ""), (), (), 0, 1)
+    state.told([order])
+    assert {"new", "web"} <= set(remote_node(cluster_state, id, "").resources)
+    state.answered(9, 9, 9)
+    assert "new" not in remote_node(cluster_state, id, "").resources
 
 
 def test_a_remote_node_is_not_a_member_even_without_access_lists():
