@@ -36,7 +36,7 @@ _OF_THE_CLUSTER: Final = {
     "cluster-infrastructure": "this cluster runs pcsx",
     "dc-version": "shown by pcsx --version",
     "cluster-name": "this cluster has its own name",
-    "have-watchdog": "each node detects it",
+    "have-watchdog": "pcsx feeds watchdogs itself, if pcsx.toml names one; sbd does not run",
     "last-lrm-refresh": "marks cleanups; not needed",
 }
 

@@ -31,6 +31,15 @@ def configuration() -> Cib:
         raise Failed(f"cannot read Pacemaker's configuration: {error}", hint) from error
 
 
+def runs_sbd() -> bool:
+    """Return whether sbd runs on this machine."""
+    try:
+        _run("systemctl", "is-active", "--quiet", "sbd.service")
+    except Failed:
+        return False
+    return True
+
+
 def set_maintenance(value: str) -> None:
     """Set maintenance-mode in the running Pacemaker; an empty value removes it."""
     change = ["--update", value] if value else ["--delete"]

@@ -7,7 +7,7 @@ interruption, the same command continues or undoes the takeover.
 from __future__ import annotations
 
 import time
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from typing import TYPE_CHECKING, Final
 
 from pcsx.cib import takeover
@@ -236,11 +236,17 @@ def hand_over(context: Context) -> None:
     context.progress.forget()
 
 
-def ready(cib: Cib, rows: Iterable[takeover.TakeoverRow], run: Run) -> None:
-    """Raise `Refused` with everything in Pacemaker's cluster that prevents a takeover."""
+def ready(
+    cib: Cib, rows: Iterable[takeover.TakeoverRow], lost: Sequence[Finding], run: Run
+) -> None:
+    """Raise `Refused` with everything in Pacemaker's cluster that prevents a takeover.
+
+    *lost* are the errors of `fencing.py`. They say more than the rows about the same devices.
+    """
+    told = {f"{tag} {each.subject}" for each in lost for tag in ("primitive", "template")}
     faults = [
         Finding.error("takeover-lost", row.what, f"{row.what}: {row.why}", force="takeover-lost")
         for row in rows
-        if row.verdict in (takeover.UNSUPPORTED, takeover.FAULT)
+        if row.verdict in (takeover.UNSUPPORTED, takeover.FAULT) and row.what not in told
     ]
-    run.judge([*compare.not_ready(cib), *faults])
+    run.judge([*compare.not_ready(cib), *lost, *faults])

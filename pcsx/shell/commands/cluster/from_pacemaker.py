@@ -79,17 +79,30 @@ def take_over(run: Run, words: list[str]) -> None:
 def _begun(run: Run, progress: TakeoverProgress) -> Context:
     """Check the running Pacemaker, and return what the steps need."""
     from pcsx.cib import takeover
-    from pcsx.shell.commands.cluster.takeover import show_rows
-    from pcsx.shell.takeover import compare, pacemaker, steps
+    from pcsx.cib.members import members_of
+    from pcsx.shell.commands.cluster.takeover import (
+        installed_agents,
+        missing_agents,
+        ring_rows,
+        show_rows,
+    )
+    from pcsx.shell.takeover import compare, fencing, pacemaker, steps
 
     if progress.done:
         run.note(f"Continuing after the step: {progress.done[-1]}")
         return _context(run, progress.cluster, progress)
     cib = pacemaker.configuration()
-    _, rows = takeover.take_over(cib)
-    show_rows(run, rows)
-    steps.ready(cib, rows, run)
     context = _context(run, "", progress, cib)
+    taken, rows = takeover.take_over(cib)
+    ring, _ = ring_rows(_corosync_conf(run), dict(members_of(cib)))
+    installed = installed_agents(run)
+    show_rows(run, [*rows, *ring, *missing_agents(taken, installed)])
+    lost = [
+        *fencing.lost_devices(taken, installed),
+        *fencing.running_sbd(taken, runs_here=pacemaker.runs_sbd()),
+        *fencing.lost_quorum_device(ring, is_running=True),
+    ]
+    steps.ready(cib, rows, lost, run)
     progress.maintenance = compare.maintenance_of(cib)
     if not run.flag("dry-run"):
         path = progress.keep_configuration(cib.to_bytes())
@@ -104,12 +117,17 @@ def _context(run: Run, cluster: str, progress: TakeoverProgress, cib: Cib | None
     from pcsx.shell.takeover import pacemaker, steps
 
     names = dict(members_of(cib or progress.configuration()))
-    path = run.option("corosync_conf") or pacemaker.COROSYNC_CONF
-    name, nodes = pacemaker.ring_of(path, names)
+    name, nodes = pacemaker.ring_of(_corosync_conf(run), names)
     progress.cluster = cluster or name
     return steps.Context(
         run, progress, nodes, lambda cluster: found(run, cluster, nodes, beside=True)
     )
+
+
+def _corosync_conf(run: Run) -> str:
+    from pcsx.shell.takeover.pacemaker import COROSYNC_CONF
+
+    return run.option("corosync_conf") or COROSYNC_CONF
 
 
 def _agreed(run: Run) -> bool:

@@ -524,15 +524,19 @@ def check(run: Run, words: list[str]) -> None:
     Example:
         pcsx cluster check
     """
+    from pcsx.cib.unsupported_agents import unusable_findings
+
     client = _client(run)
     try:
         status = client.call(GetStatus())
         nodes, me = status["nodes"], str(status["cluster"]["me"])
+        devices = unusable_findings(run.cib())
     except NoCluster:
+        devices = []
         me = str(client.call(LobbyInfo())["name"])
         nodes = [{"name": me, "addresses": [], "id": 0, "online": False}]
     findings = [*_names(run, nodes, me), *_ports(nodes), *_ring(client, nodes), *_watchdog()]
-    findings += other_managers(client)
+    findings += [*other_managers(client), *devices]
     run.give({"checked": ["names", "ports", "clocks", "packets", "watchdog", "managers"]})
     run.judge(findings)
     if not findings:

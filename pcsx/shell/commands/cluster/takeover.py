@@ -31,12 +31,11 @@ _QUORUM: Final = {
     "provider": "quorum is the majority of votes",
     "two_node": "two nodes: one goes on after it has fenced the other",
     "expected_votes": "the sum of the nodes' votes",
-    "wait_for_all": "kept as an option of quorum",
-    "auto_tie_breaker": "kept as an option of quorum",
-    "auto_tie_breaker_node": "kept as an option of quorum",
-    "last_man_standing": "kept as an option of quorum",
-    "last_man_standing_window": "kept as an option of quorum",
 }
+_QUORUM_OPTIONS: Final = (
+    "wait_for_all", "auto_tie_breaker", "auto_tie_breaker_node", "last_man_standing",
+    "last_man_standing_window",
+)  # fmt: skip
 
 
 def register(level: CommandGroup) -> None:
@@ -55,7 +54,8 @@ def take_over(run: Run, words: list[str]) -> None:
     cluster (or of the file of -f, which is created if it does not exist). Nodes keep the ids that
     they have here. With --corosync_conf the settings of the ring are checked too, and the command
     that creates the same cluster is printed. An error stops the import, unless --force is given;
-    --dry-run only shows the table.
+    so does a fence device, sbd or a quorum device that would stop working. --dry-run only shows
+    the table.
 
     \b
     Example: only show the table
@@ -70,18 +70,20 @@ def take_over(run: Run, words: list[str]) -> None:
     if run.option("corosync_conf"):
         more, founding = ring_rows(run.option("corosync_conf"), dict(members_of(taken)))
         rows += more
-    rows += _missing_agents(run, taken)
+    installed = installed_agents(run)
+    rows += missing_agents(taken, installed)
     if run.is_live:
         _require_cluster(run, words[0])
         run.judge(_other_managers(run))
         taken, more = takeover.with_members(taken, run.cib())
         rows += more
     show_rows(run, rows, founding)
-    run.judge(
+    faults = [
         Finding.error("import-fault", row.what, row.why, force="import-fault")
         for row in rows
         if row.verdict == takeover.FAULT
-    )
+    ]
+    run.judge([*faults, *_lost_protection(run, taken, rows, installed)])
     _commit(run, taken)
 
 
@@ -112,20 +114,44 @@ def _commit(run: Run, taken: Cib) -> None:
     run.change(lambda base: with_configuration(base, taken))
 
 
-def _missing_agents(run: Run, taken: Cib) -> list[TakeoverRow]:
-    """Return a row for each agent that is not installed on this node."""
-    from pcsx.cib.takeover import TakeoverRow
+def _lost_protection(
+    run: Run, taken: Cib, rows: list[TakeoverRow], installed: set[str]
+) -> list[Finding]:
+    """Return an error for each fence device, sbd or quorum device that nothing here replaces."""
+    from pcsx.protocol import GetStatus, QuorumInfo
+    from pcsx.shell.takeover import fencing
+
+    lost = list(fencing.lost_devices(taken, installed if run.is_live else None))
+    sbd = list(fencing.imported_sbd(taken))
+    if sbd and run.is_live:
+        status = run.source.call(GetStatus())
+        is_armed = all(node.get("watchdog_ms") for node in status["nodes"])
+        sbd = [] if is_armed else sbd
+    device = list(fencing.lost_quorum_device(rows, is_running=False))
+    if device and run.is_live and run.source.call(QuorumInfo(()))["witness"]:
+        device = []
+    return [*lost, *sbd, *device]
+
+
+def installed_agents(run: Run) -> set[str]:
+    """Return the full names of the agents on this node."""
     from pcsx.shell.agents import Agents
 
-    known = {str(name) for name in Agents(run).names()}
-    rows = []
+    return {str(name) for name in Agents(run).names()}
+
+
+def missing_agents(taken: Cib, installed: set[str]) -> list[TakeoverRow]:
+    """Return a row for each agent that could run here, but is not *installed*."""
+    from pcsx.cib.takeover import TakeoverRow
+    from pcsx.cib.unsupported_agents import unusable_devices
+
+    rows, unusable = [], unusable_devices(taken)
     for element in taken.tree.iter("primitive", "template"):
         parts = (element.get("class"), element.get("provider"), element.get("type"))
-        name = ":".join(part for part in parts if part)
-        standard = parts[0]
-        if standard in ("ocf", "stonith") and name not in known:
-            what = f"{element.tag} {element.get('id')}"
-            rows.append(TakeoverRow(what, "kept", f"{name} is not installed on this node"))
+        name, id = ":".join(part for part in parts if part), element.get("id")
+        if parts[0] in ("ocf", "stonith") and name not in installed and id not in unusable:
+            why = f"{name} is not installed on this node"
+            rows.append(TakeoverRow(f"{element.tag} {id}", "kept", why))
     return rows
 
 
@@ -158,6 +184,8 @@ def ring_rows(path: str, names: Mapping[str, str]) -> tuple[list[TakeoverRow], s
     for name, table in (("totem", _TOTEM), ("quorum", _QUORUM)):
         for key, value in _keys(sections.get(name)):
             told = table.get(key)
+            if name == "quorum" and key in _QUORUM_OPTIONS:
+                told = f"set it in the new cluster: pcsx quorum update {key}={value}"
             if told is None:
                 rows.append(TakeoverRow(f"{name}.{key}={value}", UNSUPPORTED, "has no counterpart"))
             elif told:

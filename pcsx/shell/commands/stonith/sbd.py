@@ -1,7 +1,6 @@
 """`stonith sbd`: pcs's commands for watchdogs and shared disks.
 
-The daemon feeds the node's watchdog itself. For poison pills on a shared disk, sbd itself is
-needed.
+The daemon feeds the node's watchdog itself. Poison pills on a shared disk are not supported.
 """
 
 from __future__ import annotations
@@ -16,9 +15,10 @@ from pcsx.shell.foreign import unsupported
 
 DEVICES: Final = Path("/sys/class/watchdog")
 _DISK: Final = (
-    "pcsx does not fence by shared disks, only by watchdogs and fence devices",
-    "For a shared disk use sbd itself: sbd -d DEVICE create; start its service on each node, and "
-    "create a fence device with the agent fence_sbd.",
+    "pcsx does not fence by messages on a shared disk: sbd, which reads them, does not run without "
+    "Corosync, so fence_sbd is never believed",
+    "Use a device that cuts power (pcsx stonith list), fence_scsi for the shared disk, or "
+    "watchdogs: pcsx stonith sbd enable tells how.",
 )
 
 
@@ -30,7 +30,7 @@ def register(level: CommandGroup) -> None:
     sbd.verb("status", options={"full": IGNORED})(status)
     sbd.verb("config")(config)
     sbd.commands["enable"].hidden = sbd.commands["disable"].hidden = True
-    device = CommandGroup("device", "Explain how to fence by a shared disk.")
+    device = CommandGroup("device", "Explain what replaces fencing by a shared disk.")
     unsupported.register(device, {"setup": _DISK, "message": _DISK, "add": _DISK, "remove": _DISK})
     device.hidden = True
     sbd.add_command(device)
@@ -60,6 +60,7 @@ def enable(run: Run, words: list[str]) -> None:
         raise NotSupported(*_DISK)
     raise NotSupported(
         "the daemon feeds the watchdog itself, without sbd",
+        "This needs three nodes, or two and a witness. "
         'On each node, in pcsx.toml: watchdog = "/dev/watchdog"; then restart the daemon, and: '
         "pcsx property set stonith-watchdog-timeout=-1",
     )

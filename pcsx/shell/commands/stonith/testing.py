@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any, Final
 
 from pcsx.cib.edit import read
+from pcsx.cib.unsupported_agents import unusable_findings
 from pcsx.errors import Failed, NoCluster, PcsxError, unknown
 from pcsx.shell.commands.stonith import levels
 from pcsx.shell.core import args
@@ -58,11 +59,14 @@ def test(run: Run, words: list[str]) -> None:
             continue
         found += [{"from": told["node"], **each} for each in told["asked"]]
     run.give(found)
+    unusable = [each for each in unusable_findings(run.cib()) if device in ("", each.subject)]
     if not found:
+        run.judge(unusable)
         raise Failed("no fence device can be asked", "pcsx stonith create NAME AGENT NAME=VALUE...")
     _show(run, found)
     targets = [str(node["name"]) for node in known]
     _judge(run, found, targets if not device and "node" not in options else [])
+    run.judge(unusable)
 
 
 def _show(run: Run, found: list[dict[str, Any]]) -> None:

@@ -1,0 +1,94 @@
+"""Parts of a Pacemaker cluster that protect its data, and would stop working under pcsx.
+
+These are fence devices that pcsx cannot use, sbd, and a quorum device. `cluster takeover` and
+`cluster import` refuse each of them, and say what to do.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Iterator
+from typing import Final
+
+from pcsx.cib.attributes import property_of
+from pcsx.cib.cluster_options import cluster_options
+from pcsx.cib.document import Cib
+from pcsx.cib.takeover import TakeoverRow
+from pcsx.cib.unsupported_agents import unusable_findings
+from pcsx.errors import Finding
+
+QUORUM_DEVICE: Final = "quorum.device"
+"""The row of the table for the quorum device of a corosync.conf."""
+
+_ARM: Final = 'set watchdog = "/dev/watchdog" in /etc/pcsx/pcsx.toml on each node'
+_RELY: Final = "pcsx property set stonith-watchdog-timeout=-1"
+_END_SBD: Final = (
+    "Give Pacemaker another fence device, unset stonith-watchdog-timeout, disable sbd.service on "
+    "all nodes (pcs stonith sbd disable does both), and restart Corosync on all nodes. To use the "
+    f"watchdogs afterwards, {_ARM}, and run: {_RELY}"
+)
+
+
+def lost_devices(cib: Cib, installed: Collection[str] | None) -> Iterator[Finding]:
+    """Yield an error for each fence device that pcsx cannot use.
+
+    *installed* are the agents of this node; None if it is not a node of the cluster.
+    """
+    unusable = unusable_findings(cib)
+    yield from unusable
+    if installed is None:
+        return
+    devices = (e for e in cib.tree.iter("primitive", "template") if e.get("class") == "stonith")
+    for element in devices:
+        id, type_ = element.get("id", ""), element.get("type")
+        if f"stonith:{type_}" not in installed and all(each.subject != id for each in unusable):
+            text = f"{id} can fence no node from here: {type_} is not installed on this node"
+            yield _error(
+                "fence-device-unusable", id, text, "Install it on all nodes, or delete it."
+            )
+
+
+def uses_sbd(cib: Cib) -> bool:
+    """Return whether the Pacemaker of *cib* has found sbd, or fences by its watchdog."""
+    options = cluster_options(cib)
+    is_ours = property_of(cib, "cluster-infrastructure") == "pcsx"
+    return not is_ours and (options.have_watchdog or options.watchdog_timeout_ms != 0)
+
+
+def running_sbd(cib: Cib, *, runs_here: bool) -> Iterator[Finding]:
+    """Yield an error if the running cluster has sbd. It cannot be forced if sbd *runs_here*."""
+    if runs_here or uses_sbd(cib):
+        text = (
+            "sbd ends together with Corosync: it would fence no node any more, and its watchdogs "
+            "may reset the nodes during the takeover"
+        )
+        force = "" if runs_here else "sbd-lost"
+        yield Finding.error("sbd-lost", "sbd", text, hint=_END_SBD, force=force)
+
+
+def imported_sbd(cib: Cib) -> Iterator[Finding]:
+    """Yield an error if *cib* relies on sbd. Call this unless pcsx has watchdogs in its place."""
+    if uses_sbd(cib):
+        text = "this configuration relies on sbd, which does not run without Corosync"
+        hint = (
+            f"pcsx feeds watchdogs itself: {_ARM}, restart the daemons, and import again. Two "
+            "nodes also need a witness or a fence device. For a file, use --force."
+        )
+        yield _error("sbd-lost", "sbd", text, hint)
+
+
+def lost_quorum_device(rows: Iterable[TakeoverRow], *, is_running: bool) -> Iterator[Finding]:
+    """Yield an error if *rows* have a quorum device. *is_running*: its cluster is taken over."""
+    if any(row.what == QUORUM_DEVICE for row in rows):
+        text = "the quorum device would not vote any more: it works only with Corosync"
+        witness = "run pcsx witness on its machine, and here: pcsx quorum witness add TOKEN"
+        hint = (
+            f"Before: pcs quorum device remove (crmsh: crm cluster remove --qdevice). "
+            f"After: {witness}"
+            if is_running
+            else f"A witness replaces it: {witness}. Then import again; for a file, use --force."
+        )
+        yield _error("quorum-device-lost", QUORUM_DEVICE, text, hint)
+
+
+def _error(code: str, subject: str, text: str, hint: str) -> Finding:
+    return Finding.error(code, subject, text, hint=hint, force=code)

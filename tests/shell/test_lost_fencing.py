@@ -1,0 +1,102 @@
+"""Import and takeover refuse where a fence device, sbd or a quorum device would stop working."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from pcsx.cib.document import Cib
+from pcsx.shell.takeover import pacemaker
+from tests.shell.support import Shell, shell
+
+__all__ = ["shell"]
+
+NODES = "nodelist {\n node {\n  name: n1\n  ring0_addr: 192.0.2.1\n }\n}\n"
+QDEVICE = "quorum {\n wait_for_all: 1\n device {\n  model: net\n }\n}\n"
+PLUGIN = '<instance_attributes id="i"><nvpair id="p" name="plugin" value="external/sbd"/>'
+
+
+def device(type_: str, inside: str = "", tag: str = "primitive") -> str:
+    return f'<{tag} id="d" class="stonith" type="{type_}">{inside}</{tag}>'
+
+
+def option(name: str, value: str) -> str:
+    return f'<nvpair id="{name}" name="{name}" value="{value}"/>'
+
+
+def old(resources: str = "", options: str = "") -> str:
+    return (
+        '<cib validate-with="pacemaker-3.9" epoch="1" num_updates="0" admin_epoch="0" '
+        f'have-quorum="1"><configuration><crm_config><cluster_property_set id="o">{options}'
+        '</cluster_property_set></crm_config><nodes><node id="1" uname="n1"/></nodes>'
+        f"<resources>{resources}</resources><constraints/></configuration><status>"
+        '<node_state id="1" uname="n1" in_ccm="true" crmd="online" join="member"/></status></cib>'
+    )
+
+
+LOST = {
+    "fence_sbd": (old(device("fence_sbd")), "", "Replace it by a device that cuts power"),
+    "external/sbd": (old(device("external/sbd")), "", "sbd does not run without Corosync"),
+    "fence_legacy": (old(device("fence_legacy", f"{PLUGIN}</instance_attributes>")), "", "sbd"),
+    "external/ipmi": (old(device("external/ipmi")), "", "a device with fence_ipmilan"),
+    "template": (old(device("external/nut", tag="template")), "", "pcsx stonith list"),
+    "meatware": (old(device("meatware")), "", "plugin of cluster-glue"),
+    "sbd": (old(options=option("have-watchdog", "true")), "", "pcsx.toml"),
+    "diskless": (old(options=option("stonith-watchdog-timeout", "10s")), "", "pcsx.toml"),
+    "qdevice": (old(), QDEVICE, "pcsx quorum witness add"),
+}
+
+
+@pytest.fixture
+def take_over(shell: Shell, tmp_path: Path, monkeypatch):
+    def run(text: str, conf: str = "", *more: str, runs_sbd: bool = False):
+        (tmp_path / "c.conf").write_text(NODES + conf)
+        monkeypatch.setattr(pacemaker, "configuration", lambda: Cib.from_bytes(text.encode()))
+        monkeypatch.setattr(pacemaker, "runs_sbd", lambda: runs_sbd)
+        words = ("--dry-run", "cluster", "takeover", "--corosync_conf", str(tmp_path / "c.conf"))
+        return shell.bare(*words, *more)
+
+    return run
+
+
+@pytest.mark.parametrize("name", LOST)
+def test_import_refuses_and_says_what_to_do(shell: Shell, tmp_path: Path, name: str):
+    text, conf, advice = LOST[name]
+    (tmp_path / "old.xml").write_text(text)
+    (tmp_path / "c.conf").write_text(NODES + conf)
+    command = f"cluster import {tmp_path / 'old.xml'} --corosync_conf {tmp_path / 'c.conf'}"
+    before, ran = shell.path.read_text(), shell(command)
+    assert (ran.status, shell.path.read_text()) == (1, before) and advice in ran.err, ran.err
+    assert not [line for line in ran.out.splitlines() if line.split()[1:3] == ["d", "kept"]]
+    assert shell(f"{command} --force").status == 0
+
+
+@pytest.mark.parametrize("name", LOST)
+def test_takeover_refuses_once_and_says_what_to_do(take_over, name: str):
+    text, conf, advice = LOST[name]
+    ran = take_over(text, conf)
+    assert (ran.status, ran.err.count("Error:")) == (1, 1) and advice in ran.err, ran.err
+    assert take_over(text, conf, "--force").status == 0
+
+
+def test_takeover_cannot_be_forced_while_sbd_runs(take_over):
+    ran = take_over(old(), "", "--force", runs_sbd=True)
+    assert ran.status == 1 and "pcs stonith sbd disable" in ran.err
+
+
+def test_takeover_refuses_a_fence_agent_that_is_not_installed(take_over):
+    assert "fence_other is not installed" in take_over(old(device("fence_other"))).err
+    ran = take_over(old(device("fence_test")), "quorum {\n wait_for_all: 1\n}\nlogging {\n}\n")
+    assert ran.status == 0 and "pcsx quorum update wait_for_all=1" in ran.out
+
+
+def test_a_configuration_of_pcsx_with_watchdogs_is_imported(shell: Shell, tmp_path: Path):
+    ours = option("cluster-infrastructure", "pcsx") + option("stonith-watchdog-timeout", "-1")
+    (tmp_path / "old.xml").write_text(old(options=ours))
+    shell.must(f"cluster import {tmp_path / 'old.xml'}")
+
+
+def test_no_advice_leads_to_sbd(shell: Shell):
+    ran = shell("stonith sbd device setup")
+    assert ran.status != 0 and "never believed" in ran.err and "sbd -d" not in ran.err
