@@ -83,9 +83,14 @@ class PeerChanges:
         return peer
 
     def _refuse_ended_boot(self, peer: Peer, now_ms: int, out: list[HeartEffect]) -> None:
-        """Refuse a peer that is still heard although the log has ended its boot."""
+        """End the sessions of a boot that the log has ended, and refuse it if it is still heard."""
         boot = peer.health.boot.counter
-        if not 0 < boot <= peer.node.over or peer.health.reach not in (Reach.UP, Reach.SUSPECT):
+        if not 0 < boot <= peer.node.over:
+            return
+        if peer.health.reach not in (Reach.UP, Reach.SUSPECT):
+            association = peer.association
+            if association.current is not None and association.newest_boot == peer.health.boot:
+                association.close()  # or the boot could come back without a handshake
             return
         reason = f"boot {boot} of node {peer.id} has ended"
         self._state.control(peer, Refusal("FENCED", reason), now_ms, out)
