@@ -387,6 +387,11 @@ class Ledger:
         """Return the open fencing cases, the oldest first."""
         return [case for _, case in sorted(self.fencings.items()) if not case.verdict]
 
+    @property
+    def being_fenced(self) -> set[int]:
+        """Return the nodes that an open case switches off."""
+        return {case.target for case in self.open_cases() if case.action != "on"}
+
     def fenced_since(self, wall_s: int) -> bool:
         """Return whether a node was being fenced at *wall_s* or later."""
         return any(

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import field
+from typing import Final
 
 from pcsx.cib.fencing import devices_of
 from pcsx.daemon.cluster.cluster_state import ClusterState
@@ -23,6 +24,9 @@ from pcsx.ring.transport.frames import Boot, Reach
 from pcsx.values import Now
 
 CaseEffect = TellAll | CommitFact | Note
+
+TURN_MS: Final = 200
+"""How often a case that waits for another one looks again, in ms."""
 
 
 @dataclass(slots=True)
@@ -54,6 +58,8 @@ class Cases:
         self._cluster_state = cluster_state
         self._executors = executors
         self._cases: dict[int, _Case] = {}
+        self._overheard: dict[int, tuple[int, FenceResult]] = {}
+        """Successes that executors reported before this node was in charge, by case."""
 
     @property
     def deadlines_ms(self) -> list[int]:
@@ -64,6 +70,12 @@ class Cases:
         """Delete all cases, because another node is in charge now."""
         self._cases.clear()
 
+    def overheard(self, node: int, result: FenceResult) -> None:
+        """Store a success, so that the target is not fenced again if this node becomes the DC."""
+        known = self._cluster_state.ledger.fencings
+        told = self._overheard | ({result.case: (node, result)} if result.ok else {})
+        self._overheard = {n: told[n] for n in told if n in known and not known[n].verdict}
+
     def go_on(self, now: Now) -> list[CaseEffect]:
         """Make sure that each open case has an executor; drop the cases that the log closed.
 
@@ -71,6 +83,8 @@ class Cases:
         """
         effects: list[CaseEffect] = []
         cluster_state = self._cluster_state
+        while self._overheard:
+            effects += self.told(*self._overheard.popitem()[1], now)
         still_open = cluster_state.ledger.open_cases()
         for closed in self._cases.keys() - {case.case for case in still_open}:
             del self._cases[closed]
@@ -203,6 +217,9 @@ class Cases:
             reason = why or "no online node has a fence device for it"
             running.lost_ms = now.ms + case.limit_ms
             return [self._close(case, "failed", reason, now)]
+        if self._must_wait(case, left[0]):
+            running.executor, running.lost_ms = 0, now.ms + TURN_MS
+            return []
         running.executor, running.boot = left[0], self._boot_of(left[0])
         running.view = self._view_id
         running.tried.add(left[0])
@@ -211,6 +228,20 @@ class Cases:
         by = self._cluster_state.name_of(left[0])
         note = f"fence {target} ({case.action}) by {by}, case {case.case}"
         return [TellAll(order), Note("controller", note)]
+
+    def _must_wait(self, case: Fencing, executor: int) -> bool:
+        """Return whether *case* waits, so that no two members switch each other off.
+
+        It waits for an earlier case that fences its *executor*, or that its target carries out.
+        """
+        if case.action == "on" or case.target not in self._cluster_state.members:
+            return False
+        return any(
+            earlier.target == executor
+            or (earlier.case in self._cases and self._cases[earlier.case].executor == case.target)
+            for earlier in self._cluster_state.ledger.open_cases()
+            if earlier.case < case.case and earlier.action != "on"
+        )
 
     def _watchdog_wait_ms(self, case: Fencing) -> int | None:
         """Return the time in which the target's watchdog resets it, in ms; None: not certain."""

@@ -25,6 +25,7 @@ from pcsx.agents import (
     outcome_of,
 )  # fmt: skip
 from pcsx.cib.fencing import Device
+from pcsx.cib.unsupported_agents import cannot_fence
 from pcsx.daemon.effects import Kill, LoadAgent, Spawn
 from pcsx.daemon.events import ChildExited
 from pcsx.daemon.fencing.device_params import (
@@ -50,6 +51,10 @@ from pcsx.values import Now, Tick, earlier
 
 DONE_MAX: Final = 500
 """How many results are stored, to repeat them if a case is ordered again."""
+
+UNCOUNTED: Final = -(1 << 31)
+"""Orders with a number up to this one only switch a node on. They may be repeated, so their results
+are not stored. The solo rule counts down from -1."""
 
 TRIES: Final = 2
 
@@ -175,6 +180,10 @@ class _Case:
     failures: list[str] = field(default_factory=list)
     remark: str = ""
     """The reason that is reported with a success."""
+    later_boot: int = 0
+    """A later boot of the target that was heard before it was switched off; it must end too."""
+    awaited_until_ms: int | None = None
+    """Until when that boot may enter the view, which makes the case void, in ms."""
 
 
 class Fencer:
@@ -184,7 +193,8 @@ class Fencer:
     returns whether this node sees the leader's lease in a term. *is_heard* returns, for a case and
     its target, whether the boot that must end is still heard. *is_elsewhere* returns whether
     another member may be fencing the target too; then this node begins nothing. *is_described_soon*
-    returns whether the metadata of an agent is still being read.
+    returns whether the metadata of an agent is still being read. *later_boot* returns, for a case
+    and its target, the boot that is heard in place of the lost one, or 0.
     """
 
     def __init__(
@@ -197,6 +207,7 @@ class Fencer:
         is_heard: Callable[[int, str], bool] | None = None,
         is_elsewhere: Callable[[int, str], bool] | None = None,
         is_described_soon: Callable[[str], bool] = lambda _agent: False,
+        later_boot: Callable[[int, str], int] = lambda _case, _target: 0,
     ) -> None:
         self._host = host
         self.known = KnownDevices(host, children, metadata)
@@ -204,6 +215,7 @@ class Fencer:
         self._is_heard = is_heard
         self._is_elsewhere = is_elsewhere
         self._is_described_soon = is_described_soon
+        self._later_boot = later_boot
         self.silence_ms = SILENCE_MS
         self._cases: dict[int, _Case] = {}
         self._done: dict[int, FenceDone] = {}
@@ -518,9 +530,12 @@ class Fencer:
 
     def _is_silent(self, case: _Case, now: Now) -> bool:
         """Return whether the target is silent, as it must be once it is off."""
+        number, target = case.fence.case, case.fence.target
         if case.fence.action == "on" or self._is_heard is None:
             return True
-        return not self._is_heard(case.fence.case, case.fence.target)
+        if case.later_boot and self._later_boot(number, target) == case.later_boot:
+            return False
+        return not self._is_heard(number, target)
 
     def _still_heard(self, case: _Case, now: Now) -> list[FencerEffect]:
         """Wait for the target to become silent. If it does not in time, the level has failed."""
@@ -547,6 +562,8 @@ class Fencer:
         device, target = self.known.devices.get(step.device), case.fence.target
         if device is None:
             return self._give_up(case, f"fence device {step.device} does not exist")
+        if unusable := cannot_fence(device.agent, dict(device.params)):
+            return self._give_up(case, f"{device.id}: {unusable.why}")
         able = self.known.reaches(device, target, now)
         if able is None:
             asked = self.known.ask(
@@ -571,10 +588,25 @@ class Fencer:
             return None
         if self._is_busy(device):
             return None
+        if self._awaits_target(case, now):
+            case.wake_ms = now.ms + LISTEN_MS
+            return None
         if not case.switched and not self._may_begin(case.fence, now):
             case.levels.clear()
             return self._give_up(case, "STALE: the leader's lease is not seen here")
         return self._call(case, device, step, now)
+
+    def _awaits_target(self, case: _Case, now: Now) -> bool:
+        """Return whether a new boot of the lost target is heard and has time left to join."""
+        fence = case.fence
+        if case.switched or fence.action == "on":
+            return False
+        case.later_boot = self._later_boot(fence.case, fence.target)
+        if not case.later_boot:
+            return False
+        if case.awaited_until_ms is None:
+            case.awaited_until_ms = now.ms + min(self.silence_ms // 2, fence.timeout_ms // 4)
+        return now.ms < case.awaited_until_ms
 
     def _may_begin(self, fence: FenceTarget, now: Now) -> bool:
         if not fence.term or self._sees_lease is None:
@@ -709,6 +741,8 @@ class Fencer:
         return self._keep(done)
 
     def _keep(self, done: FenceDone) -> FenceDone:
+        if done.case <= UNCOUNTED:
+            return done
         self._done[done.case] = done
         while len(self._done) > DONE_MAX:
             del self._done[next(iter(self._done))]

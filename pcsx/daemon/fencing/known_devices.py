@@ -11,7 +11,10 @@ from typing import Final
 
 from pcsx.agents import AgentDescription, Exit, Host, Invocation, Outcome, fence_invocation
 from pcsx.agents.bundled import FENCE_AGENTS
+from pcsx.agents.outcome import INSTALLED
+from pcsx.agents.types import OperationStatus
 from pcsx.cib.fencing import Device, Devices
+from pcsx.cib.unsupported_agents import cannot_fence
 from pcsx.daemon.effects import Spawn
 from pcsx.daemon.fencing.device_params import names_in, plug_of, static_names
 from pcsx.lean import dataclass
@@ -354,6 +357,9 @@ class KnownDevices:
     def invocation(
         self, device: Device, action: str, limit_ms: int, target: str
     ) -> Invocation | Outcome:
+        """Return the call of *action*, or why there is none. An unusable device is never called."""
+        if unusable := cannot_fence(device.agent, dict(device.params)):
+            return Outcome(INSTALLED, OperationStatus.NOT_INSTALLED, unusable.why)
         return fence_invocation(
             device.agent,
             device.param(f"pcmk_{action}_action", action),

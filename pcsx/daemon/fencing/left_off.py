@@ -1,7 +1,8 @@
 """Nodes that stay off because their fencer was lost between *off* and *on* of a reboot.
 
-The leader opens a case that switches such a node on, so that any other member can do it. In a pair
-no log can hold such a case; `switch_on.py` does the same there.
+The leader opens a case that switches such a node on, so that any other member can do it. If quorum
+was lost with the fencer, the local DC switches the node on by itself. `switch_on.py` does the same
+in a pair.
 """
 
 from __future__ import annotations
@@ -10,24 +11,31 @@ from pcsx.daemon.cluster.cluster_state import ClusterState
 from pcsx.daemon.cluster.ledger import FenceIntent, Fencing
 from pcsx.daemon.cluster.proposals import Proposals
 from pcsx.daemon.effects import Effect
-from pcsx.daemon.fencing.fencer import Fencer
+from pcsx.daemon.fencing.fencer import UNCOUNTED, FenceDone, Fencer, FenceTarget
+from pcsx.daemon.fencing.switch_on import RETRY_MS
 from pcsx.lean import dataclass
+from pcsx.ring.config import WITNESS
 from pcsx.ring.port import Note, Priority, Proposed
+from pcsx.ring.quorum import has_quorum
 from pcsx.ring.transport.frames import Boot, Reach
-from pcsx.values import Now
+from pcsx.values import Now, earlier
 
 
 @dataclass(slots=True)
 class _Reboot:
-    """A successful case whose fencer may still have to switch the target on."""
+    """A case whose fencer may still have to switch the target on."""
 
     case: Fencing
     until_ms: int
+    """When a fencer that was not lost has done that."""
     fencer: Boot | None = None
     """The fencer's boot at that time."""
     is_lost: bool = False
     """Whether that boot has ended."""
     proposed: bool = False
+    """Whether the target is being switched on, or has been."""
+    from_ms: int = 0
+    """The earliest time at which a node without quorum switches the target on."""
 
 
 class LeftOff:
@@ -36,7 +44,9 @@ class LeftOff:
     def __init__(self, cluster_state: ClusterState, fencer: Fencer, proposals: Proposals) -> None:
         self._cluster_state, self._fencer, self._proposals = cluster_state, fencer, proposals
         self._reboots: dict[int, _Reboot] = {}
-        """The last successful reboot of each node, for as long as the case might have taken."""
+        """The last reboot of each node that succeeded, or that was open when quorum was lost."""
+        self.deadline_ms: int | None = None
+        """When to look again, if time alone may change the facts."""
 
     def closed(self, case: Fencing, now: Now) -> None:
         """Handle the end of *case*, which the log has closed."""
@@ -44,24 +54,44 @@ class LeftOff:
         if (case.action, case.verdict) == ("reboot", "done") and case.executor:
             self._reboots[case.target] = _Reboot(case, now.ms + case.limit_ms)
 
-    def look(self, now: Now) -> list[Effect]:
-        """As the leader, open a case for each node that a lost fencer left off."""
-        cluster_state, effects = self._cluster_state, list[Effect]()
+    def look(self, now: Now) -> list[Effect | FenceTarget]:
+        """Have each node switched on that a lost fencer left off."""
+        cluster_state, effects = self._cluster_state, list[Effect | FenceTarget]()
+        self.deadline_ms = None
+        if not cluster_state.quorum.quorate:
+            self._take_open_cases(now)
         for target, reboot in list(self._reboots.items()):
-            self._look_at_fencer(reboot)
-            is_back = cluster_state.newest_boot(target) > reboot.case.boot
-            if now.ms > reboot.until_ms or is_back or not cluster_state.knows(target):
+            if self._is_over(reboot, now):
                 del self._reboots[target]
-            elif (
-                reboot.is_lost
-                and not reboot.proposed
-                and cluster_state.leading
-                and cluster_state.quorum.quorate
-                and cluster_state.is_clean_down(target)
-                and cluster_state.reaches(target) is not Reach.UP
-            ):
+                continue
+            self._look_at_fencer(reboot)
+            if not reboot.is_lost or reboot.proposed or cluster_state.reaches(target) is Reach.UP:
+                continue
+            if not cluster_state.in_charge:
+                continue
+            if not cluster_state.quorum.quorate:
+                effects += self._switch_on_alone(reboot, now)
+            elif cluster_state.is_clean_down(target):
                 effects += self._switch_on(reboot, now)
         return effects
+
+    def _take_open_cases(self, now: Now) -> None:
+        """Watch the reboots whose result cannot be committed. Their fencer may still be at work."""
+        for case in self._cluster_state.ledger.open_cases():
+            known = self._reboots.get(case.target)
+            if case.action == "reboot" and (known is None or known.case.case != case.case):
+                ends_ms = now.ms + case.limit_ms
+                self._reboots[case.target] = _Reboot(case, ends_ms, is_lost=True, from_ms=ends_ms)
+
+    def _is_over(self, reboot: _Reboot, now: Now) -> bool:
+        cluster_state, case = self._cluster_state, reboot.case
+        if not case.verdict:
+            return cluster_state.quorum.quorate  # the DC orders it again
+        is_back = cluster_state.newest_boot(case.target) > case.boot
+        # Without quorum, no case can be opened in time.
+        waits = reboot.is_lost and not cluster_state.quorum.quorate
+        is_late = now.ms > reboot.until_ms and not waits
+        return is_back or is_late or not cluster_state.knows(case.target)
 
     def _look_at_fencer(self, reboot: _Reboot) -> None:
         """Store whether the fencer was lost. A member's boot is known once it sent its status."""
@@ -91,3 +121,32 @@ class LeftOff:
 
         proposed = self._proposals.decide(intent, now, then)
         return [Note("fencer", text, Priority.NOTICE), *proposed]
+
+    # --- without quorum ---------------------------------------------------------------------------
+
+    def _switch_on_alone(self, reboot: _Reboot, now: Now) -> list[Note | FenceTarget]:
+        """Switch the target on without a case, unless nodes elsewhere may have quorum."""
+        cluster_state, target = self._cluster_state, reboot.case.target
+        config, members = cluster_state.config, cluster_state.members
+        if cluster_state.partner or target in members or not cluster_state.knows(target):
+            return []
+        elsewhere = {node.id for node in config.nodes} - {*members, target}
+        name = str(cluster_state.name_of(target))
+        if has_quorum(config, elsewhere | {WITNESS}) or not self._fencer.known.is_power(name):
+            return []
+        if now.ms < reboot.from_ms:
+            self.deadline_ms = earlier(self.deadline_ms, reboot.from_ms)
+            return []
+        reboot.proposed = True
+        text = f"{name} is switched on without quorum: its reboot may have ended after the off"
+        order = FenceTarget(UNCOUNTED - target, name, "on", self._fencer.limit_ms(name, "on"))
+        return [Note("fencer", text, Priority.NOTICE), order]
+
+    def switched_on(self, done: FenceDone, now: Now) -> list[Note]:
+        """Handle the fencer's result of an order without a case. Retry it after a failure."""
+        target = UNCOUNTED - done.case
+        if done.ok or (reboot := self._reboots.get(target)) is None:
+            return []
+        reboot.proposed, reboot.from_ms = False, now.ms + RETRY_MS
+        name = self._cluster_state.name_of(target)
+        return [Note("fencer", f"{name} could not be switched on: {done.reason}", Priority.WARNING)]

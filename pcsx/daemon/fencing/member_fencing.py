@@ -28,7 +28,7 @@ from pcsx.daemon.fencing.unfencing import unfencers
 from pcsx.ring import port
 from pcsx.ring.ring import Ring
 from pcsx.ring.transport.frames import Reach
-from pcsx.values import Now
+from pcsx.values import Now, earlier
 
 
 class Fences:
@@ -60,10 +60,16 @@ class Fences:
         """Return the results of this node's cases that the log has not closed."""
         return tuple(result for _, result in sorted(self._results.items()))
 
+    @property
+    def deadline_ms(self) -> int | None:
+        """Return when to `look` again, if time alone may change the facts."""
+        return earlier(self.pair.deadline_ms(), self._left_off.deadline_ms)
+
     def executors(self, target: int, action: str) -> list[int]:
         """Return the members that could do *action* to *target*, those with a device first.
 
-        A node does not fence itself, but it may have to unfence itself.
+        A node does not fence itself, but it may have to unfence itself. A member that is being
+        fenced comes last, as it could lose its power before it has switched the target on again.
         """
         name = self._cluster_state.name_of(target)
         devices = set(self.fencer.known.somebodys(name))
@@ -73,11 +79,14 @@ class Fences:
         barred = set[str]() if not known else set.intersection(*(set(d.banned) for d in known))
         is_ready = self.fencer.is_ready(name)
 
-        def order(id: int) -> tuple[bool, bool, int]:
+        ending = self._cluster_state.ledger.being_fenced
+
+        def order(id: int) -> tuple[bool, bool, bool, int]:
             # A node that just entered the view has not reported its devices yet.
             node_state = self._cluster_state.node_table.nodes.get(id)
             has_device = node_state is not None and bool(devices & set(node_state.devices))
-            return (not (is_ready and id == self._cluster_state.me), not has_device, id)
+            is_prepared = is_ready and id == self._cluster_state.me
+            return (id in ending, not is_prepared, not has_device, id)
 
         able = [
             id
@@ -99,6 +108,17 @@ class Fences:
         if known is None or reach is None or reach.reach is not Reach.UP:
             return False
         return reach.boot.counter <= known.boot
+
+    def later_boot(self, case: int, target: str) -> int:
+        """Return the boot of *target* that is heard in place of the lost one of *case*, or 0."""
+        known = self._cluster_state.ledger.fencings.get(case)
+        lost = (known.target, known.boot) if known is not None and known.lost else None
+        if self.pair.solo.owns(case):
+            lost = self._machine.log.solo.target
+        reach = self._cluster_state.reach.get(self._cluster_state.id_of(target))
+        if lost is None or reach is None or reach.reach is not Reach.UP:
+            return 0
+        return reach.boot.counter if reach.boot.counter > lost[1] else 0
 
     def is_elsewhere(self, case: int, target: str) -> bool:
         """Return whether another member may be fencing *target*, for this or an earlier case.
@@ -179,6 +199,8 @@ class Fences:
             match effect:
                 case FenceDone(case) if case == SWITCH_ON:
                     effects += self.pair.switched_on(effect, now)
+                case FenceDone(case) if case < SWITCH_ON:
+                    effects += self._left_off.switched_on(effect, now)
                 case FenceDone(case) if self.pair.solo.owns(case):
                     effects += self.of_solo(self.pair.solo.step(effect, now), now)
                 case FenceDone(case, ok, reason, device, took_ms):
@@ -250,7 +272,9 @@ class Fences:
 
     def look(self, now: Now) -> list[Effect]:
         """Check the power of nodes, and in a pair whether the solo rule has anything to do."""
-        effects = self.silent.look(now) + self._left_off.look(now)
+        effects = self.silent.look(now)
+        for effect in self._left_off.look(now):
+            effects += self.step(effect, now) if isinstance(effect, FenceTarget) else [effect]
         return effects + self._look_at_pair(now) if self.pair.concerned else effects
 
     def _look_at_pair(self, now: Now) -> list[Effect]:

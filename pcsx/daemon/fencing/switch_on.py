@@ -10,12 +10,12 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Final
 
-from pcsx.daemon.fencing.fencer import FenceDone, FenceTarget
+from pcsx.daemon.fencing.fencer import UNCOUNTED, FenceDone, FenceTarget
 from pcsx.ring.port import Note, SoloIntent
 from pcsx.values import Now
 
-CASE: Final = -(1 << 31)
-"""Number of the order at the fencer; the solo rule counts down from -1."""
+CASE: Final = UNCOUNTED
+"""Number of the order at the fencer."""
 RETRY_MS: Final = 30_000
 START_MS: Final = 300_000
 """How long a machine may take to start before it is switched on again."""

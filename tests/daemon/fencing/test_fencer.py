@@ -17,6 +17,7 @@ from pcsx.daemon.events import ChildExited
 from pcsx.daemon.fencing.fencer import (
     CEDED,
     LISTEN_MS,
+    UNCOUNTED,
     AskDevices,
     Cede,
     FenceDone,
@@ -67,6 +68,7 @@ class Rig:
         self.leased = True
         self.heard = False
         self.elsewhere = False
+        self.later_boot = 0
         known = {} if metadata is None else {("stonith", "", AGENT): metadata}
         self.fencer = Fencer(
             HOST,
@@ -75,6 +77,7 @@ class Rig:
             sees_lease=lambda term, now: self.leased,
             is_heard=lambda case, target: self.heard,
             is_elsewhere=lambda case, target: self.elsewhere,
+            later_boot=lambda case, target: self.later_boot,
         )
         self.fencer.known.devices = Devices(devices, levels, timeout_ms=timeout_ms)
         self.effects: list[FencerEffect] = []
@@ -576,6 +579,52 @@ def test_a_target_that_falls_silent_in_time_is_off():
     rig.heard = False
     rig.step(Tick())
     assert rig.done[0].ok
+
+
+def test_a_target_whose_new_boot_is_heard_has_time_to_join_and_is_not_fenced_then():
+    rig = Rig(device("d"))
+    rig.later_boot = 2
+    rig.fence()
+    assert not rig.spawned
+    rig.step(Withdraw(7))
+    assert [done.reason for done in rig.done] == ["void"]
+
+
+def test_a_new_boot_that_does_not_join_is_fenced_and_must_fall_silent():
+    rig = Rig(device("d"))
+    rig.later_boot = 2
+    rig.fence()
+    rig.ms += rig.fencer.silence_ms // 2
+    rig.step(Tick())
+    rig.end(0)
+    assert not rig.done
+    rig.later_boot = 3
+    rig.ms += LISTEN_MS
+    rig.step(Tick())
+    assert rig.done[0].ok
+
+
+def test_an_order_to_switch_on_that_failed_is_tried_again():
+    rig = Rig(device("d", pcmk_on_retries="1"))
+    for code in (1, 0):
+        rig.fence(action="on", case=UNCOUNTED)
+        rig.end(code)
+        assert rig.done[0].ok == (code == 0)
+
+
+@pytest.mark.parametrize("action", ["off", "reboot"])
+@pytest.mark.parametrize(
+    ("type_", "params"),
+    [("fence_sbd", ()), ("fence_legacy", (("plugin", "external/sbd"),)), ("external/sbd", ())],
+)
+def test_a_message_on_a_disk_is_not_believed_and_the_next_device_is_tried(type_, params, action):
+    pill = Device("pill", type_, (("pcmk_host_list", "b"), *params))
+    rig = Rig(pill)
+    rig.fence(action=action)
+    assert not rig.spawned and not rig.done[0].ok and "sbd reads" in rig.done[0].reason
+    rig = Rig(pill, device("d"))
+    rig.fence(action=action)
+    assert rig.spawned[0].invocation.argv[-1].endswith(AGENT)
 
 
 def test_a_node_that_is_let_in_again_may_be_heard():

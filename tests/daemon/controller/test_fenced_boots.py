@@ -1,0 +1,49 @@
+"""The fencing of one boot says nothing of a later one (docs/RING.md, 7.20)."""
+
+from __future__ import annotations
+
+import pytest
+
+from pcsx.daemon.cluster.ledger import FenceClosed, FenceIntent
+from pcsx.daemon.cluster.messages import FenceOrder, FenceResult, Orders
+from pcsx.daemon.controller.fencing_cases import Cases
+from pcsx.daemon.controller.port import CaseClosed, CaseOpened, CommitFact, TellAll
+from pcsx.daemon.events import Planned
+from pcsx.pe import GraphAction, Transition
+from pcsx.pe.transition import ActionKind
+from pcsx.ring.transport.frames import Boot, ReachReason
+from tests.bench.takeover import DUMMY, LOST, Dc
+
+FENCE = GraphAction(1, ActionKind.CRM, "stonith", "stonith-n3-reboot", node="n3")
+START = GraphAction(
+    2, ActionKind.RSC, "start", "r0_start_0", node="n1", resource="r0", agent=DUMMY, inputs=(1,)
+)
+
+
+def told(effects, kind):
+    return [e.message for e in effects if isinstance(e, TellAll) and isinstance(e.message, kind)]
+
+
+@pytest.mark.parametrize(("boot", "starts"), [(1, True), (2, False)])
+def test_nothing_starts_if_the_target_has_had_a_later_boot(boot: int, starts: bool):
+    dc = Dc(1)
+    state = dc.cluster_state
+    effects = dc.controller.step(Planned(dc.job, Transition((FENCE, START))), dc.now)
+    (intent,) = (e.fact for e in effects if isinstance(getattr(e, "fact", None), FenceIntent))
+    state.ledger.apply(10, intent)
+    dc.controller.step(CaseOpened(10), dc.now)
+    state.node_table.gone(LOST, Boot(boot, LOST), ReachReason.SILENCE, 0)
+    state.ledger.apply(11, FenceClosed(10, "done", "", "power", 1, 5, 0))
+    assert bool(told(dc.controller.step(CaseClosed(10), dc.now), Orders)) == starts
+
+
+def test_a_new_dc_does_not_order_again_what_it_heard_to_be_done():
+    dc = Dc(1)
+    cases = Cases(dc.cluster_state, lambda _target, _action: [1, 2])
+    dc.cluster_state.ledger.apply(10, FenceIntent(LOST, 1, "reboot", 60_000, True, "", 0))
+    cases.overheard(2, FenceResult(10, True, "", "power", 5))
+    effects = cases.go_on(dc.now)
+    assert not told(effects, FenceOrder)
+    assert [(e.fact.verdict, e.fact.executor) for e in effects if isinstance(e, CommitFact)] == [
+        ("done", 2)
+    ]
