@@ -16,7 +16,7 @@ def test_they_run_on_and_are_remembered_if_the_dc_waits_for_a_fencing(scope):
     made.commit(1, lambda tree: prefer(tree, "db", "n5"))
     made.until(lambda: made.active("db") == ["n5"] and made.at_rest(), 10_000)
     maintain(made, scope, 5, on=True)
-    made.faults.fence_fails = 1.0
+    made.faults.fence_hangs = 1.0
     made.power_off(4)
     made.run(6000)
     made.hand(made.machines[5], events.Terminate())
@@ -25,7 +25,7 @@ def test_they_run_on_and_are_remembered_if_the_dc_waits_for_a_fencing(scope):
     assert ("n5" in made.active("sentry")) is (scope == "node")
     made.run(1000)
     assert made.active("db") == shown(made, "db") == ["n5"]
-    made.faults.fence_fails = 0.0
+    made.faults.fence_hangs = 0.0
     maintain(made, scope, 5, on=False)
     made.until(lambda: made.active("db") not in ([], ["n5"]), 240_000, 500)
     assert "n5" in {name for _, name, _ in made.judge.fencings}
