@@ -42,6 +42,8 @@ class ResourceHistory:
     operations: tuple[OperationRecord, ...]
     lock_s: int = 0
     """When (epoch seconds) the resource was locked to this node by its shutdown; 0 if never."""
+    container: str = ""
+    """For a connection that is not configured any more: the resource in which its node runs."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -166,6 +168,8 @@ def history_element(resource: ResourceHistory) -> etree._Element:
     entry.set("type", type_)
     if resource.lock_s:
         entry.set("shutdown-lock", str(resource.lock_s))
+    if resource.container:
+        entry.set("container", resource.container)
     for operation in resource.operations:
         _add(entry, "lrm_rsc_op", {"id": operation.id, **dict(operation.attributes)})
     return entry

@@ -49,18 +49,22 @@ def unprobed_first(work: WorkingSet, transition: Transition) -> Transition:
     return _after(transition, probes, shutdowns, lambda action: action.node)
 
 
-def probes_before_promotions(transition: Transition) -> Transition:
-    """Return *transition* with each promotion after the probes of its resource on all nodes.
+def promotions_last(transition: Transition) -> Transition:
+    """Return *transition* with each promotion after all probes and demotes of its resource.
 
-    A node without a history of the resource may have the promoted role. The scheduler orders
-    probes only before starts, as Pacemaker does.
+    A node without a history of the resource may have the promoted role, and so may a replica that
+    was removed from its bundle. The scheduler orders neither before a promotion, like Pacemaker.
     """
     promotions = [each for each in transition.actions if each.task == "promote" and each.agent]
     names = set(map(_primitive_of, promotions))
     if not names:
         return transition
-    probes = [each for each in transition.actions if each.is_probe and _primitive_of(each) in names]
-    return _after(transition, probes, promotions, _primitive_of)
+    firsts = [
+        each
+        for each in transition.actions
+        if (each.is_probe or each.task == "demote") and _primitive_of(each) in names
+    ]
+    return _after(transition, firsts, promotions, _primitive_of)
 
 
 def _primitive_of(action: GraphAction) -> str:
@@ -69,30 +73,30 @@ def _primitive_of(action: GraphAction) -> str:
 
 def _after(
     transition: Transition,
-    probes: Collection[GraphAction],
+    firsts: Collection[GraphAction],
     later: Iterable[GraphAction],
     key: Callable[[GraphAction], Hashable],
 ) -> Transition:
-    """Return *transition* with each of *later* waiting for the *probes* that have the same *key*.
+    """Return *transition* with each of *later* waiting for those *firsts* with the same *key*.
 
-    Actions that one of the probes needs do not wait, so no loop arises.
+    Actions that one of *firsts* needs do not wait, so no loop arises.
     """
-    if not probes:
+    if not firsts:
         return transition
     inputs = {each.id: each.inputs for each in transition.actions}
     needed: set[int] = set()
-    stack = [each.id for each in probes]
+    stack = [each.id for each in firsts]
     while stack:
         new = [id for id in inputs.get(stack.pop(), ()) if id not in needed]
         needed.update(new)
         stack += new
-    firsts: dict[Hashable, list[int]] = {}
-    for probe in probes:
-        firsts.setdefault(key(probe), []).append(probe.id)
+    awaited: dict[Hashable, list[int]] = {}
+    for first in firsts:
+        awaited.setdefault(key(first), []).append(first.id)
     changed = {
-        each.id: tuple(sorted({*inputs[each.id], *firsts[key(each)]}))
+        each.id: tuple(sorted({*inputs[each.id], *awaited[key(each)]}))
         for each in later
-        if each.id not in needed and key(each) in firsts
+        if each.id not in needed and key(each) in awaited
     }
     actions = tuple(
         replace(each, inputs=changed[each.id]) if each.id in changed else each

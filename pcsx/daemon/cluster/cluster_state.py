@@ -24,6 +24,7 @@ from pcsx.daemon.cluster.ledger import Ledger
 from pcsx.daemon.cluster.left_running import is_record, read
 from pcsx.daemon.cluster.node_states import WATCHDOG, NodeTable
 from pcsx.daemon.cluster.open_orders import OpenOrders
+from pcsx.daemon.cluster.removed_replicas import with_containers
 from pcsx.daemon.remote.registry import RemoteEntry
 from pcsx.lean import dataclass
 from pcsx.ring.config import RingConfig
@@ -349,9 +350,12 @@ class ClusterState:
                 state = without_connections(state, bundles, kept)
                 states.append(left_alone(state) if self.is_held(node.id) else state)
         states += [self._remote_state(remote, cut_off) for remote in remotes]
+        removed = [
+            each.name for each in self.ledger.remotes.inside if each.name not in self.implied
+        ]
         return Situation(
             configuration,
-            tuple(states),
+            tuple(with_containers(states, removed)),
             (
                 ("have_quorum", "1" if self.quorum.quorate else "0"),
                 ("dc_uuid", str(self.dc) if self.dc else ""),

@@ -65,7 +65,7 @@ from pcsx.daemon.fencing.backoff import FencingBackoff
 from pcsx.pe import GraphAction, Transition, transition_lines
 from pcsx.pe.run import Abort, ActionConfirmed, Fail, Perform, RunBegins, RunEffect, TransitionRun
 from pcsx.pe.run import RunEnded as RunOver
-from pcsx.pe.unknown import probes_before_promotions
+from pcsx.pe.unknown import promotions_last
 from pcsx.ring.config import RingNode
 from pcsx.ring.port import Note, Priority
 from pcsx.ring.transport.frames import ReachReason
@@ -334,7 +334,7 @@ class Controller:
             self._stale_plans += 1
             return []
         self._stale_plans = 0
-        transition = probes_before_promotions(targets_first(event.transition, self.cluster_state))
+        transition = promotions_last(targets_first(event.transition, self.cluster_state))
         last = self.cluster_state.last_transition
         self.number, kept = self.decisions.decided(event, after=last)
         self.blocked, self.notices = transition.blocked, transition.notices

@@ -61,7 +61,9 @@ def _is_for_members(rsc: Resource) -> bool:
 
 
 def _is_exempt(work: WorkingSet, node: Node) -> bool:
-    """Return whether the administrator excluded *node* from probes: only remote nodes can be."""
+    """Return whether *node* is a removed guest, or a remote node that is excluded from probes."""
+    if node.is_guest and node.connection is not None and node.connection.removed:
+        return True
     if not node.is_pcmk_remote or (node.is_remote and not work.options.fencing_enabled):
         return False
     wish = node.attrs.get("resource-discovery-enabled")

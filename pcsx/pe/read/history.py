@@ -31,6 +31,7 @@ def read_histories(work: WorkingSet, where: Circumstances) -> None:
     """Read the histories of all nodes that count, and apply what follows from all of them."""
     work.history = HistoryIndex(work.cib)
     waiting = [state for state in work.cib.states if state.id and state.uname]
+    orphans: list[Primitive] = []
     ready = True
     while ready:
         left = []
@@ -39,13 +40,13 @@ def read_histories(work: WorkingSet, where: Circumstances) -> None:
             if node is None or _must_wait(work, node):
                 left.append(state)
             else:
-                _read_node(work, node, state, where)
+                _read_node(work, node, state, where, orphans)
         ready = len(left) < len(waiting)
         waiting = left
     for state in waiting if work.options.fencing_enabled else ():
         node = work.nodes_by_name.get((state.uname or "").lower())
         if node is not None:
-            _read_node(work, node, state, where)
+            _read_node(work, node, state, where, orphans)
     for container in dict.fromkeys(work.containers_to_stop):
         if container.active:
             ask(work, container, "stop", container.active[0], required=True)
@@ -70,17 +71,21 @@ def _must_wait(work: WorkingSet, node: Node) -> bool:
 
 
 def _read_node(
-    work: WorkingSet, node: Node, state: objects.NodeState, where: Circumstances
+    work: WorkingSet,
+    node: Node,
+    state: objects.NodeState,
+    where: Circumstances,
+    orphans: list[Primitive],
 ) -> None:
+    """Read the state of *node*. The removed resources *orphans* may run in containers there."""
     node.history_read = True
     if node.is_pcmk_remote:
         _read_remote_state(work, node, state, where)
-    orphans: list[Primitive] = []
     for history in state.histories:
         _read_history(work, node, history, orphans)
     for orphan in orphans:
         launcher = _by_name(work, orphan.meta.get("container", ""))
-        if isinstance(launcher, Primitive) and launcher is not orphan:
+        if isinstance(launcher, Primitive) and launcher is not orphan and orphan.launcher is None:
             orphan.launcher = launcher
             launcher.launched.append(orphan)
 

@@ -112,6 +112,31 @@ def test_fewer_replicas_and_none_leave_nothing_behind():
     assert not made.judge.fencings
 
 
+@pytest.mark.parametrize("replicas", (1, 0))
+def test_a_removed_replica_is_demoted_and_stopped_before_its_container(replicas: int):
+    made = bundled(replicas=2)
+    made.end_container("box-podman-0")
+    made.until(lambda: len(made.inside()) == 2 and made.at_rest(), 20_000)
+    assert promoted(made) == ["box-podman-1/sql"]
+    made.faults.agent_ms, since = (5, 2000), len(made.story)
+
+    def remove(tree: Any) -> None:
+        tree.find("configuration/resources").remove(tree.find(".//bundle"))
+
+    made.add_bundle(replicas) if replicas else made.edit(remove)
+    made.until(lambda: made.remote_id("box-1") == 0, 30_000)
+    assert made.inside() == ({"box-podman-0/sql": "promoted"} if replicas else {})
+    told = [line.split()[3:] for line in made.story[since:] if " executor " in line]
+    assert [words[:3] for words in told if {"box-1", "box-podman-1"} & {words[0], words[-1]}][
+        :4
+    ] == [
+        ["sql", "demote", "ok"], ["sql", "stop", "ok"], ["box-1", "stop", "ok"],
+        ["box-podman-1", "stop", "ok"],
+    ]  # fmt: skip
+    assert replicas == 0 or not [w for w in told if w[1] == "stop" and "box-0" in (w[0], w[-1])]
+    assert not [line for line in made.story[since:] if "fencing of" in line or "failed" in line]
+
+
 def test_a_scaled_bundle_keeps_its_replicas():
     made = bundled(replicas=1)
     before, since = made.inside(), len(made.story)
