@@ -20,12 +20,13 @@ from typing import TYPE_CHECKING
 
 from pcsx import __version__
 from pcsx.agents import Host
-from pcsx.daemon.io import process_groups
+from pcsx.daemon.io import journal, process_groups
 from pcsx.daemon.io.heart import HeartSettings, run_heart
-from pcsx.daemon.io.state import StateDirectory
+from pcsx.daemon.io.state import REPAIR, StateDirectory
 from pcsx.daemon.io.supervisor import ProcessGroupNames, supervise
 from pcsx.daemon.settings import Settings, read_settings
 from pcsx.errors import PcsxError
+from pcsx.ring.port import Priority
 
 if TYPE_CHECKING:
     from pcsx.daemon.io.world import World
@@ -110,6 +111,7 @@ def main(arguments: list[str]) -> int:
     except OSError as error:
         sys.stderr.write(f"Error: {error.filename}: {error.strerror}\n")
         return EXIT_SETTINGS
+    journal.never_wait()
     notify = os.environ.pop("NOTIFY_SOCKET", "")
 
     def heart(brain: socket.socket, supervisor: socket.socket) -> int:
@@ -172,7 +174,7 @@ def run_brain(
 ) -> int:
     """Run the brain, in the cluster on this disk or in the lobby. Return its exit status."""
     # The supervisor and the heart stay small: modules that only the brain needs are imported here.
-    from pcsx.daemon.io import remote
+    from pcsx.daemon.io import stored_node
     from pcsx.daemon.io.watchdog import allow_reset
     from pcsx.daemon.io.worker import fork_worker
     from pcsx.daemon.io.world import World, log
@@ -193,7 +195,6 @@ def run_brain(
         os.environ["NOTIFY_SOCKET"] = notify
     groups = ProcessGroupNames(supervisor, f"{settings.run_dir}/{process_groups.PLACE}")
     allow_reset(settings.run_dir)
-    state.forget_unbegun()
     host = _host(settings)
 
     def me() -> Me:
@@ -215,34 +216,27 @@ def run_brain(
         remote_node=remote_node,
     )
     try:
-        seat = remote.next_seat(state.path)
-    except (OSError, ValueError, KeyError, TypeError) as error:
-        log(
-            "main", f"the remote node's credentials in {settings.state_dir} cannot be read: {error}"
-        )
+        stored = stored_node.read(state, log)
+    except PcsxError as error:
+        log("main", f"{error}. {error.hint}", Priority.ERROR)
         return EXIT_SETTINGS
-    if seat is not None:
-        return _run(world, remote_node(seat), "")
-    cluster = state.cluster()
-    stopped = bool(cluster) and state.is_stopped(cluster)
-    try:
-        life = state.open(cluster) if cluster and not stopped else None
-        away = state.last_config(cluster) if stopped else None
-        away_cib = state.last_cib(cluster) if stopped else None
-    except (OSError, ValueError, KeyError) as error:
-        log("main", f"the state in {settings.state_dir} cannot be read: {error}")
+    except OSError as error:
+        place = error.filename or settings.state_dir
+        log("main", f"{place} cannot be used: {error.strerror}. {REPAIR}", Priority.ERROR)
         return EXIT_SETTINGS
+    if stored.seat is not None:
+        return _run(world, remote_node(stored.seat), "")
     node = Brain(
         me(),
         host=host,
         random=random.Random(os.urandom(16)),
         entropy=os.urandom,
-        life=life,
-        away=away,
-        away_cib=away_cib,
+        life=stored.life,
+        away=stored.away,
+        away_cib=state.last_cib(state.cluster()) if stored.away is not None else None,
         discovery=settings.discovery,
     )
-    return _run(world, node, cluster if life is not None else "")
+    return _run(world, node, state.cluster() if stored.life is not None else "")
 
 
 def _run(world: World, node: Brain | RemoteNode, cluster: str) -> int:
@@ -352,6 +346,7 @@ def _witness(given: argparse.Namespace) -> int:
     if not 0 < given.port < 65536:
         raise Failed(f"{given.port} is not a port", "It is 1 to 65535.")
     if given.do == "run":
+        journal.never_wait()
         settings = witness.WitnessSettings(given.state_dir, given.address, given.port)
         return asyncio.run(witness.WitnessDaemon(settings).run())
     files = witness.Files(given.state_dir)

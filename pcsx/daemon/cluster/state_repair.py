@@ -17,6 +17,7 @@ from pcsx.daemon.cluster.node_states import LOG
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.executor.local_node import LocalNode
 from pcsx.ring import port
+from pcsx.ring.quorum import has_quorum, weights
 from pcsx.ring.ring import Ring
 from pcsx.values import Now
 
@@ -129,7 +130,7 @@ class StateRepair:
         elif self._disk_trouble:
             text = self._disk_trouble
         elif self._machine.log.status(now).role == "amnesiac":
-            text = "has lost its log, does not vote, and fetches the log from the leader"
+            text = self._lost_log()
         if self._local.attributes.get(LOG, "") == text:
             return []
         pairs = ((LOG, text),)
@@ -137,6 +138,24 @@ class StateRepair:
         if self._cluster_state.view is None:
             return []
         return self._hands.tell(messages.AttributesChanged(self._cluster_state.me, pairs), now)
+
+    def _lost_log(self) -> str:
+        """Return the text about this node's lost log, with the cure if there may be no leader."""
+        config, me = self._cluster_state.config, self._cluster_state.me
+        if len(config.nodes) == 1:
+            return (
+                "has lost its log, and no other node has a copy. Restore its state directory from "
+                "a backup. Without one, destroy the cluster, set it up again, and load a saved "
+                "configuration"
+            )
+        text = "has lost its log, does not vote, and fetches the log from the leader"
+        if has_quorum(config, weights(config).keys() - {me}):
+            return text
+        name = self._cluster_state.name
+        return (
+            f"{text}. If no node leads: on {name}, pcsx cluster stop; on another node, pcsx "
+            f"cluster force-new --accept-loss {name}; on {name}, pcsx cluster rejoin"
+        )
 
     def restored(self, now: Now) -> list[Effect]:
         """Note that the state is one of the cluster's again."""

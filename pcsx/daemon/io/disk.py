@@ -82,26 +82,34 @@ def found(path: Path, snapshot: Snapshot, *, boot: int = 0) -> None:
         raise Failed(f"cannot write {path}: {error.strerror}") from error
 
 
+def unusable(text: str, path: Path, *more: Path) -> Failed:
+    """Return the error *text* about the state in *path* and the files *more*, with the cure."""
+    away = "".join(f"rm -f {file}, " for file in more) + f"mv {path} {path.parent}.damaged"
+    return Failed(
+        text,
+        "Put the file back as it was and start pcsx. Or join the cluster again: on another node, "
+        f"pcsx cluster node remove NODE and pcsx cluster token; here, {away}, start pcsx, and "
+        "pcsx cluster join TOKEN.",
+    )
+
+
 def recover(path: Path) -> Recovered:
     """Return the stored state in *path*; raise `Failed` if it holds no cluster."""
     snapshots = _snapshots(path)
-    if not (path / "hard").exists() and not snapshots:
-        raise Failed(f"no state of a cluster in {path}", "Set one up, or join one.")
     newest_is_sound = bool(snapshots) and _read_snapshot(path, snapshots[-1]) is not None
     snapshot = next(
         (found for name in reversed(snapshots) if (found := _read_snapshot(path, name))), None
     )
     if snapshot is None:
-        raise Failed(
-            f"no snapshot in {path} can be read",
-            "Remove the directory, and join the cluster again with a token.",
-        )
+        raise unusable(f"no snapshot in {path / 'snap'} can be read", path)
     slot = wal.newest_slot(_read(path / "hard"))
     segments = [_read_segment(path / "wal" / name) for name in _segments(path)]
     held = wal.replay(segments, slot=slot, snapshot=(snapshot.index, snapshot.term))
     hard = slot.hard if slot else HardState()
     damage = held.damage
-    if not newest_is_sound or not segments or (path / _AMNESIAC).exists():
+    is_cut = any(_is_cut_short(path / "wal" / name) for name in _segments(path))
+    is_cut = is_cut or _has_lost_hard(path)
+    if not newest_is_sound or not segments or is_cut or (path / _AMNESIAC).exists():
         damage = Damage.AMNESIAC
     entries = () if damage is Damage.AMNESIAC else held.entries
     decided = (held.decided, slot.decided) if slot else ()
@@ -115,6 +123,8 @@ def begin_life(path: Path) -> Recovered:
     """
     recovered = recover(path)
     counter = recovered.hard.boot_counter + 1
+    if _has_lost_hard(path):
+        counter += wal.BOOTS_AHEAD
     hard = replace(recovered.hard, boot_counter=counter)
     files = _Files(path)
     try:
@@ -167,6 +177,25 @@ def _read_segment(file: Path) -> bytes:
     except OSError:
         return b""
     return bytes(written + bytes(min(zeros, _PIECE)))
+
+
+def _has_lost_hard(path: Path) -> bool:
+    """Return whether the newest term, vote and boot counter may be lost. One slot is not enough."""
+    data = _read(path / "hard")
+    return len(data) < 2 * wal.SLOT_BYTES or wal.newest_slot(data) is None
+
+
+def _is_cut_short(file: Path) -> bool:
+    """Return whether the segment *file* has lost its end, and perhaps records with it.
+
+    A crash does not do this, because a segment gets its name only when it has its full length.
+    """
+    with suppress(OSError):
+        if file.stat().st_size >= wal.SEGMENT_BYTES:
+            return False
+    data = _read_segment(file)
+    found = wal.scan(data)
+    return found.damage is not Damage.CLEAN or found.end + wal.HEAD_BYTES > len(data)
 
 
 def _segments(path: Path) -> list[str]:
@@ -389,11 +418,16 @@ class _Files:
                 self._batch = found.batches[-1][0]
             self._at = found.end
         if not self._segments:
+            self._wal.mkdir(mode=0o700, exist_ok=True)
             self._roll(0)
             return
         last = self._wal / f"{self._segments[-1][0]:08}.seg"
         self._fd = os.open(last, os.O_RDWR | os.O_CLOEXEC)
         self._size = os.fstat(self._fd).st_size
+        if self._size < wal.SEGMENT_BYTES and not self._amnesiac:  # only its zeros were cut off
+            self._size = wal.SEGMENT_BYTES
+            os.ftruncate(self._fd, self._size)
+            os.fsync(self._fd)
         if recovered.damage is Damage.TORN:
             # The torn batch must not remain after the next batches.
             for at in range(self._at, self._size, len(_ZEROS)):

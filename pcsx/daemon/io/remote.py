@@ -3,17 +3,14 @@
 from __future__ import annotations
 
 from pathlib import Path
-from typing import Final
 
-from pcsx.daemon.io.state import sync_directories, write_secret
+from pcsx.daemon.io.state import REMOTE, sync_directories, unusable_remote, write_secret
 from pcsx.daemon.remote.seat import RemoteSeat
-
-FILE: Final = "remote.json"
 
 
 def keep(place: Path, data: bytes) -> None:
     """Write *data* durably, or remove the file if *data* is empty."""
-    file = place / FILE
+    file = place / REMOTE
     if data:
         write_secret(file, data)
         return
@@ -23,9 +20,12 @@ def keep(place: Path, data: bytes) -> None:
 
 def next_seat(place: Path) -> RemoteSeat | None:
     """Return the stored seat for the next boot, or None if this is not a remote node."""
-    file = place / FILE
+    file = place / REMOTE
     if not file.exists():
         return None
-    seat = RemoteSeat.from_bytes(file.read_bytes()).next_boot
+    try:
+        seat = RemoteSeat.from_bytes(file.read_bytes()).next_boot
+    except (ValueError, KeyError, TypeError, AttributeError) as error:
+        raise unusable_remote(f"{file} is damaged: {error}", place) from error
     write_secret(file, seat.to_bytes())
     return seat

@@ -14,6 +14,7 @@ These functions run in threads or before the event loop, never on it.
 from __future__ import annotations
 
 import contextlib
+import errno
 import fcntl
 import json
 import os
@@ -30,12 +31,17 @@ from pcsx.daemon.io import disk
 from pcsx.errors import Failed
 from pcsx.ring.config import RingConfig
 from pcsx.ring.log.entries import Entries
+from pcsx.ring.port import Recovered
 from pcsx.ring.transport.frames import Boot
 
+REPAIR: Final = "Repair the disk or make room on it, then start pcsx."
 _MEMBER: Final = "member.json"
+REMOTE: Final = "remote.json"
+"""The file that makes this machine a remote node."""
 _STOPPED: Final = "stopped"
 _OF_THIS_BOOT: Final = "agents"
 """The directory in the run directory that is emptied when the machine boots."""
+_UUID_LENGTH: Final = 32
 _DECISIONS: Final = "decisions"
 _COMING: Final = "identity.next"
 _FORMER: Final = "identity.former"
@@ -58,10 +64,10 @@ class StateDirectory:
             self.path.mkdir(mode=0o700, parents=True, exist_ok=True)
             self._lock = os.open(self.path / "lock", os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
         except OSError as error:
-            raise Failed(
-                f"cannot keep state in {path}: {error.strerror}",
-                "Run it as root, or name another place with --state-dir.",
-            ) from error
+            hint = "Run it as root, or name another place with --state-dir."
+            if error.errno in (errno.EROFS, errno.EIO, errno.ENOSPC):
+                hint = REPAIR
+            raise Failed(f"cannot keep state in {path}: {error.strerror}", hint) from error
         try:
             fcntl.flock(self._lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except OSError as error:
@@ -69,13 +75,18 @@ class StateDirectory:
             raise Failed(text, "Each daemon needs a --state-dir of its own.") from error
 
     def identity(self) -> bytes:
-        """Return this node's private key, and create it if necessary."""
+        """Return this node's private key; create it if no cluster knows this node by one."""
         file = self.path / "identity.key"
-        if file.exists():
-            key = file.read_bytes()
-            if len(key) == 32:
-                return key
-            raise Failed(f"{file} is damaged: {len(key)} bytes, not 32", "Restore or remove it.")
+        key = file.read_bytes() if file.exists() else None
+        if key is not None and len(key) == 32:
+            return key
+        fault = "is missing" if key is None else f"is damaged: {len(key)} bytes, not 32"
+        if cluster := self.cluster():
+            raise disk.unusable(f"this node's identity {file} {fault}", self.path / cluster, file)
+        if (self.path / REMOTE).exists():
+            raise unusable_remote(f"this node's identity {file} {fault}", self.path)
+        if key is not None:
+            raise Failed(f"{file} {fault}", "Restore or remove it.")
         key = os.urandom(32)
         write_secret(file, key)
         return key
@@ -103,6 +114,12 @@ class StateDirectory:
         found = sorted(each.parent.name for each in self.path.glob(f"*/{_MEMBER}"))
         return found[0] if found else ""
 
+    def without_member(self) -> list[Path]:
+        """Return the missing `member.json` of each cluster whose log is stored here."""
+        places = (hard.parent for hard in sorted(self.path.glob("*/hard")))
+        found = (place / _MEMBER for place in places if len(place.name) == _UUID_LENGTH)
+        return [file for file in found if not file.exists()]
+
     def is_stopped(self, cluster: str) -> bool:
         """Return whether this node must stay out of its cluster."""
         return any(marker.exists() for marker in self._markers(cluster))
@@ -125,11 +142,7 @@ class StateDirectory:
 
     def last_config(self, cluster: str) -> RingConfig:
         """Return the newest stored ring configuration of *cluster*, committed or not."""
-        recovered = disk.recover(self.path / cluster)
-        snapshot = recovered.snapshot
-        entries = Entries(snapshot.index, snapshot.term, snapshot.config)
-        entries.append(recovered.entries)
-        return entries.voters.newest
+        return newest_config(disk.recover(self.path / cluster))
 
     def last_cib(self, cluster: str) -> Cib | None:
         """Return the newest stored CIB of *cluster*; None if it cannot be read."""
@@ -201,20 +214,48 @@ class StateDirectory:
     def open(self, cluster: str) -> BootRecord:
         """Begin a boot in *cluster*: recover the log, and store a higher boot counter."""
         place = self.path / cluster
-        member = json.loads((place / _MEMBER).read_bytes())
+        me, psks = self._member(place)
         if (place / _FOUNDING).exists():
             (place / _FOUNDING).unlink()
             sync_directories((place,))
         recovered = disk.begin_life(place)
         nonce = int.from_bytes(os.urandom(7), "big")
         boot = Boot(recovered.hard.boot_counter, nonce)
-        # A founder writes "psk", later ones are numbered. The first is for outgoing connections.
-        keys = sorted(member["secrets"].items())
-        psks = tuple(bytes.fromhex(k) for _, k in keys)
         return BootRecord(
-            int(member["me"]), boot, recovered, psks, self._decisions(cluster),
+            me, boot, recovered, psks, self._decisions(cluster),
             self.beside("former"), self.beside("next"),
         )  # fmt: skip
+
+    def _member(self, place: Path) -> tuple[int, tuple[bytes, ...]]:
+        """Return this node's id and the keys of the cluster in *place*; raise `Failed`."""
+        file = place / _MEMBER
+        try:
+            member = json.loads(file.read_bytes())
+            # A founder writes "psk", later ones are numbered. The first is for outgoing calls.
+            psks = tuple(bytes.fromhex(key) for _, key in sorted(member["secrets"].items()))
+            if not psks or any(len(key) != 32 for key in psks):
+                raise ValueError("a key is incomplete")
+            return int(member["me"]), psks
+        except (ValueError, KeyError, TypeError, AttributeError) as error:
+            raise disk.unusable(f"{file} is damaged: {error}", place) from error
+
+
+def newest_config(recovered: Recovered) -> RingConfig:
+    """Return the newest ring configuration in *recovered*, committed or not."""
+    snapshot = recovered.snapshot
+    entries = Entries(snapshot.index, snapshot.term, snapshot.config)
+    entries.append(recovered.entries)
+    return entries.voters.newest
+
+
+def unusable_remote(text: str, path: Path) -> Failed:
+    """Return the error *text* about a remote node's state in *path*, with the cure."""
+    return Failed(
+        text,
+        "Put the file back as it was and start pcsx. Or add this node again: on a cluster node, "
+        f"pcsx cluster node delete-remote NODE; here, rm {path / REMOTE} {path / 'identity.key'} "
+        "and start pcsx; on the cluster node, pcsx cluster node add-remote NODE.",
+    )
 
 
 def write_secret(file: Path, data: bytes) -> None:

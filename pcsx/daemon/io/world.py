@@ -25,7 +25,7 @@ from typing import Any, Final
 from pcsx.cib.status import Situation
 from pcsx.daemon import effects as out
 from pcsx.daemon import events
-from pcsx.daemon.io import faults, journal, remote, states
+from pcsx.daemon.io import faults, journal, late_address, remote, states
 from pcsx.daemon.io.children import Children, boottime_ms
 from pcsx.daemon.io.containers import PLACE, ContainerDoors
 from pcsx.daemon.io.discovery import LobbyDiscovery
@@ -212,9 +212,16 @@ class World:
         for number in (signal.SIGTERM, signal.SIGINT):
             loop.add_signal_handler(number, self._end)
         await self._listener.start()
-        await self._streams.listen(self._settings.address, self._settings.port)
+        host, port = self._settings.address, self._settings.port
+        is_late = not late_address.has_address(host)
+        if not is_late:
+            await self._streams.listen(host, port)
+        elif isinstance(node, Brain) and not cluster and not node.stopped:
+            raise OSError(late_address.lacking(host))
         try:
             async with asyncio.TaskGroup() as self._tasks:
+                if is_late:
+                    self._spawn_task(late_address.listen_later(self._streams, host, port, log))
                 planning = self._spawn_task(self._planner.run())
                 await asyncio.sleep(0)
                 await self._loop(node)
@@ -328,6 +335,7 @@ class World:
         if now.ms - self._load_ms >= LOAD_MS:
             self._load_ms = now.ms
             self.feed(read_load())
+            journal.send_kept()
             if self._disk is not None and self._disk.full:
                 self._spawn_task(self._look_for_room(self._disk))
         shortcut = node.shortcut if isinstance(node, Brain) and self._status is None else None
@@ -581,7 +589,9 @@ class World:
                     life = await asyncio.to_thread(self._state.open, cluster)
                     life = replace(life, ledger=await states.read(life.recovered.snapshot.state))
                     self._open_disk(cluster)
-        except (OSError, PcsxError, ValueError) as error:
+        except PcsxError as error:
+            failure = f"{error}. {error.hint}" if error.hint else f"{error}"
+        except (OSError, ValueError) as error:
             failure = f"{error}" or type(error).__name__
         self.feed(events.Stored(order.ticket, life, failure))
 
@@ -601,7 +611,7 @@ class World:
         """
         seat = None
         async with self._place:
-            with contextlib.suppress(OSError, ValueError, KeyError, TypeError):
+            with contextlib.suppress(OSError, PcsxError):
                 seat = await asyncio.to_thread(remote.next_seat, self._state.path)
         if seat is None or len(self._children):
             self._status = status

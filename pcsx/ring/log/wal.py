@@ -25,6 +25,11 @@ from pcsx.ring.port import Damage, EntryKind, HardState, LogEntry, SoloIntent
 SEGMENT_BYTES: Final = 16 * 1024 * 1024
 SLOT_BYTES: Final = 4096
 SECTOR: Final = 512
+BOOTS_AHEAD: Final = 1 << 16
+"""Added to the boot counter of a node that has lost it, or whose state is older than others saw.
+
+It is this large because no other node reports how far the counter is behind.
+"""
 
 _MAGIC: Final = b"pcsW"
 _TAIL: Final = b"\xa5\x5a\xc3\x3c"

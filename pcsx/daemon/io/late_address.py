@@ -1,0 +1,54 @@
+"""The setting `address` may name an address that the machine gets only after the daemon's start."""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+from collections.abc import Callable
+from typing import Final
+
+from pcsx.daemon.io.streams import Streams
+from pcsx.ring.port import Priority
+
+RETRY_S: Final = 1.0
+
+
+def has_address(host: str) -> bool:
+    """Return whether this machine can listen at *host* now. The empty text means all addresses."""
+    if not host:
+        return True
+    try:
+        family, kind, _, _, place = socket.getaddrinfo(host, 0, type=socket.SOCK_STREAM)[0]
+        with socket.socket(family, kind) as trial:
+            trial.bind(place)
+    except (OSError, UnicodeError):
+        return False
+    return True
+
+
+def lacking(host: str) -> str:
+    """Return the message for a machine that does not have the address *host*."""
+    return (
+        f"this machine does not have the address {host}: bring it up, or correct the setting "
+        "`address` in pcsx.toml and restart pcsx"
+    )
+
+
+async def listen_later(
+    streams: Streams, host: str, port: int, log: Callable[[str, str, Priority], None]
+) -> None:
+    """Have *streams* listen as soon as the machine has the address *host*."""
+    reported = ""
+    while True:
+        try:
+            if await asyncio.to_thread(has_address, host):
+                await streams.listen(host, port)
+                log("world", f"the address {host} is here now", Priority.NOTICE)
+                return
+            fault = f"{lacking(host)}; waiting for it"
+        except OSError as error:
+            fault = f"cannot listen at {host} port {port}: {error}; trying again"
+        if fault != reported:
+            log("world", fault, Priority.WARNING)
+        reported = fault
+        await asyncio.sleep(RETRY_S)

@@ -1,0 +1,61 @@
+"""Reads what this machine is at the daemon's start: a member, stopped, a remote node, or nothing.
+
+A damaged state directory gives one error with the cure, before anything in it is given up.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from pcsx.daemon.events import BootRecord
+from pcsx.daemon.io import disk, remote
+from pcsx.daemon.io.state import StateDirectory, newest_config
+from pcsx.daemon.remote.seat import RemoteSeat
+from pcsx.lean import dataclass
+from pcsx.ring.config import RingConfig
+from pcsx.ring.port import Damage, Priority
+from pcsx.ring.transport.first_trust import public_of
+
+
+@dataclass(frozen=True, slots=True)
+class StoredNode:
+    """At most one of a remote node's *seat*, a member's *life*, and a stopped node's cluster."""
+
+    seat: RemoteSeat | None = None
+    life: BootRecord | None = None
+    away: RingConfig | None = None
+
+
+def read(state: StateDirectory, log: Callable[[str, str, Priority], None]) -> StoredNode:
+    """Return what *state* holds, and begin its next boot. Raise `Failed` or OSError."""
+    state.forget_unbegun()
+    identity = state.identity()
+    if (seat := remote.next_seat(state.path)) is not None:
+        return StoredNode(seat=seat)
+    cluster = state.cluster()
+    if not cluster:
+        for file in state.without_member():
+            error = disk.unusable(f"{file} is missing, so this node is in no cluster", file.parent)
+            log("main", f"{error}. {error.hint}", Priority.ERROR)
+        return StoredNode()
+    if state.is_stopped(cluster):
+        return StoredNode(away=state.last_config(cluster))
+    life = state.open(cluster)
+    if not _is_known_by(identity, life):
+        file = state.path / "identity.key"
+        text = f"this node's identity {file} is not the one by which its cluster knows it"
+        raise disk.unusable(text, state.path / cluster)
+    return StoredNode(life=life)
+
+
+def _is_known_by(identity: bytes, life: BootRecord) -> bool:
+    """Return whether the cluster may know this node by *identity*, or by a key beside it.
+
+    With another key the other nodes would answer that this node was removed. A damaged log does
+    not say which key is valid.
+    """
+    config = newest_config(life.recovered)
+    if life.recovered.damage is Damage.AMNESIAC or not config.has(life.me):
+        return True
+    keys = (public_of(key) for key in (identity, life.former, life.coming) if key)
+    return config.node(life.me).key in keys
