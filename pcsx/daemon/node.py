@@ -46,6 +46,7 @@ from pcsx.daemon.effects import (
 from pcsx.daemon.joining import managers
 from pcsx.daemon.joining.dialogue import Credentials
 from pcsx.daemon.joining.formation import Formation
+from pcsx.daemon.joining.original import stays_out
 from pcsx.daemon.joining.port import Me
 from pcsx.daemon.joining.start_stop import NodeAnswers, StartStop
 from pcsx.daemon.joining.visitors import Visitors
@@ -54,7 +55,8 @@ from pcsx.daemon.requests.dispatch import RequestDispatch
 from pcsx.daemon.shortcut import Shortcut
 from pcsx.errors import Failed, NoCluster
 from pcsx.ring.config import RingConfig, RingNode
-from pcsx.ring.port import DiskReturned, FetchSnapshot, Note, ToWitness
+from pcsx.ring.log.wal import BOOTS_AHEAD
+from pcsx.ring.port import DiskReturned, FetchSnapshot, Note, Priority, ToWitness
 from pcsx.ring.transport.first_trust import fingerprint, public_of
 from pcsx.ring.transport.frames import Unconfigure
 from pcsx.values import Now, Tick, earlier
@@ -62,11 +64,6 @@ from pcsx.values import Now, Tick, earlier
 EXIT_OK: Final = 0
 EXIT_REFUSED: Final = 10
 """Exit status if the other nodes refuse this boot. The supervisor then starts the daemon again."""
-BOOTS_AHEAD: Final = 1 << 16
-"""Added to the boot counter of a node whose state is older than the other nodes have seen.
-
-It is this large because no other node reports how far the counter is behind.
-"""
 LOOK_MS: Final = 50
 """Shortest interval in ms at which ticks of the ring make the idle parts check their state."""
 _ONLY_FOR_THE_MEMBER: Final = (events.HeartSays, Tick)
@@ -91,6 +88,9 @@ class Brain:
         """Start in the cluster of *life*, or stopped in that of *away*, or else in the lobby."""
         self.host, self._random, self._life, self._discovery = host, random, life, discovery
         self.own = Credentials(me, entropy)
+        self._lobby_name = me.name
+        """The name by the settings or the host. In a cluster, the node has its name there."""
+        self._named_by: RingConfig | None = None
         self.now = Now(0, datetime.min.replace(tzinfo=UTC))
         """The time of the present step."""
         self.metadata: dict[tuple[str, str, str], AgentDescription] = {}
@@ -105,7 +105,9 @@ class Brain:
         self.superseded = ""
         """Why the cluster no longer accepts this node; empty if no reason is known."""
         self.misfit = ""
-        """Why the cluster refuses this release of pcsx; empty if no reason is known."""
+        """Why the cluster refuses this release of pcsx or this machine; empty if it does not."""
+        self.is_copy = False
+        """Whether this machine stays out because another one is the same node."""
         self.forgetting: RingConfig | None = None
         """The last configuration of the cluster whose state is being moved away, or None."""
         self._opening = False
@@ -163,6 +165,7 @@ class Brain:
     def begin(self, now: Now) -> list[Effect]:
         """Enter the cluster, or report that this node is stopped or waits in the lobby."""
         self.now = now
+        self._follow_name()
         if self._life is not None:
             return self._outside(self._enter(self._life, now), now)
         text = f"stopped, in cluster {self.stopped}" if self.stopped else "waiting in the lobby"
@@ -198,6 +201,7 @@ class Brain:
             return work
         self._calm, self._look_ms = None, now.ms + LOOK_MS
         effects = self._outside(work, now)
+        self._follow_name()
         seen: list[Effect] = []
         if not (more and event.__class__ is events.Requested):  # of these, the last one of a turn
             seen = [*self.formation.watch(now), *self.contacts.look(self.member, now)]
@@ -253,6 +257,16 @@ class Brain:
     def _use_identity(self, effect: UseIdentity, _now: Now) -> list[Effect]:
         self.own.me = replace(self.own.me, identity=effect.identity)
         return []
+
+    def _follow_name(self) -> None:
+        """Use the name that this node has in its cluster, whatever the host is called by now."""
+        config = self.last_config
+        if config is self._named_by:
+            return
+        self._named_by = config
+        nodes = config.nodes if config is not None else ()
+        name = next((str(node.name) for node in nodes if self.is_me(node)), self._lobby_name)
+        self.own.me = replace(self.own.me, name=name)
 
     # --- what the parts and requests ask of the node ----------------------------------------------
 
@@ -369,7 +383,7 @@ class Brain:
             ledger=life.ledger,
             own=self.own,
         )
-        self.away, self.superseded, self.misfit = None, "", ""
+        self.away, self.superseded, self.misfit, self.is_copy = None, "", "", False
         config, lobby = self.member.cluster_state.config, self.visitors.lobby
         self.cluster = config.cluster
         lobby.cluster = "" if lobby.adopted else config.name
@@ -520,6 +534,11 @@ class Brain:
                     f"{self.superseded}; it is stopped; to join that cluster: pcsx cluster rejoin"
                 )
                 return [RememberStopped(True, lasting=True), Note("node", text), RunsHere(text)]
+            case "COPY":
+                self.away, self.visitors.lobby.cluster = config, config.name
+                self.misfit, self.is_copy = stays_out(member.halting.reason), True
+                note = Note("node", self.misfit, Priority.ERROR)
+                return [RememberStopped(True, lasting=True), note, RunsHere(self.misfit)]
             case "VERSION":
                 self.away, self.visitors.lobby.cluster = config, config.name
                 self.misfit = f"{config.name} refuses this node: {member.halting.reason}"

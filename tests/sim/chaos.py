@@ -9,7 +9,7 @@ from typing import Final
 from lxml import etree
 
 from pcsx.protocol import Cleanup
-from tests.sim import trouble
+from tests.sim import half_alive, trouble
 from tests.sim.administrators import Administrators
 from tests.sim.cluster import NEW, Call, Cluster
 from tests.sim.faults import Faults
@@ -70,6 +70,9 @@ MOVES_FROM: Final = 8_500_000
 MOVES: Final = '<nvpair id="db-m" name="allow-migrate" value="true"/>'
 LINGERING_FROM: Final = 9_600_000
 """Seeds from here on have fence agents that go on after the machine is off."""
+HALF_ALIVE_FROM: Final = 20_000_000
+"""Of four seeds from here on, one has copied or moved machines, and one a pair with bad disks."""
+BAD_DISKS: Final = ("fail_disk", "hang_disk")
 RARE_FROM: Final = 1_000_000
 """Seeds from here on have what is rare in their menus too."""
 
@@ -174,6 +177,9 @@ class Chaos:
         """Draw a cluster, and the few kinds of trouble that it gets."""
         chance = self.chance
         count = chance.choice((1, 2, 2, 2, 3, 3, 3, 3, 4, 5, 7))
+        half_dead = _half_alive(seed)
+        if half_dead == BAD_DISKS:
+            count = 2
         links = 2 if chance.random() < 0.1 else 1
         self.unfenced = count > 2 and chance.random() < 0.25
         menu = chance.sample(trouble.DRAWN, chance.randint(1, 5))
@@ -191,7 +197,7 @@ class Chaos:
             policy = chance.choice(("stop", "stop", "freeze", "demote"))
             if policy != "stop":
                 properties["no-quorum-policy"] = policy
-        self.menu = tuple(menu) or ("split",)
+        self.menu = (*menu, *half_dead * 2) or ("split",)
         options = chance.choice(OPTIONS)
         resources = RESOURCES
         if seed >= MOVES_FROM and seed % 2:
@@ -270,7 +276,8 @@ class Chaos:
             )
 
     def _trouble(self) -> None:
-        trouble.MENU[self.chance.choice(self.menu)](self.cluster_state)
+        name = self.chance.choice(self.menu)
+        (trouble.MENU.get(name) or half_alive.MENU[name])(self.cluster_state)
 
     def _administrate(self, number: int) -> None:
         """Have administrators do some things in this round, now and then two at once."""
@@ -394,6 +401,17 @@ class Chaos:
         return all(len(cluster.active(resource)) == 1 for resource in EXCLUSIVE) and len(
             cluster.active("sentry")
         ) == len(ids)
+
+
+def _half_alive(seed: int) -> tuple[str, ...]:
+    """Return the trouble of `half_alive` that *seed* has.
+
+    No machine moves beside administrators, who give nodes other addresses themselves.
+    """
+    if seed < HALF_ALIVE_FROM:
+        return ()
+    kinds = (("copy", "move") if seed % 2 else ("copy", "copy"), BAD_DISKS, (), ())
+    return Random(f"half alive {seed}").choice(kinds)
 
 
 def _spared(faults: Faults, without: frozenset[str]) -> Faults:

@@ -40,10 +40,11 @@ from pcsx.ring.port import Note, Persist, Snapshot
 from pcsx.ring.transport import heart_port, packets
 from pcsx.ring.transport.direct import DirectPath
 from pcsx.ring.transport.first_trust import public_of
-from pcsx.ring.transport.frames import DirectSessions, Pulse, ToHeart, Transmit
+from pcsx.ring.transport.frames import DirectSessions, HeartStats, Pulse, ToHeart, Transmit
 from pcsx.ring.transport.heart import Heart
 from pcsx.values import NodeName, Tick
 from tests.sim import moves
+from tests.sim.addresses import Machines, is_trial, trial, with_errors
 from tests.sim.clock import Clock
 from tests.sim.faults import Faults
 from tests.sim.judge import SYNCS_AT_REST, Judge
@@ -133,10 +134,11 @@ class Cluster:
         text = text.replace("<resources/>", f"<resources>{resources}</resources>")
         text = text.replace("<constraints/>", f"<constraints>{constraints}</constraints>")
         state = Ledger(Replica(type(cib).from_bytes(text.encode()))).snapshot()
-        self.machines = {
+        machines = {
             node.id: Machine(node.id, node.name, Disk(Snapshot(1, 1, self.config, state)))
             for node in self.config.nodes
         }
+        self.machines = Machines(machines)
         self.now_ms = 1000
         self.story: list[str] = []
         self.network = Network(Random(f"network {seed}"))
@@ -229,16 +231,32 @@ class Cluster:
 
     # --- machines ---------------------------------------------------------------------------------
 
-    def clone(self, id: int) -> Machine:
-        """Return a copy of machine *id* with its disk as it is now, at the same addresses, off."""
+    def clone(self, id: int, *, elsewhere: bool = False) -> Machine:
+        """Return a copy of machine *id* with its disk as it is now, off.
+
+        It has the same addresses, unless it is *elsewhere*.
+        """
         original = self.machines[id]
-        number = max(self.machines) + 1
+        number = 100 + len(self.machines.elsewhere) if elsewhere else max(self.machines) + 1
         copy = Machine(number, f"{original.name}'", original.disk.copy(), id, powered=False)
-        copy.clock = original.clock
-        self.machines[number] = copy
         self._sources[number] = self._sources[id]
-        self._receivers[id].append(copy)
+        if elsewhere:
+            copy.number, copy.features = original.number, original.features
+            copy.disk.failing, copy.disk.failed = "", False
+            self.machines.elsewhere[number], self._receivers[number] = copy, [copy]
+            self.readdress(copy)
+        else:
+            copy.clock = original.clock
+            self.machines[number] = copy
+            self._receivers[id].append(copy)
         return copy
+
+    def readdress(self, machine: Machine) -> None:
+        """Give *machine* a new address in place of those that it had."""
+        machine.host = f"10.0.99.{machine.id}"
+        self._addresses[Address(machine.host, 5450)] = machine.id
+        self.disturbed += 1
+        self.tell(machine, "sim", f"its address is {machine.host}")
 
     def add(self, identity: bytes = b"") -> Machine:
         """Return a new machine in no cluster, off; *identity*: it was copied from another."""
@@ -282,7 +300,9 @@ class Cluster:
         machine.direct = DirectPath(CHEAP)
         id = machine.copies or machine.id
         identity = machine.disk.identity or identity_of(id)
-        me = Me(machine.name, f"10.0.0.{id}", 5450, identity, "sim", machine.features)
+        me = Me(
+            machine.name, machine.host or f"10.0.0.{id}", 5450, identity, "sim", machine.features
+        )
         nonce = chance.getrandbits(56)
         is_in = not machine.disk.blank and not machine.out
         machine.node = Brain(
@@ -459,6 +479,9 @@ class Cluster:
                 self._storage.act(machine, effect)
             case out.ReadKey(ticket):
                 self.hand(machine, events.KeyRead(ticket, None, "there is no key"))
+            case out.Spawn(child, invocation) if is_trial(invocation):
+                ended = events.ChildExited(child, trial(machine, invocation))
+                self._give(machine, 20, self._node, ended)
             case out.Spawn(child, invocation):
                 self.judge.spawned(machine, invocation)
                 self.switch.begin(machine, child, invocation)
@@ -552,6 +575,8 @@ class Cluster:
                     self._bind(machine, addresses)
                 case heart_port.ReportToBrain(DirectSessions() as frame):
                     self._later(machine, 0, partial(machine.direct.use, frame))
+                case heart_port.ReportToBrain(HeartStats() as frame) if machine.host:
+                    self._give(machine, 0, self._node, events.HeartSays(with_errors(frame)))
                 case heart_port.ReportToBrain(frame):
                     if self.judge.removals:
                         self.judge.reported(machine, frame)
@@ -605,11 +630,14 @@ class Cluster:
     def machine_at(self, host: str) -> Machine | None:
         """Return the machine that has the address *host*, if there is one."""
         ids = (id for address, id in self._addresses.items() if address.host == host)
-        return self.machines.get(next(ids, 0))
+        id = next(ids, 0)
+        found = self.machines.get(id) or self.machines.elsewhere.get(id)
+        return found if found is not None and found.has(host) else None
 
     def hosts_of(self, id: int) -> tuple[str, ...]:
         """Return the addresses of machine *id*."""
-        return tuple(address.host for address in self._sources[id])
+        host = self.machines[id].host
+        return (host,) if host else tuple(address.host for address in self._sources[id])
 
     def hand(self, machine: Machine, event: events.Event) -> None:
         """Give a living daemon *event* now, or when it moves again."""
@@ -669,6 +697,8 @@ class Cluster:
             return  # the machine has no such link
         source = self._sources[sender.id][link]
         for receiver in self._receivers[target]:
+            if not (sender.has(source.host) and receiver.has(address.host)):
+                continue
             path = (sender.id, receiver.id)
             for delay_ms, arrived in self.network.carry(path, link, data, self.faults, self.now_ms):
                 take = self._heart if arrived is data else self._forged

@@ -1,4 +1,4 @@
-"""What must never break, judged at every step of every node: S1 to S14."""
+"""What must never break, judged at every step of every node: S1 to S15."""
 
 from __future__ import annotations
 
@@ -85,7 +85,8 @@ class Judge:
         if machine.disk.failed:
             machine.disk.failed = False
             self._epochs.pop(machine.id, None)
-        self._chronicle.follow(machine)
+        if machine.id in self.cluster.machines:  # a copy elsewhere has only views of its own
+            self._chronicle.follow(machine)
 
     def _count_decided(self, machine: Machine, member: Member) -> None:
         """Keep what is decided, and judge that it is the same for all, and for all lives."""
@@ -119,11 +120,14 @@ class Judge:
 
     def after(self, machine: Machine) -> None:
         """Judge what a step of *machine* left behind."""
-        self._chronicle.follow_shortcut(machine)
+        if machine.id in self.cluster.machines:
+            self._chronicle.follow_shortcut(machine)
         member = _member(machine)
         if member is None:
             return
         cluster_state = member.cluster_state
+        if machine.copies and machine.host and (cluster_state.leading or cluster_state.members[1:]):
+            self.fail("S15 a copy is never its original", f"{machine.name}: {cluster_state.view}")
         self._count_decided(machine, member)
         if cluster_state.leading:
             lineage = member.machine.log.voters.newest.lineage

@@ -114,6 +114,8 @@ class Machine:
     disk: Disk
     copies: int = 0
     """The machine that this one is a copy of: it has that one's node, key and addresses."""
+    host: str = ""
+    """Its only address; empty: it has the addresses of its node, whichever these are."""
     number: int = 0
     """The node that the disk says it is, if that is not the machine's own number."""
     entered: int = 0
@@ -167,6 +169,10 @@ class Machine:
     def is_up(self) -> bool:
         """Return whether its daemon lives."""
         return self.powered and self.node is not None
+
+    def has(self, host: str) -> bool:
+        """Return whether it has the address *host*."""
+        return self.host in ("", host)
 
     def held_ms(self, who: str) -> int:
         """Return until when *who* (`heart`, `node` or `disk`) stands still."""

@@ -1,8 +1,8 @@
 """The TCP connections that a member opens beside the ring.
 
 While the ring hears no other node, this part asks the nodes for the cluster's present key,
-addresses and configuration. It also fetches large snapshots, keeps the connection to the witness,
-and enrolls a new witness.
+addresses and configuration, and whether this machine is a copy. It also fetches large snapshots,
+keeps the connection to the witness, and enrolls a new witness.
 """
 
 from __future__ import annotations
@@ -12,8 +12,16 @@ from typing import TYPE_CHECKING, Any, Final
 
 from pcsx.daemon import events
 from pcsx.daemon.cluster.member import Member
+from pcsx.daemon.cluster.move_check import why_not_followed
 from pcsx.daemon.effects import Effect, TellHeart
-from pcsx.daemon.joining.key_recovery import Barred, KeyRecovery, Newer, NewKeys, Whereabouts
+from pcsx.daemon.joining.key_recovery import (
+    Barred,
+    KeyRecovery,
+    Newer,
+    NewKeys,
+    NotFollowed,
+    Whereabouts,
+)
 from pcsx.daemon.joining.moved_addresses import (
     PROPOSE_MS,
     Addresses,
@@ -21,6 +29,7 @@ from pcsx.daemon.joining.moved_addresses import (
     is_troubled,
     tried,
 )
+from pcsx.daemon.joining.original import SEARCH_MS, OriginalSearch, SearchEnded
 from pcsx.daemon.joining.snapshot_transfer import Fetched, SnapshotFetcher
 from pcsx.daemon.joining.unknown_callers import UnknownCallers
 from pcsx.daemon.witness.line import (
@@ -34,15 +43,18 @@ from pcsx.daemon.witness.line import (
 )
 from pcsx.errors import Failed
 from pcsx.protocol import LinkChange
-from pcsx.ring.port import FetchSnapshot, Note, ToWitness
+from pcsx.ring.config import WITNESS, Address
+from pcsx.ring.port import FetchSnapshot, Note, Priority, ToWitness
 from pcsx.ring.transport.first_trust import Token
-from pcsx.ring.transport.frames import AskStats, Reach
+from pcsx.ring.transport.frames import AskStats, Boot, Reach
 from pcsx.values import Now, earlier
 
 if TYPE_CHECKING:
     from pcsx.daemon.node import Brain
 
 HEARD: Final = (Reach.UP, Reach.SUSPECT)
+MOVING_MS: Final = 60_000
+"""Time in ms for which a node that asked for a new address counts as being there."""
 
 
 class Contacts:
@@ -59,6 +71,15 @@ class Contacts:
             node.own, numbers(lambda event, now: self._of_line(self.line.step(event, now), now))
         )
         self._unknown = UnknownCallers(node.own, numbers(self._answered))
+        self._search = OriginalSearch(
+            node.own, numbers(lambda event, now: self._searched(self._search.step(event), now))
+        )
+        self._lacking: dict[int, Address] = {}
+        """This node's addresses that the machine does not have, by link."""
+        self._checked: Boot | None = None
+        """The last boot whose addresses were tested."""
+        self._moving: dict[int, tuple[int, str]] = {}
+        """Nodes that asked for a new address: when, and why they were not followed."""
         self._enrolment: Enrolment | None = None
         self._enrolled: Callable[[Enrolled | SeatRefused, Now], list[Effect]] | None = None
         self._places_ms = 0
@@ -73,7 +94,7 @@ class Contacts:
             return None
         due_ms = earlier(self._recovery.deadline_ms, self.line.deadline_ms)
         due_ms = earlier(due_ms, self._fetcher.deadline_ms)
-        due_ms = earlier(due_ms, self._unknown.deadline_ms)
+        due_ms = earlier(due_ms, earlier(self._unknown.deadline_ms, self._search.deadline_ms))
         return earlier(due_ms, self._enrolment.until_ms if self._enrolment is not None else None)
 
     def look(self, member: Member | None, now: Now) -> list[Effect]:
@@ -88,6 +109,7 @@ class Contacts:
         heard = [peer.reach in HEARD for peer in cluster_state.reach.values()]
         deaf = not any(heard) or not (cluster_state.quorum.quorate or all(heard))
         self._recovery.coming = member.keys.rekeying.coming
+        effects += self._searched(self._search.look(now), now)
         effects += self._look_where_nodes_are(member, deaf=deaf, now=now)
         # Without quorum, the others may be in a view without this node because its key is old.
         out = deaf or not cluster_state.quorum.quorate
@@ -120,6 +142,12 @@ class Contacts:
                     effects += member.halting.refused(verdict, reason, now)
                 case Whereabouts(addresses):
                     effects += self.move(member, addresses)
+                case NotFollowed(reason) if reason != member.cluster_state.left_out:
+                    member.cluster_state.left_out = reason
+                    text = f"the other nodes do not use this node's new address yet: {reason}"
+                    effects.append(Note("node", text, Priority.WARNING))
+                case NotFollowed():
+                    pass
                 case Newer(index, config):
                     effects += member.learn(index, config, now)
                 case _:
@@ -144,8 +172,31 @@ class Contacts:
         frame = member.machine.use_addresses(addresses)
         return [Note("node", "nodes have moved to other addresses"), frame] if frame else []
 
+    def asked_to_move(
+        self, member: Member, new: Addresses, nonce: object, now: Now
+    ) -> tuple[list[Effect], str]:
+        """Follow the node in *new*, asked by its boot with *nonce*; or return why not as well."""
+        ((id, addresses),) = new.items()
+        if member.machine.new_addresses.get(id) == addresses:
+            return [], ""
+        state, name = member.cluster_state, member.cluster_state.name_of(id)
+        reason = why_not_followed(
+            state, member.machine.log, id, nonce=nonce,
+            can_fence=state.fencing and bool(member.fences.fencer.known.somebodys(name)),
+            moving={id, *(n for n, (ms, _) in self._moving.items() if now.ms < ms + MOVING_MS)},
+        )  # fmt: skip
+        is_news = reason != self._moving.get(id, (0, ""))[1]
+        self._moving[id] = now.ms, reason
+        if not reason:
+            return self.move(member, new), ""
+        hosts = " and ".join(address.host for address in addresses)
+        text = f"a machine at {hosts} calls as {name}, and may be a copy: {reason}"
+        return [Note("node", text, Priority.WARNING)] if is_news else [], reason
+
     def _look_where_nodes_are(self, member: Member, *, deaf: bool, now: Now) -> list[Effect]:
         """Check this machine's own addresses, and propose the new addresses of nodes that moved."""
+        if not deaf:
+            self._recovery.has_lost((), 0)
         if now.ms < self._places_ms:
             return []
         if deaf:
@@ -163,24 +214,53 @@ class Contacts:
                     continue
                 host = f"[{new.host}]" if ":" in new.host else new.host
                 pair = (str(known.name), f"{host}:{new.port}")
-                effects.append(Note("node", f"{known.name} is at {new.host} now"))
+                text = f"{known.name} is at {new.host} now, and no longer at {old.host}"
+                effects.append(Note("node", text, Priority.NOTICE))
                 effects += self._node.requests.ask(LinkChange("update", link, (pair,)), now)
         return effects
 
     def _check_own(self, member: Member, stats: Any) -> list[Effect]:
-        """Test which of its addresses this machine still has, if the heart could not use one."""
-        if not isinstance(stats, dict) or not is_troubled(stats["stats"]):
+        """Test which of its addresses this machine still has, if there is a reason to doubt."""
+        log, me = member.machine.log, member.me
+        own = member.machine.new_addresses.get(me, log.voters.newest.node(me).addresses)
+        # A copy that needs no other node for quorum must know what it is before it leads.
+        is_urgent = self._checked != member.boot and member.boot.counter > 1
+        is_urgent = is_urgent and log.voters.have_quorum({me, WITNESS})
+        # IPv6 sends from an address that the machine lacks, so the heart notices nothing.
+        is_unsure = not member.cluster_state.quorum.quorate and any(
+            ":" in address.host for address in own
+        )
+        is_failing = isinstance(stats, dict) and is_troubled(stats["stats"])
+        if not (is_urgent or is_unsure or is_failing):
             return []
-        own = member.machine.log.voters.newest.node(member.me).addresses
+        self._checked = member.boot
 
         def then(event: events.ChildExited) -> list[Effect]:
             lost, _ = tried(event.exit)
-            links = (link for link, address in enumerate(own) if address.host in lost)
-            self._recovery.lost = tuple(links)
-            return []
+            self._lacking = {link: each for link, each in enumerate(own) if each.host in lost}
+            now, cluster = self._node.now, member.cluster_state.config.cluster
+            if not self._lacking:
+                self._recovery.has_lost((), 0)
+                return []
+            if is_urgent:
+                log.wait_to_elect(now.ms + SEARCH_MS)
+            return self._search.begin([*self._lacking.values()], cluster, member.boot.nonce, now)
 
         trial = attempt(self._node.host.python, (address.host for address in own))
         return self._node.ask_child(trial, then)
+
+    def _searched(self, results: list[Effect | SearchEnded], now: Now) -> list[Effect]:
+        """End this boot if the original has answered; else ask the nodes to follow this one."""
+        member, effects = self._node.member, list[Effect]()
+        for each in results:
+            if not isinstance(each, SearchEnded):
+                effects.append(each)
+            elif member is not None and each.host:
+                reason = f"another machine at {each.host} is the node {member.cluster_state.name}"
+                effects += member.halting.refused("COPY", reason, now)
+            elif member is not None:
+                self._recovery.has_lost(tuple(self._lacking), member.boot.nonce)
+        return effects
 
     # --- snapshots --------------------------------------------------------------------------------
 

@@ -51,8 +51,6 @@ class CrashNews:
     def happened(self, event: Crashed, now: Now) -> list[Effect]:
         """Report to all members that this node's daemon crashed before this boot."""
         times = "once" if event.times == 1 else f"{event.times} times"
-        self._mending.news = f"crashed {times} in the last hour and runs again: {event.cause}"
-        self._until_ms = now.ms + SHOWN_MS
         pairs = ((CAUSE, event.cause),)
         self._local.set(pairs)
         effects: list[Effect] = []
@@ -60,10 +58,16 @@ class CrashNews:
             effects += self._hands.tell(
                 messages.AttributesChanged(self._cluster_state.me, pairs), now
             )
-        return effects + self._mending.say_log(now)
+        news = f"crashed {times} in the last hour and runs again: {event.cause}"
+        return effects + self.show(news, now)
+
+    def show(self, news: str, now: Now) -> list[Effect]:
+        """Have `pcsx status` show *news* after this node's name, for an hour."""
+        self._mending.news, self._until_ms = news, now.ms + SHOWN_MS
+        return self._mending.say_log(now)
 
     def look(self, now: Now) -> list[Effect]:
-        """Stop showing this node's crash after an hour. Called every few seconds."""
+        """Stop showing this node's news after an hour. Called every few seconds."""
         if not self._until_ms or now.ms < self._until_ms:
             return []
         self._until_ms, self._mending.news = 0, ""

@@ -456,6 +456,7 @@ class Member:
                     | port.Note()
                     | port.ToWitness()
                     | port.FetchSnapshot()
+                    | port.DiskReturned()
                 ):
                     effects.append(effect)
                     continue
@@ -503,6 +504,8 @@ class Member:
                     self.cluster_state.reach[node] = effect
                 case port.Verdict(kind, reason):
                     effects += self.halting.refused(kind, reason, now)
+                case port.DiskTrouble():
+                    effects += self.mending.disk_changed(effect, now)
                 case port.Left():
                     effects += [
                         *self.halting.dismiss_watchdog(),
@@ -682,6 +685,7 @@ class Member:
         removed = (node for node in before.nodes if not config.has(node.id))
         self.cluster_state.former |= {node.id: str(node.name) for node in removed}
         self.fences.fencer.silence_ms = 2 * config.timers.down_ms
+        self._use_name(str(config.node(self.me).name))
         self.takeover.timed(keep_ms(config.timers))
         again = self.keys.configured(now)
         again += [*self.proposals.next_edit(now), *self.halting.guard(now)]
@@ -693,6 +697,10 @@ class Member:
         if _without_over(config) == _without_over(before):
             return again  # the controller already knows the end of a fencing by its case
         return again + self.control(dc.Stir("the ring's configuration changed"), now)
+
+    def _use_name(self, name: str) -> None:
+        """Give agents the *name* of this node in the cluster, which may not be the host's."""
+        self.local.executor.host = replace(self.local.executor.host, node=name)
 
     def _release(self, node: int, now: Now) -> list[Effect]:
         """Remove the vote of *node* if `without_leaver` does, then release the node."""

@@ -25,6 +25,8 @@ DEAF_MS: Final = 5_000
 """How long no node must have been heard before the first one is asked, in ms."""
 AGAIN_MS: Final = (1_000, 2_000, 5_000, 10_000, 30_000)
 """Delays before the next node is asked, by the number of full rounds."""
+MOVED_MS: Final = 5_000
+"""The longest of these delays for a node that has lost its address."""
 ANSWER_MS: Final = 5_000
 """How long a node may take to answer, in ms."""
 
@@ -63,7 +65,14 @@ class Barred:
     reason: str
 
 
-Recovered = NewKeys | Whereabouts | Newer | Barred
+@dataclass(frozen=True, slots=True)
+class NotFollowed:
+    """The other node does not use this node's new address yet, for *reason*."""
+
+    reason: str
+
+
+Recovered = NotFollowed | NewKeys | Whereabouts | Newer | Barred
 
 
 class KeyRecovery:
@@ -80,8 +89,9 @@ class KeyRecovery:
         self._tries = 0
         self.coming = b""
         """The next private key of this node, which other nodes may already expect."""
-        self.lost: tuple[int, ...] = ()
+        self._lost: tuple[int, ...] = ()
         """The links whose own address this machine has lost."""
+        self._nonce = 0
         self._unknown: set[bytes] = set()
         """The private keys that another node did not know."""
 
@@ -94,6 +104,12 @@ class KeyRecovery:
     def lineage(self) -> int | None:
         """Return the lineage of the cluster that was used in the last question."""
         return self._config.lineage if self._config is not None else None
+
+    def has_lost(self, links: tuple[int, ...], nonce: int) -> None:
+        """Report from now on that the boot with *nonce* lacks its addresses on *links*."""
+        if links and links != self._lost and self._due_ms is not None:
+            self._due_ms, self._tries = 0, 0
+        self._lost, self._nonce = links, nonce
 
     def look(self, config: RingConfig, me: int, *, deaf: bool, now: Now) -> list[Effect]:
         """Ask the next node if that is due; *deaf*: this node, *me*, misses others."""
@@ -110,13 +126,16 @@ class KeyRecovery:
         node = others[turn]
         link = rounds % len(node.addresses)
         self._tries += 1
-        self._due_ms = now.ms + AGAIN_MS[min(rounds, len(AGAIN_MS) - 1)]
+        # A node that has moved waits for the others, which cannot call it.
+        slowest = AGAIN_MS.index(MOVED_MS) if self._lost else len(AGAIN_MS) - 1
+        self._due_ms = now.ms + AGAIN_MS[min(rounds, slowest)]
         self._until_ms = now.ms + ANSWER_MS
         keys = (self._own.me.identity, *((self.coming,) if self.coming else ()))
         self._key = keys[self._tries // len(others) % len(keys)]
         question: dict[str, Any] = {"ask": "recall", "lineage": config.lineage}
-        if self.lost:
-            question |= {"lost": self.lost, "link": link, "address": self._own.me.address}
+        if self._lost:
+            address = self._own.me.address
+            question |= {"lost": self._lost, "link": link, "address": address, "nonce": self._nonce}
         self._config = config
         self._dialogue = Dialogue(
             self._numbers, [node.addresses[link]],
@@ -155,6 +174,8 @@ class KeyRecovery:
         assert self._config is not None
         if addresses := read(answer.get("addresses")):
             yield Whereabouts(addresses)
+        if isinstance(reason := answer.get("not_followed"), str):
+            yield NotFollowed(reason)
         if (newer := newer_in(answer, self._config, public_of(self._key))) is not None:
             yield newer
         found = _verdict_or_keys(answer)

@@ -2,12 +2,14 @@
 
 A node that no other hears asks the others with its own key (`key_recovery`). If this machine has
 lost the node's configured address, the other end learns the new one from the connection or from the
-node's settings. Both ends use it at once, and a leader then puts it into the configuration.
+node's settings. Unless the machine may be a copy (`original`, `cluster/move_check`), both ends use
+the address at once, and a leader then puts it into the configuration.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
+from ipaddress import ip_address
 from typing import Any, Final
 
 from pcsx.agents.types import Exit, Invocation
@@ -27,14 +29,15 @@ hosts, *peers = sys.argv[1:]
 for host in hosts.split(","):
     family = socket.AF_INET6 if ":" in host else socket.AF_INET
     try:
-        socket.socket(family, socket.SOCK_DGRAM).bind((host, 0))
+        place = socket.getaddrinfo(host, 0, family)[0][4]  # with the zone of a link-local address
+        socket.socket(family, socket.SOCK_DGRAM).bind(place)
     except OSError:
         print("lost", host)
         continue
     for peer in peers:
         there, port = peer.split()
         try:
-            socket.create_connection((there, int(port)), 2, (host, 0)).close()
+            socket.create_connection((there, int(port)), 2, place).close()
         except OSError:
             print("silent", there)
 """
@@ -63,8 +66,8 @@ def tried(exit: Exit) -> tuple[tuple[str, ...], tuple[str, ...]]:
 def moved(config: RingConfig, node: RingNode, said: Mapping[str, Any], host: str) -> Addresses:
     """Return the new addresses of *node*, which reports in *said* that it lost one.
 
-    *host* is where its connection comes from. Return nothing if no address was lost, or if the new
-    one belongs to another node.
+    *host* is where its connection comes from. Return nothing if no address was lost, if it is back,
+    or if the new one belongs to another node or link.
     """
     link, lost, own = said.get("link"), said.get("lost"), said.get("address")
     if not isinstance(lost, list) or not isinstance(link, int) or link not in lost:
@@ -72,12 +75,27 @@ def moved(config: RingConfig, node: RingNode, said: Mapping[str, Any], host: str
     if not 0 <= link < len(node.addresses):
         return {}
     old = node.addresses[link]
-    told = isinstance(own, str) and is_numeric(own) and own != old.host and link == 0
-    new = Address(str(own) if told else host, old.port)
-    taken = {address for each in config.nodes if each.id != node.id for address in each.addresses}
-    if not is_numeric(new.host) or new in taken:
+    zone = old.host.partition("%")[2]
+    told = _as_own(own, zone) if isinstance(own, str) and link == 0 else ""
+    new = Address(told if told not in ("", old.host) else _as_own(host, zone), old.port)
+    taken = {_bare(address) for each in config.nodes for address in each.addresses}
+    if not new.host or _bare(new) in taken:
         return {}
     return {node.id: (*node.addresses[:link], new, *node.addresses[link + 1 :])}
+
+
+def _as_own(host: str, zone: str) -> str:
+    """Return *host* as a node's address, or "". A link-local one without a zone gets *zone*."""
+    bare, _, named = host.partition("%")
+    if not is_numeric(bare) or (address := ip_address(bare)).is_unspecified:
+        return ""
+    if address.version == 4 or not address.is_link_local:
+        return bare
+    return f"{bare}%{named or zone}" if named or zone else ""
+
+
+def _bare(address: Address) -> Address:
+    return Address(address.host.partition("%")[0], address.port)
 
 
 def as_told(addresses: Addresses) -> dict[str, list[str]]:

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 from pcsx.cib.subject import DAEMON, Subject
 from pcsx.daemon.effects import Effect, Forget
 from pcsx.daemon.events import StreamOpened
-from pcsx.daemon.joining import port
+from pcsx.daemon.joining import original, port
 from pcsx.daemon.joining.answers_to_nodes import (
     answer_of_member,
     start_of_stopped,
@@ -29,7 +29,7 @@ from pcsx.daemon.keys.tokens import TokenMade
 from pcsx.daemon.requests.context import RequestContext
 from pcsx.errors import Failed, PcsxError, from_json
 from pcsx.protocol import NodeAdmit
-from pcsx.ring.port import Snapshot
+from pcsx.ring.port import Note, Priority, Snapshot
 from pcsx.ring.transport.first_trust import public_of, vouched
 from pcsx.values import Now
 
@@ -179,6 +179,8 @@ class Visitors:
         if node.forgetting and asks.said.get("ask") == "forgotten":
             self._wait_for_end.append(asks.stream)
             return []
+        if asks.said.get("ask") == original.ASK and asks.key == public_of(node.own.me.identity):
+            return self._answer_copy(asks, now)
         if member is None and node.away is not None:
             return self._start(asks, now)
         if member is None or member.cluster_state.config.cluster != asks.cluster:
@@ -189,7 +191,19 @@ class Visitors:
             word, stops = stop_of_member(asks.said)
             effects = self._say(asks.stream, word)
             return effects + (node.stop(lambda _told, _last: [], now) if stops else [])
-        return self._answer(member, asks)
+        return self._answer(member, asks, now)
+
+    def _answer_copy(self, asks: port.Returning, now: Now) -> list[Effect]:
+        """Answer a machine with this node's own key that this one is the original; report it."""
+        member = self._node.member
+        # This boot asks itself if its address has just come.
+        is_own = member is not None and asks.said.get("nonce") == member.boot.nonce
+        if is_own or self._node.is_copy:
+            return self._say(asks.stream, {original.ASK: False})
+        text = f"has a copy at {asks.host}, which was told to stay out. Switch the copy off"
+        note = Note("node", f"this node {text}", Priority.WARNING)
+        shown = member.crashes.show(text, now) if member is not None else []
+        return [*self._say(asks.stream, {original.ASK: True}), note, *shown]
 
     def _start(self, asks: port.Returning, now: Now) -> list[Effect]:
         """Start this stopped node if the question asks for that."""
@@ -208,7 +222,7 @@ class Visitors:
 
         return node.start(started, now, force=asks.said.get("force") is True)
 
-    def _answer(self, member: Member, asks: port.Returning) -> list[Effect]:
+    def _answer(self, member: Member, asks: port.Returning, now: Now) -> list[Effect]:
         """Answer a node that asks for keys, a snapshot, or to rejoin."""
         cluster_state, stream = member.cluster_state, asks.stream
         answer = partial(
@@ -240,7 +254,9 @@ class Visitors:
         config = member.machine.log.voters.newest
         came = next((each for each in config.nodes if each.key == asks.key), None)
         if came is not None and (new := moved(config, came, asks.said, asks.host)):
-            effects += self._node.contacts.move(member, new)
+            nonce = asks.said.get("nonce")
+            effects, reason = self._node.contacts.asked_to_move(member, new, nonce, now)
+            reply |= {"not_followed": reason} if reason else {}
         places = {each.id: each.addresses for each in config.nodes} | member.machine.new_addresses
         reply |= {"addresses": addresses_as_json(places)}
         # A committed configuration stays valid: it may name a node that is needed for quorum.

@@ -5,6 +5,7 @@ from __future__ import annotations
 import socket
 import subprocess
 import sys
+from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -23,6 +24,9 @@ N3 = THREE.nodes[2]
         ({"lost": [0], "link": 0, "address": ""}, "192.0.2.33", "192.0.2.33"),
         ({"lost": [0], "link": 0, "address": "192.0.2.44"}, "192.0.2.33", "192.0.2.44"),
         ({"lost": [0], "link": 0, "address": "192.0.2.3"}, "192.0.2.33", "192.0.2.33"),
+        ({"lost": [0], "link": 0, "address": "0.0.0.0"}, "192.0.2.33", "192.0.2.33"),
+        ({"lost": [0], "link": 0}, "192.0.2.3", ""),
+        ({"lost": [0], "link": 0}, "fe80::3", ""),
         ({}, "192.0.2.33", ""),
         ({"lost": [1], "link": 0}, "192.0.2.33", ""),
         ({"lost": [7], "link": 7}, "192.0.2.33", ""),
@@ -34,6 +38,16 @@ def test_a_new_address_is_that_of_the_settings_or_of_the_connection(
     said: dict[str, Any], host: str, new: str
 ):
     assert moved(THREE, N3, said, host) == ({3: (Address(new, 5450),)} if new else {})
+
+
+@pytest.mark.parametrize(
+    ("host", "new"), [("fe80::3", ""), ("fe80::33", "fe80::33%eth0"), ("fd00::3", "fd00::3")]
+)
+def test_a_link_local_address_keeps_its_zone(host: str, new: str):
+    node = replace(N3, addresses=(Address("fe80::3%eth0", 5450),))
+    config = replace(THREE, nodes=(*THREE.nodes[:2], node))
+    found = moved(config, node, {"lost": [0], "link": 0}, host)
+    assert found == ({3: (Address(new, 5450),)} if new else {})
 
 
 def test_addresses_are_read_as_they_were_told_and_nonsense_is_nothing():

@@ -1,0 +1,90 @@
+"""A machine that lacks its node's address asks there whether it is a copy (docs/RING.md 8.15).
+
+The node may have moved, or the machine may be a clone or a restored backup. If a daemon at the old
+address proves this node's own key, that machine is the original, and this one stays out.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from pcsx.daemon.effects import Effect
+from pcsx.daemon.joining.dialogue import Credentials, Dialogue, StreamEvent
+from pcsx.lean import dataclass
+from pcsx.ring.config import Address
+from pcsx.ring.transport.first_trust import public_of
+from pcsx.values import Now
+
+ASK: Final = "original"
+"""The word of the question."""
+SEARCH_MS: Final = 4_000
+"""Longest time in ms for the original's answer."""
+
+
+@dataclass(frozen=True, slots=True)
+class SearchEnded:
+    """The end of a search: the *host* at which the original answered, or an empty text."""
+
+    host: str
+
+
+class OriginalSearch:
+    """Asks at the addresses that this machine lacks, all at once."""
+
+    def __init__(self, own: Credentials, numbers: Iterator[int]) -> None:
+        self._own, self._numbers = own, numbers
+        self._dialogues: dict[int, tuple[Dialogue, str]] = {}
+        """The open dialogues and their hosts, by stream."""
+        self.deadline_ms: int | None = None
+        """When the present search ends without an answer; None: there is none."""
+
+    def begin(
+        self, addresses: Sequence[Address], cluster: str, nonce: int, now: Now
+    ) -> list[Effect]:
+        """Ask at *addresses*. *nonce* is that of this boot, which may be asked itself."""
+        effects = self._hang_up()
+        self.deadline_ms = now.ms + SEARCH_MS
+        mine = public_of(self._own.me.identity)
+        for address in addresses:
+            dialogue = Dialogue(
+                self._numbers, [address], self._own.by_node_key(cluster),
+                believes=mine.__eq__, question={"ask": ASK, "nonce": nonce},
+            )  # fmt: skip
+            effects += dialogue.connect()
+            self._dialogues[dialogue.stream] = dialogue, address.host
+        return effects
+
+    def look(self, now: Now) -> list[Effect | SearchEnded]:
+        """End the search if its time is over."""
+        if self.deadline_ms is None or now.ms < self.deadline_ms:
+            return []
+        return [*self._hang_up(), SearchEnded("")]
+
+    def step(self, event: StreamEvent) -> list[Effect | SearchEnded]:
+        """Handle an event of a stream; return effects, and the result once it is known."""
+        if event.stream not in self._dialogues:
+            return []
+        dialogue, host = self._dialogues[event.stream]
+        heard = dialogue.step(event)
+        # Earlier releases answer with an error, which proves the key as well.
+        if heard.message is not None and heard.message.get(ASK) is not False:
+            return [*heard.effects, *self._hang_up(), SearchEnded(host)]
+        if heard.message is None and heard.end is None:
+            return list(heard.effects)
+        del self._dialogues[event.stream]
+        effects = [*heard.effects, *dialogue.close()]
+        return [*effects] if self._dialogues else [*effects, *self._hang_up(), SearchEnded("")]
+
+    def _hang_up(self) -> list[Effect]:
+        dialogues, self._dialogues, self.deadline_ms = self._dialogues, {}, None
+        return [effect for dialogue, _ in dialogues.values() for effect in dialogue.close()]
+
+
+def stays_out(reason: str) -> str:
+    """Return the message of a copy that stays out of its cluster for *reason*, with the cure."""
+    return (
+        f"{reason}. This machine is a copy and stays out of the cluster. To use it elsewhere, stop "
+        "pcsx and delete its state directory. To have it replace the original, switch that off, "
+        "point the fence device at this machine, and run here: pcsx cluster start"
+    )

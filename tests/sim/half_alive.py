@@ -1,0 +1,112 @@
+"""Trouble with machines that are neither well nor dead: copies, new addresses, and bad disks."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+from tests.sim.cluster import set_property
+
+if TYPE_CHECKING:
+    from tests.sim.machine import Machine
+    from tests.sim.trouble import Scene
+
+GOES_ON_MS: Final = 30_000
+"""A pair commits again so long after one disk went bad, if nothing else goes wrong."""
+LOOK_MS: Final = 50
+
+
+def copy(run: Scene) -> None:
+    """Boot a copy of a machine at another address, at once or when the copy is somewhat old.
+
+    Nothing tells a copy from a machine that has moved while its original cannot answer. So the
+    copy is switched off then, unless it already knows what it is.
+    """
+    cluster, original = run.cluster, run.victim
+    if original.disk.blank or original.out:
+        return
+    made = cluster.clone(original.id, elsewhere=True)
+    before = (cluster.hosts_of(original.id), original.disk.identity, original.node_id)
+
+    def can_answer() -> bool:
+        now = (cluster.hosts_of(original.id), original.disk.identity, original.node_id)
+        is_there = original.is_up and original.held_ms("node") <= cluster.now_ms
+        known = made.disk.newest_config
+        at = known.node(made.node_id).addresses[0].host if known.has(made.node_id) else ""
+        is_found = now == before and cluster.machine_at(at) is original
+        return is_there and is_found and not cluster.network.parts(made.id, original.id)
+
+    def watch() -> None:
+        if run.over or not (made.out or can_answer()):
+            cluster.power_off(made.id)
+        else:
+            cluster.at(LOOK_MS, watch)
+
+    def boot() -> None:
+        if not run.over and can_answer():
+            cluster.boot(made.id)
+            watch()
+
+    after_ms = run.chance.choice((0, 0, 3000))
+    cluster.at(after_ms, boot)
+    cluster.run(after_ms + run.chance.choice((0, 4000, 7000)))
+
+
+def move(run: Scene) -> None:
+    """Give one machine another address, while it runs or while it is off."""
+    cluster, machine = run.cluster, run.victim
+    if len(cluster.hosts_of(machine.id)) > 1 or any(m.host for m in cluster.machines.values()):
+        return
+    if run.chance.random() < 0.5 and machine.powered:
+        cluster.power_off(machine.id)
+        run.boot_later(machine.id, 500, 8000)
+    cluster.readdress(machine)
+
+
+def fail_disk(run: Scene) -> None:
+    """Let a disk fail until all trouble is over."""
+    machine = run.victim
+    if machine.is_up and not any(m.disk.failing for m in run.cluster.machines.values()):
+        machine.disk.failing = "read-only file system"
+        run.cluster.tell(machine, "sim", f"its disk: {machine.disk.failing}")
+        _judge_pair(run, machine)
+
+
+def hang_disk(run: Scene) -> None:
+    """Let a disk hang, or all disks, as when their storage is away."""
+    machine, for_ms = run.victim, run.chance.choice((4000, 9000, 12_000, 60_000))
+    if run.chance.random() < 0.2:
+        for id in run.ids:
+            run.cluster.hang_disk(id, min(for_ms, 12_000) + run.chance.randrange(1000))
+    elif machine.is_up:
+        run.cluster.hang_disk(machine.id, for_ms)
+        _judge_pair(run, machine)
+
+
+def _judge_pair(run: Scene, sick: Machine) -> None:
+    """Judge that the other node of a pair commits changes again, unless more goes wrong."""
+    cluster = run.cluster
+    sound = next((each for each in cluster.members() if each is not sick), None)
+    member = sound.node.member if sound is not None else None
+    if member is None or member.machine.log.solo.partner != sick.node_id:
+        return
+    log, disturbed, began_ms = member.machine.log, cluster.disturbed, cluster.now_ms
+
+    def is_all_else_well() -> bool:
+        held_ms = max(m.held_ms(who) for m in (sound, sick) for who in ("node", "heart"))
+        if held_ms > began_ms or sound.held_ms("disk") > began_ms or sound.disk.failing:
+            return False
+        is_entitled = log.solo.subject is not None or not log.solo.partner
+        is_together = cluster.network.whole and sick.node_id in log.members
+        return cluster.disturbed == disturbed and is_entitled and is_together and not log.blocked
+
+    calls = []
+    while is_all_else_well() and not member.gone and not any(call.ok for call in calls):
+        if cluster.now_ms > began_ms + GOES_ON_MS:
+            cluster.judge.fail("L10 a pair goes on beside a bad disk", sick.name)
+        if not calls or calls[-1].done:
+            value = str(cluster.now_ms)
+            calls.append(cluster.commit(sound.id, lambda t, v=value: set_property(t, "disk", v)))
+        cluster.run(500)
+
+
+MENU: Final = {each.__name__: each for each in (copy, move, fail_disk, hang_disk)}
