@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import os
 import platform
-import shlex
 import sys
 from collections.abc import Sequence
 from datetime import UTC, datetime
@@ -22,6 +21,7 @@ from pcsx.cib.attributes import (
 )
 from pcsx.cib.element_edits import emptied
 from pcsx.cib.patch import diff, rebase
+from pcsx.cib.secrets import with_secrets
 from pcsx.cib.status import bare, placed
 from pcsx.cib.tickets import TicketChange, changed
 from pcsx.daemon.executor.attributes import Update
@@ -29,6 +29,7 @@ from pcsx.daemon.tools.cibadmin import erases
 from pcsx.daemon.tools.port import NodeFacts, Running, ToolFacts, ToolResult
 from pcsx.daemon.tools.table import answer
 from pcsx.errors import PcsxError
+from pcsx.plain_text import command_line
 from pcsx.protocol import TicketSet
 from pcsx.redact import redacted_words
 from pcsx.served_tools import WITHOUT_CIB
@@ -76,8 +77,9 @@ def _called(tool: str, words: tuple[str, ...]) -> int:
         return DISCONNECTED
     if tool == "cibadmin" and said.cib is not None and erases(words):
         new = emptied(cib)
+    new = with_secrets(new, cib)
     if new != cib:
-        source.commit(cib, new, shlex.join(redacted_words([tool, *words])))
+        source.commit(cib, new, command_line(redacted_words([tool, *words])))
     return _printed(said)
 
 

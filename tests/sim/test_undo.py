@@ -66,3 +66,11 @@ def test_a_persons_call_of_a_tool_is_undone(made, typed):
     call_tool(made, STATUS)
     assert typed(made, 1, "undo").status == 0
     assert "data-status" not in values(made)
+
+
+def test_a_tool_records_no_password_and_stars_do_not_replace_one(made, typed):
+    call_tool(made, "crm_resource -r db -v hunter2 -p password")
+    call_tool(made, "crm_resource -r db -p password -v ********")
+    made.run(200)
+    assert values(made)["password"] == "hunter2"
+    assert "hunter2" not in typed(made, 1, "history --changes").out + "".join(made.story)

@@ -10,6 +10,7 @@ from pcsx.cib import Cib
 from pcsx.cib.attributes import is_promotable, lasting_attributes
 from pcsx.cib.authors import AGENT, is_agent
 from pcsx.cib.patch import diff
+from pcsx.cib.secrets import with_secrets
 from pcsx.cib.status import placed
 from pcsx.daemon.cluster.answers import fencing_of
 from pcsx.daemon.cluster.fitting import check_attribute
@@ -27,6 +28,7 @@ from pcsx.daemon.requests.tool_rights import require_attributes, visible
 from pcsx.daemon.tools.port import ERROR, NodeFacts, Running, ToolFacts, ToolResult
 from pcsx.daemon.tools.table import answer
 from pcsx.errors import PcsxError
+from pcsx.plain_text import command_line
 from pcsx.protocol import Commit, Request, Tool
 from pcsx.redact import redacted_words
 from pcsx.ring.config import RingNode
@@ -47,6 +49,8 @@ def tool(
         whole = replace(whole, me=context.origin)
     facts = visible(whole, request.tool, subject, context.node.requests.readable_parts)
     said = answer(request.tool, request.words, dict(request.env), facts)
+    if said.cib is not None:
+        said = replace(said, cib=with_secrets(said.cib, facts.cib, _private(context)))
     if said.cib is not None and said.cib == facts.cib:
         if not (is_newest or is_agent(dict(request.env))):
             return when_newest(context, partial(tool, context, request, is_newest=True), now)
@@ -198,11 +202,16 @@ def _commit(
         base=(version.admin_epoch, version.epoch, version.num_updates),
         base_digest=base.digest,
         patch=diff(base, said.cib).to_bytes().decode(),
-        command=" ".join(redacted_words((request.tool, *request.words))),
+        command=command_line(redacted_words((request.tool, *request.words), _private(context))),
         client=f"{author}{member.me}-{member.boot.counter}-{member.next_wish()}",
         seq=1,
     )
     return commit(context.followed_by(wish, answer), wish, now)
+
+
+def _private(context: RequestContext) -> set[str]:
+    """Return the parameters that the agents of this cluster declare private."""
+    return {name for agent in context.node.metadata.values() for name in agent.secrets}
 
 
 def _told(said: ToolResult) -> dict[str, Any]:
