@@ -214,6 +214,12 @@ def parse_count(text: str) -> int | None:
     return int(text) if len(text) <= 18 and text.isascii() and text.isdigit() else None
 
 
+def count_of(text: str, default: int = 0) -> int:
+    """Return the number in *text* as `parse_count` does, or *default*."""
+    number = parse_count(text)
+    return default if number is None else number
+
+
 NOT_IN_XML: Final = re.compile("[\x00-\x08\x0b\x0c\x0e-\x1f\ud800-\udfff\ufffe\uffff]")
 """Matches a character that XML cannot hold, and so no name or value of the CIB."""
 

@@ -9,6 +9,7 @@ from lxml import etree
 
 from pcsx.cib.document import Cib
 from pcsx.cib.elements import COLLECTIVES, RESOURCES
+from pcsx.values import count_of
 
 _CONTAINERS = ("docker", "podman", "rkt")
 
@@ -56,4 +57,4 @@ def _replicas(bundle: etree._Element) -> list[str]:
 
 def _number(element: etree._Element, name: str) -> int:
     text = element.get(name, "")
-    return int(text) if text.isascii() and text.isdigit() else 0
+    return count_of(text)

@@ -8,6 +8,7 @@ from lxml import etree
 
 from pcsx.checksums import md5_of
 from pcsx.errors import Finding, Refused
+from pcsx.values import count_of
 
 _ORIGIN: Final = frozenset(
     ("cib-last-written", "crm-debug-origin", "update-client", "update-origin", "update-user")
@@ -34,7 +35,7 @@ def digest_of(text: str, *, versioned: bool) -> str:
 
 
 def _version(text: str) -> tuple[int, ...]:
-    return tuple(int(part) for part in text.split(".") if part.isdecimal())
+    return tuple(count_of(part) for part in text.split(".") if part.isdecimal())
 
 
 def _written(element: etree._Element, without: frozenset[str]) -> str:

@@ -22,6 +22,7 @@ from pcsx.cib.status import NodeStateRecord
 from pcsx.cib.touched import Touched
 from pcsx.errors import Finding
 from pcsx.lean import dataclass
+from pcsx.values import count_of
 
 REMOTE: Final = "remote-nodes"
 """The code of the finding. `force` with this code allows such a resource."""
@@ -90,7 +91,7 @@ def _replicas_of(bundle: etree._Element) -> list[str]:
         return []
     given = (engine.get(name) for name in ("replicas", "promoted-max", "masters"))
     text = next((text for text in given if text is not None), "1")
-    count = int(text) if text.isascii() and text.isdigit() else 1
+    count = count_of(text, 1)
     id = re.sub(r"[^A-Za-z0-9_.\-]", ".", bundle.get("id") or "")
     return [f"{id}-{number}" for number in range(min(max(1, count), REPLICAS_MAX))]
 

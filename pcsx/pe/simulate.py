@@ -19,7 +19,7 @@ from pcsx.cib.document import Cib
 from pcsx.lean import dataclass
 from pcsx.pe.digests import compared_parameters, digest_of
 from pcsx.pe.transition import ActionKind, GraphAction, Transition
-from pcsx.values import INFINITY
+from pcsx.values import INFINITY, count_of
 
 _NO_UUID: Final = "xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx"
 _NO_HISTORY: Final = frozenset(("delete", "meta-data"))
@@ -349,4 +349,4 @@ def _entry(
 
 
 def _number(text: str) -> int:
-    return int(text) if text.isascii() and text.isdigit() else 0
+    return count_of(text)

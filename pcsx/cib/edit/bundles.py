@@ -29,6 +29,7 @@ from pcsx.cib.edit.tree import (
 )
 from pcsx.errors import Finding, Refused
 from pcsx.lean import dataclass
+from pcsx.values import count_of
 
 KINDS: Final = ("docker", "podman", "rkt")
 CONTAINER: Final = (
@@ -92,14 +93,14 @@ def _number(values: Pairs, name: str, least: int, text: str, *, whole: bool) -> 
     value = values.get(name)
     if value is None or (value == "" and not whole):
         return
-    if not (value.isascii() and value.isdigit() and int(value) >= least):
+    if count_of(value, least - 1) < least:
         yield Finding.error(
             "bundle-value", name, f"'{value}' is not a valid {name} value, use {text}"
         )
 
 
 def _is_port(text: str) -> bool:
-    return text.isascii() and text.isdigit() and 1 <= int(text) <= 65535
+    return 1 <= count_of(text) <= 65535
 
 
 def _port_faults(values: Pairs) -> Iterator[Finding]:

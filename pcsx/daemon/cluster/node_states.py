@@ -21,7 +21,7 @@ from pcsx.daemon.executor.records import STARTS, ActionOrder, OpRecord
 from pcsx.lean import dataclass
 from pcsx.pe.transition import MOVES, UNPROBED
 from pcsx.ring.transport.frames import Boot, ReachReason
-from pcsx.values import NodeName, Now
+from pcsx.values import NodeName, Now, parse_count
 
 FEATURE_SET: Final = "3.17.4"
 """The CIB feature set that our documents require: that of the oldest supported Pacemaker."""
@@ -357,7 +357,8 @@ def _shifted_record(record: OpRecord, ahead_s: int, wall_s: int) -> OpRecord:
 
 
 def _shifted(moment: str, ahead_s: int, wall_s: int) -> str:
-    return str(min(int(moment) - ahead_s, wall_s)) if moment.isdecimal() else moment
+    moment_s = parse_count(moment)
+    return moment if moment_s is None else str(min(moment_s - ahead_s, wall_s))
 
 
 def _is_known_failure(name: str, counts: Mapping[str, str], old: Mapping[str, str]) -> bool:

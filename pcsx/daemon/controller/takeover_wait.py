@@ -13,6 +13,7 @@ from pcsx.cib.stop_time import Stopping, worst_of
 from pcsx.daemon.cluster.node_states import WATCHDOG, NodeStatusTable
 from pcsx.lean import dataclass
 from pcsx.ring.transport.frames import ReachReason
+from pcsx.values import parse_count
 
 PARALLEL: Final = 8
 """How many stops a node runs at once."""
@@ -141,7 +142,8 @@ def watchdog_of(node_state: NodeStatusTable | None) -> tuple[int, bool]:
     """
     text = node_state.attributes.get(WATCHDOG, "") if node_state is not None else ""
     limit, _, when = text.partition(":")
-    return (int(limit), when == "quorum") if limit.isdecimal() else (0, False)
+    limit_ms = parse_count(limit)
+    return (0, False) if limit_ms is None else (limit_ms, when == "quorum")
 
 
 def _slow_clocks(wait_ms: int) -> int:

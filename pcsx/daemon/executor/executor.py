@@ -67,7 +67,7 @@ from pcsx.daemon.executor.records import STARTS, ActionOrder, OpRecord
 from pcsx.lean import dataclass
 from pcsx.pe.transition import MOVES
 from pcsx.ring.port import Note
-from pcsx.values import Now, Tick, parse_bool
+from pcsx.values import Now, Tick, count_of, parse_bool
 
 __all__ = [
     "Abandon",
@@ -642,7 +642,7 @@ class Executor:
             return None
         else:
             tries = dict(order.params).get("pcmk_monitor_retries", "2")
-            if operation.tries >= (int(tries) if tries.isdigit() else 2):
+            if operation.tries >= count_of(tries, 2):
                 return None
             operation.tries += 1
         made = self._made(operation)
@@ -885,8 +885,7 @@ def _base(name: str) -> str:
 
 
 def _number(order: ActionOrder, name: str) -> int:
-    text = dict(order.meta).get(name, "")
-    return int(text) if text.isascii() and text.isdigit() else 0
+    return count_of(dict(order.meta).get(name, ""))
 
 
 def _epoch_s(now: Now) -> int:

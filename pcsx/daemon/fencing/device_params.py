@@ -11,7 +11,7 @@ import sys
 from typing import Final
 
 from pcsx.cib.fencing import Device
-from pcsx.values import parse_duration_ms
+from pcsx.values import parse_count, parse_duration_ms
 
 _SEPARATORS: Final = re.compile(r"[\s,;]+")
 
@@ -88,4 +88,5 @@ def calls_max(device: Device) -> int | None:
     text = device.param("pcmk_action_limit")
     if text.startswith("-"):
         return sys.maxsize
-    return max(1, int(text)) if text.isascii() and text.isdigit() else None
+    number = parse_count(text)
+    return None if number is None else max(1, number)

@@ -47,7 +47,7 @@ from pcsx.daemon.fencing.power_watch import (
 from pcsx.daemon.fencing.unfencing import levels_to_switch_on, levels_to_unfence
 from pcsx.lean import dataclass
 from pcsx.ring.port import Note
-from pcsx.values import Now, Tick, earlier
+from pcsx.values import Now, Tick, count_of, earlier
 
 DONE_MAX: Final = 500
 """How many results are stored, to repeat them if a case is ordered again."""
@@ -695,7 +695,7 @@ class Fencer:
             return False
         device = self.known.devices.get(step.device)
         text = "" if device is None else device.param(f"pcmk_{step.action}_retries")
-        tries = int(text) if text.isascii() and text.isdigit() else TRIES
+        tries = count_of(text, TRIES)
         return case.tries < tries and case.until_ms - now.ms >= LEAST_MS
 
     def _succeed(self, number: int, now: Now) -> FencerEffect:

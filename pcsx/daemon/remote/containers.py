@@ -43,7 +43,7 @@ from pcsx.daemon.remote.words import Claim
 from pcsx.lean import dataclass
 from pcsx.ring.port import Note, Priority
 from pcsx.ring.transport.frames import Boot, ReachReason
-from pcsx.values import Now, Tick, earlier
+from pcsx.values import Now, Tick, count_of, earlier
 
 NO_UNITS: Final = b"ocf-exit-reason:only agents of the classes ocf and lsb run in a container"
 
@@ -243,7 +243,7 @@ class Containers:
         if self._running.get(known.remote.name) is not known or not known.start:
             return []
         text = event.exit.stdout.strip()
-        process = int(text) if event.exit.code == 0 and text.isdigit() else 0
+        process = count_of(text.decode("ascii", "replace")) if event.exit.code == 0 else 0
         if not process:
             del self._running[known.remote.name]
             stderr = event.exit.stderr or f"the container {known.id} does not run".encode()

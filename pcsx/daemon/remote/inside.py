@@ -15,6 +15,7 @@ from pcsx.agents import Host, bundled
 from pcsx.agents.invoke import base_environment
 from pcsx.agents.types import Inside, Invocation
 from pcsx.daemon.executor.records import ActionOrder
+from pcsx.values import count_of
 
 TOOLS: Final = "/run/pcsx"
 """The directory in a container with the scripts and pipes of its host."""
@@ -128,7 +129,7 @@ def port_of(container: ActionOrder, connection: ActionOrder) -> int:
     """
     command = dict(container.params).get("run_cmd", "")
     port = dict(connection.params).get("port", "")
-    return int(port) if command not in ("", _REMOTED) and port.isdigit() else 0
+    return count_of(port) if command not in ("", _REMOTED) else 0
 
 
 def wait_for(process: int, port: int, host: Host) -> Invocation:

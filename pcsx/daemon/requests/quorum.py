@@ -19,7 +19,7 @@ from pcsx.protocol import PROFILES, QuorumExpect, QuorumInfo, QuorumUnblock, Quo
 from pcsx.ring.config import RingConfig
 from pcsx.ring.log.reconfiguration import without_vote
 from pcsx.ring.port import Proposed
-from pcsx.values import Now
+from pcsx.values import Now, count_of
 
 DERIVED = {
     "two_node": "two voters with equal votes are always a pair; this cannot be turned on or off",
@@ -78,7 +78,7 @@ def _check(member: Member, pairs: dict[str, str]) -> None:
                 findings.append(Finding.error("profile", name, text))
         elif name.startswith("votes."):
             node_named(member.cluster_state.config, name.removeprefix("votes."))
-            if not value.isdecimal() or int(value) > 255:
+            if count_of(value, 256) > 255:
                 text = f"{name}={value}: expected a number from 0 to 255"
                 findings.append(Finding.error("option-value", name, text))
         elif value or name not in QUORUM:

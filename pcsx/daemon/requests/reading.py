@@ -7,6 +7,7 @@ from collections.abc import Iterable
 from pcsx.daemon.joining.survey import is_numeric
 from pcsx.errors import Failed, Finding, Refused
 from pcsx.ring.config import Address, RingConfig, RingNode
+from pcsx.values import count_of
 
 
 def bytes_of(text: str, what: str, size: int = 0) -> bytes:
@@ -37,6 +38,6 @@ def addresses_of(texts: Iterable[str]) -> tuple[Address, ...]:
 
 def _address_of(text: str) -> Address:
     host, _, port = text.partition(" ")
-    if not is_numeric(host) or not port.isdecimal() or not 0 < int(port) < 65536:
+    if not is_numeric(host) or not 0 < count_of(port) < 65536:
         raise Failed(f"{text!r:.60} is not an address: expected a numeric host, a space and a port")
     return Address(host, int(port))

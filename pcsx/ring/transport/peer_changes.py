@@ -16,6 +16,7 @@ from pcsx.ring.transport.heart_state import HeartState, Peer, report
 from pcsx.ring.transport.links import PeerLinks
 from pcsx.ring.transport.packets import Refusal
 from pcsx.ring.transport.session import Association, LocalIdentity
+from pcsx.values import count_of
 
 FORMER_MAX: Final = 64
 
@@ -124,4 +125,4 @@ class PeerChanges:
 
 def _number_in(text: str | None) -> int:
     """Return the number in an option, or 0."""
-    return int(text) if text is not None and text.isascii() and text.isdigit() else 0
+    return count_of(text or "")
