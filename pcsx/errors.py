@@ -260,7 +260,7 @@ class NotAuthorised(PcsxError):
 
     @property
     def hint(self) -> str:
-        return "Run it as root, or as a member of the group pcsx, or ask for an ACL role."
+        return "Run it on a cluster node as root or in the group pcsx, or ask for an ACL role."
 
 
 @dataclass(eq=False)

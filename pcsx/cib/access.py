@@ -18,6 +18,7 @@ from typing import Final
 
 from lxml import etree
 
+from pcsx.cib.acl_checks import xpath_fault
 from pcsx.cib.agent_rights import COMMAND_LINE, AgentRights
 from pcsx.cib.cluster_options import cluster_options
 from pcsx.cib.document import Cib
@@ -38,6 +39,8 @@ class Mode(IntEnum):
 _MODES: Final = {"read": Mode.READ, "write": Mode.WRITE, "deny": Mode.DENY}
 _READS: Final = (Mode.READ, Mode.WRITE)
 _WRITES: Final = (Mode.WRITE,)
+HIDDEN_DIGEST: Final = "hidden"
+"""The digest of an operation for a subject who may not read all parameters."""
 
 
 class _Roles:
@@ -180,6 +183,8 @@ def readable(cib: Cib, subject: Subject) -> Cib:
     for name in ("validate-with", "admin_epoch", "epoch", "num_updates"):
         if (value := cib.tree.get(name)) is not None:
             kept.set(name, value)
+    if subject.node is not None or _count_parameters(kept) < _count_parameters(cib.tree):
+        _hide_digests(kept)
     return Cib(kept)
 
 
@@ -232,6 +237,8 @@ def _selected(tree: etree._Element, permission: etree._Element) -> list[etree._E
 
 def _elements(tree: etree._Element, xpath: str) -> list[etree._Element]:
     """Return the elements that *xpath* selects, or that have a selected attribute."""
+    if fault := xpath_fault(xpath):
+        raise BadXPath(fault)
     if xpath.strip() == "/":  # the document stands for its root, and lxml does not return it
         return [tree]
     found = (
@@ -264,3 +271,19 @@ def _readable_part(element: etree._Element, rights: Rights) -> etree._Element | 
     kept = etree.Element(element.tag, attributes)
     kept.extend(children)
     return kept
+
+
+def _count_parameters(tree: etree._Element) -> int:
+    sections = (tree.find(f"configuration/{tag}") for tag in ("resources", "op_defaults"))
+    return sum(1 for section in sections if section is not None for _ in section.iter("nvpair"))
+
+
+def _hide_digests(tree: etree._Element) -> None:
+    """Hide the digests of parameters, by which a guess at a password could be checked.
+
+    They also differ from those of the visible parameters, so that restarts would seem due.
+    """
+    for operation in tree.iter("lrm_rsc_op"):
+        for name in ("op-digest", "op-restart-digest", "op-secure-digest"):
+            if name in operation.attrib:
+                operation.set(name, HIDDEN_DIGEST)

@@ -132,6 +132,16 @@ def with_attribute(
     return cib.edited(change)
 
 
+def with_remote_node(cib: Cib, name: str) -> Cib:
+    """Return *cib* with an entry for the remote node *name*, which holds its attributes."""
+
+    def change(tree: etree._Element) -> None:
+        for nodes in tree.findall("configuration/nodes")[:1]:
+            etree.SubElement(nodes, "node", id=name, uname=name, type="remote")
+
+    return cib.edited(change) if _owner(cib.tree, name, "node") is None else cib
+
+
 def property_of(cib: Cib, name: str, block: str = "") -> str | None:
     """Return the cluster property *name*, from the set *block* if given."""
     if block:

@@ -107,15 +107,25 @@ def _changes_itself(edit: Edit, element: etree._Element) -> bool:
 def _may_own(element: etree._Element, rights: Rights) -> bool:
     """Return whether *element* may be created or deleted with all its content.
 
-    Scaffolding needs no right: an element outside of the access lists that has only an id, and
-    encloses elements that may be written.
+    Scaffolding needs no right if it encloses elements that may be written.
     """
     children = list(element.iterchildren(etree.Element))
-    if not rights.may_write(element):
-        is_in_lists = element.tag == "acls" or any(True for _ in element.iterancestors("acls"))
-        if is_in_lists or not children or set(element.attrib) - {"id"}:
-            return False
-    return all(_may_own(child, rights) for child in children)
+    is_allowed = rights.may_write(element) or (bool(children) and _is_scaffolding(element))
+    return is_allowed and all(_may_own(child, rights) for child in children)
+
+
+def _is_scaffolding(element: etree._Element) -> bool:
+    """Return whether *element* has only an id and is not part of the access lists.
+
+    The entry of a remote node counts too: it is created with the node's first attribute.
+    """
+    id = element.get("id")
+    if element.tag == "node":
+        others = (*element.itersiblings(), *element.itersiblings(preceding=True))
+        is_entry = dict(element.items()) == {"id": id, "uname": id, "type": "remote"}
+        return is_entry and all(each.get("uname") != id for each in others)
+    is_in_lists = element.tag == "acls" or any(True for _ in element.iterancestors("acls"))
+    return not is_in_lists and set(element.attrib) <= {"id"}
 
 
 def _children(element: etree._Element) -> dict[Key, etree._Element]:

@@ -7,9 +7,10 @@ from lxml import etree
 
 from pcsx.cib import Cib
 from pcsx.cib.access import Mode, can
-from pcsx.cib.attributes import with_attribute, with_property
+from pcsx.cib.attributes import with_attribute, with_property, with_remote_node
+from pcsx.cib.change_check import check_change
 from pcsx.cib.change_rights import forbidden_places
-from pcsx.cib.edit import moves
+from pcsx.cib.edit import acls, moves
 from pcsx.cib.replica import Replica
 from pcsx.cib.subject import Subject
 from pcsx.errors import Conflict, NotAuthorised
@@ -21,7 +22,6 @@ ROLES = """
 <acl_role id="admin"><acl_permission id="a" kind="write" xpath="/cib"/></acl_role>
 <acl_role id="discreet">
   <acl_permission id="d" kind="deny" xpath="//nvpair[@name='password']"/></acl_role>
-<acl_role id="mistyped"><acl_permission id="m" kind="deny" xpath="//nvpair[@name='x'"/></acl_role>
 <acl_role id="operator">
   <acl_permission id="o1" kind="write" xpath="//crm_config//nvpair[@name='maintenance-mode']"/>
   <acl_permission id="o2" kind="write" xpath="//nodes//nvpair[@name='standby']"/>
@@ -31,7 +31,6 @@ ROLES = """
 </acl_role>
 <acl_target id="carol"><role id="look"/><role id="operator"/></acl_target>
 <acl_target id="dave"><role id="admin"/><role id="discreet"/></acl_target>
-<acl_target id="erin"><role id="admin"/><role id="mistyped"/></acl_target>
 <acl_target id="bob" name="frank"><role id="admin"/></acl_target>
 <acl_target id="pcsx"><role id="look"/></acl_target>
 <acl_group id="g" name="interns"><role id="discreet"/></acl_group>"""
@@ -61,6 +60,7 @@ def appended(path, text):
     [
         meta(CIB, "target-role", "Stopped"),
         with_attribute(CIB, "n1", "standby", "on", "instance_attributes"),
+        with_attribute(with_remote_node(CIB, "r5"), "r5", "standby", "on", "instance_attributes"),
         with_property(CIB, "maintenance-mode", "true", "new-set"),
         moves.ban(CIB, "db", "n1", role="Started", until=""),
     ],
@@ -79,6 +79,11 @@ def test_an_operator_creates_and_removes_the_set_around_a_value(new):
             ".//primitive",
             '<meta_attributes id="m" score="1"><nvpair name="target-role"/></meta_attributes>',
         ),
+        appended(
+            ".//nodes",
+            """<node id="n1" uname="n1" type="remote"><instance_attributes id="s">
+            <nvpair id="t" name="standby"/></instance_attributes></node>""",
+        ),
         appended(".//acls", '<acl_group id="new"><role id="admin"/></acl_group>'),
         CIB.edited(lambda tree: tree.set("admin_epoch", "9")),
         CIB.edited(lambda tree: tree.set("update-user", "root")),
@@ -95,8 +100,19 @@ def test_the_name_of_a_target_counts_instead_of_its_id():
     assert can(CIB, Subject("frank", ("g",)), "//nvpair[@id='p']", Mode.READ)
 
 
-def test_a_deny_with_an_invalid_xpath_denies_everything():
-    assert not can(CIB, Subject("erin"), "//nodes", Mode.READ)
+@pytest.mark.parametrize("xpath", ["//nvpair[@name='x'", "//nvpair/@name='x'", "a) | (b", "x:y"])
+def test_a_deny_with_an_invalid_xpath_is_reported_and_denies_everything(xpath):
+    new = acls.add_permissions(CIB, "look", [acls.Permission("deny", "xpath", xpath)])
+    assert can(CIB, CAROL, "//nodes", Mode.READ) and not can(new, CAROL, "//nodes", Mode.READ)
+
+
+def test_a_remote_node_gets_roles_under_the_name_that_its_connection_has_too():
+    cib = appended(
+        ".//resources", '<primitive id="r5" class="ocf" provider="pacemaker" type="remote"/>'
+    )
+    new = acls.assign(acls.create_target(cib, "user", "r5", ["look"]), "admin", "", "r5")
+    assert check_change(cib, new) == [] and can(new, Subject("r5"), "//nodes", Mode.WRITE)
+    assert acls.delete_target(new, "user", "r5") == cib
 
 
 def test_an_account_with_the_name_of_the_daemon_has_only_its_roles():

@@ -7,6 +7,7 @@ from typing import Final
 
 from lxml import etree
 
+from pcsx.cib.access import holder_of
 from pcsx.cib.document import Cib
 from pcsx.cib.edit.missing import missing, no_such
 from pcsx.cib.edit.tree import (
@@ -22,6 +23,7 @@ from pcsx.cib.edit.tree import (
     section,
 )
 from pcsx.cib.elements import REFERENCES, WORDS
+from pcsx.cib.remote import implied_nodes
 from pcsx.errors import Finding, Refused
 from pcsx.lean import dataclass
 
@@ -143,12 +145,16 @@ def create_target(cib: Cib, kind: str, id: str, roles: Sequence[str]) -> Cib:
             for role in roles
             if by_id(conf, role, ("acl_role",)) is None
         ]
-        same = [old for old in conf.iterfind(f"acls/{TARGETS[kind]}") if old.get("id") == id]
-        if same or _taken_elsewhere(conf, id):
+        # The connection to a remote node has the node's name as its id.
+        is_node = kind == "user" and id in implied_nodes(cib)
+        is_taken = _taken_elsewhere(conf, id)
+        if _found(conf, kind, id) is not None or (is_taken and not is_node):
             faults.append(Finding.error("id-exists", id, f"'{id}' already exists"))
         if faults:
             raise Refused(faults)
         made = etree.SubElement(section(conf, "acls"), TARGETS[kind], id=id)
+        if is_taken:
+            made.attrib.update({"id": free_id(conf, f"{id}-user"), "name": id})
         for role in roles:
             etree.SubElement(made, "role", id=role)
 
@@ -173,10 +179,16 @@ def delete_target(cib: Cib, kind: str, id: str) -> Cib:
     return edited(cib, change)
 
 
+def _found(conf: Element, kind: str, id: str) -> Element | None:
+    """Return the entry of the user or group *id*, or else the entry that has this id."""
+    entries = conf.findall(f"acls/{TARGETS[kind]}")
+    named = (old for old in entries if holder_of(old) == id)
+    return next(named, next((old for old in entries if old.get("id") == id), None))
+
+
 def _target(conf: Element, kind: str, id: str) -> Element:
-    for old in conf.iterfind(f"acls/{TARGETS[kind]}"):
-        if old.get("id") == id:
-            return old
+    if (old := _found(conf, kind, id)) is not None:
+        return old
     raise no_such(conf, WORDS[TARGETS[kind]], id, code=f"no-such-{kind}")
 
 
@@ -185,9 +197,8 @@ def _either(conf: Element, kind: str, id: str) -> Element:
     if kind:
         return _target(conf, kind, id)
     for known in TARGETS:
-        for old in conf.iterfind(f"acls/{TARGETS[known]}"):
-            if old.get("id") == id:
-                return old
+        if (old := _found(conf, known, id)) is not None:
+            return old
     raise no_such(conf, "user", id)
 
 

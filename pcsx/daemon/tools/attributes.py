@@ -13,6 +13,7 @@ from pcsx.cib.attributes import (
     properties,
     with_attribute,
     with_property,
+    with_remote_node,
 )
 from pcsx.daemon.executor.attributes import Delay, FlushAttributes, Update, grown
 from pcsx.daemon.tools.port import (
@@ -170,7 +171,8 @@ def _lasting(options: Options, name: str, node: NodeFacts, facts: ToolFacts) -> 
         value = grown(options["update"], present.get(name, ""))
         if present.get(name) == value:
             return ToolResult(cib=facts.cib)
-        return ToolResult(cib=with_attribute(facts.cib, node.name, name, value, kind, block=block))
+        cib = with_remote_node(facts.cib, node.name) if node in facts.remotes else facts.cib
+        return ToolResult(cib=with_attribute(cib, node.name, name, value, kind, block=block))
     if "delete" in options:
         if name not in present:
             return ToolResult(cib=facts.cib)

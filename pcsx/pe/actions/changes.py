@@ -9,6 +9,7 @@ from __future__ import annotations
 from enum import Enum
 from typing import Final
 
+from pcsx.cib.access import HIDDEN_DIGEST
 from pcsx.cib.objects import HistoryOperation, ResourceOperations
 from pcsx.pe.actions.base import matching
 from pcsx.pe.actions.cleanup import clear_failures, delete_history
@@ -90,6 +91,8 @@ def compared_now(
 def _judge(
     compared: dict[str, str], entry: HistoryOperation, *, has_own: bool, restarts: bool
 ) -> DefinitionChange:
+    if entry.get("op-digest") == HIDDEN_DIGEST:
+        return DefinitionChange.NONE
     restart_digest = entry.get("op-restart-digest")
     if restart_digest and restarts:
         named = entry.attributes.get("op-force-restart")

@@ -22,7 +22,7 @@ def acl_lines(cib: Cib, *, enabled: bool) -> list[str]:
     for word, targets in (("User", document.acl_targets), ("Group", document.acl_groups)):
         for target in targets:
             roles = " ".join(str(role.id) for role in target.roles)
-            lines += [f"{word}: {target.id}", f"  Roles: {roles}".rstrip()]
+            lines += [f"{word}: {target.name or target.id}", f"  Roles: {roles}".rstrip()]
     for role in document.acl_roles:
         lines.append(f"Role: {role.id}")
         if role.description:
@@ -39,8 +39,8 @@ def acl_object(cib: Cib, *, enabled: bool) -> dict[str, Any]:
     document = Document(cib)
     return {
         "enabled": enabled,
-        "users": {t.id: [role.id for role in t.roles] for t in document.acl_targets},
-        "groups": {t.id: [role.id for role in t.roles] for t in document.acl_groups},
+        "users": {t.name or t.id: [role.id for role in t.roles] for t in document.acl_targets},
+        "groups": {t.name or t.id: [role.id for role in t.roles] for t in document.acl_groups},
         "roles": [
             {
                 "id": role.id,

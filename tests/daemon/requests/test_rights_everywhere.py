@@ -8,11 +8,13 @@ import pytest
 from lxml import etree
 
 from pcsx import protocol as ask
+from pcsx.cib import Cib
 from pcsx.daemon.cluster import messages
 from pcsx.daemon.cluster.stored_cib import stored_cib
 from pcsx.daemon.executor.records import ActionOrder
 from pcsx.daemon.remote.words import wrapped
 from pcsx.daemon.requests.remote_rights import SERVED, remote_node
+from pcsx.pe.schedule import schedule
 from pcsx.ring.port import Recovered
 from tests.daemon.requests.asking import ROOT, asked, code_of, user
 from tests.sim.cluster import Cluster, set_property
@@ -84,6 +86,15 @@ def test_an_operator_s_tools_work_on_the_readable_part(made, at):
     assert code_of(tool(made, at, CAROL, "crm_attribute -n batch-limit -v 3")) == DENIED
 
 
+def test_hidden_parameters_leave_no_digest_and_seem_unchanged(made):
+    digests = {}
+    for at, caller in ((1, ROOT), (1, CAROL), (4, ROOT)):
+        cib = Cib.from_bytes(asked(made, at, ask.GetCib(), caller)["ok"]["cib"].encode())
+        digests[at, caller] = set(cib.tree.xpath("//@op-digest"))
+    assert digests[1, CAROL] == digests[4, ROOT] == {"hidden"} and "hidden" not in digests[1, ROOT]
+    assert not schedule(cib, made.machines[1].clock.now(made.now_ms).wall).actions
+
+
 def test_transient_attributes_follow_the_lists_one_by_one(made):
     assert code_of(tool(made, 1, CAROL, "attrd_updater -n mine -U 1")) == 0
     assert code_of(tool(made, 1, CAROL, "attrd_updater -n other -U 1")) == DENIED
@@ -108,6 +119,8 @@ def test_a_container_has_the_rights_of_its_agent_on_any_host(made):
             "crm_master -r sql -N n2 -l reboot -v 1",
             "crm_resource --cleanup -r sql -N n2",
             "cibadmin -Q --xpath //node_state",
+            f"crm_attribute -N box-1 -l forever -n {name}-status -v SYNC",
+            f"crm_attribute -N box-1 -l forever -n {name}-status -G",
             f"crm_resource -r sql -p writer -v {name}",
             f"crm_attribute --type crm_config -s replication -n sql_REPL_INFO -v {name}",
         ):
