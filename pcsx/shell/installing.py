@@ -30,6 +30,8 @@ _PLACES: Final = {
     "pcsx-exporter.service": PurePosixPath("etc/systemd/system/pcsx-exporter.service"),
     "pcsx-metrics.service": PurePosixPath("etc/systemd/system/pcsx-metrics.service"),
     "pcsx-metrics.timer": PurePosixPath("etc/systemd/system/pcsx-metrics.timer"),
+    "pcsx-podman.conf": PurePosixPath("etc/systemd/system/libpod-.scope.d/pcsx-podman.conf"),
+    "pcsx-docker.conf": PurePosixPath("etc/systemd/system/docker-.scope.d/pcsx-docker.conf"),
     "pcsx.toml": SETTINGS,
     "pcsx.bash": _SHARE / "bash-completion/completions/pcsx",
     "_pcsx": _SHARE / "zsh/site-functions/_pcsx",

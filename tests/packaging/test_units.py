@@ -85,6 +85,12 @@ def test_what_resources_need_is_started_before_the_cluster(node: Node):
     assert node.run("systemctl is-active storage") == "active"
 
 
+@pytest.mark.parametrize("scope", ("libpod-1f", "libpod-conmon-1f", "docker-1f"))
+def test_containers_are_stopped_after_the_cluster(node: Node, scope: str):
+    shown = node.run(f"systemd-run -q --scope -u {scope} systemctl show -P Before {scope}.scope")
+    assert "pcsx.service" in shown.split()
+
+
 def test_an_upgrade_restarts_the_daemon_and_no_resource(node: Node):
     before = node.run(f"systemctl show -P MainPID pcsx; stat -c %y {STATE}").splitlines()
     assert "Its resources kept running" in node.run("dpkg -i /rig/pcsx.deb")
