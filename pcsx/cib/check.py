@@ -12,20 +12,23 @@ from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from functools import cached_property, lru_cache
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from lxml import etree
 
 from pcsx.cib.cluster_options import options_from
 from pcsx.cib.document import SECTIONS, Cib, canonical
 from pcsx.cib.elements import CONSTRAINTS, ELEMENTS, REFERENCES, RESOURCES
+from pcsx.cib.loops import tangles
 from pcsx.cib.options import CLUSTER, FENCING, META, OPERATION, Table, check_options, check_value
+from pcsx.cib.order_loops import LoopHarm, OrderLoop, order_loops
 from pcsx.cib.property_checks import check_settings
 from pcsx.cib.property_sets import BOOTSTRAP, Setting, safely_in_effect, settings_in
 from pcsx.cib.resource_structure import ordered_groups, promotables
 from pcsx.cib.touched import Touched
 from pcsx.cib.unsupported_agents import missing_for
 from pcsx.errors import Finding, Severity
+from pcsx.patterns import BadPattern, compiled
 from pcsx.values import RoleName, parse_bool, parse_duration_ms, parse_role, parse_score
 
 VALUE_MAX: Final = 120 << 10
@@ -119,6 +122,11 @@ class _Index:
         """Return the pairs of all property sets, those that prevail first."""
         return settings_in(self.iterfind("crm_config/cluster_property_set"), self.by_id.get)
 
+    @cached_property
+    def order_loops(self) -> list[OrderLoop]:
+        """Return the loops that orders form."""
+        return order_loops(self.iterfind("constraints/rsc_order"), self.by_id, self.promotable)
+
     def is_constrainable(self, name: str) -> bool:
         """Return whether a constraint may name *name*: a resource, instance, template or tag."""
         return (
@@ -149,10 +157,17 @@ def _remote_nodes(resources: Iterable[etree._Element]) -> Iterator[str]:
 
 def check(cib: Cib) -> list[Finding]:
     """Return all errors and warnings of *cib*, in a stable order."""
-    return list(_checked(cib))
+    return list(_checked(cib).findings)
 
 
-def _checked(cib: Cib) -> tuple[Finding, ...]:
+class _Checked(NamedTuple):
+    """The findings of a configuration, and the ids of its orders that are on loops."""
+
+    findings: tuple[Finding, ...]
+    looped: frozenset[str]
+
+
+def _checked(cib: Cib) -> _Checked:
     sections = cib.sections
     if sections:
         return _checked_texts(tuple(sections.values()))
@@ -163,13 +178,17 @@ def _checked(cib: Cib) -> tuple[Finding, ...]:
 
 
 @lru_cache(maxsize=4)
-def _checked_texts(texts: tuple[bytes, ...]) -> tuple[Finding, ...]:
+def _checked_texts(texts: tuple[bytes, ...]) -> _Checked:
     """Check a configuration, given as the text of its sections."""
     sections = _known.of([piece for text in texts for piece in _pieces(text)])
     index = _Index(sections)
     inside = (each for found in zip(*(s.found for s in sections), strict=True) for each in found)
     across = (tuple(family(index)) for family in ACROSS)
-    return tuple(dict.fromkeys(finding for found in (*inside, *across) for finding in found))
+    findings = dict.fromkeys(finding for found in (*inside, *across) for finding in found)
+    looped = frozenset(
+        id for loop in index.order_loops if loop.harm is LoopHarm.STUCK for id in loop.entangled
+    )
+    return _Checked(tuple(findings), looped)
 
 
 @lru_cache(maxsize=14)
@@ -225,8 +244,11 @@ def new_findings(old: Cib, new: Cib, touched: Sequence[Touched] | None = None) -
     """
     if touched is not None and all(_is_sound_as_before(each) for each in touched):
         return []
-    known = set(_checked(old))
-    return [finding for finding in _checked(new) if finding not in known]
+    before, after = _checked(old), _checked(new)
+    known = set(before.findings)
+    if after.looped <= before.looped:  # the same loops may have other members now
+        known.update(finding for finding in after.findings if finding.force == "order-loop")
+    return [finding for finding in after.findings if finding not in known]
 
 
 def _is_sound_as_before(touched: Touched) -> bool:
@@ -641,8 +663,8 @@ def _check_location(index: _Index, constraint: etree._Element, name: str) -> Ite
         yield _value(name, "resource-discovery", discovery, _DISCOVERIES)
     if (pattern := constraint.get("rsc-pattern")) is not None:
         try:
-            re.compile(pattern)
-        except re.error as error:
+            compiled(pattern.removeprefix("!"))
+        except BadPattern as error:
             yield Finding.warning(
                 "pattern", name, f"{name}: /{pattern}/ is not a valid regular expression: {error}"
             )
@@ -674,20 +696,40 @@ def _value(name: str, option: str, value: str, choices: tuple[str, ...]) -> Find
 
 
 def _check_order_loops(index: _Index) -> Iterator[Finding]:
-    """Yield an error for each loop of mandatory orders between resources that all must start."""
-    after: dict[str, list[tuple[str, str]]] = {}
-    for order in index.iterfind("constraints/rsc_order"):
-        first, then = order.get("first"), order.get("then")
-        plain = (
-            order.get("first-action", "start") == "start"
-            and order.get("then-action", "start") == "start"
+    """Yield a finding for each loop of orders, unless `_check_group_orders` reports it."""
+    for loop in index.order_loops:
+        if loop.entangled <= {finding.subject for finding in _check_group_orders(index)}:
+            continue
+        steps = (*loop.steps, loop.steps[0])
+        words = " then ".join(f"{action} {id}" for id, action in steps)
+        hint = (
+            f"Change or delete one of {', '.join(loop.orders)}. An order also applies in reverse,"
+            " unless it has symmetrical=false."
         )
-        mandatory = order.get("kind", "Mandatory") == "Mandatory" and order.get("score") != "0"
-        if first and then and first != then and plain and mandatory:
-            after.setdefault(first, []).append((then, _subject(order)))
-    for loop in _loops(after):
-        text = f"Orders form a loop, so nothing can start: {' then '.join(loop)}"
-        yield Finding.error("order-loop", loop[0], text, force="order-loop")
+        if loop.harm is not LoopHarm.STUCK:
+            text = f"Orders form a loop, so the optional ones among them are not kept: {words}"
+            if loop.harm is LoopHarm.RARE:
+                text = f"Orders form a loop if a clone stops and starts instances at once: {words}"
+            yield Finding.warning("order-loop", steps[0][0], text, hint=hint)
+            continue
+        text = f"Orders form a loop, so these actions wait for each other: {words}"
+        if all(action == "start" for _, action in steps):
+            text = (
+                f"Orders form a loop, so nothing can start: {' then '.join(id for id, _ in steps)}"
+            )
+        yield Finding.error("order-loop", steps[0][0], text, hint=hint, force="order-loop")
+
+
+def _check_rule_loops(index: _Index) -> Iterator[Finding]:
+    """Yield an error for each rule that contains itself through references."""
+    after: dict[str, list[str]] = {}
+    for element in (each for section in index.sections for each in section.referring):
+        if element.tag == "rule":
+            for outer in (element, *element.iterancestors("rule")):
+                after.setdefault(outer.get("id", ""), []).append(element.get("id-ref", ""))
+    for tangle in tangles(after):
+        name = min(tangle)
+        yield Finding.error("rule-loop", name, f"The rule {name} contains itself through id-ref")
 
 
 def _check_group_orders(index: _Index) -> Iterator[Finding]:
@@ -702,30 +744,6 @@ def _check_group_orders(index: _Index) -> Iterator[Finding]:
                     f"{_subject(order)}: {first} then {then}, but the group {group} starts {then} "
                     "first: they wait for each other, and the group cannot be stopped",
                 )  # fmt: skip
-
-
-def _loops(after: dict[str, list[tuple[str, str]]]) -> Iterator[list[str]]:
-    """Yield the loops that a depth-first search finds."""
-    done: set[str] = set()
-    for start in after:
-        if start in done:
-            continue
-        path: list[str] = [start]
-        on_path = {start: 0}
-        stack = [iter(after.get(start, ()))]
-        while stack:
-            step = next(stack[-1], None)
-            if step is None:
-                stack.pop()
-                left = path.pop()
-                del on_path[left]
-                done.add(left)
-            elif step[0] in on_path:
-                yield [*path[on_path[step[0]] :], step[0]]
-            elif step[0] not in done:
-                on_path[step[0]] = len(path)
-                path.append(step[0])
-                stack.append(iter(after.get(step[0], ())))
 
 
 def _check_scores(section: _Section) -> Iterator[Finding]:
@@ -877,6 +895,7 @@ ACROSS: Final[tuple[Callable[[_Index], Iterator[Finding]], ...]] = (
     _check_references,
     _check_constraints,
     _check_order_loops,
+    _check_rule_loops,
     _check_group_orders,
     lambda index: check_settings(index.settings),
     _check_fencing,

@@ -73,7 +73,7 @@ class Option:
     safer: tuple[str, ...] = ()
     """Values from less safe to safest. Of a stored rule, only a safer value counts."""
     follows_clock: bool = False
-    """The scheduler obeys a stored rule, although the daemon assumes the safest value."""
+    """It takes a rule nevertheless: where the time is unknown, the safest value counts."""
 
     @property
     def names(self) -> tuple[str, ...]:

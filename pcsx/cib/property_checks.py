@@ -15,7 +15,13 @@ def check_settings(settings: list[Setting]) -> Iterator[Finding]:
         option, id = setting.option, str(setting.block.get("id"))
         if option is None:
             continue
-        if setting.rule is not None and option.clockless:
+        if setting.rule is not None and option.follows_clock:
+            yield Finding.warning(
+                "option-rule", id,
+                f"{id}: the scheduler obeys the rule of {setting.name}, but a lost node may"
+                " evaluate it by another clock. Without fencing, its resources are not taken over",
+            )  # fmt: skip
+        elif setting.rule is not None and option.clockless:
             yield Finding.error(
                 "option-rule", id,
                 f"{id}: {setting.name} cannot have a rule, because every node must know its value"

@@ -13,8 +13,13 @@ from pcsx.values import parse_bool
 def ordered_groups(root: etree._Element) -> Iterator[tuple[str, tuple[str, ...]]]:
     """Yield id and members of each group below *root* that starts its members in order."""
     for group in root.iter("group"):
-        if parse_bool(_meta(group, "ordered") or "true") is not False:
+        if is_ordered_group(group):
             yield str(group.get("id")), tuple(str(each.get("id")) for each in _members(group))
+
+
+def is_ordered_group(resource: etree._Element) -> bool:
+    """Return whether *resource* is a group that starts its members in order."""
+    return resource.tag == "group" and parse_bool(_meta(resource, "ordered") or "") is not False
 
 
 def promotables(root: etree._Element) -> Iterator[str]:

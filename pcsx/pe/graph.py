@@ -28,9 +28,10 @@ from pcsx.pe.flags import (
     UNMIG,
 )
 from pcsx.pe.model import Action, Bundle, Clone, OrderLink, Resource, ResourceKind, WorkingSet
+from pcsx.pe.optional_orders import relaxed
 from pcsx.pe.reasons import reasons_of
+from pcsx.pe.transition import NEVER_RUNS, Transition
 from pcsx.pe.transition import GraphAction as Step
-from pcsx.pe.transition import Transition
 
 _ALWAYS = frozenset(("stonith", "do_shutdown"))
 
@@ -42,8 +43,11 @@ def build(work: WorkingSet, waits: Callable[[Action], bool] | None = None) -> Tr
         for action in _in_order(work)
         if not (waits and waits(action)) and _enter(action)
     ]
+    inputs = relaxed(work, {action.id: ids for action, ids in entered})
+    entered = [(action, inputs[action.id]) for action, _ in entered]
+    closed = _closed(entered)
     return Transition(
-        actions=_steps(work, _closed(entered)),
+        actions=_steps(work, closed),
         cluster_delay_ms=work.options.cluster_delay_ms,
         fencing_timeout_ms=work.options.fencing_timeout_ms,
         batch_limit=work.options.batch_limit,
@@ -52,7 +56,7 @@ def build(work: WorkingSet, waits: Callable[[Action], bool] | None = None) -> Tr
         recheck_at_s=work.recheck_at_s,
         reasons=reasons_of(work),
         notices=tuple(work.notices),
-        blocked=tuple(_blocked(work)),
+        blocked=(*_blocked(work), *(() if waits else _left_out(entered, closed))),
     )
 
 
@@ -70,6 +74,15 @@ def _closed(entered: list[_Entered]) -> list[_Entered]:
         entered = [each for each in entered if each[0].id not in stuck]
         present -= stuck
     return entered
+
+
+def _left_out(entered: list[_Entered], closed: list[_Entered]) -> Iterator[tuple[str, str]]:
+    """Yield the resources with a required action that can never run, and the reason."""
+    if len(closed) < len(entered):
+        present = {action.id for action, _ in closed}
+        lost = (each for each, _ in entered if each.id not in present and not each.flags & PSEUDO)
+        for id in dict.fromkeys(action.rsc.id for action in lost if action.rsc is not None):
+            yield id, NEVER_RUNS
 
 
 def _steps(work: WorkingSet, entered: list[_Entered]) -> tuple[Step, ...]:

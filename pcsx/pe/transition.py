@@ -20,6 +20,8 @@ MOVES: Final = frozenset(("migrate_to", "migrate_from"))
 
 UNPROBED: Final = "an earlier boot of the daemon may have left it running"
 """The exit reason of a pending probe in a history that means just this (`unknown.py`)."""
+NEVER_RUNS: Final = "an action waits for another one that cannot be scheduled"
+"""A reason in `Transition.blocked` that is a fault of the configuration or of the scheduler."""
 
 
 class ActionKind(StrEnum):
@@ -107,7 +109,7 @@ class Transition:
     notices: tuple[str, ...] = ()
     """Messages for the administrator about the configuration, errors first."""
     blocked: tuple[tuple[str, str], ...] = field(default=())
-    """(resource, reason) of resources that cannot start without fencing or quorum."""
+    """(resource, reason) of resources that cannot start without quorum, or `NEVER_RUNS`."""
 
     def to_bytes(self) -> bytes:
         """Return the transition as bytes. The same transition gives the same bytes."""

@@ -20,8 +20,11 @@ if TYPE_CHECKING:
 
 
 _WARNINGS: Final = frozenset(
-    ("never-promoted", "against-group", "fence-host", "option-no-effect", "option-overridden")
-)
+    (
+        "never-promoted", "against-group", "order-loop", "fence-host", "option-no-effect",
+        "option-overridden", "option-rule",
+    )
+)  # fmt: skip
 """Warnings that every command prints. `verify` prints those about the whole configuration."""
 
 

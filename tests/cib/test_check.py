@@ -140,13 +140,13 @@ def test_a_circle_of_orders_is_told_as_a_circle() -> None:
     assert "a then b then r then a" in finding.text
 
 
-def test_optional_orders_may_form_a_circle() -> None:
-    assert not codes(
-        constraints(
-            "<rsc_order id='o1' first='a' then='b'/>"
-            "<rsc_order id='o2' first='b' then='a' kind='Optional'/>"
-        )
+def test_optional_orders_may_form_a_circle_with_a_warning() -> None:
+    document = constraints(
+        "<rsc_order id='o1' first='a' then='b'/>"
+        "<rsc_order id='o2' first='b' then='a' kind='Optional'/>"
     )
+    found = [(f.code, f.severity) for f in check(document) if f.code != "fencing-missing"]
+    assert found == [("order-loop", Severity.WARNING)]
 
 
 def test_one_operation_twice_at_one_interval_is_an_error() -> None:
@@ -193,9 +193,9 @@ def test_a_section_in_pieces_is_told_the_same_of_as_the_whole(document: Cib) -> 
 
 
 def test_what_an_odd_section_is_told_is_the_same_in_pieces() -> None:
-    odd = resources("a", "b").replace("<resources>", "<resources id='a' score='x'>", 1)
-    more = "<constraints id='a'><rsc_order id='o1' first='a' then='b'/>"
-    more += "<rsc_order id='o2' first='b' then='a'/><rsc_location id='l' rsc='c' node='m'/>"
+    odd = resources("a", "b", "d").replace("<resources>", "<resources id='a' score='x'>", 1)
+    more = "<constraints id='a'><rsc_order id='o1' first='d' then='b'/>"
+    more += "<rsc_order id='o2' first='b' then='d'/><rsc_location id='l' rsc='c' node='m'/>"
     document = cib(f"{odd}{more}</constraints>")
     assert check(document) == whole(document)
     assert {"order-loop", "id-twice", "score-invalid"} <= {f.code for f in check(document)}

@@ -72,10 +72,11 @@ def test_each_field_is_used_and_the_daemon_uses_only_options_without_rules():
     acting = {path: each for path, each in used.items() if not path.startswith("shell/")}
     assert names - set().union(*acting.values()) == set()
     by_daemon = names & set().union(*(v for k, v in acting.items() if not k.startswith("pe/")))
+    by_daemon.discard("cluster_delay_ms")  # a margin for answers, which any of its values gives
     for name in names_of(CLUSTER):
         if not CLUSTER[name].clockless and not CLUSTER[name].internal:
             options = cluster_options(cib_of(own(f"{name}={other_value(CLUSTER[name])}")))
-            assert all(getattr(options, each) == getattr(DEFAULTS, each) for each in by_daemon)
+            assert {f for f in by_daemon if getattr(options, f) != getattr(DEFAULTS, f)} == set()
 
 
 def fencing_for_all(cib):

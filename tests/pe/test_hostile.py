@@ -256,9 +256,10 @@ def test_a_container_within_itself_is_ignored_and_told() -> None:
     assert any(action.key == "A_start_0" for action in plan.actions)
 
 
-def test_a_pattern_that_could_try_for_ever_is_ignored_and_told() -> None:
+def test_a_pattern_that_could_try_for_ever_is_answered() -> None:
     plan = schedule(Cib.from_bytes(DOCUMENTS["a pattern that tries for ever"].encode()), NOON)
-    assert [notice for notice in plan.notices if "repeats a repeated group" in notice] != []
+    assert plan.actions
+    assert [notice for notice in plan.notices if "pattern" in notice] == []
 
 
 TIED: Final = {

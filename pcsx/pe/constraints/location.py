@@ -5,11 +5,11 @@
 
 from __future__ import annotations
 
-import re
 from typing import Final
 
 from pcsx.cib import objects
 from pcsx.cib.evaluate import Circumstances, passes, substituted
+from pcsx.patterns import BadPattern, compiled
 from pcsx.pe.constraints.names import all_named, listed
 from pcsx.pe.model import Location, Node, Resource, ResourceDiscovery, Role, Table, WorkingSet
 from pcsx.pe.read.meta import role_of
@@ -23,9 +23,6 @@ _DISCOVERY: Final = {
     "never": ResourceDiscovery.NEVER,
     "exclusive": ResourceDiscovery.EXCLUSIVE,
 }
-
-_NESTED: Final = re.compile(r"[*+}]\)[*+{]")
-"""A repeated group that ends in a repetition: matching it could take forever."""
 
 
 def read(work: WorkingSet, constraint: objects.LocationConstraint) -> None:
@@ -43,25 +40,12 @@ def _matching(work: WorkingSet, pattern: str) -> list[tuple[Resource, tuple[str,
     """Return the top-level resources whose ids match *pattern*, and the text of its groups."""
     inverted = pattern.startswith("!")
     try:
-        regex = re.compile(pattern.removeprefix("!"))
-    except re.error:
-        work.notices.append(
-            f"A location is ignored: its pattern {pattern} is not a valid regular expression."
-        )
+        regex = compiled(pattern.removeprefix("!"))
+        matches = [(rsc, regex.search(rsc.id)) for rsc in work.resources]
+    except BadPattern as error:
+        work.notices.append(f"A location is ignored: its pattern {pattern} is not valid: {error}.")
         return []
-    if _NESTED.search(pattern):
-        work.notices.append(
-            f"A location is ignored: its pattern {pattern} repeats a repeated group, so matching "
-            "could take forever."
-        )
-        return []
-    found: list[tuple[Resource, tuple[str, ...]]] = []
-    for rsc in work.resources:
-        match = regex.search(rsc.id)
-        if (match is None) is inverted:
-            groups = () if match is None else (match[0], *(g or "" for g in match.groups()))
-            found.append((rsc, groups))
-    return found
+    return [(rsc, match or ()) for rsc, match in matches if (match is None) is inverted]
 
 
 def _locate(

@@ -241,8 +241,9 @@ never-promoted: The constraint is about the promoted role, which this resource d
 the promotable clone, or remove the role.
 members-changed: An edit of the configuration cannot add, delete or rename members of the cluster. \
 Nodes join with pcsx cluster join, and leave with pcsx cluster node remove.
-order-loop: The orders form a loop, so that none of these resources could ever start. Delete one \
-of them.
+order-loop: The orders form a loop, so that their actions wait for each other and never run. The \
+inverse of a symmetrical order and the order within a group count too. Change or delete one of them.
+rule-loop: A rule contains itself through id-ref. Remove the reference.
 inside-a-clone: The resource is in a clone or bundle. Set the constraint on that, or use --force.
 location-nowhere: The constraint has neither a node nor a rule.
 node-unknown: No node has this name (yet).
@@ -262,6 +263,11 @@ subject-kind: Write a resource as ID or resource%ID, and a pattern as regexp%PAT
 ticket-missing: The constraint has no ticket.
 
 # Options, defaults, nodes
+option-rule: Every node must know this cluster option whatever its clock shows, so it takes no \
+rule. With --force the rule is stored, and counts only towards the safer value.
+option-no-effect: pcsx accepts this option because Pacemaker has it, and does not use it.
+option-overridden: The option has another value in a set that prevails, or under its newer name. \
+pcsx property set keeps one value.
 option-twice: An option is set twice in the same set; only one of the values is used.
 option-value: The value is invalid for this option.
 property-unknown: The cluster property does not exist. pcsx property describe lists all properties.

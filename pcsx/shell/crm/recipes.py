@@ -221,7 +221,7 @@ primitive ${id}-server ocf:heartbeat:pgsql params pgdata=$pgdata pgctl=$bindir/p
 clone $id ${id}-server meta promotable=true notify=true interleave=true
 primitive ${id}-ip ocf:heartbeat:IPaddr2 params ip=$ip op monitor interval=10s timeout=20s
 colocation ${id}-ip-with-primary inf: ${id}-ip ${id}:Promoted
-order ${id}-ip-after-promote Mandatory: ${id}:promote ${id}-ip:start
+order ${id}-ip-after-promote Mandatory: ${id}:promote ${id}-ip:start symmetrical=false
 order ${id}-ip-till-demote Optional: ${id}:demote ${id}-ip:stop symmetrical=false
 """,
         ),

@@ -79,9 +79,15 @@ def test_a_broken_pattern_is_told_and_names_nothing():
         document(primitive("x"), '<rsc_location id="l" rsc-pattern="(" node="a" score="4"/>')
     )
     assert work.locations == []
-    assert work.notices == [
-        "A location is ignored: its pattern ( is not a valid regular expression."
-    ]
+    (notice,) = work.notices
+    assert notice.startswith("A location is ignored: its pattern ( is not valid: missing )")
+
+
+def test_a_pattern_with_countless_ways_to_match_is_answered():
+    names = ("production_database_server_primary_address1", "production_database_server-ip")
+    location = r'<rsc_location id="l" rsc-pattern="^(\w+_?)+-ip$" node="a" score="4"/>'
+    work = work_of(document("".join(map(primitive, names)), location))
+    assert [each.rsc.id for each in work.locations] == [names[1]]
 
 
 def test_a_tag_names_all_that_it_lists():
