@@ -27,6 +27,7 @@ from pcsx.daemon.io.supervisor import ProcessGroupNames, supervise
 from pcsx.daemon.settings import Settings, read_settings
 from pcsx.errors import PcsxError
 from pcsx.ring.port import Priority
+from pcsx.ring.transport.primitives import require_primitives
 
 if TYPE_CHECKING:
     from pcsx.daemon.io.world import World
@@ -101,6 +102,7 @@ def main(arguments: list[str]) -> int:
     except SystemExit as done:
         return 0 if not done.code else 64
     try:
+        require_primitives()
         settings = load_settings(config, options)
         os.makedirs(settings.run_dir, mode=0o755, exist_ok=True)
         state = StateDirectory(settings.state_dir, settings.run_dir)
@@ -343,6 +345,7 @@ def _witness(given: argparse.Namespace) -> int:
     from pcsx.errors import Failed
     from pcsx.values import parse_duration_ms
 
+    require_primitives()
     if not 0 < given.port < 65536:
         raise Failed(f"{given.port} is not a port", "It is 1 to 65535.")
     if given.do == "run":

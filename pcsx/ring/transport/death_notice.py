@@ -8,9 +8,9 @@ with that second key.
 
 from __future__ import annotations
 
+import hashlib
 import hmac
 import struct
-from hashlib import blake2s
 from typing import Final
 
 from pcsx.ring.codec import Codec
@@ -43,7 +43,7 @@ def opened_death_notice(data: bytes, key: bytes) -> tuple[Boot, int]:
 
 def panic_key(notice_key: bytes) -> bytes:
     """Return the key for the panic notice of the session whose death notice has *notice_key*."""
-    return blake2s(b"pcsx panic", key=notice_key).digest()
+    return hashlib.blake2s(b"pcsx panic", key=notice_key).digest()
 
 
 def sealed_panic(*, key: bytes, session: int, boot: Boot) -> bytes:
@@ -61,13 +61,13 @@ def opened_panic(data: bytes, key: bytes) -> Boot:
 
 
 def _sealed(body: bytes, key: bytes) -> bytes:
-    return body + blake2s(body, key=key, digest_size=_TAG).digest()
+    return body + hashlib.blake2s(body, key=key, digest_size=_TAG).digest()
 
 
 def _opened(data: bytes, key: bytes, form: struct.Struct) -> tuple[int, ...]:
     if len(data) != HEADER_SIZE + form.size + _TAG:
         raise Dropped("malformed")
     body, tag = data[:-_TAG], data[-_TAG:]
-    if not hmac.compare_digest(blake2s(body, key=key, digest_size=_TAG).digest(), tag):
+    if not hmac.compare_digest(hashlib.blake2s(body, key=key, digest_size=_TAG).digest(), tag):
         raise Dropped("seal")
     return form.unpack_from(body, HEADER_SIZE)
