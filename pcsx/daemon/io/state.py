@@ -261,7 +261,8 @@ def unusable_remote(text: str, path: Path) -> Failed:
 def write_secret(file: Path, data: bytes) -> None:
     """Write *data* to *file* with mode 0600, durably, and completely or not at all."""
     temporary = file.with_name(file.name + ".new")
-    handle = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
+    temporary.unlink(missing_ok=True)  # in the directory of a witness, it may be a link
+    handle = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
     try:
         view = memoryview(data)
         while view:
