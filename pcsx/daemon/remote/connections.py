@@ -337,10 +337,11 @@ class Connections:
             return news
         if (rules := self._current_rules) != line.rules:
             line.rules, news["rules"] = rules, rules.to_json()
-        index = self._machine.log.entries.voters_index
-        if index != line.index:
+        log = self._machine.log
+        index = log.entries.voters_index
+        if line.index != index <= log.commit_index:
             line.index = index
-            news |= {"index": index, "config": self._cluster_state.config.to_bytes().decode()}
+            news |= {"index": index, "config": log.committed_config.to_bytes().decode()}
         return news
 
     @property

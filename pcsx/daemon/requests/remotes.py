@@ -35,8 +35,7 @@ def add(context: RequestContext, request: RemoteAdd, now: Now) -> list[Effect]:
     if member.machine.log.committed_config.level < REMOTE_NODES:
         return _raise_level(context, now)
     address = _checked(member, request)
-    index = member.machine.log.entries.voters_index
-    seat = RemoteSeat(request.name, member.cluster_state.config, index)
+    seat = RemoteSeat(request.name, member.cluster_state.config, member.config_index)
 
     def adopted(told: Adopted | Failed, later: Now) -> list[Effect]:
         if isinstance(told, Failed):
