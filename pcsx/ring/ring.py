@@ -56,6 +56,7 @@ from pcsx.ring.port import (
     Mistrust,
     Multicast,
     Note,
+    OthersSpeak,
     PeerReach,
     Persisted,
     PersistFailed,
@@ -178,7 +179,7 @@ class Ring:
         config, spoken = self.log.committed_config, self.log.spoken
         if not any(speaks(features, config.level + 1) for features in spoken.values()):
             return {}
-        return held_back(config, {self.me, *self.views.members}, spoken)
+        return held_back(config, {self.me, *self.views.members}, spoken, config.level + 1)
 
     @property
     def _config(self) -> RingConfig:
@@ -375,6 +376,8 @@ class Ring:
                 self._on_witness(payload, now)
             case WitnessReach(here=here):
                 self.log.set_witness_reachable(here, now)
+            case OthersSpeak(level=level):
+                self.log.reconfiguration.others_speak(level)
             case SnapshotTaken(index=index, state=state):
                 self.log.snapshots.taken(index, state)
             case SnapshotFetched(index=index, snapshot=snapshot):

@@ -70,10 +70,10 @@ def test_steps_are_made_one_at_a_time() -> None:
     for id in made.machines:
         install(made, id, (1, 3))
         made.until(made.at_rest, 20_000)
+    made.until(lambda: levels(made) == {3}, 5000)
     for machine in made.members():
         entries = member_of(made, machine.id).machine.log.entries
         seen += [voters.newest.level for voters in entries.voters_after(1)]
-    made.until(lambda: levels(made) == {3}, 5000)
     assert 2 in seen and seen.index(2) < seen.index(3)
 
 
@@ -84,6 +84,9 @@ def test_one_node_of_the_last_release_keeps_a_cluster_without_remote_nodes_at_le
         made.until(made.at_rest, 20_000)
     write(made, 2, "mixed")
     assert levels(made) == {1}
+    told = made.ask(3, RingStatus())
+    made.run(500)
+    assert told.ok is not None and told.ok["feature"]["held_back"] == {"n2": "speaks 2 at most"}
 
 
 def test_before_the_step_a_node_goes_back_to_the_old_program() -> None:

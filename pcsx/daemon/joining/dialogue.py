@@ -20,6 +20,7 @@ from pcsx.daemon.joining.port import Me
 from pcsx.json_input import json_object
 from pcsx.lean import dataclass
 from pcsx.ring.config import Address
+from pcsx.ring.feature_levels import NOISE
 from pcsx.ring.transport.first_trust import Token, TrustChannel, TrustMethod
 
 StreamEvent = StreamOpened | StreamData | StreamClosed
@@ -34,13 +35,24 @@ class Credentials:
 
     me: Me
     entropy: Callable[[int], bytes]
+    level: Callable[[], int] = lambda: 0
+    """Returns the feature level of this node's cluster; 0 in the lobby."""
 
-    def by_node_key(self, cluster: str, identity: bytes = b"") -> Callable[[], TrustChannel]:
+    @property
+    def allows_old(self) -> bool:
+        """Return whether this node may have to deal with a program of release 0.2."""
+        return self.level() < NOISE
+
+    def by_node_key(
+        self, cluster: str, identity: bytes = b"", *, allows_old: bool = True
+    ) -> Callable[[], TrustChannel]:
         """Return a function that makes a channel to a node of *cluster* (a UUID).
 
-        *identity* is the private key to use; empty: this node's present one.
+        *identity* is the private key to use; empty: this node's present one. Without *allows_old*,
+        the handshake of release 0.2 is not tried at any feature level.
         """
-        return self._channel(TrustMethod.NODE, None, bytes.fromhex(cluster), identity)
+        channel = self._channel(TrustMethod.NODE, None, bytes.fromhex(cluster), identity)
+        return channel if allows_old else partial(channel, allows_old=False)
 
     def by_token(self, token: Token) -> Callable[[], TrustChannel]:
         """Return a function that makes a channel to the member that issued *token*."""
@@ -52,10 +64,10 @@ class Credentials:
 
     def _channel(
         self, way: TrustMethod, shared: bytes | None, token: bytes = b"", identity: bytes = b""
-    ) -> Callable[[], TrustChannel]:
+    ) -> partial[TrustChannel]:
         return partial(
             TrustChannel, opener=True, identity=identity or self.me.identity, shared=shared,
-            entropy=self.entropy, way=way, token=token,
+            entropy=self.entropy, way=way, token=token, allows_old=self.allows_old,
         )  # fmt: skip
 
 
@@ -90,6 +102,9 @@ class Dialogue:
     *numbers* yields stream numbers, *channel* makes a channel for each connection. *believes*
     returns whether the public key of the other end is accepted. *question* is sent as soon as both
     ends are authenticated.
+
+    A program of release 0.2 turns down the first message. If the channel allows it, the dialogue
+    then connects again, on another `stream`, with the handshake of that release.
     """
 
     def __init__(
@@ -107,7 +122,8 @@ class Dialogue:
         self._addresses = list(addresses)
         self._make_channel, self._believes, self._question = channel, believes, question
         self._channel: TrustChannel | None = None
-        self._host = ""
+        self._address = Address("", 0)
+        self._is_old = False
 
     @property
     def is_open(self) -> bool:
@@ -131,9 +147,16 @@ class Dialogue:
 
     def connect(self) -> list[Effect]:
         """Connect to the next address, of which there must be one."""
-        address = self._addresses.pop(0)
-        self.stream, self._channel, self._host = next(self._numbers), None, address.host
-        return [OpenStream(self.stream, address.host, address.port)]
+        self._address, self._is_old = self._addresses.pop(0), False
+        return self._open()
+
+    def _open(self) -> list[Effect]:
+        self.stream, self._channel = next(self._numbers), None
+        return [OpenStream(self.stream, self._address.host, self._address.port)]
+
+    def _try_old(self) -> DialogueStep:
+        self._is_old = True
+        return DialogueStep([*self.close(), *self._open()])
 
     def step(self, event: StreamEvent) -> DialogueStep:
         """Handle an event of the stream."""
@@ -142,7 +165,8 @@ class Dialogue:
         match event:
             case StreamOpened():
                 self._channel = self._make_channel()
-                return DialogueStep([SendStream(self.stream, self._channel.start())])
+                first = self._channel.start(is_old=self._is_old)
+                return DialogueStep([SendStream(self.stream, first)])
             case StreamClosed(_, reason):
                 return self._closed(reason or "it closed the connection")
         return self._heard(event.data)
@@ -151,6 +175,8 @@ class Dialogue:
         was_open, self.stream = self.is_open, 0
         if was_open:
             return DialogueStep(end=DialogueEnd.LOST, reason=reason)
+        if self._channel is not None and self._channel.may_try_old:
+            return self._try_old()
         if self._addresses:
             return DialogueStep(self.connect())
         return DialogueStep(end=DialogueEnd.UNREACHED, reason=reason)
@@ -162,11 +188,13 @@ class Dialogue:
         was_open = channel.open
         answers, payload = channel.take(data)
         effects: list[Effect] = [SendStream(self.stream, each) for each in answers]
+        if channel.failure and channel.may_try_old:
+            return self._try_old()
         if channel.failure:
             return self._end(effects, DialogueEnd.REFUSED, channel.failure)
         if channel.open and not was_open:
             if not self._believes(channel.peer_key):
-                reason = f"another machine answers at {self._host}"
+                reason = f"another machine answers at {self._address.host}"
                 return self._end(effects, DialogueEnd.STRANGER, reason)
             if self._question is not None:
                 effects += self.ask(self._question)

@@ -17,6 +17,7 @@ from pcsx.daemon.events import LobbyFound
 from pcsx.daemon.joining import managers, port
 from pcsx.daemon.joining.founder import Founder
 from pcsx.daemon.joining.join import Entrant, Joiner, cluster_of_token, in_this_cluster
+from pcsx.daemon.joining.lobby import CODE_TRIES
 from pcsx.daemon.joining.rejoin import Rejoiner
 from pcsx.errors import Failed, PcsxError
 from pcsx.lean import dataclass
@@ -141,7 +142,7 @@ class Formation:
             return answer(Failed(text), True)
         self._acceptance = _Acceptance(answer, until_ms)
         lobby = self._node.visitors.lobby
-        lobby.accepting = True
+        lobby.code_tries = CODE_TRIES
         if (waits := lobby.waiting()) is None:
             return []
         return self.show_code(port.Compare(*waits))  # the person before has left
@@ -162,6 +163,12 @@ class Formation:
         code = {"progress": {"code": compare.digits, "peer": compare.node}}
         return self._acceptance.answer(code, False)
 
+    def give_up(self, tries: port.TriesUsedUp) -> list[Effect]:
+        """End the user's wait for a founder, because somebody may be guessing the code."""
+        text = f"more than {CODE_TRIES} founders have connected, the last from {tries.peer}"
+        hint = "Somebody may be guessing the code. Check the network, or use a bootstrap key."
+        return self._end_acceptance(Failed(text, hint))
+
     def accepted(self, code: str, same: bool, now: Now) -> list[Effect]:
         """Pass the user's answer about the founder's *code* to the lobby."""
         if not self._node.visitors.lobby.knows(code):
@@ -176,7 +183,7 @@ class Formation:
         if self._acceptance is None:
             return []
         answer, self._acceptance = self._acceptance.answer, None
-        self._node.visitors.lobby.accepting = False
+        self._node.visitors.lobby.code_tries = None
         return answer(result, True)
 
     def discover(self, for_ms: int, answer: Answerer, now: Now) -> list[Effect]:
@@ -261,7 +268,7 @@ class Formation:
                 case port.Ruined(error):
                     effects += self._end(error)
                     effects += node.announce(on=node.member is None and not node.stopped)
-                case port.Newcomer() | port.Returning() | port.AskSurvey():
+                case port.Newcomer() | port.Returning() | port.AskSurvey() | port.TriesUsedUp():
                     raise AssertionError(f"only a lobby says {outcome}")
                 case Forget():
                     effects += [*node.drop(), outcome]

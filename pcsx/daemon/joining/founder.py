@@ -30,10 +30,12 @@ from pcsx.daemon.joining.dialogue import Credentials, Dialogue, DialogueEnd, Str
 from pcsx.daemon.joining.managers import CODE as OTHER_MANAGER
 from pcsx.daemon.joining.port import Compare, Founded, Ignite, Outcome, ProgressLine, Ruined
 from pcsx.daemon.joining.survey import (
+    IN_A_CLUSTER,
     Survey,
     check_addresses,
     check_request,
     check_surveys,
+    in_a_cluster,
     is_numeric,
     split_address,
     survey_of,
@@ -343,6 +345,8 @@ class Founder:
             return self._undone()
         if end is DialogueEnd.REFUSED and "pcsx cluster accept" in reason:
             return self._wait_for_person(peer, reason, now)
+        if end is DialogueEnd.REFUSED and IN_A_CLUSTER in reason:
+            return self._fail(Refused([in_a_cluster(name, reason.partition(IN_A_CLUSTER)[2])]))
         if end is DialogueEnd.REFUSED:
             return self._fail(self._distrusted(peer, reason))
         if self.stage == "await":

@@ -20,8 +20,16 @@ from pcsx.daemon.effects import (
 )
 from pcsx.daemon.events import KeyRead, Stored, StreamClosed, StreamData, StreamOpened
 from pcsx.daemon.joining.dialogue import Credentials
-from pcsx.daemon.joining.port import AskSurvey, Compare, Ignite, Newcomer, Outcome, Returning
-from pcsx.daemon.joining.survey import survey_of
+from pcsx.daemon.joining.port import (
+    AskSurvey,
+    Compare,
+    Ignite,
+    Newcomer,
+    Outcome,
+    Returning,
+    TriesUsedUp,
+)
+from pcsx.daemon.joining.survey import IN_A_CLUSTER, survey_of
 from pcsx.daemon.remote.seat import RemoteSeat
 from pcsx.json_input import json_object, natural
 from pcsx.lean import dataclass
@@ -38,6 +46,8 @@ from pcsx.values import Now
 
 AGAIN: Final = 10
 """Exit status after which the supervisor starts a new boot."""
+CODE_TRIES: Final = 3
+"""Number of handshakes by code that one `pcsx cluster accept` answers, finished or not."""
 
 
 @dataclass(slots=True)
@@ -56,7 +66,7 @@ class Lobby:
     def __init__(self, own: Credentials, numbers: Iterator[int], cluster: str = "") -> None:
         self._own, self._numbers = own, numbers
         self.cluster = cluster
-        """The cluster of this node, or empty. A member answers surveys and is never adopted."""
+        """The cluster of this node, or empty. A member talks to no founder."""
         self.adopted = ""
         """The new cluster's UUID, from *adopt* until the founder confirms it or disconnects."""
         self.ignited = False
@@ -72,8 +82,8 @@ class Lobby:
         """Returns whether a public key is that of a node of this node's cluster."""
         self.looks = False
         """Whether this machine is checked (`AskSurvey`) before a survey is answered."""
-        self.accepting = False
-        """Whether a user waits at `pcsx cluster accept` for a founder with a code."""
+        self.code_tries: int | None = None
+        """Handshakes by code that are still answered; None: no user waits for a founder."""
 
     def step(
         self,
@@ -148,7 +158,7 @@ class Lobby:
             visitor.first = data
             if (id := token_id(data)) is not None:
                 return self._greet(stream, visitor, self.tokens(id, now))
-            if cluster_of(data) is not None:
+            if cluster_of(data) is not None or self.cluster:
                 return self._greet(stream, visitor, None)
             ticket = next(self._numbers)
             self._key_tickets[ticket] = stream
@@ -173,17 +183,27 @@ class Lobby:
         return visitor.channel.way is not TrustMethod.CODE or visitor.accepted
 
     def _greet(self, stream: int, visitor: _Visitor, key: bytes | None) -> list[Effect | Outcome]:
-        # A member does not read the bootstrap key. It only answers that it is a member.
-        channel = TrustChannel(
-            opener=False, identity=self._own.me.identity, shared=key, entropy=self._own.entropy
-        )
-        visitor.channel = channel
+        own = self._own
+        channel = visitor.channel = TrustChannel(
+            opener=False, identity=own.me.identity, shared=key, entropy=own.entropy,
+            allows_old=own.allows_old,
+        )  # fmt: skip
         answers, _ = channel.take(visitor.first)
-        if channel.way is TrustMethod.CODE and not self.accepting and not channel.failure:
-            reason = f"{self._own.me.name} waits for a user: run there: pcsx cluster accept"
-            return [SendStream(stream, channel.refuse(reason)), CloseStream(stream)]
+        gave_up: list[Outcome] = []
+        if self.cluster and channel.way in (TrustMethod.KEY, TrustMethod.CODE):
+            answers = [channel.refuse(f"{own.me.name}{IN_A_CLUSTER}{self.cluster}")]
+        elif channel.way is TrustMethod.CODE and not channel.failure:
+            # The other end knows the code from this answer on, and could start anew until it fits.
+            if self.code_tries is None:
+                reason = f"{own.me.name} waits for a user: run there: pcsx cluster accept"
+                answers = [channel.refuse(reason)]
+            elif self.code_tries:
+                self.code_tries -= 1
+            else:
+                answers = [channel.refuse(f"{own.me.name} has had {CODE_TRIES} tries already")]
+                gave_up = [TriesUsedUp(visitor.peer)]
         effects: list[Effect | Outcome] = [SendStream(stream, each) for each in answers]
-        return [*effects, CloseStream(stream)] if channel.failure else effects
+        return [*effects, CloseStream(stream), *gave_up] if channel.failure else effects
 
     def _asked(
         self, stream: int, visitor: _Visitor, payload: bytes, now: Now

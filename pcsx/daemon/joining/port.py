@@ -46,6 +46,13 @@ class Compare:
 
 
 @dataclass(frozen=True, slots=True)
+class TriesUsedUp:
+    """The machine at *peer* has begun one more handshake by code than a user's wait allows."""
+
+    peer: str
+
+
+@dataclass(frozen=True, slots=True)
 class Ignite:
     """Enter the cluster that is stored here."""
 
@@ -100,7 +107,17 @@ class Returning:
     host: str = ""
 
 
-Outcome = ProgressLine | Compare | Ignite | AskSurvey | Founded | Ruined | Newcomer | Returning
+Outcome = (
+    ProgressLine
+    | Compare
+    | TriesUsedUp
+    | Ignite
+    | AskSurvey
+    | Founded
+    | Ruined
+    | Newcomer
+    | Returning
+)
 
 
 def describe(me: Me, cluster: str) -> dict[str, Any]:

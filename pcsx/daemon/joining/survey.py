@@ -20,6 +20,8 @@ from pcsx.values import Now
 
 SKEW_WARN_MS: Final = 1_000
 SKEW_REFUSE_MS: Final = 60_000
+IN_A_CLUSTER: Final = " is in a cluster already: "
+"""In a member's refusal of a founder, between the names of the node and of its cluster."""
 _NAME: Final = re.compile(r"[A-Za-z0-9](?:[A-Za-z0-9_.-]{0,62})")
 
 
@@ -123,15 +125,18 @@ def check_addresses(peers: dict[str, list[Address]]) -> Iterator[Finding]:
         yield Finding.error("links", "nodes", text, hint="Give one address a link for every node.")
 
 
+def in_a_cluster(name: str, cluster: str) -> Finding:
+    """Return the error that the node *name* is a member of *cluster*."""
+    hint = f"On {name}: pcsx cluster destroy, if that cluster is to go."
+    return Finding.error("in-a-cluster", name, f"{name}{IN_A_CLUSTER}{cluster}", hint=hint)
+
+
 def check_surveys(surveys: dict[str, Survey], now: Now) -> Iterator[Finding]:
     """Yield the reasons in the nodes' answers that prevent a common cluster."""
     keys: dict[str, str] = {}
     for name, survey in surveys.items():
         if survey.cluster:
-            yield Finding.error(
-                "in-a-cluster", name, f"{name} is in a cluster already: {survey.cluster}",
-                hint=f"On {name}: pcsx cluster destroy, if that cluster is to go.",
-            )  # fmt: skip
+            yield in_a_cluster(name, survey.cluster)
         if survey.name != name:
             yield Finding.error(
                 "other-name", name, f"the daemon found for {name} calls itself {survey.name}",

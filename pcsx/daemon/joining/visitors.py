@@ -43,7 +43,8 @@ class Visitors:
 
     def __init__(self, node: Brain) -> None:
         self._node = node
-        self.lobby = Lobby(node.own, node.owners.numbers(self.take))
+        self.lobby = Lobby(node.own, node.owners.numbers(self.take), node.cluster_name)
+        node.own.level = lambda: node.last_config.level if node.last_config is not None else 0
         self.lobby.tokens = self._token
         self.lobby.is_node = self._is_node
         self.lobby.looks = node.is_the_machines
@@ -81,6 +82,8 @@ class Visitors:
             match outcome:
                 case port.Compare():
                     effects += node.formation.show_code(outcome)
+                case port.TriesUsedUp():
+                    effects += node.formation.give_up(outcome)
                 case port.Ignite():
                     effects += node.reopen(self.lobby.adopted)
                 case Forget():

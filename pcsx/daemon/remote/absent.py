@@ -144,6 +144,10 @@ class AbsentRemotes:
         remote, call = self._calls[event.stream]
         heard = call.step(event)
         effects: list[ConnectionEffect] = list(heard.effects)
+        if call.stream not in (event.stream, 0):
+            self._calls[call.stream] = self._calls.pop(event.stream)
+            for each in self._releases:
+                each.stream = call.stream if each.stream == event.stream else each.stream
         if heard.message is not None and "present" in heard.message:
             effects.append(Report(RemoteBack(remote.id)))
             for stream, (called, other) in list(self._calls.items()):

@@ -91,6 +91,8 @@ class Dialer:
         if call is None:
             return [CloseStream(stream)] if isinstance(event, StreamOpened) else [], None
         heard = call.step(event)
+        if call.stream not in (stream, 0):
+            self._calls[call.stream] = self._calls.pop(stream)
         if heard.proven:
             del self._calls[stream]
             effects = [*heard.effects, *self.end()]

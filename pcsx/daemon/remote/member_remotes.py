@@ -26,6 +26,7 @@ from pcsx.daemon.remote.adopting import ADOPT_MS, Adoption, AdoptionAnswer
 from pcsx.daemon.remote.bundle_nodes import BundleNodes
 from pcsx.daemon.remote.connections import Connections, is_connection
 from pcsx.daemon.remote.containers import ContainerFacts, Containers
+from pcsx.daemon.remote.level_check import LevelCheck
 from pcsx.daemon.remote.port import (
     ConnectionEffect,
     ConnectionEnded,
@@ -75,6 +76,7 @@ class MemberRemotes:
             frozenset(name for name, _ in local.executor.host.started),
         )  # fmt: skip
         self.absent = AbsentRemotes(cluster_state, own, self._numbers_for, self.relays)
+        self.level_check = LevelCheck(cluster_state, machine, own, self._numbers_for, self.relays)
         facts = ContainerFacts(
             lambda name: cluster_state.ledger.remotes.named(name),
             cluster_state.last_known,
@@ -98,6 +100,7 @@ class MemberRemotes:
     def deadline_ms(self) -> int | None:
         """Return when `tick` is due."""
         due_ms = earlier(self.connections.deadline_ms, self.absent.deadline_ms)
+        due_ms = earlier(due_ms, self.level_check.deadline_ms)
         return earlier(earlier(due_ms, self._adoption_ms), self.containers.deadline_ms)
 
     @property
@@ -114,6 +117,10 @@ class MemberRemotes:
             effects += self._do(self.containers.look(now), now)
         if (due_ms := self.absent.deadline_ms) is not None and due_ms <= now.ms:
             effects += self._do(self.absent.look(now), now)
+        if (due_ms := self.level_check.deadline_ms) is not None and due_ms <= now.ms:
+            effects += self._do(self.level_check.look(now), now)
+            if self._cluster_state.leading:
+                effects += self._hands.ring(self.level_check.others_speak, now)
         if self._adoption is not None and (self._adoption_ms or now.ms + 1) <= now.ms:
             effects += self._adoption.late(now)
         return effects

@@ -54,6 +54,7 @@ from pcsx.json_input import json_object
 from pcsx.lean import dataclass
 from pcsx.ring.codec import Malformed
 from pcsx.ring.config import RingConfig
+from pcsx.ring.feature_levels import NOISE
 from pcsx.ring.port import Note, Priority
 from pcsx.ring.quorum import keep_ms
 from pcsx.ring.transport.first_trust import TrustChannel, TrustMethod, cluster_of
@@ -257,16 +258,15 @@ class RemoteNode:
     # --- lines ------------------------------------------------------------------------------------
 
     def _data(self, stream: int, caller: _Caller, data: bytes, now: Now) -> list[Effect]:
-        channel = caller.channel
-        if channel is None:
-            channel = caller.channel = TrustChannel(
-                opener=False, identity=self.me.identity, shared=None, entropy=self._entropy
-            )
-            if cluster_of(data) != bytes.fromhex(self.seat.config.cluster):
-                text = f"{self.me.name} is the remote node {self.seat.name} of the cluster "
-                text += self.seat.config.name
-                return [SendStream(stream, channel.refuse(text)), CloseStream(stream)]
+        is_first = caller.channel is None
+        channel = caller.channel = caller.channel or TrustChannel(
+            opener=False, identity=self.me.identity, shared=None, entropy=self._entropy,
+            allows_old=self.seat.config.level < NOISE,
+        )  # fmt: skip
         answers, payload = channel.take(data)
+        if is_first and cluster_of(data) != bytes.fromhex(self.seat.config.cluster):
+            text = f"{self.me.name} is the remote node {self.seat.name} of the cluster "
+            answers = [channel.refuse(text + self.seat.config.name)]
         effects: list[Effect] = [SendStream(stream, each) for each in answers]
         if channel.failure or (channel.open and channel.way is not TrustMethod.NODE):
             return [*effects, CloseStream(stream)]

@@ -276,7 +276,8 @@ def ring(context: RequestContext, _request: RingStatus, now: Now) -> list[Effect
     feature = {
         "level": machine.log.committed_config.level,
         "speaks": machine.features,
-        "held_back": {names[id]: text for id, text in sorted(machine.held_back.items())},
+        "held_back": member.remotes.level_check.behind
+        | {names[id]: text for id, text in sorted(machine.held_back.items())},
     }
     return context.ok(
         {

@@ -231,6 +231,6 @@ class Enrolment:
         return [*self._dialogue.close(), Enrolled(WitnessSeat(self._token.addresses, key, nonce))]
 
     def _end(self, reason: str) -> list[Effect | Enrolled | SeatRefused]:
-        hint = "Is pcsx witness running there? pcsx witness token makes a new token."
+        hint = "Does pcsx witness run there, in this release? pcsx witness token makes a new token."
         error = Failed(f"the witness is not enrolled: {reason}", hint)
         return [*self._dialogue.close(), SeatRefused(error)]

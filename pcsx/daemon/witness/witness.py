@@ -20,6 +20,7 @@ from pcsx.json_input import json_object, natural
 from pcsx.lean import dataclass
 from pcsx.ring.codec import Malformed
 from pcsx.ring.config import RingConfig
+from pcsx.ring.feature_levels import NOISE
 from pcsx.ring.messages import LogMessage, decode, encode
 from pcsx.ring.port import Note
 from pcsx.ring.transport.first_trust import (
@@ -165,9 +166,11 @@ class Hub:
             return self._end(stream)
         guest.named = token or cluster or b""
         shared = self._tokens(token) if token is not None else None
+        table = self._tables.get(cluster.hex()) if cluster is not None else None
         guest.channel = TrustChannel(
-            opener=False, identity=self._identity, shared=shared, entropy=self._entropy
-        )
+            opener=False, identity=self._identity, shared=shared, entropy=self._entropy,
+            allows_old=table is None or table.witness.seat.config.level < NOISE,
+        )  # fmt: skip
         answers, _ = guest.channel.take(first)
         effects: list[HubEffect] = [SendStream(stream, each) for each in answers]
         return [*effects, *self._end(stream)] if guest.channel.failure else effects
@@ -204,7 +207,9 @@ class Hub:
     ) -> list[HubEffect]:
         config = RingConfig.from_bytes(bytes.fromhex(message["config"]))
         index = natural(message["index"])
-        if all(node.key != guest.channel.peer_key for node in config.nodes):  # type: ignore[union-attr]
+        assert guest.channel is not None
+        key = guest.channel.peer_key
+        if all(node.key != key for node in config.nodes):
             return [*self._say(stream, {"error": "this node is not in that cluster"})]
         known = self._tables.get(config.cluster)
         if known is None:
@@ -212,6 +217,12 @@ class Hub:
             nonce = int.from_bytes(self._entropy(7), "big")
             seat = Seat(nonce, config, index)
             self._tables[config.cluster] = known = _Table(Witness(seat, now_ms), seat)
+        elif all(node.key != key for node in known.witness.seat.config.nodes):
+            text = (
+                "the seat of that cluster belongs to other nodes; if they are gone, run on the "
+                f"witness: pcsx witness forget {config.cluster}"
+            )
+            return [*self._say(stream, {"error": text}), *self._end(stream)]
         else:
             known.witness.reseat(config, index)
         guest.has_enrolled = True

@@ -19,7 +19,7 @@ from typing import Final
 
 from pcsx.lean import dataclass
 from pcsx.ring.config import WITNESS, RingConfig
-from pcsx.ring.feature_levels import ON_DEMAND, Range, speaks
+from pcsx.ring.feature_levels import FEATURES, ON_DEMAND, Range, speaks
 from pcsx.ring.log.entries import joint_payload
 from pcsx.ring.log.replication import Replication
 from pcsx.ring.log.state import FollowerProgress, Leading, RaftState
@@ -120,6 +120,8 @@ class LeaderFacts:
     """Members that have all committed entries on disk."""
     speaks: Mapping[int, Range] = field(default_factory=dict)
     """Feature levels of the members that reported them in their present boots."""
+    others_speak: int = FEATURES[1]
+    """The highest feature level that remote nodes and the witness are known to follow."""
 
 
 def automatic_change(config: RingConfig, facts: LeaderFacts) -> tuple[RingConfig, str] | None:
@@ -145,25 +147,27 @@ def automatic_change(config: RingConfig, facts: LeaderFacts) -> tuple[RingConfig
     )
     if nodes != config.nodes:
         return replace(config, nodes=nodes), "new boots are admitted"
-    wish = ON_DEMAND.get(config.level + 1)
-    above = replace(config, level=config.level + 1)
-    is_wanted = (
-        wish is None or is_on(config, wish) or not held_back(above, facts.boots, facts.speaks)
-    )
-    if is_wanted and not held_back(config, facts.boots, facts.speaks):
-        return above, f"all nodes speak feature level {above.level}: it is active"
+
+    def is_spoken(level: int) -> bool:
+        members = held_back(config, facts.boots, facts.speaks, level)
+        return level <= facts.others_speak and not members
+
+    level = config.level + 1
+    wish = ON_DEMAND.get(level)
+    if is_spoken(level) and (wish is None or is_on(config, wish) or is_spoken(level + 1)):
+        return replace(config, level=level), f"all nodes speak feature level {level}: it is active"
     return None
 
 
 def held_back(
-    config: RingConfig, members: Collection[int], spoken: Mapping[int, Range]
+    config: RingConfig, members: Collection[int], spoken: Mapping[int, Range], level: int
 ) -> dict[int, str]:
-    """Return the nodes that keep the cluster from its next feature level, with the reasons.
+    """Return the nodes that keep the cluster from the feature *level*, with the reasons.
 
     Nodes count that vote, have votes owed to them, or are members. After the step, the cluster
     would refuse those of them that do not speak the level.
     """
-    level, owed, why = config.level + 1, owed_votes(config), {}
+    owed, why = owed_votes(config), {}
     for node in config.nodes:
         if node.id not in members:
             if node.votes or node.id in owed:
@@ -323,6 +327,7 @@ class Reconfiguration:
                 if node in state.members and progress.match >= state.commit_index
             ],
             speaks=state.spoken,
+            others_speak=leading.others_speak,
         )
         change = automatic_change(state.voters.newest, facts)
         if change is not None:
@@ -334,6 +339,12 @@ class Reconfiguration:
         state, leading = self._state, self._state.role
         if isinstance(leading, Leading) and node in leading.progress:
             leading.progress[node] = FollowerProgress(state.flushed_index + 1)
+            self.automatic_changes()
+
+    def others_speak(self, level: int) -> None:
+        """Let the feature level rise up to *level*, which remote nodes and the witness speak."""
+        if isinstance(leading := self._state.role, Leading):
+            leading.others_speak = level
             self.automatic_changes()
 
     def watch_missing(self, leading: Leading, now: Now) -> None:

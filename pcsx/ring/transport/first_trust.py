@@ -1,11 +1,11 @@
 """First trust: an authenticated, encrypted channel over TCP between nodes that share no session.
 
-The handshake has the shape of Noise XX: both ends prove an X25519 identity that the other did not
-know. The trust itself comes from one of four methods.
+Both ends prove an X25519 identity that the other may not know (`tcp_handshake.py`). The trust
+itself comes from one of four methods.
 
 - **KEY**: both have the same 32 random bytes, the bootstrap key, which are mixed into the keys.
-- **CODE**: both show six digits, and an administrator compares them. The opener commits to its
-  ephemeral key first, so an attacker in between can only guess: one try in a million succeeds.
+- **CODE**: both show six digits, and an administrator compares them. Neither end can choose them,
+  so an attacker in between can only guess: one try in a million succeeds.
 - **TOKEN**: a member has issued a secret for one use, for one more node.
 - **NODE**: the cluster's configuration has the key of the node.
 
@@ -17,23 +17,23 @@ from __future__ import annotations
 import base64
 import binascii
 import hashlib
-import hmac
 from collections.abc import Callable
 from enum import IntEnum
 from typing import Final
 
-from cryptography.exceptions import InvalidTag
-from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey, X25519PublicKey
-from cryptography.hazmat.primitives.ciphers.aead import ChaCha20Poly1305
-from cryptography.hazmat.primitives.serialization import Encoding, PublicFormat
+from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey
 
 from pcsx.lean import dataclass
 from pcsx.ring.config import Address
+from pcsx.ring.transport.noise import KEY_BYTES, BadMessage, product, public_bytes
+from pcsx.ring.transport.old_handshakes import OLD_MAGIC, OldTcpHandshake
+from pcsx.ring.transport.tcp_handshake import TcpHandshake
 
-_MAGIC: Final = b"pcsx-join-1"
-_REFUSAL: Final = b"pcsx-refused:"
+_MAGIC: Final = b"pcsx-join-2"
+_REFUSAL: Final = b"pcsx-refused-2:"
 """Prefix of a refusal, which is sent in clear. Handshake messages are random, so none begins so."""
-KEY_BYTES: Final = 32
+_OLD_REFUSAL: Final = b"pcsx-refused:"
+"""The same for and from a program of release 0.2."""
 TOKEN_ID: Final = 16
 
 
@@ -57,14 +57,8 @@ def vouched(private: bytes, theirs: bytes, public: bytes) -> str:
     Only the owner of *private* and the owner of the public key *theirs* can make it.
     """
     key = X25519PrivateKey.from_private_bytes(private)
-    secret = key.exchange(X25519PublicKey.from_public_bytes(theirs))
+    secret = product(key, theirs)
     return hashlib.blake2s(public, key=secret, person=b"pcsx-vch").hexdigest()
-
-
-def public_bytes(private: X25519PrivateKey) -> bytes:
-    """Return the 32 bytes of the public key of *private*."""
-    # public_bytes_raw() needs cryptography 40; Debian 12 has 38.
-    return private.public_key().public_bytes(Encoding.Raw, PublicFormat.Raw)
 
 
 def digest_of(public: bytes) -> bytes:
@@ -149,49 +143,20 @@ def cluster_of(first: bytes) -> bytes | None:
 
 
 def _named_by(first: bytes, way: TrustMethod) -> bytes | None:
-    head = len(_MAGIC) + 1
-    is_so = first.startswith(_MAGIC) and first[len(_MAGIC) : head] == bytes((way,))
-    return first[head + 32 :] if is_so else None
+    found, named = _head_of(first)
+    return named if found is way else None
 
 
-class _Symmetric:
-    """Noise's symmetric state: chaining key, transcript hash, and the present key."""
-
-    def __init__(self) -> None:
-        self.chain = self.hash = hashlib.sha256(_MAGIC).digest()
-        self.key: bytes | None = None
-        self.count = 0
-
-    def mix_hash(self, data: bytes) -> None:
-        self.hash = hashlib.sha256(self.hash + data).digest()
-
-    def mix_key(self, secret: bytes) -> None:
-        self.chain, self.key = _hkdf(self.chain, secret)
-        self.count = 0
-
-    def seal(self, plain: bytes) -> bytes:
-        assert self.key is not None
-        data = ChaCha20Poly1305(self.key).encrypt(_nonce(self.count), plain, self.hash)
-        self.count += 1
-        self.mix_hash(data)
-        return data
-
-    def open(self, data: bytes) -> bytes:
-        assert self.key is not None
-        plain = ChaCha20Poly1305(self.key).decrypt(_nonce(self.count), data, self.hash)
-        self.count += 1
-        self.mix_hash(data)
-        return plain
-
-
-def _hkdf(chain: bytes, secret: bytes) -> tuple[bytes, bytes]:
-    base = hmac.digest(chain, secret, "sha256")
-    first = hmac.digest(base, b"\x01", "sha256")
-    return first, hmac.digest(base, first + b"\x02", "sha256")
-
-
-def _nonce(count: int) -> bytes:
-    return bytes(4) + count.to_bytes(8, "big")
+def _head_of(first: bytes) -> tuple[TrustMethod | None, bytes]:
+    """Return the method and the id in the opener's first message; None: it is no such message."""
+    magic, rest = first[: len(_MAGIC)], first[len(_MAGIC) :]
+    way = next((each for each in TrustMethod if rest[:1] == bytes((each,))), None)
+    if magic not in (_MAGIC, OLD_MAGIC):
+        return None, b""
+    if way not in (TrustMethod.TOKEN, TrustMethod.NODE):
+        return way, b""
+    named = rest[1 + (KEY_BYTES if magic == OLD_MAGIC else 0) :][:TOKEN_ID]
+    return (way, named) if len(named) == TOKEN_ID else (None, b"")
 
 
 class TrustChannel:
@@ -200,7 +165,8 @@ class TrustChannel:
     *identity* is this node's private key. *shared* is the bootstrap key for `TrustMethod.KEY`, and
     `Token.shared` for `TrustMethod.TOKEN`. *token* is the token's id, or for `TrustMethod.NODE` the
     cluster's UUID. The accepting end passes `way=None` and learns the method from the opener.
-    *entropy(n)* returns n random bytes.
+    *entropy(n)* returns n random bytes. *allows_old* says whether the other end may be a program of
+    release 0.2, with its handshake; a code is never compared with such a program.
     """
 
     def __init__(
@@ -212,41 +178,69 @@ class TrustChannel:
         entropy: Callable[[int], bytes],
         way: TrustMethod | None = None,
         token: bytes = b"",
+        allows_old: bool = False,
     ) -> None:
         assert (way is not None) == opener
-        self._token = token
         self.way = way
-        self.digits = ""
-        """Six digits to compare, once the handshake by code is complete."""
-        self.peer_key = b""
-        self.open = False
         self.failure = ""
-        self._opener = opener
-        self._static = X25519PrivateKey.from_private_bytes(identity)
-        self._ephemeral = X25519PrivateKey.from_private_bytes(entropy(KEY_BYTES))
-        self._salt = entropy(16)
-        self._shared = shared
-        self._state = _Symmetric()
-        self._step = 0
-        self._commitment = b""
-        self._theirs: X25519PublicKey | None = None
-        self._send_key = self._receive_key = b""
-        self._sent = self._received = 0
+        self.is_old = False
+        """Whether the handshake is that of release 0.2."""
+        self._opener, self._identity, self._entropy = opener, identity, entropy
+        self._shared, self._token, self._allows_old = shared, token, allows_old
+        self._handshake: TcpHandshake | OldTcpHandshake | None = None
+        self._is_answered = False
+        """Whether the other end has said anything in the handshake that this end began."""
 
-    def start(self) -> bytes:
-        """Return the opener's first message."""
-        assert self._opener and self.way is not None
-        mine = public_bytes(self._ephemeral)
-        self._commitment = hashlib.sha256(mine + self._salt).digest()
-        first = _MAGIC + bytes((self.way,)) + self._commitment + self._token
-        self._state.mix_hash(first)
-        self._step = 1
-        return first
+    @property
+    def open(self) -> bool:
+        """Return whether both ends are authenticated."""
+        return self._handshake is not None and self._handshake.is_open
+
+    @property
+    def peer_key(self) -> bytes:
+        """Return the public key that the other end has proved, once the channel is open."""
+        return self._handshake.peer_key if self._handshake is not None and self.open else b""
+
+    @property
+    def digits(self) -> str:
+        """Return the six digits to compare, once the handshake by code is complete."""
+        has_code = self.way is TrustMethod.CODE and self.open
+        return (
+            self._handshake.digits if has_code and isinstance(self._handshake, TcpHandshake) else ""
+        )
+
+    @property
+    def may_try_old(self) -> bool:
+        """Return whether an opener whose connection has ended may try the old handshake next."""
+        is_allowed = self._allows_old and self.way is not TrustMethod.CODE
+        return is_allowed and not self.is_old and not self._is_answered
+
+    def start(self, *, is_old: bool = False) -> bytes:
+        """Return the opener's first message. *is_old* needs `may_try_old`."""
+        assert self._opener and (self.may_try_old or not is_old)
+        self.is_old = is_old
+        self._handshake = self._begin()
+        return self._handshake.start()
+
+    def _begin(self) -> TcpHandshake | OldTcpHandshake:
+        assert self.way is not None
+        label = {TrustMethod.KEY: b"bootstrap", TrustMethod.TOKEN: b"token"}.get(self.way)
+        assert label is None or self._shared is not None
+        shared = b"" if label is None or self._shared is None else label + self._shared
+        if self.is_old:
+            return OldTcpHandshake(
+                OLD_MAGIC + bytes((self.way,)), self._token, opener=self._opener,
+                identity=self._identity, shared=shared, entropy=self._entropy,
+            )  # fmt: skip
+        return TcpHandshake(
+            _MAGIC + bytes((self.way,)) + self._token, opener=self._opener,
+            identity=self._identity, shared=shared, entropy=self._entropy,
+        )  # fmt: skip
 
     def refuse(self, reason: str) -> bytes:
         """End the channel; return the message that reports the *reason* to the other end."""
         self.failure = self.failure or reason
-        return _REFUSAL + reason.encode()[:500]
+        return (_OLD_REFUSAL if self.is_old else _REFUSAL) + reason.encode()[:500]
 
     def take(self, data: bytes) -> tuple[list[bytes], bytes | None]:
         """Handle a message; return the answer, and the payload if the channel is open.
@@ -255,120 +249,57 @@ class TrustChannel:
         """
         if self.failure:
             return [], None
-        if data.startswith(_REFUSAL) and not self.open:
-            self.failure = data[len(_REFUSAL) :].decode(errors="replace") or "refused"
+        if data.startswith((_REFUSAL, _OLD_REFUSAL)) and not self.open:
+            self.failure = self._refused(data)
             return [], None
+        self._is_answered = True
         try:
+            if self._handshake is None:
+                return self._take_first(data), None
             if self.open:
-                return [], self._unseal(data)
-            return self._handshake(data), None
-        except (InvalidTag, ValueError):
-            if self.open:
-                reason = "a message cannot be decrypted: the connection may be intercepted"
-            elif self.way is TrustMethod.KEY:
-                reason = "the bootstrap keys of the two nodes differ"
-            elif self.way is TrustMethod.TOKEN:
-                reason = "the token is wrong"
-            else:
-                reason = (
-                    "the handshake does not fit: different versions, or the connection is "
-                    "intercepted"
-                )
-            return [self.refuse(reason)], None
+                return [], self._handshake.unseal(data)
+            return self._handshake.take(data), None
+        except BadMessage:
+            return [self.refuse(self._misfit())], None
+
+    def _refused(self, data: bytes) -> str:
+        """Return the reason in the other end's refusal *data*."""
+        if self._is_answered and self.way is TrustMethod.CODE:
+            # It may know the code by now. No words of its own may earn it another try.
+            return "it broke off the handshake: the connection may be intercepted"
+        if data.startswith(_OLD_REFUSAL) and not self.is_old:
+            other_way = ", or use a bootstrap key" if self.way is TrustMethod.CODE else ""
+            return f"its pcsx is older than 0.3: upgrade pcsx there{other_way}"
+        self._is_answered = True
+        return data.partition(b":")[2].decode(errors="replace") or "refused"
+
+    def _misfit(self) -> str:
+        """Return the likely reason why a message is invalid."""
+        if self.open:
+            return "a message cannot be decrypted: the connection may be intercepted"
+        if self.way is TrustMethod.KEY:
+            return "the bootstrap keys of the two nodes differ"
+        if self.way is TrustMethod.TOKEN:
+            return "the token is wrong"
+        return "the handshake does not fit: different versions, or the connection is intercepted"
+
+    def _take_first(self, data: bytes) -> list[bytes]:
+        self.is_old = data.startswith(OLD_MAGIC)
+        self.way, self._token = _head_of(data)
+        if self.way is None:
+            raise BadMessage("it is no handshake of pcsx")
+        if self.is_old and (self.way is TrustMethod.CODE or not self._allows_old):
+            return [self.refuse("it needs the handshake of pcsx 0.3: upgrade pcsx on this machine")]
+        if self.way is TrustMethod.KEY and self._shared is None:
+            return [self.refuse("this node has no bootstrap key")]
+        if self.way is TrustMethod.TOKEN and self._shared is None:
+            return [
+                self.refuse("the token is not known here: it was used, revoked, or has expired")
+            ]
+        self._handshake = self._begin()
+        return self._handshake.take(data)
 
     def seal(self, payload: bytes) -> bytes:
         """Return *payload* as a message of the open channel."""
-        assert self.open
-        data = ChaCha20Poly1305(self._send_key).encrypt(_nonce(self._sent), payload, None)
-        self._sent += 1
-        return data
-
-    def _unseal(self, data: bytes) -> bytes:
-        payload = ChaCha20Poly1305(self._receive_key).decrypt(_nonce(self._received), data, None)
-        self._received += 1
-        return payload
-
-    def _handshake(self, data: bytes) -> list[bytes]:
-        self._step += 1
-        match (self._opener, self._step):
-            case (False, 1):
-                return [self._take_commitment(data)]
-            case (True, 2):
-                return [self._reveal(data)]
-            case (False, 2):
-                return [self._answer(data)]
-            case (True, 3):
-                self._finish(data)
-                return []
-        raise ValueError("out of turn")
-
-    def _take_commitment(self, data: bytes) -> bytes:
-        head = len(_MAGIC) + 1
-        if len(data) < head or not data.startswith(_MAGIC):
-            raise ValueError("not a join")
-        self.way = TrustMethod(data[len(_MAGIC)])
-        named = TOKEN_ID if self.way in (TrustMethod.TOKEN, TrustMethod.NODE) else 0
-        if len(data) != head + 32 + named:
-            raise ValueError("not a join")
-        if self.way is TrustMethod.KEY and self._shared is None:
-            return self.refuse("this node has no bootstrap key")
-        if self.way is TrustMethod.TOKEN and self._shared is None:
-            return self.refuse("the token is not known here: it was used or has expired")
-        self._commitment = data[head : head + 32]
-        self._state.mix_hash(data)
-        mine = public_bytes(self._ephemeral)
-        self._state.mix_hash(mine)
-        return mine
-
-    def _reveal(self, data: bytes) -> bytes:
-        state = self._state
-        self._theirs = X25519PublicKey.from_public_bytes(data)
-        state.mix_hash(data)
-        head = public_bytes(self._ephemeral) + self._salt
-        state.mix_hash(head)
-        state.mix_key(self._ephemeral.exchange(self._theirs))
-        self._mix_shared()
-        sealed = state.seal(public_bytes(self._static))
-        state.mix_key(self._static.exchange(self._theirs))
-        return head + sealed + state.seal(b"")
-
-    def _answer(self, data: bytes) -> bytes:
-        state = self._state
-        head, sealed, proof = data[:48], data[48:96], data[96:]
-        if not hmac.compare_digest(hashlib.sha256(head).digest(), self._commitment):
-            raise ValueError("not what was committed to")
-        self._theirs = X25519PublicKey.from_public_bytes(head[:32])
-        state.mix_hash(head)
-        state.mix_key(self._ephemeral.exchange(self._theirs))
-        self._mix_shared()
-        self.peer_key = state.open(sealed)
-        state.mix_key(self._ephemeral.exchange(X25519PublicKey.from_public_bytes(self.peer_key)))
-        if state.open(proof) != b"":
-            raise ValueError("no proof")
-        answer = state.seal(public_bytes(self._static))
-        state.mix_key(self._static.exchange(self._theirs))
-        answer += state.seal(b"")
-        self._split()
-        return answer
-
-    def _finish(self, data: bytes) -> None:
-        state = self._state
-        assert self._theirs is not None
-        self.peer_key = state.open(data[:48])
-        state.mix_key(self._ephemeral.exchange(X25519PublicKey.from_public_bytes(self.peer_key)))
-        if state.open(data[48:]) != b"":
-            raise ValueError("no proof")
-        self._split()
-
-    def _mix_shared(self) -> None:
-        if self.way in (TrustMethod.KEY, TrustMethod.TOKEN):
-            assert self._shared is not None
-            label = b"bootstrap" if self.way is TrustMethod.KEY else b"token"
-            self._state.mix_key(hashlib.sha256(label + self._shared).digest())
-
-    def _split(self) -> None:
-        first, second = _hkdf(self._state.chain, b"")
-        self._send_key, self._receive_key = (first, second) if self._opener else (second, first)
-        number = int.from_bytes(hashlib.sha256(b"code" + self._state.hash).digest()[:8], "big")
-        self.digits = f"{number % 1_000_000:06d}" if self.way is TrustMethod.CODE else ""
-        self.open = True
+        assert self._handshake is not None and self.open
+        return self._handshake.seal(payload)

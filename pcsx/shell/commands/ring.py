@@ -69,7 +69,7 @@ def status(run: Run, words: list[str]) -> None:
     spoken = str(highest) if lowest == highest else f"{lowest} to {highest}"
     run.say(f"Feature level: {level}, and this pcsx speaks {spoken}")
     for name, text in feature["held_back"].items():
-        run.say(f"  {name} keeps the cluster from level {level + 1}: it {text}")
+        run.say(f"  {name} keeps the cluster from a higher level: it {text}")
     for name, text in ring["held_out"].items():
         run.say(f"  {name} is {text}")
     for name, peer in sorted(peers.items()):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from itertools import count
 from random import Random
 from typing import Any
@@ -9,10 +10,10 @@ from typing import Any
 import pytest
 
 from pcsx.daemon.effects import CloseStream, OpenStream, SendStream
-from pcsx.daemon.events import StreamClosed, StreamData, StreamOpened
+from pcsx.daemon.events import KeyRead, StreamClosed, StreamData, StreamOpened
 from pcsx.daemon.joining.dialogue import Credentials, Dialogue, DialogueEnd, DialogueStep
-from pcsx.daemon.joining.lobby import Lobby
-from pcsx.daemon.joining.port import Returning
+from pcsx.daemon.joining.lobby import CODE_TRIES, Lobby
+from pcsx.daemon.joining.port import Returning, TriesUsedUp
 from pcsx.ring.config import Address
 from pcsx.ring.transport.first_trust import public_of
 from tests.daemon.joining.test_key_recovery import THREE, identity, me, now
@@ -90,3 +91,41 @@ def test_events_of_an_earlier_connection_change_nothing(event: Any):
     call = Call()
     call.take(event)
     assert call.steps[-1] == DialogueStep() and call.dialogue.is_open
+
+
+def test_a_lobby_answers_three_handshakes_by_code_whether_they_are_finished_or_not():
+    own = Credentials(me("n2"), Random(1).randbytes)
+    lobby = Lobby(own, count(2, 2))
+    lobby.code_tries = CODE_TRIES
+    refused = []
+    for stream in range(1, 2 * CODE_TRIES + 2, 2):
+        channel = own.by_bootstrap(None)()
+        lobby.step(StreamOpened(stream, "192.0.2.7", True), now(0))
+        (read,) = lobby.step(StreamData(stream, channel.start()), now(0))
+        answer, *rest = lobby.step(KeyRead(read.ticket, None, ""), now(0))
+        channel.take(answer.data)
+        refused.append(bool(channel.failure))
+        lobby.step(StreamClosed(stream), now(0))
+    assert refused == [False, False, False, True] and rest[-1] == TriesUsedUp("192.0.2.7")
+
+
+def test_a_member_does_not_read_the_bootstrap_key():
+    own = Credentials(me("n2"), Random(1).randbytes)
+    lobby, channel = Lobby(own, count(2, 2), "web"), own.by_bootstrap(bytes(32))()
+    lobby.step(StreamOpened(1, "192.0.2.7", True), now(0))
+    answer, closing = lobby.step(StreamData(1, channel.start()), now(0))
+    channel.take(answer.data)
+    assert (channel.failure, closing) == ("n2 is in a cluster already: web", CloseStream(1))
+
+
+@pytest.mark.parametrize("level", [2, 3])
+@pytest.mark.parametrize("no", [StreamData(2, b"pcsx-refused:no"), StreamClosed(2)])
+def test_the_old_handshake_is_tried_once_and_only_below_level_three(level, no):
+    own = Credentials(me("n1"), Random(1).randbytes, lambda: level)
+    dialogue = Dialogue(count(2, 2), PLACES[:1], own.by_node_key(THREE.cluster))
+    dialogue.connect()
+    assert dialogue.step(StreamOpened(2, "", False)).effects[0].data.startswith(b"pcsx-join-2")
+    assert (dialogue.step(no).end is None) == (level == 2)
+    if level == 2:
+        assert dialogue.step(StreamOpened(4, "", False)).effects[0].data.startswith(b"pcsx-join-1")
+        assert dialogue.step(replace(no, stream=4)).end is not None

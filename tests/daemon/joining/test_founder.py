@@ -59,7 +59,7 @@ def test_with_a_code_both_ends_show_the_same_digits_and_both_must_agree():
     made = town()
     for house in made.houses.values():
         house.key = None
-        house.lobby.accepting = True
+        house.lobby.code_tries = 3
     made.found(terminal=True)
     shown = {(at, about): digits for at, about, digits in made.codes}
     digits = shown[("n1", "n2")]
@@ -194,7 +194,7 @@ def test_with_a_code_setup_waits_for_a_person_at_the_other_end():
     assert made.error is None and not made.codes
     assert "waiting for n2: run there: pcsx cluster accept" in made.lines
     for house in made.houses.values():
-        house.lobby.accepting = True
+        house.lobby.code_tries = 3
     made.wait()
     assert {about for at, about, _ in made.codes if at == "n1"} == {"n2", "n3"}
 
@@ -225,7 +225,7 @@ def test_codes_that_differ_end_it(end: str):
     made = town()
     for house in made.houses.values():
         house.key = None
-        house.lobby.accepting = True
+        house.lobby.code_tries = 3
     made.found(terminal=True)
     shown = {about: digits for at, about, digits in made.codes if at == "n1"}
     if end == "here":

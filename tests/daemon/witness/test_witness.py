@@ -290,3 +290,11 @@ def test_what_a_node_says_that_is_not_readable_harms_nobody(garbage: Any):
     other = stand.line("n2")
     assert other.here
     assert stand.hub._tables[PAIR.cluster].witness.seat.term == 3 or payload[:1] == b"\x01"
+
+
+def test_a_token_does_not_take_the_seat_of_other_nodes():
+    stand = Stand({PAIR.cluster: Seat(5, PAIR, 1)})
+    enroller = Enrolment(TOKEN, stand.own("x1"), count(2, 2), config("x1", "x2"), 99)
+    stand.do(enroller, enroller.begin(stand.now()))
+    assert "belongs to other nodes" in str(stand.got[id(enroller)][0].error)
+    assert stand.line("n2").here

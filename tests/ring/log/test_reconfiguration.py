@@ -83,14 +83,14 @@ def test_the_feature_level_rises_by_one_when_all_nodes_speak_the_next() -> None:
 
 def test_old_silent_or_absent_nodes_hold_the_feature_level_back() -> None:
     spoken = {1: (1, 2), 2: (1, 1)}
-    assert held_back(CONFIG, (1, 2), spoken) == {2: "speaks 1 at most", 3: "is not here"}
-    assert held_back(CONFIG, (1, 2, 3), {1: (1, 2), 2: (1, 2)}) == {
+    assert held_back(CONFIG, (1, 2), spoken, 2) == {2: "speaks 1 at most", 3: "is not here"}
+    assert held_back(CONFIG, (1, 2, 3), {1: (1, 2), 2: (1, 2)}, 2) == {
         3: "has not reported its feature levels yet"
     }
     owed = without_vote(CONFIG, 3)
-    assert held_back(owed, (1, 2), {1: (1, 2), 2: (1, 2)}) == {3: "is not here"}
+    assert held_back(owed, (1, 2), {1: (1, 2), 2: (1, 2)}, 2) == {3: "is not here"}
     learner = replace(CONFIG, nodes=(*CONFIG.nodes[:2], replace(CONFIG.nodes[2], votes=0)))
-    assert held_back(learner, (1, 2), {1: (1, 2), 2: (1, 2)}) == {}
+    assert held_back(learner, (1, 2), {1: (1, 2), 2: (1, 2)}, 2) == {}
 
 
 def test_a_level_on_demand_waits_for_its_option() -> None:
@@ -99,3 +99,12 @@ def test_a_level_on_demand_waits_for_its_option() -> None:
     assert automatic_change(config_of(3), facts) is None
     wanted = automatic_change(config_of(3, options=(("remote_nodes", "yes"),)), facts)
     assert wanted is not None and wanted[0].level == 2
+
+
+def test_an_old_remote_node_or_witness_holds_the_level_back() -> None:
+    speaks = dict.fromkeys((1, 2, 3), (1, 3))
+    facts = replace(REST, boots=dict.fromkeys(speaks, 0), speaks=speaks, others_speak=2)
+    assert automatic_change(config_of(3), facts) is None
+    wanted = automatic_change(config_of(3, options=(("remote_nodes", "yes"),)), facts)
+    assert wanted is not None and wanted[0].level == 2
+    assert automatic_change(wanted[0], facts) is None

@@ -16,6 +16,7 @@ from pcsx.ring.transport.first_trust import (
     public_of,
     token_id,
 )
+from tests.ring.network import identity_of
 
 KEY = bytes(range(32))
 
@@ -95,7 +96,7 @@ def test_an_opener_that_changes_its_key_after_the_fact_is_refused():
     forged = random.Random(9).randbytes(32) + reveal[32:]
     (refusal,), _ = other.take(forged)
     assert not other.open
-    assert refusal.startswith(b"pcsx-refused:")
+    assert refusal.startswith(b"pcsx-refused-2:")
 
 
 def test_a_replayed_message_does_not_open():
@@ -168,3 +169,76 @@ def test_only_the_right_token_opens_a_channel() -> None:
             ends.reverse()
 
         assert (opener.open and other.open) == is_open
+
+
+def test_the_other_end_has_fixed_the_code_with_its_only_message():
+    """Whatever it says after the opener's last message, it can change the code no more."""
+    opener, other = ends(way=TrustMethod.CODE)
+    (answer,), _ = other.take(opener.start())
+    (reveal,), _ = opener.take(answer)
+    fixed = opener._handshake.digits
+    opener.take(other.take(reveal)[0][0])
+    assert opener.digits == other.digits == fixed
+
+
+@pytest.mark.parametrize("changed", ["identity", "salt"])
+def test_an_opener_cannot_choose_the_code_after_the_answer(changed):
+    opener, other = ends(way=TrustMethod.CODE)
+    (answer,), _ = other.take(opener.start())
+    if changed == "salt":
+        opener._handshake._salt = bytes(32)
+    else:
+        opener._handshake._noise._own["s"] = identity_of(9)
+    other.take(opener.take(answer)[0][0])
+    assert other.failure and not other.open
+
+
+def test_a_refusal_after_the_code_is_known_earns_no_other_try():
+    opener, other = ends(way=TrustMethod.CODE)
+    opener.take(other.take(opener.start())[0][0])
+    opener.take(other.refuse("n2 waits for a user: run there: pcsx cluster accept"))
+    assert "accept" not in opener.failure.replace("intercepted", "") and not opener.may_try_old
+
+
+@pytest.mark.parametrize("size", [0, 65_518, 65_519, 65_520, 2 * 65_519, 200_000])
+def test_a_payload_of_any_size_passes_and_none_can_be_cut(size):
+    opener, other = ends()
+    talk(opener, other)
+    payload = random.Random(size).randbytes(size)
+    assert other.take(opener.seal(payload)) == ([], payload)
+    sealed = opener.seal(payload)
+    assert other.take(sealed[: (len(sealed) - 1) // 65_535 * 65_535])[1] is None
+
+
+def old_ends(way, *, allows_old):
+    chance = random.Random(1).randbytes
+    both = {"shared": KEY, "entropy": chance}
+    named = b"" if way is TrustMethod.KEY else b"i" * 16
+    opener = TrustChannel(
+        opener=True, identity=chance(32), way=way, token=named, allows_old=True, **both
+    )
+    return opener, TrustChannel(opener=False, identity=chance(32), allows_old=allows_old, **both)
+
+
+@pytest.mark.parametrize("way", [TrustMethod.KEY, TrustMethod.TOKEN, TrustMethod.NODE])
+@pytest.mark.parametrize("allows_old", [True, False])
+def test_the_old_handshake_is_answered_only_where_it_is_allowed(way, allows_old):
+    opener, other = old_ends(way, allows_old=allows_old)
+    words, turn = [opener.start(is_old=True)], [other, opener]
+    while words:
+        words, _ = turn[0].take(words[0])
+        turn.reverse()
+    assert opener.open == other.open == allows_old
+    if allows_old:
+        assert other.take(opener.seal(b"survey")) == ([], b"survey")
+    else:
+        assert "upgrade pcsx on this machine" in opener.failure
+
+
+def test_a_code_is_never_compared_by_the_old_handshake():
+    opener, other = old_ends(TrustMethod.CODE, allows_old=True)
+    assert not opener.may_try_old
+    opener.take(b"pcsx-refused:the handshake does not fit")
+    assert opener.failure.endswith("upgrade pcsx there, or use a bootstrap key")
+    (refusal,), _ = other.take(b"pcsx-join-1" + bytes((TrustMethod.CODE,)) + bytes(32))
+    assert refusal.startswith(b"pcsx-refused:")

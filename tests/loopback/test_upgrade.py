@@ -1,0 +1,155 @@
+"""A cluster of the last release, with a witness and a remote node, is upgraded as it runs."""
+
+from __future__ import annotations
+
+import os
+import socket
+import struct
+import time
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+import pcsx
+from pcsx.client import Client
+from pcsx.protocol import RingStatus
+from pcsx.ring.transport.first_trust import TrustChannel, TrustMethod
+from tests.loopback.conftest import Town
+from tests.loopback.test_witness import Stand
+from tests.released.tree import unpack_released
+
+pytestmark = pytest.mark.slow
+
+HERE = Path(pcsx.__file__).parents[1]
+
+
+def until(is_so, what, limit_s=120):
+    end = time.monotonic() + limit_s
+    while not is_so():
+        assert time.monotonic() < end, what() if callable(what) else what
+        time.sleep(0.2)
+
+
+class Releases(Town):
+    """The members n1 and n2, the remote node n3, and a witness, each of either release."""
+
+    def __init__(self, place: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+        super().__init__(4)
+        self.monkeypatch = monkeypatch
+        self.stand = Stand(place / "witness", self["n1"].address.rpartition(".")[0] + ".77")
+
+    def start_from(self, tree: Path, *names: str) -> None:
+        with self.monkeypatch.context() as patch:
+            patch.syspath_prepend(tree)
+            patch.chdir(tree)
+            for name in names:
+                self.stand.start() if name == "witness" else self.nodes.start(self[name])
+        for name in set(names) - {"witness"}:
+            until(lambda name=name: os.path.exists(self[name].socket), self.logs)
+
+    def must(self, words: str, at: str = "n1") -> str:
+        ran = self.run(at, *words.split())
+        assert ran.returncode == 0, f"{words}: {ran.stderr}\n{self.logs()}"
+        return ran.stdout
+
+    def feature(self, at: str = "n1") -> dict:
+        with Client(self[at].socket) as client:
+            return client.call(RingStatus())["feature"]
+
+    def upgrade(self, name: str) -> None:
+        """Restart the daemon as `pcsx install-unit --restart` does."""
+        self.must(f"node maintenance {name} --wait=60")
+        daemon = self[name].daemon
+        daemon.terminate()
+        assert daemon.wait(60) == 0
+        self.start_from(HERE, name)
+        self.until_online("n2" if name == "n1" else "n1", 3)
+        self.until_online(name, 3)
+        self.must(f"node unmaintenance {name} --wait=60")
+
+    def services(self) -> dict[Path, int]:
+        """Return when each running service was started."""
+        files = (
+            file for node in self.nodes.nodes for file in node.run_dir.glob("**/dummy-*.state")
+        )
+        return {file: file.stat().st_mtime_ns for file in files}
+
+
+@pytest.fixture
+def town(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Releases]:
+    (tmp_path / "old").mkdir()
+    unpack_released(tmp_path / "old")
+    made = Releases(tmp_path, monkeypatch)
+    try:
+        yield made
+    finally:
+        made.stand.end()
+        made.nodes.clear()
+
+
+def answer_to_the_old_handshake(host: str, port: int, cluster: str) -> str:
+    """Return why the daemon refuses a caller of release 0.2, or "" if it goes on with it."""
+    channel = TrustChannel(
+        opener=True, identity=os.urandom(32), shared=None, entropy=os.urandom,
+        way=TrustMethod.NODE, token=bytes.fromhex(cluster), allows_old=True,
+    )  # fmt: skip
+    first = channel.start(is_old=True)
+    with socket.create_connection((host, port), 30) as line, line.makefile("rb") as answers:
+        line.sendall(struct.pack(">I", len(first)) + first)
+        channel.take(answers.read(*struct.unpack(">I", answers.read(4))))
+    return channel.failure
+
+
+def test_node_by_node_and_then_only_the_new_handshakes(town: Releases, tmp_path: Path):
+    old = tmp_path / "old"
+    town.start_from(old, "n1", "n2", "n3", "witness")
+    town.must(f"cluster setup web {' '.join(town.words('n1', 'n2'))} --profile=vm")
+    town.must("property set stonith-enabled=false --force")
+    town.must(f"quorum witness add {town.stand.run('token').stdout}")
+    town.must(f"cluster node add-remote n3 {town['n3'].address} --wait=60")
+    for name in ("n1", "n2", "n3"):
+        town.must(f"resource create on-{name} ocf:pcsx:dummy --disabled")
+        town.must(f"constraint location on-{name} prefers {name}")
+    town.must("resource enable on-n1 on-n2 on-n3 --wait=60")
+    services = town.services()
+    assert len(services) == 3 and town.feature()["speaks"] == [1, 2]
+    (seat,) = (town.stand.place / "seats").iterdir()
+    doors = [(town[name].address, 5450, seat.stem) for name in ("n1", "n2", "n3")]
+    doors.append((town.stand.address, 5451, seat.stem))
+
+    town.upgrade("n1")
+    assert town.feature()["held_back"] == {"n2": "speaks 2 at most"}
+    town.upgrade("n2")
+    assert set(town.feature()["held_back"]) == {"n3", "the witness"}
+    until(lambda: town.json("n2", "quorum", "witness", "status")["witness"]["here"], town.logs)
+    town.upgrade("n3")
+    until(lambda: set(town.feature()["held_back"]) == {"the witness"}, town.logs)
+    assert town.feature()["level"] == 2
+    assert [answer_to_the_old_handshake(*door) for door in doors] == [""] * 4
+
+    town.stand.end()
+    town.start_from(HERE, "witness")
+    until(lambda: town.feature("n1")["level"] == town.feature("n2")["level"] == 3, town.logs)
+    for door in doors:
+        until(lambda door=door: "upgrade pcsx" in answer_to_the_old_handshake(*door), str(door))
+    # A remote node gives up its resources when its daemon ends. Those of members run on.
+    anew = [file.name for file, began in town.services().items() if services[file] != began]
+    assert len(town.services()) == 3 and anew in ([], ["dummy-on-n3.state"])
+
+    town.start_from(old, "n4")
+    token = town.must("cluster token").strip()
+    joined = town.run("n4", "cluster", "join", token, town["n4"].address)
+    assert joined.returncode and "upgrade pcsx on this machine" in joined.stderr
+
+
+@pytest.mark.parametrize("founder", ["n1", "n2"], ids=["old founder", "new founder"])
+def test_both_releases_form_a_cluster_and_join_it(town: Releases, tmp_path: Path, founder: str):
+    town.start_from(tmp_path / "old", "n1", "n3")
+    town.start_from(HERE, "n2", "n4")
+    town.must(f"cluster setup web {' '.join(town.words('n1', 'n2'))} --profile=vm", founder)
+    for issuer, name in (("n2", "n3"), ("n1", "n4")):
+        token = town.must("cluster token", issuer).strip()
+        town.must(f"cluster join {token} {town[name].address}", name)
+    town.until_online("n4", 4)
+    assert town.feature("n4")["level"] == 1
