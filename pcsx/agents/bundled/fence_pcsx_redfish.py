@@ -50,7 +50,7 @@ ANSWER_BYTES = 4 << 20
 REDIRECTS_MAX = 3
 
 
-class Refusal(Trouble):
+class ErrorAnswer(Trouble):
     """The BMC answered a request with an error."""
 
 
@@ -78,7 +78,7 @@ class Connection:
             answer = None
         answer = answer if isinstance(answer, dict) else {}
         if not 200 <= status < 300:
-            raise Refusal(f"status {status} for {path}: {_message(answer)}".removesuffix(": "))
+            raise ErrorAnswer(f"status {status} for {path}: {_message(answer)}".removesuffix(": "))
         return answer, headers
 
     def _exchange(self, method: str, path: str, body: object) -> tuple[int, HTTPMessage, bytes]:
@@ -146,7 +146,7 @@ class Redfish:
                 made, headers = self._bmc.ask(
                     "POST", sessions, {"UserName": user, "Password": password}
                 )
-            except Refusal:
+            except ErrorAnswer:
                 pass
             else:
                 if token := headers.get("X-Auth-Token"):
@@ -212,7 +212,7 @@ class Redfish:
             self._bmc.ask("POST", target, {"ResetType": kind})
         except Trouble as trouble:
             # A BMC may refuse orders while the power changes.
-            is_early = isinstance(trouble, Refusal) and self._reported.startswith("powering")
+            is_early = isinstance(trouble, ErrorAnswer) and self._reported.startswith("powering")
             text = f"{self._where}: cannot switch it {state}: {trouble}"
             raise (Unsettled if is_early else Trouble)(text) from None
 
