@@ -33,6 +33,12 @@ def histories_of(cib: Cib, id: str, *, strict: bool = False) -> tuple[str, ...]:
     return tuple(own)
 
 
+def history_ids(cib: Cib) -> set[str]:
+    """Return the ids in operation histories, without instance numbers, of all resources."""
+    ids = {str(each.get("id")) for each in _resources(cib)}
+    return ids.union(*(_replicas(each) for each in _resources(cib) if each.tag == "bundle"))
+
+
 def _resources(cib: Cib) -> Iterator[etree._Element]:
     section = cib.tree.find("configuration/resources")
     if section is not None:

@@ -21,6 +21,12 @@ from pcsx.values import NOT_IN_XML
 LOST = "#lost"
 """A transient attribute of a lost node whose resources must not be recovered yet."""
 
+KEPT_OFF = "#kept-off:"
+"""Prefix of transient attributes for resources that had nodes fenced too often; the id follows."""
+
+HOLDS_QUORUM = "#holds-quorum"
+"""A transient attribute of a node with a failure, without which the others would have no quorum."""
+
 SET = "#set:"
 """Prefix of transient attributes in a set of their own: `#set:ID:NAME`."""
 

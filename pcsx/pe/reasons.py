@@ -40,6 +40,7 @@ class Why(StrEnum):
     FAILED_STOP = "failed-stop"
     FAILED_HERE = "failed-here"
     FAILED_EVERYWHERE = "failed-everywhere"
+    KEPT_OFF = "kept-off"
     NOT_INSTALLED = "not-installed"
     UNHEALTHY = "unhealthy"
     TICKET = "ticket"
@@ -93,6 +94,9 @@ _SENTENCES: Final[dict[Why, str]] = {
     Why.FAILED_STOP: "{rsc} could not be stopped on {node}.",
     Why.FAILED_HERE: "{rsc} cannot run on {node}, because {0} failed there: {1}.",
     Why.FAILED_EVERYWHERE: "{rsc} cannot run on any node, because {0} failed on {node}: {1}.",
+    Why.KEPT_OFF: (
+        "{0} is kept off, because {1}. Remove the cause, then run pcsx resource cleanup {0}."
+    ),
     Why.NOT_INSTALLED: "The agent of {rsc} cannot run on {node}: {0}.",
     Why.UNHEALTHY: "The health of {node} adds {0} to the score of {rsc}.",
     Why.TICKET: "{rsc} depends on the ticket {0} (constraint {1}), which is {2}.",

@@ -156,7 +156,7 @@ class RemedyFinder:
             match reason.why:
                 case Why.FAILED_TOO_OFTEN | Why.FAILED_HERE | Why.NOT_INSTALLED | Why.FAILED_STOP:
                     yield _clean(rsc, node)
-                case Why.FAILED_EVERYWHERE:
+                case Why.FAILED_EVERYWHERE | Why.KEPT_OFF:
                     yield _clean(rsc, None)
                 case Why.STOPPED if "on-fail" in str(reason.facts):
                     yield _clean(rsc, None)

@@ -13,6 +13,7 @@ from typing import Any, Final
 
 from pcsx.cib.document import Cib
 from pcsx.cib.tickets import told_of
+from pcsx.pe.fence_limits import limit_problems, limits_object
 from pcsx.pe.hints import hints
 from pcsx.pe.model import Bundle, Clone, Collective, Node, Primitive, Resource, WorkingSet
 from pcsx.pe.read.working_set import working_set
@@ -100,6 +101,7 @@ def status_object(cib: Cib, live: Told | None, wall: datetime) -> tuple[dict[str
             "instances_disabled": disabled,
             "instances_blocked": blocked,
         },
+        "fence_limits": limits_object(work, cib),
         "failures": [_failure_object(failure) for failure in work.failures],
     }
     value["problems"] = list(problems(value))
@@ -229,6 +231,9 @@ def problems(value: Told) -> Iterator[dict[str, str]]:
         reason = cluster.get("quorum_reason") or "too few nodes are online"
         yield _problem("critical", f"No quorum: {reason}.", "pcsx quorum status")
     yield from _fencing_problems(value)
+    whys = [one.get("why", "") for one in leaves(value["resources"])]
+    for problem in limit_problems(value.get("fence_limits", {}), whys):
+        yield _problem(*problem)
     if cluster["maintenance"]:
         yield _problem(
             "warning",

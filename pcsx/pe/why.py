@@ -30,7 +30,7 @@ from pcsx.pe.scores import NEVER, score_text
 _EVERYWHERE: Final = (
     Why.DISABLED, Why.STOP_ALL, Why.BLOCKED, Why.REMOVED, Why.MULTIPLE_ACTIVE, Why.NO_QUORUM,
     Why.TICKET, Why.LOCKED, Why.CLONE_FULL, Why.FAILED_EVERYWHERE, Why.PRIMARY_NOWHERE,
-    Why.BELONGS_NOWHERE, Why.UNMANAGED, Why.ROLE_NOWHERE,
+    Why.BELONGS_NOWHERE, Why.UNMANAGED, Why.ROLE_NOWHERE, Why.KEPT_OFF,
 )  # fmt: skip
 """Reasons that apply on every node."""
 _TIED: Final = (Why.PRIMARY_NOWHERE, Why.BELONGS_NOWHERE, Why.ROLE_NOWHERE)
@@ -344,6 +344,8 @@ class Explainer:
             return "it is disabled (target-role)"
         if rsc.removed:
             return "it is no longer configured"
+        if any(one.why is Why.KEPT_OFF for one in self._about(rsc)):
+            return "it is kept off"
         if any(one.why is Why.STOPPED and "on-fail" in str(one.facts) for one in self._about(rsc)):
             return "an operation with on-fail=stop failed"
         if (node.is_remote or node.is_guest) and (rsc.is_connection or rsc.is_fence_device):

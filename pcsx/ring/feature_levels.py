@@ -25,6 +25,9 @@ SHORT_STATUS: Final = 2
 NOISE: Final = 3
 """From this level on, the handshakes of release 0.2 are neither made nor answered."""
 
+FENCING_CAUSES: Final = 3
+"""From this level on, the log counts the fencings that the failures of each resource cause."""
+
 ON_DEMAND: Final[dict[int, str]] = {REMOTE_NODES: "remote_nodes"}
 """Levels that become active only if the quorum option with this name is on, or on the way up.
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from dataclasses import field, replace
 from typing import Final
 
@@ -20,9 +21,10 @@ from pcsx.cib.remote import (
 )
 from pcsx.cib.status import NodeStateRecord, Situation, left_alone
 from pcsx.daemon.cluster.cib_members import like_ring
+from pcsx.daemon.cluster.fence_limits import causes_of, go_on_without, may_be_fenced, with_limits
 from pcsx.daemon.cluster.ledger import Ledger
 from pcsx.daemon.cluster.left_running import is_record, read
-from pcsx.daemon.cluster.node_states import WATCHDOG, NodeTable
+from pcsx.daemon.cluster.node_states import LOG, WATCHDOG, NodeTable
 from pcsx.daemon.cluster.open_orders import OpenOrders
 from pcsx.daemon.cluster.removed_replicas import with_containers
 from pcsx.daemon.remote.registry import RemoteEntry
@@ -225,6 +227,19 @@ class ClusterState:
         missing = [node.id for node in away if node.votes and node.id not in over]
         return self.quorum.quorate and self.all_heard and not missing, over
 
+    def holds_quorum(self, id: int) -> bool:
+        """Return whether the other members would have no quorum if the node *id* were fenced."""
+        if not self.quorum.quorate:
+            return True
+        nodes, ending = self.node_table.nodes, self.ledger.being_fenced
+        boots = {
+            each: nodes[each].boot.counter
+            for each in self.members
+            if self.is_online(each) and each not in ending and LOG not in nodes[each].attributes
+        }
+        own = sum(node.votes for node in self.config.nodes if node.id in self.members)
+        return not go_on_without(id, self.config, boots, self.quorum.votes - own)
+
     def is_held(self, id: int) -> bool:
         """Return whether the resources of the lost node *id* must wait before a takeover."""
         if self.fencing or not self.quorum.quorate:
@@ -355,7 +370,7 @@ class ClusterState:
         ]
         return Situation(
             configuration,
-            tuple(with_containers(states, removed)),
+            self._with_fence_limits(with_containers(states, removed)),
             (
                 ("have_quorum", "1" if self.quorum.quorate else "0"),
                 ("dc_uuid", str(self.dc) if self.dc else ""),
@@ -366,6 +381,17 @@ class ClusterState:
                 if not is_record(name)
             ),
         )
+
+    def _with_fence_limits(self, states: Iterable[NodeStateRecord]) -> tuple[NodeStateRecord, ...]:
+        causes = causes_of(self.ledger.failure_fencings, self.name_of)
+
+        def is_spared(state: NodeStateRecord) -> bool:
+            if state.remote or not self.fencing:
+                return False
+            has_failed = may_be_fenced(dict(state.attributes), self.ledger.replica.cib)
+            return has_failed and self.holds_quorum(int(state.id))
+
+        return tuple(with_limits(state, causes, holds_quorum=is_spared(state)) for state in states)
 
     def _is_machine(self, name: str) -> bool:
         """Return whether *name* is a remote node that the cluster does not run as a resource."""

@@ -17,6 +17,7 @@ from pcsx.daemon.cluster.alert_events import AlertEvents
 from pcsx.daemon.cluster.answers import is_fencing_required
 from pcsx.daemon.cluster.cluster_state import ClusterState
 from pcsx.daemon.cluster.context import MemberContext
+from pcsx.daemon.cluster.failure_fencings import CausesForgotten
 from pcsx.daemon.cluster.ledger import (
     LEFT,
     BootEnded,
@@ -115,6 +116,9 @@ class DecidedFacts:
                 effects += self.fences.closed(index, now)
             case ledger.TicketDecided():
                 effects += self._ticketed(fact, now)
+            case CausesForgotten(resources):
+                text = f"fencings do not count against {' '.join(resources)} any more"
+                effects += [port.Note("node", text), *self.hands.control(dc.Stir(text), now)]
             case ledger.Unblocked(by):
                 effects.append(port.Note("node", f"{by} ended the wait for all voters"))
             case ledger.Reformed(by):

@@ -14,11 +14,13 @@ from typing import Any, Final
 
 from pcsx.cib import Cib
 from pcsx.cib.history import ChangeHistory, Record
+from pcsx.cib.history_names import history_ids
 from pcsx.cib.leader_checks import CHECKS
 from pcsx.cib.replica import Change, Replica
 from pcsx.cib.replica import ReplicaSnapshot as StillReplica
 from pcsx.cib.tickets import TicketChange
 from pcsx.daemon.cluster.boots import Boots
+from pcsx.daemon.cluster.failure_fencings import CausesForgotten, FailureFencings, FencingCause
 from pcsx.daemon.cluster.packing import packed, unpacked
 from pcsx.daemon.keys.tokens import (
     KeyActive,
@@ -194,6 +196,8 @@ Fact = (
     | TrustFact
     | RemoteAdded
     | RemoteRemoved
+    | FencingCause
+    | CausesForgotten
 )
 
 _CODEC: Final[Codec[Fact]] = Codec(
@@ -218,6 +222,9 @@ _CODEC: Final[Codec[Fact]] = Codec(
         # Committed from feature level 2 on (`ring/feature_levels.py`):
         30: RemoteAdded,
         31: RemoteRemoved,
+        # From level 3 on:
+        50: FencingCause,
+        51: CausesForgotten,
     },
 )
 
@@ -303,6 +310,7 @@ class Ledger:
         self.remotes = RemoteRegistry()
         self.fencings: dict[int, Fencing] = {}
         """Cases by number: the open ones, and the newest `HISTORY_MAX` closed ones."""
+        self.failure_fencings = FailureFencings()
 
     def apply(self, index: int, fact: Fact) -> None:
         """Apply the *fact* at *index*. Each fact is applied once, in order."""
@@ -330,6 +338,9 @@ class Ledger:
                 for number, known in list(self.fencings.items()):
                     if known.verdict and target in (0, known.target):
                         del self.fencings[number]
+            case FencingCause() | CausesForgotten():
+                self.failure_fencings.apply(fact)
+                self._forget_deleted()
             case TicketDecided():
                 self._change_ticket(fact)
             case RemoteAdded() | RemoteRemoved():
@@ -343,8 +354,13 @@ class Ledger:
         self.replica.apply(change)
         self.history.add(change)
         self.trials.pop(ends, None)
+        self._forget_deleted()
         if until_s:
             self.trials[Record(change).name] = until_s
+
+    def _forget_deleted(self) -> None:
+        if self.failure_fencings.resources:
+            self.failure_fencings.keep(history_ids(self.replica.cib))
 
     def _change_ticket(self, fact: TicketDecided) -> None:
         new = fact.change.applied(self.tickets.get(fact.ticket), fact.wall_s)
@@ -379,6 +395,7 @@ class Ledger:
         )  # fmt: skip
         if fact.verdict == "done" and case.action != "on":
             self.boots.end(case.target, case.boot)
+            self.failure_fencings.fenced(case.target, case.boot, fact.wall_s)
         closed = [number for number, known in self.fencings.items() if known.verdict]
         for number in closed[:-HISTORY_MAX]:
             del self.fencings[number]
@@ -415,6 +432,8 @@ class Ledger:
         }
         if self.remotes:
             plain["remotes"] = self.remotes.to_json()
+        if self.failure_fencings.resources:
+            plain["failure_fencings"] = self.failure_fencings.to_json()
         cases = tuple(case for _, case in sorted(self.fencings.items()))
         changes = tuple(record.change for record in reversed(self.history.newest()))
         return LedgerSnapshot(plain, cases, changes, self.replica.still())
@@ -441,6 +460,7 @@ class Ledger:
         ledger.trust = Trust.from_json(plain.get("trust", {}))
         ledger.tickets = {name: dict(state) for name, state in plain.get("tickets", ())}
         ledger.remotes = RemoteRegistry.from_json(plain.get("remotes", ()))
+        ledger.failure_fencings = FailureFencings(plain.get("failure_fencings", ()))
         ledger.boots = Boots(plain["admitted"], plain["over"])
         ledger.fencings = {case["case"]: Fencing(**case) for case in plain["fencings"]}
         return ledger

@@ -151,6 +151,7 @@ class Member:
             sees_lease=self.machine.log.sees_lease,
             is_heard=lambda case, target: self.fences.is_heard(case, target),
             is_elsewhere=lambda case, target: self.fences.is_elsewhere(case, target),
+            later_boot=lambda case, target: self.fences.later_boot(case, target),
             is_described_soon=lambda agent: self.describer.is_coming(("stonith", "", agent)),
         )
         fencer.silence_ms = 2 * self.cluster_state.config.timers.down_ms
@@ -265,7 +266,7 @@ class Member:
             self.controller.deadline_ms,
             self.succession.deadline_ms,
             self.trials.deadline_ms,
-            self.fences.pair.deadline_ms(),
+            self.fences.deadline_ms,
             self.halting.deadline_ms,
             self.mending.deadline_ms,
             self.keys.deadline_ms,

@@ -30,6 +30,7 @@ from pcsx.daemon.cluster.node_states import PENDING, SHUTDOWN, failed
 from pcsx.daemon.cluster.open_orders import OpenOrder
 from pcsx.daemon.controller.awaited_nodes import AwaitedNodes
 from pcsx.daemon.controller.fencing_cases import Cases
+from pcsx.daemon.controller.fencing_causes import cause_of, must_wait
 from pcsx.daemon.controller.live_migrations import find_moved, moving, targets_first, was_sent_to
 from pcsx.daemon.controller.owed_notifications import Office, OwedNotifications
 from pcsx.daemon.controller.past_decisions import Decisions
@@ -67,6 +68,7 @@ from pcsx.pe.run import Abort, ActionConfirmed, Fail, Perform, RunBegins, RunEff
 from pcsx.pe.run import RunEnded as RunOver
 from pcsx.pe.unknown import promotions_last
 from pcsx.ring.config import RingNode
+from pcsx.ring.feature_levels import FENCING_CAUSES
 from pcsx.ring.port import Note, Priority
 from pcsx.ring.transport.frames import ReachReason
 from pcsx.values import TIMER_MS_MAX, Now, Tick, earlier, parse_duration_ms
@@ -117,8 +119,9 @@ class Controller:
         self._cases = Cases(cluster_state, executors)
         self._waiting: dict[int, list[int]] = {}
         """Target -> actions of the run that wait until it is fenced."""
-        self._fencing_non_members: list[int] = []
-        """Actions that fence a node outside of the ring's configuration, such as a removed one.
+        self._postponed: list[int] = []
+        """Actions that cannot be done now: fencing and starts without quorum, and the fencing of a
+        node that was removed, or that answers and must wait (`fencing_causes.py`).
 
         They hold up only what waits for them, and fail at their time limit or with their run.
         """
@@ -194,6 +197,8 @@ class Controller:
         if isinstance(event, Stir | Came):
             self.cluster_state.recall()
         if not self.cluster_state.in_charge:
+            if isinstance(event, FenceTold):
+                self._cases.overheard(event.node, event.result)
             self._rest()
             return []
         effects: list[ControllerEffect] = []
@@ -260,7 +265,7 @@ class Controller:
         self.waits.end()
         self._cases.clear()
         self._waiting.clear()
-        self._fencing_non_members.clear()
+        self._postponed.clear()
         self._admitting.clear()
         self._ending.clear()
         self._intending.clear()
@@ -386,7 +391,7 @@ class Controller:
         count, self.run = len(self.run.done), None
         self._ordered.clear()
         self._waiting.clear()
-        self._fencing_non_members.clear()
+        self._postponed.clear()
         self._going.clear()
         self._parting.clear()
         effects: list[ControllerEffect] = [*self.decisions.ended(self.number, aborted)]
@@ -467,7 +472,7 @@ class Controller:
         if action.task == "stonith" and target:
             return self._perform_fence(action, target, effects, now)
         if node is None and action.task == "stonith":
-            self._fencing_non_members.append(action.id)
+            self._postponed.append(action.id)
             return []
         if node is None:
             return self.run.step(Fail(action.id, f"node {action.node} does not exist"), now)
@@ -578,6 +583,9 @@ class Controller:
                 effects += self._stir(event.failure or "a slow operation has ended", now)
             return effects
         assert self.run is not None
+        if event.failure == "STALE" and not self.cluster_state.quorum.quorate:
+            self._postponed.append(event.action)  # a new plan would be declined too
+            return []
         if event.failure == "STALE":
             # The node does not see the leader's lease yet. The next round of the log informs it.
             self._pause_ms = now.ms + self.cluster_state.config.timers.beat_ms
@@ -672,7 +680,8 @@ class Controller:
         cluster_state = self.cluster_state
         verb = action.meta_value("stonith_action", "reboot")
         if not cluster_state.quorum.quorate:
-            return self.run.step(Fail(action.id, "no quorum, so no node may be fenced"), now)
+            self._postponed.append(action.id)
+            return []
         if verb != "on" and cluster_state.is_clean_down(target):
             return self.run.step(ActionConfirmed(action.id), now)
         self._waiting.setdefault(target, []).append(action.id)
@@ -687,6 +696,10 @@ class Controller:
         if cluster_state.ledger.open_case(target) is not None or target in self._intending:
             return []
         verb = action.meta_value("stonith_action", "reboot")
+        cause = cause_of(self.run.transition, target, cluster_state, now) if verb != "on" else None
+        if cause is not None and must_wait(cause, cluster_state, self._intending):
+            self._postponed += self._waiting.pop(target)
+            return []
         node_state, boot = (
             cluster_state.node_table.nodes.get(target),
             cluster_state.newest_boot(target),
@@ -697,7 +710,10 @@ class Controller:
         why = f"the cluster, from {cluster_state.name}"
         delay_ms = parse_duration_ms(action.meta_value("priority-fencing-delay", "")) or 0
         self._intending.add(target)
-        return [CommitFact(FenceIntent(target, boot, verb, limit, lost, why, wall_s, delay_ms))]
+        intent = CommitFact(FenceIntent(target, boot, verb, limit, lost, why, wall_s, delay_ms))
+        if cause is None or cluster_state.config.level < FENCING_CAUSES:
+            return [intent]
+        return [CommitFact(cause), intent]
 
     def _paused(self) -> list[int]:
         """Return the nodes that must be fenced, but whose fencing waits after a failure."""
@@ -707,8 +723,8 @@ class Controller:
     def _resume(self, now: Now) -> list[ControllerEffect]:
         """Fence nodes whose wait after a failure is over. An aborted run does not wait for that."""
         effects: list[ControllerEffect] = []
-        while self._fencing_non_members and self.run is not None and self.run.aborted:
-            ended = Fail(self._fencing_non_members.pop(), "the node is not in the cluster")
+        while self._postponed and self.run is not None and self.run.aborted:
+            ended = Fail(self._postponed.pop(), "it cannot be done now")
             effects += self._of_run(self.run.step(ended, now), now)
         for target in self._paused() if self._waiting and self._may_fence else ():
             if self.run is None:
@@ -748,6 +764,8 @@ class Controller:
         elif case.verdict == "failed":
             most = self.cluster_state.options.fencing_attempts_max
             self.pauses.failed(case.target, case.reason, now, attempts_max=most)
+        if self._postponed or self.cluster_state.ledger.failure_fencings.kept_off:
+            effects += self._stir(text, now)  # before anything starts that may be kept off now
         later = case.action != "on" and case.boot < self.cluster_state.newest_boot(case.target)
         for action in waiting:
             if self.run is None:

@@ -10,6 +10,7 @@ from pcsx.pe.actions.base import exactly, key_of, new_action, new_link, newest
 from pcsx.pe.actions.fencing import can_fence, fence_action
 from pcsx.pe.actions.notify import notify_of_fencing
 from pcsx.pe.constraints.stored import order_actions
+from pcsx.pe.fence_limits import causes
 from pcsx.pe.flags import BLOCK, FWD, GUESTOK, OPTIONAL, ORD, PSEUDO, RUNNABLE
 from pcsx.pe.model import (
     Action,
@@ -36,7 +37,9 @@ def fence_and_shut_down(work: WorkingSet) -> None:
         elif node.unclean and manages and can_fence(work, node):
             fence = fence_action(work, node, required=True, reason="node is unclean")
             told = fence.told or fence.reason or ""
-            note(work, Why.FENCED, None, node, work.options.fencing_action, told)
+            note(
+                work, Why.FENCED, None, node, work.options.fencing_action, told, *causes(work, node)
+            )
             _order_resources(work, node, fence)
             if node.is_dc:
                 last_of_all = fence

@@ -7,6 +7,7 @@ from typing import Final
 from pcsx.cib.evaluate import integer_of
 from pcsx.pe.actions.make import ask
 from pcsx.pe.assign.preferences import applies
+from pcsx.pe.fence_limits import keep_off
 from pcsx.pe.model import (
     Bundle,
     Clone,
@@ -38,6 +39,7 @@ def prepare_scores(work: WorkingSet) -> None:
             _add_stickiness(work, rsc)
     for node in work.nodes:
         _apply_thresholds(work, node)
+        keep_off(work, node)
     for top in work.resources:
         _apply_discovery(top, inherited=False)
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from pcsx.cib.objects import HistoryOperation
 from pcsx.pe.actions import fencing
 from pcsx.pe.actions.make import ask
+from pcsx.pe.fence_limits import calls_for_fencing, spared
 from pcsx.pe.flags import OPTIONAL
 from pcsx.pe.model import Node, OnFail, Primitive, Resource, Role, WorkingSet
 from pcsx.pe.read.active import add_active, block
@@ -142,7 +143,8 @@ def _ban(work: WorkingSet, rsc: Primitive, node: Node) -> None:
 
 def _block(work: WorkingSet, rsc: Primitive, node: Node) -> None:
     block(rsc)
-    note(work, Why.BLOCKED, rsc, node, "an operation failed and its on-fail is block")
+    why = spared(rsc, node) if calls_for_fencing(work, rsc, node) else ""
+    note(work, Why.BLOCKED, rsc, node, why or "an operation failed and its on-fail is block")
 
 
 def _stop(work: WorkingSet, rsc: Primitive, node: Node) -> None:

@@ -11,6 +11,7 @@ from pcsx.cib.objects import HistoryOperation, ResourceOperations
 from pcsx.lean import dataclass
 from pcsx.pe.actions.fencing import can_fence
 from pcsx.pe.actions.make import ask
+from pcsx.pe.fence_limits import spared
 from pcsx.pe.model import (
     FailedOperation,
     Node,
@@ -237,6 +238,8 @@ class HistoryReader:
         """Process a failed operation."""
         work, rsc = self.work, self.rsc
         result = on_fail(work, rsc, entry.task, entry.interval_ms)
+        if result == OnFail.FENCE and spared(rsc, self.node):
+            result = OnFail.BLOCK
         if status == _NOT_INSTALLED:
             if result == OnFail.IGNORE:
                 result = OnFail.BAN

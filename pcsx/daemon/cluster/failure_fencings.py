@@ -1,0 +1,105 @@
+"""Fencings that the failures of each resource have caused, as part of the ledger.
+
+A fenced node boots without its failures, so one bad resource could have nodes fenced without end.
+The log therefore counts them. After the second one the resource is *kept off*: it is not started,
+and no node is fenced for it, until an administrator cleans it up or deletes it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable
+from dataclasses import astuple, replace
+from typing import Any, Final
+
+from pcsx.lean import dataclass
+
+FENCINGS_MAX: Final = 2
+STOP_COUNTS_S: Final = 24 * 3600
+"""How long the first fencing for a failed stop counts, in seconds."""
+OTHER_COUNTS_S: Final = 3600
+"""The same for other operations, which fence only because the administrator set `on-fail=fence`."""
+
+
+@dataclass(frozen=True, slots=True)
+class FencingCause:
+    """The *boot* of *node* is to be fenced for *failures*: resources with their failed actions."""
+
+    node: int
+    boot: int
+    failures: tuple[tuple[str, str], ...]
+    wall_s: int
+
+
+@dataclass(frozen=True, slots=True)
+class CausesForgotten:
+    """An administrator has cleaned up *resources*, so their fencings do not count any more."""
+
+    resources: tuple[str, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class _Count:
+    node: int
+    boot: int
+    action: str
+    until_s: int
+    is_fenced: bool = False
+
+
+class FailureFencings:
+    """The fencings that count against each resource, done or only intended."""
+
+    def __init__(self, stored: Iterable[Any] = ()) -> None:
+        """*stored* is a result of `to_json`."""
+        self._counts: dict[str, list[_Count]] = {
+            resource: [_Count(*count) for count in counts] for resource, counts in stored
+        }
+
+    def to_json(self) -> list[Any]:
+        """Return the counts for a snapshot."""
+        return [(id, [*map(astuple, counts)]) for id, counts in sorted(self._counts.items())]
+
+    @property
+    def resources(self) -> list[str]:
+        """Return the resources against which a fencing counts, sorted."""
+        return sorted(self._counts)
+
+    @property
+    def kept_off(self) -> dict[str, list[tuple[int, str]]]:
+        """Return the resources that are kept off, each with its fenced nodes and failed actions."""
+        fenced = {
+            id: [(count.node, count.action) for count in counts if count.is_fenced]
+            for id, counts in sorted(self._counts.items())
+        }
+        return {id: each for id, each in fenced.items() if len(each) >= FENCINGS_MAX}
+
+    def apply(self, fact: FencingCause | CausesForgotten) -> None:
+        """Apply a committed *fact*."""
+        if isinstance(fact, CausesForgotten):
+            self.keep(self._counts.keys() - set(fact.resources))
+            return
+        for id, action in fact.failures:
+            until_s = fact.wall_s + (STOP_COUNTS_S if action == "stop" else OTHER_COUNTS_S)
+            others = [c for c in self._counts.get(id, ()) if c.is_fenced or c.node != fact.node]
+            self._counts[id] = [*others, _Count(fact.node, fact.boot, action, until_s)]
+
+    def fenced(self, node: int, boot: int, wall_s: int) -> None:
+        """Count that *boot* of *node* was fenced at *wall_s*, against the resources behind it."""
+        self._expire(wall_s)
+        for counts in self._counts.values():
+            counts[:] = [
+                replace(count, is_fenced=True)
+                if (count.node, count.boot) == (node, boot)
+                else count
+                for count in counts
+            ]
+
+    def _expire(self, wall_s: int) -> None:
+        """Delete the counts whose time is over at *wall_s*, unless their resource is kept off."""
+        for id in self._counts.keys() - self.kept_off.keys():
+            self._counts[id] = [count for count in self._counts[id] if count.until_s > wall_s]
+        self.keep([id for id, counts in self._counts.items() if counts])
+
+    def keep(self, resources: Collection[str]) -> None:
+        """Delete the counts of all but *resources*."""
+        self._counts = {id: counts for id, counts in self._counts.items() if id in resources}
