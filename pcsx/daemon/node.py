@@ -48,7 +48,7 @@ from pcsx.daemon.joining.dialogue import Credentials
 from pcsx.daemon.joining.formation import Formation
 from pcsx.daemon.joining.original import stays_out
 from pcsx.daemon.joining.port import Me
-from pcsx.daemon.joining.start_stop import NodeAnswers, StartStop
+from pcsx.daemon.joining.start_stop import NodeAnswers, StartStop, still_stopping, stop_result
 from pcsx.daemon.joining.visitors import Visitors
 from pcsx.daemon.owners import Owners, Take
 from pcsx.daemon.requests.dispatch import RequestDispatch
@@ -113,6 +113,8 @@ class Brain:
         self._opening = False
         """Whether the next boot is being read from the disk."""
         self._quitting = False
+        self._not_stopped: tuple[str, ...] = ()
+        """The resources whose stop failed when this node last left the ring."""
         self._when_left: Callable[[Now], list[Effect]] | None = None
         """The steps once this node has left the ring; None: the usual ones."""
         self._calm: bool | None = None
@@ -391,14 +393,15 @@ class Brain:
         entering = [*self.announce(on=False), Note("node", text), RunsHere(text, True)]
         return entering + self.member.begin(now)
 
-    def reopen(self, cluster: str) -> list[Effect]:
-        """Begin a new boot in *cluster* (a UUID), whose state is on this disk."""
+    def reopen(self, cluster: str, answer: Answerer = lambda _told, _last: []) -> list[Effect]:
+        """Begin a new boot in *cluster* (a UUID), whose state is on this disk; then *answer*."""
 
         def then(stored: events.Stored, later: Now) -> list[Effect]:
             self._opening = False
             if stored.life is None:
-                return [Note("node", f"cannot enter the cluster: {stored.failure}")]
-            return self._enter(stored.life, later)
+                text = f"cannot enter the cluster: {stored.failure}"
+                return [Note("node", text), *answer(Failed(f"{self.own.me.name} {text}"), True)]
+            return [*self._enter(stored.life, later), *answer({"started": self.own.me.name}, True)]
 
         self._opening = True
         return [Reopen(self.owners.number(then), cluster)]
@@ -407,6 +410,8 @@ class Brain:
         """Enter the ring again. If another cluster manager runs here, *force* is needed."""
         name = self.own.me.name
         already = {"started": name, "already": True}
+        if self._when_left is not None or self._quitting:
+            return answer(still_stopping(name), True)
         if self.member is not None or self._opening:
             return answer(already, True)
         if not self.stopped:
@@ -421,7 +426,7 @@ class Brain:
                 return answer(already, True)
             if not self.stopped:  # removed while the other managers were looked for
                 return answer(NoCluster("this node is in no cluster"), True)
-            return [*self.reopen(self.cluster), *answer({"started": name}, True)]
+            return self.reopen(self.cluster, answer)
 
         return self.find_managers(then, now)
 
@@ -429,13 +434,16 @@ class Brain:
 
     def stop(self, answer: Answerer, now: Now) -> list[Effect]:
         """Stop the resources here and leave the ring, then answer. The daemon runs on."""
+        name = self.own.me.name
+        if self._opening:
+            return answer(Failed(f"{name} is starting", "Try again in a moment."), True)
         if self.member is None:
-            return answer({"stopped": self.own.me.name, "already": True}, True)
+            return answer(stop_result(name, self._not_stopped, already=True), True)
         config, before = self.member.cluster_state.config, self._when_left
 
         def then(later: Now) -> list[Effect]:
             out = before(later) if before is not None else self._stay_out(config)
-            return [*out, *answer({"stopped": self.own.me.name}, True)]
+            return [*out, *answer(stop_result(name, self._not_stopped), True)]
 
         self._when_left = then
         return self.member.halting.go(now)
@@ -491,6 +499,7 @@ class Brain:
         if member is None:
             return []
         member.gone, self._away_cib = True, member.ledger.replica.cib
+        self._not_stopped = member.halting.failed
         ended: list[Effect] = [*member.services.ended(NoCluster("this node has left the ring"))]
         ended += member.forwards.end()
         ended += self.requests.member_gone()

@@ -65,6 +65,8 @@ class Shutdown:
         self.verdict = ""
         self.reason = ""
         """The text of the verdict."""
+        self.failed: tuple[str, ...] = ()
+        """The resources that this node failed to stop by itself."""
         self.began_ms = 0
         """When this boot began."""
         self._awaits_quorum = True
@@ -344,6 +346,7 @@ class Shutdown:
         note: Effect = port.Note(
             "node", "all stopped" + (f", except {' '.join(failed)}" if failed else "")
         )
+        self.failed = failed
         must = self.watchman.stops_by_ms is not None
         self.watchman.stops_by_ms = None
         self.watchman.lost = self.watchman.lost or (must and bool(failed))

@@ -77,12 +77,6 @@ def answer_of_member(
     }
 
 
-def stop_of_member(said: dict[str, Any]) -> tuple[dict[str, Any], bool]:
-    """Return a running node's answer to *start* or *stop*, and whether it must stop."""
-    stops = said.get("ask") == "stop"
-    return {"ok": True, "already": not stops}, stops
-
-
 def start_of_stopped(
     said: dict[str, Any], *, key: bytes, cluster: str, config: RingConfig, fault: str
 ) -> tuple[dict[str, Any], bool]:

@@ -14,7 +14,7 @@ from typing import Any, Final
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.joining.answers_to_nodes import STRANGER
 from pcsx.daemon.joining.dialogue import Credentials, Dialogue, DialogueEnd, StreamEvent
-from pcsx.errors import PcsxError
+from pcsx.errors import Failed, PcsxError, from_json
 from pcsx.lean import dataclass
 from pcsx.ring.config import RingConfig, RingNode
 from pcsx.values import Now
@@ -135,3 +135,28 @@ def _unreachable(node: RingNode, reason: str) -> dict[str, Any]:
 def as_answer(error: PcsxError) -> dict[str, Any]:
     """Return *error* as a node's answer."""
     return {"error": str(error), "hint": error.hint}
+
+
+def answer_of(result: dict[str, Any] | PcsxError) -> dict[str, Any]:
+    """Return the *result* of a start or a stop as a node's answer, also if it was forwarded."""
+    if isinstance(result, PcsxError):
+        return as_answer(result)
+    if "error" in result:
+        return as_answer(from_json(result["error"]))
+    return {"ok": True, "already": result.get("already") is True}
+
+
+def still_stopping(name: str) -> Failed:
+    """Return the refusal to start the node *name*, which is about to leave the ring."""
+    hint = f"Wait for that, then start it: pcsx cluster stop {name} && pcsx cluster start {name}"
+    return Failed(f"{name} is still stopping", hint)
+
+
+def stop_result(
+    name: str, failed: tuple[str, ...], *, already: bool = False
+) -> dict[str, Any] | Failed:
+    """Return the result of stopping the node *name*, which left with the resources *failed*."""
+    if failed:
+        text = f"{name} has left the ring, but could not stop {' '.join(failed)}"
+        return Failed(text, f"Stop that by hand, or fence the node: pcsx stonith fence {name}")
+    return {"stopped": name, "already": True} if already else {"stopped": name}

@@ -16,14 +16,13 @@ from pcsx.daemon.joining import original, port
 from pcsx.daemon.joining.answers_to_nodes import (
     answer_of_member,
     start_of_stopped,
-    stop_of_member,
 )
 from pcsx.daemon.joining.join import check_newcomer
 from pcsx.daemon.joining.lobby import Lobby
 from pcsx.daemon.joining.moved_addresses import as_told as addresses_as_json
 from pcsx.daemon.joining.moved_addresses import moved
 from pcsx.daemon.joining.snapshot_transfer import snapshot_as, spelled
-from pcsx.daemon.joining.start_stop import as_answer
+from pcsx.daemon.joining.start_stop import answer_of, as_answer
 from pcsx.daemon.joining.survey import is_numeric, split_address
 from pcsx.daemon.keys.tokens import TokenMade
 from pcsx.daemon.requests.context import RequestContext
@@ -190,10 +189,11 @@ class Visitors:
             text = f"{node.own.me.name} is not running in that cluster"
             return self._say(asks.stream, {"error": text})
         known = any(each.key == asks.key for each in member.cluster_state.config.nodes)
-        if known and asks.said.get("ask") in ("start", "stop"):
-            word, stops = stop_of_member(asks.said)
-            effects = self._say(asks.stream, word)
-            return effects + (node.stop(lambda _told, _last: [], now) if stops else [])
+        if known and asks.said.get("ask") == "start":
+            return node.start(partial(self._done, asks.stream), now)
+        if known and asks.said.get("ask") == "stop":
+            effects = self._say(asks.stream, {"ok": True, "already": False})
+            return effects + node.stop(lambda _told, _last: [], now)
         return self._answer(member, asks, now)
 
     def _answer_copy(self, asks: port.Returning, now: Now) -> list[Effect]:
@@ -216,14 +216,14 @@ class Visitors:
             asks.said, key=asks.key, cluster=asks.cluster, config=node.away,
             fault=node.superseded or node.misfit,
         )  # fmt: skip
-        if not starts:
+        if "error" in word:
             return self._say(asks.stream, word)
+        done = partial(self._done, asks.stream)
+        force = asks.said.get("force") is True
+        return node.start(done, now, force=force) if starts else node.stop(done, now)
 
-        def started(reply: Any, _last: bool) -> list[Effect]:
-            answer = as_answer(reply) if isinstance(reply, PcsxError) else word
-            return self._say(asks.stream, answer)
-
-        return node.start(started, now, force=asks.said.get("force") is True)
+    def _done(self, stream: int, result: Any, _last: bool) -> list[Effect]:
+        return self._say(stream, answer_of(result))
 
     def _answer(self, member: Member, asks: port.Returning, now: Now) -> list[Effect]:
         """Answer a node that asks for keys, a snapshot, or to rejoin."""

@@ -11,13 +11,14 @@ from typing import Any, Final
 from pcsx.agents.types import Invocation
 from pcsx.cib.history_names import histories_of
 from pcsx.daemon.cluster import messages
+from pcsx.daemon.cluster.cluster_state import ClusterState
 from pcsx.daemon.cluster.member import Member
 from pcsx.daemon.controller.past_decisions import Decision
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.events import ChildExited
 from pcsx.daemon.joining import managers
 from pcsx.daemon.joining.port import describe
-from pcsx.daemon.joining.start_stop import NodeAnswers, as_answer
+from pcsx.daemon.joining.start_stop import NodeAnswers, answer_of
 from pcsx.daemon.requests.context import RequestContext
 from pcsx.daemon.requests.reading import node_named
 from pcsx.errors import Failed, Finding, NoCluster, NotAuthorised, PcsxError, Refused
@@ -38,6 +39,7 @@ from pcsx.protocol import (
     Transitions,
 )
 from pcsx.ring.config import RingNode
+from pcsx.ring.transport.frames import ReachReason
 from pcsx.values import Now
 
 SERVICE: Final = "pcsx.service"
@@ -98,11 +100,34 @@ def stop(context: RequestContext, request: NodeStop, now: Now) -> list[Effect]:
     if member is None:
         return context.node.ask_others("stop", (name,), lambda told: _one(context, told[name]), now)
     if node.id not in member.cluster_state.members:
-        return context.ok({"stopping": name, "already": True})
+        return _stop_absent(context, member.cluster_state, node, now)
     wish = json.dumps(NodeStop().to_json()).encode()
     caller = context.subject.to_text()
     asked = member.forwards.send(node.id, wish, caller, lambda _told, _last: [], now)
     return [*asked, *context.ok({"stopping": name})]
+
+
+def _stop_absent(
+    context: RequestContext, cluster_state: ClusterState, node: RingNode, now: Now
+) -> list[Effect]:
+    """Stop *node*, which is outside the view. Unless it is known to be down, ask it over TCP."""
+    name = str(node.name)
+
+    def is_down() -> bool:
+        known = cluster_state.node_table.nodes.get(node.id)
+        has_left = known is not None and not known.present and known.why is ReachReason.LEFT
+        return has_left or cluster_state.is_clean_down(node.id)
+
+    def then(told: NodeAnswers) -> list[Effect]:
+        if is_down():
+            return context.ok({"stopping": name, "already": True})
+        if "error" not in told[name]:
+            return _one(context, told[name])
+        text = f"{name} is outside the ring, and may still run resources: {told[name]['error']}"
+        hint = f"pcsx stonith fence {name}; or, if it is powered off: pcsx stonith confirm {name}"
+        return context.fail(Failed(text, hint))
+
+    return then({}) if is_down() else context.node.ask_others("stop", (name,), then, now)
 
 
 def start(context: RequestContext, request: NodeStart, now: Now) -> list[Effect]:
@@ -118,18 +143,20 @@ def start(context: RequestContext, request: NodeStart, now: Now) -> list[Effect]
         told.update(more)
         return [] if waits - set(told) else list(context.answer({"nodes": told}, True))
 
-    members = node.member.cluster_state.members if node.member is not None else ()
-    already = [each for each in map(partial(_named, context), waits) if each.id in members]
-    here = {str(each.name): {"ok": True, "already": True} for each in already}
-    effects: list[Effect] = [*answer(here)]
-    others = list(map(partial(_named, context), waits - set(told)))
-    away = tuple(str(each.name) for each in others if not node.is_me(each))
+    effects: list[Effect] = []
+    member, away = node.member, []
+    wish = json.dumps(NodeStart().to_json()).encode()
+    for name in sorted(waits):
+        target, own = _named(context, name), partial(_as_answer, name, answer)
+        if node.is_me(target):
+            effects += node.start(own, now, force=force)
+        elif member is not None and target.id in member.cluster_state.members:
+            # Only that member knows whether it is about to leave.
+            effects += member.forwards.send(target.id, wish, context.subject.to_text(), own, now)
+        else:
+            away.append(name)
     if away:
-        effects += node.ask_others("start", away, answer, now, force=force)
-    if mine := waits - set(told) - set(away):
-        name = mine.pop()
-        own = partial(_as_answer, name, answer)
-        effects += node.start(own, now, force=force)
+        effects += node.ask_others("start", tuple(away), answer, now, force=force)
     return effects
 
 
@@ -167,10 +194,8 @@ def _named(context: RequestContext, name: str) -> RingNode:
 def _as_answer(
     name: str, answer: Callable[[NodeAnswers], list[Effect]], said: Any, _last: bool
 ) -> list[Effect]:
-    """Pass this node's own result, *said*, to *answer* in the form of other nodes' results."""
-    if isinstance(said, PcsxError):
-        return answer({name: as_answer(said)})
-    return answer({name: {"ok": True, "already": said.get("already") is True}})
+    """Pass the result *said* of the node *name* to *answer*, in the form of results over TCP."""
+    return answer({name: answer_of(said)})
 
 
 def _one(context: RequestContext, told: dict[str, Any]) -> list[Effect]:

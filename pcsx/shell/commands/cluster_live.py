@@ -5,7 +5,8 @@ from __future__ import annotations
 import sys
 import threading
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from queue import Queue
 from typing import Any, Final
 
@@ -174,14 +175,29 @@ def stop(run: Run, words: list[str]) -> None:
         require_quorum(run, client, names)
     names.sort(key=lambda name: name == me)
     run.changed = False
+    stopping, failures = [], list[Failed]()
     for name in names:
         run.note(f"Stopping Cluster{' on ' + name if words or run.flag('all') else ''}...")
-        told = client.call(NodeStop("" if name == me else name), timeout_s=limit_s)
-        run.changed = run.changed or not told.get("already")
-    for name in names:
-        if name != me:
+        with _collected(failures):
+            told = client.call(NodeStop("" if name == me else name), timeout_s=limit_s)
+            if not told.get("already"):
+                run.changed = True
+                stopping += [name] if name != me else []
+    for name in stopping:
+        with _collected(failures):
             _wait_stopped(client, name, limit_s)
+    if failures:
+        raise Failed("; ".join(map(str, failures)), failures[0].hint)
     run.say("Stopped.")
+
+
+@contextmanager
+def _collected(failures: list[Failed]) -> Iterator[None]:
+    """Add an error to *failures*, so that the other nodes are stopped all the same."""
+    try:
+        yield
+    except Failed as error:
+        failures.append(error)
 
 
 def _here(client: Client) -> tuple[str, bool]:
@@ -196,11 +212,8 @@ def _wait_stopped(client: Client, name: str, limit_s: float) -> None:
     """Wait until the node *name* has left the ring."""
     until = time.monotonic() + limit_s
     while time.monotonic() < until:
-        try:
-            if client.call(NodeStop(name), timeout_s=ASK_S).get("already"):
-                return
-        except Failed:
-            return  # its daemon no longer answers
+        if client.call(NodeStop(name), timeout_s=ASK_S).get("already"):
+            return
         time.sleep(0.3)
     raise TimedOut(f"{name} to stop", limit_s, f"See what still runs on {name}: pcsx status")
 

@@ -8,11 +8,11 @@ from typing import Any
 
 from pcsx.daemon.effects import CloseStream, OpenStream, SendStream
 from pcsx.daemon.events import StreamClosed, StreamData, StreamOpened
-from pcsx.daemon.joining.answers_to_nodes import STRANGER, start_of_stopped, stop_of_member
+from pcsx.daemon.joining.answers_to_nodes import STRANGER, start_of_stopped
 from pcsx.daemon.joining.dialogue import Credentials
 from pcsx.daemon.joining.lobby import Lobby
 from pcsx.daemon.joining.port import Returning
-from pcsx.daemon.joining.start_stop import ASK_MS, StartStop
+from pcsx.daemon.joining.start_stop import ASK_MS, StartStop, answer_of, still_stopping
 from pcsx.ring.transport.first_trust import public_of
 from tests.daemon.joining.test_key_recovery import THREE, config, identity, me, now
 
@@ -106,6 +106,9 @@ def test_a_node_that_cannot_start_says_why():
     assert (word["error"], starts) == ("begun anew", False)
 
 
-def test_a_member_is_started_already_and_stops_when_asked_to():
-    assert stop_of_member({"ask": "start"}) == ({"ok": True, "already": True}, False)
-    assert stop_of_member({"ask": "stop"}) == ({"ok": True, "already": False}, True)
+def test_a_result_becomes_the_same_answer_here_and_from_another_member():
+    assert answer_of({"started": "n1", "already": True}) == {"ok": True, "already": True}
+    assert answer_of({"started": "n1"}) == {"ok": True, "already": False}
+    refusal = still_stopping("n1")
+    told = {"error": "n1 is still stopping", "hint": refusal.hint}
+    assert answer_of(refusal) == answer_of({"error": refusal.to_json()}) == told

@@ -1,0 +1,58 @@
+"""`cluster stop` and `cluster start` end with 0 only if the node is stopped, or is in and stays."""
+
+from __future__ import annotations
+
+from pcsx.protocol import NodeStop
+from tests.sim.test_left_running import made_of
+
+
+def test_a_lost_node_counts_as_stopped_only_once_it_is_fenced(typed):
+    made = made_of(no_quorum_policy="freeze")
+    made.faults.fence_fails = 1.0
+    made.partition((1, 2), (3,))
+    made.run(5000)
+    ran = typed(made, 1, "cluster stop n3")
+    assert ran.status == 1 and "may still run resources" in ran.err and "Stopped" not in ran.out
+    assert typed(made, 1, "stonith confirm n3 --force").status == 0
+    made.power_off(3)
+    assert typed(made, 1, "cluster stop n3").status == 0
+
+
+def test_all_other_nodes_are_stopped_although_one_is_lost(typed):
+    made = made_of(stonith_enabled="false", unfenced_takeover="never")
+    made.kill(2)
+    made.run(5000)
+    ran = typed(made, 1, "cluster stop --all")
+    assert ran.status == 1 and "n2" in ran.err
+    assert made.machines[1].node.stopped and made.machines[3].node.stopped
+
+
+def test_a_node_that_is_stopping_is_not_said_to_be_started(typed):
+    made = made_of()
+    assert typed(made, 1, "cluster start --all").status == 0
+    made.faults.agent_ms = (3000, 3000)
+    made.ask(1, NodeStop("n2"))
+    made.run(100)
+    for id, line in ((2, "cluster start"), (1, "cluster start n2"), (3, "cluster start --all")):
+        ran = typed(made, id, line)
+        assert ran.status == 1 and "n2 is still stopping" in ran.err
+    assert typed(made, 1, "cluster stop n2").status == 0
+    assert typed(made, 2, "cluster start n1").status == 0 and not made.machines[1].node.stopped
+    assert typed(made, 1, "cluster start n2 --wait=20").status == 0
+
+
+def test_a_node_that_cannot_read_its_state_is_not_said_to_be_started(typed):
+    made = made_of()
+    assert typed(made, 2, "cluster stop").status == 0
+    made.machines[2].disk.failing = "Input/output error"
+    for id in (2, 1):
+        ran = typed(made, id, "cluster start n2")
+        assert ran.status == 1 and "cannot enter the cluster" in ran.err
+
+
+def test_a_node_that_leaves_after_a_failed_stop_is_not_said_to_be_stopped(typed):
+    made = made_of(shutdown_escalation="1s")
+    made.faults.fence_hangs = made.faults.agent_fails = 1.0
+    for _ in range(2):
+        ran = typed(made, 2, "cluster stop")
+        assert ran.status == 1 and "could not stop" in ran.err
