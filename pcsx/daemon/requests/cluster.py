@@ -20,6 +20,7 @@ from pcsx.daemon.joining import managers
 from pcsx.daemon.joining.port import describe
 from pcsx.daemon.joining.start_stop import NodeAnswers, answer_of
 from pcsx.daemon.requests.context import RequestContext
+from pcsx.daemon.requests.kept_off import forget_fencings
 from pcsx.daemon.requests.reading import node_named
 from pcsx.errors import Failed, Finding, NoCluster, NotAuthorised, PcsxError, Refused
 from pcsx.protocol import (
@@ -251,13 +252,18 @@ def cleanup(context: RequestContext, request: Cleanup, now: Now) -> list[Effect]
         locked = any(member.cluster_state.node_table.is_locked(target, id) for id in ids)
         if not (request.refresh and locked):
             raise Failed(f"{request.node} is not online, so nothing can be cleaned up there")
-    asked: list[Effect] = []
-    for id in ids:
-        asked += member.tell(
-            messages.Clean(target, id, request.refresh, request.operation, request.interval_ms), now
-        )
-    nodes = [member.cluster_state.name_of(id) for id in member.cluster_state.members]
-    return [*asked, *context.ok({"nodes": [request.node] if request.node else nodes})]
+
+    def clean(later: Now) -> list[Effect]:
+        asked: list[Effect] = []
+        for id in ids:
+            message = messages.Clean(
+                target, id, request.refresh, request.operation, request.interval_ms
+            )
+            asked += member.tell(message, later)
+        nodes = [member.cluster_state.name_of(id) for id in member.cluster_state.members]
+        return [*asked, *context.ok({"nodes": [request.node] if request.node else nodes})]
+
+    return forget_fencings(context, ids, clean, now)
 
 
 def fail_resource(context: RequestContext, request: FailResource, now: Now) -> list[Effect]:
