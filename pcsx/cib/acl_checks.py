@@ -35,7 +35,7 @@ def xpath_fault(xpath: str) -> str:
     except BadXPath as error:
         return str(error)
     try:
-        select(root, f"({xpath})/.")
+        select(root, f"count({xpath})")
     except BadXPath:
         return "its result is a number, a text or a truth value"
     return ""

@@ -103,6 +103,7 @@ def test_the_name_of_a_target_counts_instead_of_its_id():
 @pytest.mark.parametrize("xpath", ["//nvpair[@name='x'", "//nvpair/@name='x'", "a) | (b", "x:y"])
 def test_a_deny_with_an_invalid_xpath_is_reported_and_denies_everything(xpath):
     new = acls.add_permissions(CIB, "look", [acls.Permission("deny", "xpath", xpath)])
+    assert [each.code for each in check_change(CIB, new)] == ["acl-xpath"]
     assert can(CIB, CAROL, "//nodes", Mode.READ) and not can(new, CAROL, "//nodes", Mode.READ)
 
 
