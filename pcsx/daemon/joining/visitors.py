@@ -26,7 +26,7 @@ from pcsx.daemon.joining.start_stop import answer_of, as_answer
 from pcsx.daemon.joining.survey import is_numeric, split_address
 from pcsx.daemon.keys.tokens import TokenMade
 from pcsx.daemon.requests.context import RequestContext
-from pcsx.errors import Failed, PcsxError, from_json
+from pcsx.errors import Failed, PcsxError
 from pcsx.protocol import NodeAdmit
 from pcsx.ring.port import Note, Priority, Snapshot
 from pcsx.ring.transport.first_trust import public_of, vouched
@@ -150,8 +150,6 @@ class Visitors:
             return []
         member = self._node.member
         error = reply if isinstance(reply, PcsxError) else None
-        if isinstance(reply, dict) and "error" in reply:
-            error = from_json(reply["error"])
         if member is None:
             text = f"{self._node.own.me.name} left the cluster before this node was admitted"
             error = Failed(text, "Run pcsx cluster join again, with a token of another node.")

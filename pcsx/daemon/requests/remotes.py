@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import Final
+from typing import Any, Final
 
 from pcsx.cib.remote import NodeKind
 from pcsx.daemon.cluster.member import Member
@@ -42,9 +42,8 @@ def add(context: RequestContext, request: RemoteAdd, now: Now) -> list[Effect]:
             return list(context.fail(told))
         wish = RemoteRecord(request.name, told.key.hex())
 
-        def recorded(answer: object, last: bool) -> list[Effect]:
-            is_done = isinstance(answer, dict) and "error" not in answer
-            return [*adoption.end(begins=is_done), *context.answer(answer, last)]  # type: ignore[arg-type]
+        def recorded(answer: dict[str, Any] | PcsxError, last: bool) -> list[Effect]:
+            return [*adoption.end(begins=isinstance(answer, dict)), *context.answer(answer, last)]
 
         try:
             return list(record(replace(context, request=wish, answer=recorded), wish, later))
