@@ -1,7 +1,8 @@
 """Restart a node's daemon with a new version while its resources continue to run.
 
 The node is in maintenance during the restart: the daemon leaves its resources running when it
-stops, and no other node takes them over. The new daemon finds them running.
+stops, and no other node takes them over. The new daemon finds them running. A remote node
+cannot leave resources running: they move away, as at every stop of its daemon.
 """
 
 from __future__ import annotations
@@ -27,9 +28,10 @@ def restart(
     *,
     holds_locks: bool = False,
     back_s: float = BACK_S,
-) -> None:
-    """Restart the daemon; raises `Failed` if that would stop resources, or the node stays offline.
+) -> bool:
+    """Restart the daemon, and return whether its resources kept running.
 
+    Raises `Failed` if that would stop the resources of a cluster node, or the node stays offline.
     *status* returns None if this node is not in a cluster, and raises `Failed` if that is unknown.
     *maintain* puts a node into maintenance, or ends it. *holds_locks* means that the kernel's lock
     manager is in use.
@@ -37,8 +39,16 @@ def restart(
     now = status()
     if now is None:
         restart_daemon()
-        return
+        return True
     name = str(now["cluster"]["me"])
+    if _node(now, name).get("type") in ("remote", "guest"):
+        if _node(now, name).get("maintenance"):
+            raise Failed(
+                f"the old version runs on: {name} is in maintenance, so its resources cannot move",
+                f"pcsx node unmaintenance {name}; pcsx install-unit --restart",
+            )
+        restart_daemon()
+        return False
     if holds_locks:
         raise Failed(
             f"the old version runs on: {name} has a cluster file system mounted, and a restart "
@@ -66,6 +76,7 @@ def restart(
         time.sleep(LOOK_S)
     if is_ours:
         maintain(name, False)
+    return True
 
 
 def _node(status: Status, name: str) -> dict[str, Any]:

@@ -16,7 +16,7 @@ class Town:
     def __init__(self, *, quorate: bool = True, maintenance: bool = False, away: int = 2) -> None:
         self.done: list[str] = []
         self.quorate, self.maintenance, self.away = quorate, maintenance, away
-        self.in_cluster = True
+        self.in_cluster, self.type = True, "member"
 
     def status(self) -> dict[str, Any] | None:
         is_online = "restart" not in self.done or self.away <= 0
@@ -24,7 +24,7 @@ class Town:
         if not self.in_cluster or (not is_online and self.away % 2):
             return None
         node = {"name": "n2", "online": is_online, "pending": False, "left_running": [],
-                "maintenance": self.maintenance}  # fmt: skip
+                "maintenance": self.maintenance, "type": self.type}  # fmt: skip
         cluster = {"me": "n2", "quorate": self.quorate, "maintenance": False}
         return {"cluster": cluster, "nodes": [{"name": "n1"}, node]}
 
@@ -51,6 +51,15 @@ def test_resources_are_left_alone_until_the_node_is_back():
 
 def test_a_node_in_maintenance_stays_in_it():
     assert Town(maintenance=True).restart() == ["restart"]
+
+
+def test_a_remote_node_is_restarted_only_outside_of_maintenance():
+    town = Town(maintenance=True)
+    town.type = "remote"
+    with pytest.raises(Failed, match="cannot move"):
+        town.restart()
+    town.maintenance = False
+    assert town.restart() == ["restart"]
 
 
 def test_a_node_in_no_cluster_is_just_restarted():
