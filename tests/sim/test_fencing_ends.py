@@ -12,6 +12,7 @@ from pcsx.agents import Exit
 from pcsx.daemon.cluster.ledger import Ledger
 from pcsx.pe.state import status_object
 from pcsx.protocol import Cleanup, Fence
+from pcsx.ring.feature_levels import FENCING_CAUSES
 from tests.sim.cluster import RELEASED, Cluster
 
 POWER = '<primitive id="power" class="stonith" type="fence_pcsx_demo"/>'
@@ -28,6 +29,7 @@ def cluster(count: int, bad: str = "", **more) -> Cluster:
     made = Cluster(1, count, profile="fast", resources=POWER + WEB + bad, **more)
     made.switch.report({})
     made.boot()
+    made.until(lambda: member(made).cluster_state.config.level >= FENCING_CAUSES, 30_000)
     made.until(made.at_rest, 30_000)
     return made
 
@@ -175,6 +177,7 @@ def test_fencings_are_not_counted_beside_a_node_of_the_last_release():
     made.machines[3].features = RELEASED
     made.boot()
     made.until(made.at_rest, 30_000)
+    made.run(2000)
     fail(made, "stop")
     restart(made)
     made.until(lambda: bool(offs(made)), 10_000)
