@@ -112,9 +112,13 @@ def assemble(
     return cib.edited(change)
 
 
+HELD = {"maintenance": "true", LOST: "true"}
+"""The attributes of a lost node whose resources are not moved yet."""
+
+
 def left_alone(state: NodeStateRecord) -> NodeStateRecord:
     """Return the *state* of a lost node, changed so that its resources are not moved yet."""
-    attributes = {**dict(state.attributes), "maintenance": "true", LOST: "true"}
+    attributes = {**dict(state.attributes), **HELD}
     return replace(
         state, in_ccm=True, online=True, join="member", expected="member",
         attributes=tuple(sorted(attributes.items())),

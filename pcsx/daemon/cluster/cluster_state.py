@@ -19,11 +19,11 @@ from pcsx.cib.remote import (
     with_stopped,
     without_connections,
 )
-from pcsx.cib.status import NodeStateRecord, Situation, left_alone
+from pcsx.cib.status import HELD, NodeStateRecord, Situation, left_alone
 from pcsx.daemon.cluster.cib_members import like_ring
 from pcsx.daemon.cluster.fence_limits import causes_of, go_on_without, may_be_fenced, with_limits
 from pcsx.daemon.cluster.ledger import Ledger
-from pcsx.daemon.cluster.left_running import is_record, read
+from pcsx.daemon.cluster.left_running import covers, is_record, read
 from pcsx.daemon.cluster.node_states import LOG, WATCHDOG, NodeTable
 from pcsx.daemon.cluster.open_orders import OpenOrders
 from pcsx.daemon.cluster.removed_replicas import with_containers
@@ -412,8 +412,11 @@ class ClusterState:
         history = node.history.xml(name, self.config.cluster)
         if name in cut_off or self._is_between_boots(remote.id):
             history = ()
+        attributes = node.told_attributes
+        if self.is_held(remote.id) and covers(self.ledger.tickets, remote.id, node.boot):
+            attributes = tuple(sorted({**dict(attributes), **HELD}.items()))
         return NodeStateRecord(
-            name, name, node.present, node.present, "", "", node.told_attributes, history,
+            name, name, node.present, node.present, "", "", attributes, history,
             remote=True, fenced=fenced,
         )  # fmt: skip
 

@@ -653,7 +653,14 @@ class Controller:
         """End *record* if its node's boot is over, or if the node is back and was probed."""
         cluster_state, id = self.cluster_state, record.node
         over = cluster_state.ledger.boots.is_over(id, record.boot.counter)
-        if not over and not (self.at_rest and id in cluster_state.members):
+        known = cluster_state.node_table.nodes.get(id)
+        is_remote_back = (
+            id in cluster_state.ledger.remotes.by_id
+            and known is not None
+            and known.present
+            and known.boot != record.boot
+        )
+        if not over and not (self.at_rest and (id in cluster_state.members or is_remote_back)):
             self._forgetting.discard(id)
             return []
         if id in self._forgetting:

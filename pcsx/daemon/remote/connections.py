@@ -15,6 +15,7 @@ from typing import Any, Final
 from pcsx.agents.types import Exit
 from pcsx.cib.access import is_enabled
 from pcsx.cib.agents import agents_of, traced_of
+from pcsx.cib.left_alone import left_alone, nodes_left_alone
 from pcsx.cib.remote import CONNECTION, NodeKind
 from pcsx.cib.stop_time import stopping_of
 from pcsx.daemon.cluster.cluster_state import ClusterState
@@ -98,6 +99,8 @@ class _Line:
     """The member that relayed the last stream; empty if that was direct."""
     unconfirmed: Unconfirmed = field(default_factory=Unconfirmed)
     rules: RemoteRules | None = None
+    has_ended: bool = False
+    """Whether the daemon was let end in maintenance, and has left its resources running."""
     index: int = -1
     """Log index of the ring configuration that the remote node has."""
 
@@ -214,14 +217,37 @@ class Connections:
         if line is None:
             return []
         effects: list[ConnectionEffect] = []
-        state, why = self._cluster_state.node_table.nodes.get(line.remote.id), ReachReason.HEARD
-        if line.attends and state is not None and SHUTDOWN in state.attributes:
+        id, why = line.remote.id, ReachReason.HEARD
+        if self._is_leaving(line):
             assert line.talk is not None
-            effects += line.talk.ask({"ask": "bye"})
+            effects += line.talk.ask({"ask": "bye", "recorded": True})
             why = ReachReason.LEFT
+            if self._cluster_state.node_table.nodes[id].history.left_running:
+                effects.append(Report(AttributesChanged(id, ((SHUTDOWN, ""),))))  # it is not empty
         if line.boot.counter:
             effects.append(Report(RemoteGone(line.remote.id, line.boot, why)))
         return [*effects, *self._drop(line)]
+
+    def _is_leaving(self, line: _Line) -> bool:
+        """Return whether the daemon at the other end of *line* waits for the consent to end."""
+        state = self._cluster_state.node_table.nodes.get(line.remote.id)
+        return line.attends and state is not None and SHUTDOWN in state.attributes
+
+    def _is_left_alone(self, line: _Line) -> bool:
+        return bool(nodes_left_alone(self._cluster_state.ledger.replica.cib, (line.remote.name,)))
+
+    def _let_end(self, line: _Line) -> list[ConnectionEffect]:
+        """Let the daemon of a node in maintenance end, and keep calling for its next boot.
+
+        The DC does not empty such a node, and would not start its connection again.
+        """
+        assert line.talk is not None
+        id, line.has_ended = line.remote.id, True
+        return [
+            *line.talk.ask({"ask": "bye"}),
+            Report(AttributesChanged(id, ((SHUTDOWN, ""),))),
+            Report(RemoteGone(id, line.boot, ReachReason.HEARD)),
+        ]
 
     def _drop(self, line: _Line) -> list[ConnectionEffect]:
         self._lines.pop(line.remote.name, None)
@@ -254,6 +280,8 @@ class Connections:
         if line.boot.counter and over >= line.boot.counter:
             return self._give_up(line, now)
         effects: list[ConnectionEffect] = []
+        if self._is_leaving(line) and not line.has_ended and self._is_left_alone(line):
+            effects += self._let_end(line)
         if line.talk is not None and now.ms - max(line.heard_ms, line.opened_ms) >= self._silent_ms:
             effects += self._close(line)
             line.dialer.begin(now, relays_ms=now.ms)
@@ -285,6 +313,8 @@ class Connections:
         """
         usual_ms = line.start_ms if line.child else GONE_MS
         id = line.remote.id
+        if line.has_ended and (not self._cluster_state.fencing or self._is_left_alone(line)):
+            return None
         if self._cluster_state.fencing or line.is_guest or self._cluster_state.is_clean_down(id):
             return usual_ms
         if line.dialer.is_refused:
@@ -361,6 +391,8 @@ class Connections:
                     traced,
                     stops.limits,
                     stops.before,
+                    left_alone=left_alone(cib),
+                    in_maintenance=nodes_left_alone(cib, sorted(self._cluster_state.implied)),
                     access_lists=is_enabled(cib),
                 ),
             )
@@ -471,6 +503,7 @@ class Connections:
             line.unconfirmed = Unconfirmed()
         lost = line.unconfirmed.lost_orders([claim_of(name) for name in said.get("running", ())])
         line.attends, line.boot, line.dialer.failures = True, status.boot, 0
+        line.has_ended = False
         effects: list[ConnectionEffect] = [Report(self._told(line, [status, *lost]))]
         effects += self._lease(line, int(said["stamp"]), now)
         effects += self._ping(line, now)

@@ -15,6 +15,7 @@ from itertools import count
 from typing import Any, Final
 
 from pcsx.agents import AgentDescription, Host
+from pcsx.cib.left_alone import instances_of
 from pcsx.cib.subject import Subject
 from pcsx.daemon import events
 from pcsx.daemon.cluster.messages import AttributesChanged, Clean, NodeStatus
@@ -173,7 +174,7 @@ class RemoteNode:
     @property
     def _alone_ms(self) -> int | None:
         """Return when the resources must stop, as others rely on that without fencing."""
-        if self.rules.fencing or self._stopped_alone:
+        if self.rules.fencing or self._stopped_alone or self.seat.left_running:
             return None
         return self._confirmed_ms + keep_ms(self.seat.config.timers)
 
@@ -228,7 +229,7 @@ class RemoteNode:
             effects += self._run(self._stop_all_event(why), now)
         if self._quit_ms is not None and self._quit_ms <= now.ms:
             self._quit_ms = None
-            effects += self._stop_all("this daemon ends", self._left, now)
+            effects += self._end_alone(now)
         return [*effects, *self._run(Tick(), now), *self.inside.tick(now)]
 
     def _run(self, event: ExecutorEvent, now: Now) -> list[Effect]:
@@ -320,7 +321,7 @@ class RemoteNode:
             case "answer":
                 effects += self._answered(said)
             case "bye":
-                effects += self._dismissed()
+                effects += self._dismissed(is_recorded=said.get("recorded") is True)
         return effects
 
     def _learn(self, said: dict[str, Any]) -> list[Effect]:
@@ -367,8 +368,9 @@ class RemoteNode:
         self.rules = RemoteRules.from_json(said["rules"])
         self.local.executor.traced = frozenset(self.rules.traced)
         effects: list[Effect] = [*self.describer.want(self.rules.agents, now)]
-        if self.rules.fencing != self.seat.fencing and self._ending is None:
-            self.seat = replace(self.seat, fencing=self.rules.fencing)
+        seat = replace(self.seat, fencing=self.rules.fencing, left_running=False)
+        if seat != self.seat and self._ending is None:
+            self.seat = seat
             effects.append(StoreRemote(0, self.seat.to_bytes()))
         return effects
 
@@ -432,12 +434,36 @@ class RemoteNode:
         self._quit_ms = now.ms + (LEAVE_ALONE_MS if self.local.history.left_running else 0)
         return effects
 
-    def _dismissed(self) -> list[Effect]:
-        """End the daemon if it is stopping: the cluster has moved the resources away."""
-        return [ExitDaemon(0)] if self._quitting else []
+    def _dismissed(self, *, is_recorded: bool) -> list[Effect]:
+        """End the daemon if it is stopping: the cluster has moved away what it may move.
+
+        *is_recorded*: the cluster's log gets the resources that run on.
+        """
+        if not self._quitting:
+            return []
+        return self._left(()) if is_recorded or self.rules.fencing else [ExitDaemon(0)]
+
+    def _end_alone(self, now: Now) -> list[Effect]:
+        """End without the cluster: stop the resources that are not unmanaged or in maintenance.
+
+        Without fencing all must stop, because the cluster relies on that.
+        """
+        if self.seat.left_running:
+            return [ExitDaemon(0)]
+        stop, rules = self._stop_all_event("this daemon ends"), self.rules
+        here = frozenset((*self.local.history.resources, *(o.resource for o in stop.unprobed)))
+        if self.seat.name not in rules.in_maintenance:
+            here = instances_of(rules.left_alone, here)
+        self._ending = self._left
+        return self._run(replace(stop, spared=here) if rules.fencing else stop, now)
 
     def _left(self, failed: tuple[str, ...]) -> list[Effect]:
-        return [ExitDaemon(0)]
+        """End the daemon, once the disk knows whether resources run on."""
+        if failed or not self.local.history.left_running:
+            return [ExitDaemon(0)]
+        self._ending, self.seat = self._left, replace(self.seat, left_running=True)
+        ticket = self._owners.number(lambda _stored, _now: [ExitDaemon(0)])
+        return [StoreRemote(ticket, self.seat.to_bytes())]
 
     def _stop_all(
         self, why: str, then: Callable[[tuple[str, ...]], list[Effect]], now: Now

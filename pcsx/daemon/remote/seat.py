@@ -22,6 +22,11 @@ class RemoteSeat:
     """The last boot of the daemon here."""
     fencing: bool = True
     """Whether lost nodes are fenced. If not, a boot that no member calls stops what it finds."""
+    left_running: bool = False
+    """Whether the last boot that a member called has left resources running on purpose.
+
+    The cluster starts them elsewhere only after fencing, so the next boots do not stop them.
+    """
 
     @property
     def next_boot(self) -> RemoteSeat:
@@ -36,6 +41,7 @@ class RemoteSeat:
             "index": self.index,
             "boot": self.boot,
             "fencing": self.fencing,
+            "left_running": self.left_running,
         }
         return json.dumps(plain, sort_keys=True, separators=(",", ":")).encode()
 
@@ -46,4 +52,6 @@ class RemoteSeat:
         config = RingConfig.from_bytes(str(plain["config"]).encode())
         fencing = plain.get("fencing") is not False
         index, boot = natural(plain["index"]), natural(plain["boot"])
-        return cls(str(plain["name"]), config, index, boot, fencing)
+        return cls(
+            str(plain["name"]), config, index, boot, fencing, plain.get("left_running") is True
+        )

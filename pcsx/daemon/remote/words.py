@@ -90,11 +90,17 @@ class RemoteRules:
     """Name and id of each node in a container of a bundle."""
     access_lists: bool = True
     """Whether access lists are enabled. A remote node assumes so until a member reports it."""
+    left_alone: tuple[str, ...] = ()
+    """The resources that a daemon does not stop when it ends, as `left_alone` returns them."""
+    in_maintenance: tuple[str, ...] = ()
+    """The remote nodes whose daemon stops nothing when it ends."""
 
     def to_json(self) -> dict[str, Any]:
         """Return the rules as plain JSON."""
         return {
             "fencing": self.fencing,
+            "left_alone": list(self.left_alone),
+            "in_maintenance": list(self.in_maintenance),
             "fatal": self.start_failure_is_fatal,
             "agents": [list(agent) for agent in self.agents],
             "traced": [list(pair) for pair in self.traced],
@@ -115,7 +121,8 @@ class RemoteRules:
         inside = tuple((str(name), int(id)) for name, id in plain.get("inside", ()))
         is_fatal = plain["fatal"] is not False
         fencing, lists = plain["fencing"] is not False, plain.get("access_lists") is not False
-        return cls(fencing, is_fatal, agents, traced, limits, before, inside, lists)
+        alone, kept = (tuple(map(str, plain.get(n, ()))) for n in ("left_alone", "in_maintenance"))
+        return cls(fencing, is_fatal, agents, traced, limits, before, inside, lists, alone, kept)
 
 
 def _three(words: Iterable[Any]) -> tuple[str, str, str]:

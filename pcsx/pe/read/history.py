@@ -11,6 +11,7 @@ from typing import Final
 
 from pcsx.cib import objects
 from pcsx.cib.evaluate import Circumstances, integer_of, seconds_of, truth_of
+from pcsx.cib.status import LOST
 from pcsx.pe.actions.make import ask
 from pcsx.pe.model import Bundle, Clone, Node, Primitive, Requires, Resource, Role, WorkingSet
 from pcsx.pe.read.active import judge_remote_online
@@ -43,9 +44,9 @@ def read_histories(work: WorkingSet, where: Circumstances) -> None:
                 _read_node(work, node, state, where, orphans)
         ready = len(left) < len(waiting)
         waiting = left
-    for state in waiting if work.options.fencing_enabled else ():
+    for state in waiting:
         node = work.nodes_by_name.get((state.uname or "").lower())
-        if node is not None:
+        if node is not None and (work.options.fencing_enabled or _is_held(state)):
             _read_node(work, node, state, where, orphans)
     for container in dict.fromkeys(work.containers_to_stop):
         if container.active:
@@ -57,6 +58,12 @@ def read_histories(work: WorkingSet, where: Circumstances) -> None:
             node.connection.next_role = Role.STOPPED
         if not node.history_read:
             judge_remote_online(node)
+
+
+def _is_held(state: objects.NodeState) -> bool:
+    """Return whether the daemon reports that the resources of this absent node must stay."""
+    blocks = (block for transient in state.transient for block in transient.attributes)
+    return any(pair.name == LOST for block in blocks for pair in block.pairs)
 
 
 def _must_wait(work: WorkingSet, node: Node) -> bool:

@@ -1,0 +1,94 @@
+"""The daemon of a remote node ends when it is asked to, and stops nothing that is left alone."""
+
+from __future__ import annotations
+
+import pytest
+from lxml import etree
+
+from tests.sim.cluster import set_property
+from tests.sim.remotes.test_remotes import UNFENCED, served
+from tests.sim.remotes.world import RemoteCluster
+from tests.sim.test_left_running import set_meta
+
+SCOPES = ["cluster", "node", "connection", "resource"]
+
+
+def maintain(made: RemoteCluster, scope: str, *, on: bool) -> None:
+    def change(tree: etree._Element) -> None:
+        if scope == "cluster":
+            set_property(tree, "maintenance-mode", str(on).lower())
+        elif scope == "node":
+            nodes = tree.find("configuration/nodes")
+            if nodes.find("node[@id='n4']") is None:
+                etree.SubElement(nodes, "node", id="n4", uname="n4", type="remote")
+            set_meta(tree, "node", "n4", "maintenance", str(on).lower())
+        else:
+            id = "db" if scope == "resource" else "n4"
+            set_meta(tree, "primitive", id, "is-managed", str(not on).lower())
+
+    made.edit(change)
+
+
+def terminate(made: RemoteCluster) -> None:
+    quits = len(made.machines[4].quits)
+    made.terminate(4)
+    made.until(lambda: made.machines[4].quits[quits:] == [0], 15_000)
+
+
+def ended(scope: str, **more) -> RemoteCluster:
+    made = served(**more)
+    maintain(made, scope, on=True)
+    terminate(made)
+    made.run(12_000)
+    assert made.active("db") == ["n4"] and not made.judge.fencings
+    return made
+
+
+@pytest.mark.parametrize("scope", SCOPES)
+def test_a_restart_of_the_daemon_leaves_its_services_running(scope):
+    made = ended(scope, properties=UNFENCED if scope == "cluster" else ())
+    since = len(made.story)
+    made.boot(4)
+    made.run(500)
+    if not made.online("n4"):  # a second restart finds no cluster node, and stops nothing either
+        terminate(made)
+        made.boot(4)
+    made.run(10_000)
+    maintain(made, scope, on=False)
+    made.run(5000)
+    assert made.online("n4") and made.active("db") == ["n4"] and not made.judge.fencings
+    assert not made.machines[1].node.member.ledger.tickets
+    assert not [line for line in made.story[since:] if "db st" in line]
+
+
+@pytest.mark.parametrize("scope", SCOPES)
+def test_services_of_an_ended_daemon_start_elsewhere_only_after_fencing(scope):
+    made = ended(scope)
+    maintain(made, scope, on=False)
+    made.until(lambda: made.active("db") not in ([], ["n4"]), 60_000)
+    assert {name for _, name, _ in made.judge.fencings} == {"n4"}
+
+
+@pytest.mark.parametrize("scope", ["cluster", "resource"])
+def test_without_fencing_they_wait_for_their_node(scope):
+    made = ended(scope, properties=UNFENCED)
+    maintain(made, scope, on=False)
+    made.run(30_000)
+    assert made.active("db") == ["n4"]
+    made.boot(4)
+    made.until(lambda: made.online("n4"), 20_000)
+    made.run(10_000)
+    assert len(made.active("db")) == 1
+
+
+@pytest.mark.parametrize("scope", ["cluster", "resource"])
+def test_a_daemon_that_ends_without_its_cluster_stops_only_what_is_managed(scope):
+    made = served()
+    maintain(made, scope, on=True)
+    made.run(2000)
+    for id in (1, 2, 3):
+        made.kill(id)
+    made.run(1000)
+    terminate(made)
+    assert made.active("db") == ["n4"]
+    assert ("n4" in made.active("sentry")) is (scope == "cluster")
