@@ -7,7 +7,8 @@ denied. The lists apply only with `enable-acl`, and never to root, hacluster and
 cluster node.
 
 A remote node or container has the roles of its name, and its `AgentRights` unless a role denies
-them. A container is limited even without `enable-acl`.
+them. A container is limited even without `enable-acl`. So is the account of the exporter, which
+reads all but secrets.
 """
 
 from __future__ import annotations
@@ -22,6 +23,7 @@ from pcsx.cib.acl_checks import xpath_fault
 from pcsx.cib.agent_rights import COMMAND_LINE, AgentRights
 from pcsx.cib.cluster_options import cluster_options
 from pcsx.cib.document import Cib
+from pcsx.cib.observed import observed
 from pcsx.cib.patch import Key
 from pcsx.cib.subject import Subject
 from pcsx.cib.xpaths import BadXPath, select
@@ -87,7 +89,9 @@ class Rights:
         if not is_limited(lists, subject):
             return
         acls = lists.tree.find("configuration/acls") if is_enabled(lists) else None
-        if is_enabled(lists) and not subject.is_privileged:
+        if subject.is_observer:
+            self._user = _Roles(cib.tree, [etree.Element("read", xpath="/cib")])
+        elif is_enabled(lists) and not subject.is_privileged:
             self._user = _Roles(cib.tree, _permissions_of(acls, subject.account, subject.groups))
         if subject.node is not None:
             roles = _Roles(cib.tree, _permissions_of(acls, subject.node.name))
@@ -140,7 +144,7 @@ def is_limited(cib: Cib, subject: Subject) -> bool:
     """Return whether the rights of *subject* need to be checked in *cib*."""
     if subject.node is None and subject.is_privileged:
         return False
-    return subject.is_container or is_enabled(cib)
+    return subject.is_container or subject.is_observer or is_enabled(cib)
 
 
 def has_roles(cib: Cib, name: str) -> bool:
@@ -183,9 +187,10 @@ def readable(cib: Cib, subject: Subject) -> Cib:
     for name in ("validate-with", "admin_epoch", "epoch", "num_updates"):
         if (value := cib.tree.get(name)) is not None:
             kept.set(name, value)
-    if subject.node is not None or _count_parameters(kept) < _count_parameters(cib.tree):
+    is_whole = subject.node is None and not subject.is_observer
+    if not is_whole or _count_parameters(kept) < _count_parameters(cib.tree):
         _hide_digests(kept)
-    return Cib(kept)
+    return observed(Cib(kept)) if subject.is_observer else Cib(kept)
 
 
 def path_of(element: etree._Element) -> str:

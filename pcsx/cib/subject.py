@@ -9,6 +9,8 @@ from pcsx.lean import dataclass
 
 DAEMON: Final = "pcsx"
 """The user in whose name the daemon itself acts."""
+OBSERVER: Final = "pcsx-metrics"
+"""The account of the exporter. It reads the state, sees no secret, and changes nothing."""
 _PRIVILEGED: Final = frozenset(("root", "hacluster", DAEMON))
 _NAMESAKE: Final = f"{DAEMON} (account)"
 """The user of an account that has the daemon's name."""
@@ -57,6 +59,11 @@ class Subject:
     def is_privileged(self) -> bool:
         """Return whether access lists never limit the user: root, hacluster, or the daemon."""
         return self.user in _PRIVILEGED
+
+    @property
+    def is_observer(self) -> bool:
+        """Return whether the user is the account of the exporter."""
+        return self.user == OBSERVER
 
     @property
     def is_container(self) -> bool:

@@ -36,6 +36,7 @@ Environment=PYTHONPATH={":".join(filter(None, sys.path))}
 ExecStart={sys.executable} -m pcsx daemon --name n1 --address 127.0.0.1 --discovery no
 """,
 }
+HARDENED = ("pcsx-metrics.service", "pcsx-exporter.service", "pcsx-witness.service")
 SCRIPT = """#!/bin/sh
 ### BEGIN INIT INFO
 # Provides: old
@@ -89,7 +90,7 @@ def node() -> Iterator[Node]:
         units.mkdir(parents=True)
         for name, text in UNITS.items():
             (units / f"{name}.service").write_text(text)
-        for name in ("pcsx-metrics.service", "pcsx-metrics.timer", "pcsx-exporter.service"):
+        for name in ("pcsx-metrics.timer", *HARDENED):
             (units / name).write_bytes((CONTRIB / name).read_bytes())
         program = made.place / "seed/usr/bin/pcsx"
         program.parent.mkdir(parents=True)
@@ -104,7 +105,7 @@ def node() -> Iterator[Node]:
         try:
             made.run("ip link set lo up; mkdir -p /etc/pcsx; head -c 32 /dev/urandom "
                      ">/etc/pcsx/bootstrap.key; chmod 600 /etc/pcsx/bootstrap.key; "
-                     "systemctl start pcsx")  # fmt: skip
+                     "groupadd --system --force pcsx; systemctl start pcsx")  # fmt: skip
             made.pcsx("cluster setup one n1=127.0.0.1")
             made.pcsx("property set stonith-enabled=false")
             yield made
@@ -210,3 +211,56 @@ def test_the_exporter_serves_metrics_to_prometheus(node: Node):
     until(lambda: "pcsx_up 1" in node.run(asked).stdout, 60, "the metrics are served", 1)
     assert "pcsx_last_interruption_seconds" in node.run(asked).stdout
     node.run("systemctl stop pcsx-exporter")
+
+
+@pytest.mark.parametrize("unit", HARDENED)
+def test_units_without_root_are_hardened(node: Node, unit: str):
+    told = node.run(f"systemd-analyze security --threshold=30 {unit}")
+    assert told.returncode == 0, told.stdout
+
+
+def test_exporter_and_timer_give_roots_metrics_with_access_lists_on(node: Node):
+    def series(text: str) -> set[str]:
+        return {line.rpartition(" ")[0] for line in text.splitlines() if line[0] != "#"}
+
+    node.pcsx("resource create watched ocf:pcsx:dummy --wait=30")
+    node.pcsx("acl enable")
+    try:
+        wanted = series(node.pcsx("metrics"))
+        node.run("systemctl start pcsx-exporter; mkdir -p /var/lib/prometheus/node-exporter")
+        asked = "curl -sf http://127.0.0.1:9664/metrics"
+        until(lambda: series(node.run(asked).stdout) >= wanted, 60, "all metrics are served", 1)
+        assert (
+            node.run("ps -o uid= $(systemctl show -P MainPID pcsx-exporter)").stdout.strip() != "0"
+        )
+        file = "/var/lib/prometheus/node-exporter/pcsx.prom"
+        node.run(f"echo mine >/run/private; ln -s /run/private $(dirname {file})/.pcsx.prom.new")
+        assert node.run("systemctl start pcsx-metrics").returncode == 0
+        assert series(node.run(f"cat {file}").stdout) == wanted
+        assert node.run(f"stat -c %a {file}; cat /run/private").stdout.split() == ["644", "mine"]
+    finally:
+        node.run("systemctl stop pcsx-exporter")
+        node.pcsx("acl disable")
+        node.pcsx("resource delete watched")
+
+
+def test_the_witness_goes_on_with_the_state_that_root_made(node: Node):
+    node.run("rm -rf /var/lib/pcsx-witness /var/lib/private/pcsx-witness")
+    node.run("pcsx witness & until pcsx witness status; do sleep 1; done; kill $!; wait")
+    before = node.run("sha256sum </var/lib/pcsx-witness/identity.key").stdout
+    assert node.run("systemctl start pcsx-witness").returncode == 0
+    assert node.run("sha256sum </var/lib/pcsx-witness/identity.key").stdout == before
+    for number in (2, 3):
+        node.run(
+            f"systemd-run -u p{number} -p Type=notify -p NotifyAccess=all pcsx daemon "
+            f"--name p{number} --address 127.0.0.{number} --discovery no "
+            f"--state-dir /var/lib/p{number} --run-dir /run/p{number}"
+        )
+    paired = node.run(
+        "export PCSX_SOCKET=/run/p2/pcsx.sock; pcsx cluster setup pair p2=127.0.0.2 p3=127.0.0.3 "
+        "&& pcsx quorum witness add $(pcsx witness token --address 127.0.0.1)"
+    )
+    assert paired.returncode == 0, paired.stderr
+    assert node.run("systemctl restart pcsx-witness").returncode == 0
+    assert "pair (" in node.pcsx("witness status")
+    node.run("systemctl kill -s KILL p2 p3; systemctl stop pcsx-witness")

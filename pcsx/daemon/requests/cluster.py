@@ -9,6 +9,7 @@ from functools import partial
 from typing import Any, Final
 
 from pcsx.agents.types import Invocation
+from pcsx.cib import Cib
 from pcsx.cib.history_names import histories_of
 from pcsx.daemon.cluster import messages
 from pcsx.daemon.cluster.cluster_state import ClusterState
@@ -372,12 +373,15 @@ def _decisions_of(member: Member) -> list[dict[str, Any]]:
 
 
 def _decision(context: RequestContext, decision: Decision) -> dict[str, Any]:
+    document = decision.document()
+    if context.subject.is_observer:
+        document = context.readable(Cib.from_bytes(document.encode())).to_bytes().decode()
     told = {
         "number": decision.number,
         "node": str(context.member.cluster_state.name),
         "wall": decision.wall.isoformat(),
         "outcome": decision.outcome or "running",
-        "cib": decision.document(),
+        "cib": document,
         "transition": decision.outcome_text(),
     }
     if context.passed and len(json.dumps(told)) > _TOLD_ON_MAX:

@@ -30,8 +30,8 @@ def command(run: Run, remove: bool, root: str, restart: bool) -> None:
     """Install the systemd units, manual pages and completions that came with pip or one file.
 
     Settings go to /etc/pcsx/pcsx.toml, unless that file exists, and the command is linked to
-    /usr/local/bin. The group pcsx is created. A Debian package has all of this already. With
-    --remove, settings and the cluster's state stay.
+    /usr/local/bin. The group pcsx and the account pcsx-metrics are created. A Debian package has
+    all of this already. With --remove, settings and the cluster's state stay.
 
     A running daemon is restarted with the installed version. Its resources keep running: the node
     is in maintenance for these seconds. A daemon that does not run is not started.
@@ -60,8 +60,8 @@ def command(run: Run, remove: bool, root: str, restart: bool) -> None:
             paths = installing.remove(files, Path(root), program)
         else:
             paths = installing.install(files, Path(root), program)
-            if here and (groupadd := shutil.which("groupadd")):
-                subprocess.run([groupadd, "--system", "--force", "pcsx"], check=False)
+            if here:
+                _add_accounts()
     except OSError as error:
         raise Failed(f"{error.filename}: {error.strerror}") from error
     if here:
@@ -75,6 +75,17 @@ def command(run: Run, remove: bool, root: str, restart: bool) -> None:
         return
     if not here or not _restart(run):
         run.say("Start the daemon here and at each boot: systemctl enable --now pcsx")
+
+
+def _add_accounts() -> None:
+    """Create the group that may use the daemon's socket, and the account of the exporter."""
+    from pcsx.cib.subject import OBSERVER
+
+    if groupadd := shutil.which("groupadd"):
+        subprocess.run([groupadd, "--system", "--force", "pcsx"], check=False)
+    if useradd := shutil.which("useradd"):
+        account = ["--system", "--user-group", "--home-dir=/", "--shell=/usr/sbin/nologin"]
+        subprocess.run([useradd, *account, OBSERVER], check=False, capture_output=True)
 
 
 def _systemctl(*words: str) -> int:

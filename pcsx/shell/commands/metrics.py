@@ -27,7 +27,7 @@ def metrics(run: Run, words: list[str]) -> None:
     default port is 9664.
 
     \b
-    Example: for the textfile collector of the node exporter, as pcsx-metrics.timer does
+    Example: for the textfile collector of the node exporter, which pcsx-metrics.timer also serves
         pcsx metrics --output=/var/lib/prometheus/node-exporter/pcsx.prom
     Example: for Prometheus itself, as pcsx-exporter.service does
         pcsx metrics --listen=192.0.2.1

@@ -1,0 +1,22 @@
+"""The requests of the account `pcsx-metrics`, with or without access lists."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from pcsx import protocol as ask
+from pcsx.cib.subject import Subject
+from pcsx.errors import NotAuthorised
+
+_OBSERVING: Final = frozenset(
+    (
+        ask.GetStatus, ask.GetState, ask.NextChange, ask.GetCib, ask.Transitions, ask.FenceHistory,
+        ask.RingStats, ask.QuorumInfo,
+    )
+)  # fmt: skip
+
+
+def require_observing(request: ask.Request, subject: Subject) -> None:
+    """Raise `NotAuthorised` if *subject* is that account, and metrics do not need *request*."""
+    if subject.is_observer and type(request) not in _OBSERVING:
+        raise NotAuthorised(subject.name, f"do this ({request.do}): it may only read metrics")

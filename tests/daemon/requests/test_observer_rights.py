@@ -1,0 +1,30 @@
+"""The account of the exporter reads the state, sees no parameter, and changes nothing."""
+
+from __future__ import annotations
+
+import pytest
+
+from pcsx import protocol as ask
+from tests.daemon.requests.asking import asked, code_of, user
+from tests.sim.cluster import Cluster, set_property
+
+RESOURCES = """<primitive id="power" class="stonith" type="fence_pcsx_demo">
+<instance_attributes id="i"><nvpair id="p" name="pin" value="MARKER"/></instance_attributes>
+</primitive>"""
+OBSERVER = user("pcsx-metrics")
+
+
+@pytest.mark.parametrize("lists", ["false", "true"])
+def test_with_and_without_access_lists(lists):
+    made = Cluster(1, 2, resources=RESOURCES)
+    made.boot()
+    made.until(made.at_rest, 20_000)
+    call = made.commit(1, lambda tree: set_property(tree, "enable-acl", lists))
+    made.until(lambda: call.done and made.at_rest(), 20_000)
+    for at in (1, 2):
+        number = asked(made, at, ask.Transitions(), OBSERVER)["ok"]["transitions"][0]["number"]
+        for request in (ask.GetStatus(), ask.GetCib(), ask.Transitions(number)):
+            told = str(asked(made, at, request, OBSERVER)["ok"])
+            assert "fence_pcsx_demo" in told and "MARKER" not in told
+        for request in (ask.ClusterToken(), ask.Changes(), ask.Tool("cibadmin", ("-Q",))):
+            assert code_of(asked(made, at, request, OBSERVER)) == "not-authorised"
