@@ -46,6 +46,7 @@ _pcsx_words() {
         'cluster nodekey') printf '%s\n' 'rotate' ;;
         'cluster setup') printf '%s\n' 'addr=' 'transport' 'link' 'compression' 'crypto' 'totem' 'quorum' ;;
         'cluster takeover') printf '%s\n' 'back' ;;
+        'cluster token') printf '%s\n' 'list' 'revoke' 'all' ;;
         'compat') printf '%s\n' 'install' 'remove' ;;
         'completion') printf '%s\n' 'bash' 'zsh' 'fish' ;;
         'config') printf '%s\n' 'backup' 'checkpoint' 'convert' 'diff' 'graph' 'keep' 'load' 'restore' 'save' 'show' ;;

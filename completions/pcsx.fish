@@ -91,6 +91,8 @@ function __pcsx_words
             printf '%s\n' 'addr=' 'transport' 'link' 'compression' 'crypto' 'totem' 'quorum'
         case 'cluster takeover'
             printf '%s\n' 'back'
+        case 'cluster token'
+            printf '%s\n' 'list' 'revoke' 'all'
         case 'compat'
             printf '%s\n' 'install	Link pcs, crm, crm_mon and the others to pcsx, in /usr/local/sbin or DIRECTORY.' 'remove	Remove the links that `pcsx compat install` made.'
         case 'completion'

@@ -518,15 +518,31 @@ class Transitions(Request):
 
 @dataclass(frozen=True, slots=True)
 class ClusterToken(Request):
-    """Create a token for one more node to join within *ttl_s* seconds: `token`, `until_s`."""
+    """Create a token for one more node to join within *ttl_s* s: `token`, `id`, `until_s`."""
 
     ttl_s: int = 3600
     do: ClassVar[str] = "cluster-token"
 
 
 @dataclass(frozen=True, slots=True)
+class TokenList(Request):
+    """The valid join tokens: `tokens`, each with `id`, `until_s` and `by`."""
+
+    do: ClassVar[str] = "token-list"
+    only_reads: ClassVar[bool] = True
+
+
+@dataclass(frozen=True, slots=True)
+class TokenRevoke(Request):
+    """End the join token with the id *token* (hexadecimal)."""
+
+    token: str
+    do: ClassVar[str] = "token-revoke"
+
+
+@dataclass(frozen=True, slots=True)
 class TokenRecord(Request):
-    """Store the secret of a token (hexadecimal); members send this to the leader."""
+    """Store the secret of a token (hexadecimal). Only members send this, to the leader."""
 
     id: str
     shared: str

@@ -14,6 +14,7 @@ import os
 import random
 import socket
 import sys
+import time
 from dataclasses import fields
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -305,12 +306,14 @@ def witness_parser() -> argparse.ArgumentParser:
         allow_abbrev=False,
     )
     parser.add_argument(
-        "do", nargs="?", default="run", choices=("run", "token", "status", "forget"),
+        "do", nargs="?", default="run",
+        choices=("run", "token", "tokens", "revoke", "status", "forget"),
         help="run the daemon in the foreground (the default); token: print a token that admits "
-        "one cluster; status: show the clusters; forget: delete a cluster's seat, while the "
-        "daemon is stopped",
+        "one cluster; tokens: show the valid ones; revoke: end one; status: show the clusters; "
+        "forget: delete a cluster's seat, while the daemon is stopped",
     )  # fmt: skip
-    parser.add_argument("cluster", nargs="?", default="", help="forget: the cluster, by its UUID")
+    which = "forget: the cluster, by its UUID; revoke: the token, by its id, or all"
+    parser.add_argument("cluster", nargs="?", default="", help=which)
     where = f"where identity and seats are kept, {WITNESS_STATE} by default"
     parser.add_argument("--state-dir", metavar="DIR", default=WITNESS_STATE, help=where)
     address = "the address to listen on, and the one that a token names; by default all of them"
@@ -368,6 +371,19 @@ def _witness(given: argparse.Namespace) -> int:
             hints = _witness_hints(given.address, given.port)
             text = witness.new_token(files, identity.read_bytes(), hints, ttl_ms // 1000)
             print(json.dumps({"token": text, "addresses": hints}) if given.json else text)
+        case "tokens":
+            valid = files.valid_tokens()
+            if given.json:
+                print(json.dumps({"tokens": [{"id": id, "until_s": valid[id]} for id in valid]}))
+            else:
+                lines = [f"{id}: valid for {int(valid[id] - time.time())} s" for id in valid]
+                print("\n".join(lines) or "No token is valid.")
+        case "revoke":
+            ids = [id for id in files.valid_tokens() if given.cluster in (id, "all")]
+            if not ids and given.cluster != "all":
+                raise Failed(f"no valid token has the id {given.cluster!r}", "See: tokens.")
+            for id in ids:
+                files.use_token(bytes.fromhex(id))
         case "status":
             rows = witness.described(files)
             if given.json:

@@ -132,8 +132,13 @@ class Files:
         with self._tokens() as tokens:
             tokens.append({"id": token.id.hex(), "shared": token.shared.hex(), "until_s": until_s})
 
+    def valid_tokens(self) -> dict[str, int]:
+        """Return when each valid token ends, by its id."""
+        with self._tokens() as tokens:
+            return {each["id"]: each["until_s"] for each in tokens}
+
     def use_token(self, id: bytes) -> None:
-        """Delete the used token *id*."""
+        """Delete the used or revoked token *id*."""
         with self._tokens() as tokens:
             tokens[:] = [each for each in tokens if each["id"] != id.hex()]
 

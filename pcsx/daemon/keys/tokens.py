@@ -16,7 +16,10 @@ TOKENS_MAX: Final = 64
 
 @dataclass(frozen=True, slots=True)
 class TokenMade:
-    """A machine that knows the secret behind *shared* may join once, until *until_s*."""
+    """A machine that knows the secret behind *shared* may join once, until *until_s*.
+
+    The same *id* with the time 0 revokes the token.
+    """
 
     id: bytes
     shared: bytes
@@ -94,6 +97,10 @@ class Trust:
         """Return the shared key of the token *id*, or None if the token is invalid."""
         token = self.tokens.get(id)
         return token.shared if token is not None and wall_s < token.until_s else None
+
+    def valid(self, wall_s: float) -> list[TokenMade]:
+        """Return the tokens that are neither used, revoked nor expired."""
+        return [token for token in self.tokens.values() if wall_s < token.until_s]
 
     def to_json(self) -> dict[str, Any]:
         """Return the whole state as plain JSON."""

@@ -1,9 +1,8 @@
-"""Requests about membership: tokens, new and removed nodes, names, links, and keys."""
+"""Requests about membership: new and removed nodes, names, links, and keys."""
 
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import replace
 from typing import Any
 
 from pcsx.cib import Cib
@@ -15,15 +14,15 @@ from pcsx.daemon.effects import Effect
 from pcsx.daemon.events import ChildExited
 from pcsx.daemon.joining.moved_addresses import attempt, tried
 from pcsx.daemon.joining.survey import is_numeric, split_address
-from pcsx.daemon.keys.tokens import TokenMade, TokenUsed
+from pcsx.daemon.keys.tokens import TokenUsed
 from pcsx.daemon.requests.context import RequestContext
+from pcsx.daemon.requests.join_tokens import revoke_all
 from pcsx.daemon.requests.reading import addresses_of, bytes_of
 from pcsx.errors import Failed, Finding, NoQuorum, PcsxError, Refused
 from pcsx.protocol import (
     ClusterDiscover,
     ClusterJoin,
     ClusterRename,
-    ClusterToken,
     KeyRotate,
     KeyStatus,
     LinkChange,
@@ -31,60 +30,14 @@ from pcsx.protocol import (
     NodeKeyRotate,
     NodeRemove,
     NodeRename,
-    TokenRecord,
 )
 from pcsx.ring import config_changes
 from pcsx.ring.config import Address, RingConfig, RingNode
 from pcsx.ring.port import Proposed
-from pcsx.ring.transport.first_trust import Token, digest_of, fingerprint, public_of
+from pcsx.ring.transport.first_trust import fingerprint, public_of
 from pcsx.values import Now
 
-TTL_MAX_S = 7 * 86400
-
 Then = Callable[[Proposed, Now], list[Effect]]
-
-
-def token(context: RequestContext, request: ClusterToken, now: Now) -> list[Effect]:
-    """Create a join token. The newcomer will connect to this node, whose address the token has."""
-    member = context.member
-    if not 1 <= request.ttl_s <= TTL_MAX_S:
-        raise Failed(f"a token is good for 1 s to {TTL_MAX_S // 86400} days")
-    if not member.cluster_state.quorum.quorate:
-        raise NoQuorum("creating a token needs quorum")
-    config = member.cluster_state.config
-    mine = config.node(member.me)
-    made = Token(
-        config.cluster,
-        digest_of(mine.key),
-        context.node.own.entropy(16),
-        tuple(f"{address.host} {address.port}" for address in mine.addresses),
-    )
-    until_s = int(now.wall.timestamp()) + request.ttl_s
-    text = {"token": made.to_text(), "until_s": until_s, "node": str(mine.name)}
-
-    def answer(told: dict[str, Any] | PcsxError, last: bool) -> list[Effect]:
-        failed = isinstance(told, PcsxError) or "error" in told
-        return context.answer(told if failed else text, last)
-
-    wish = TokenRecord(made.id.hex(), made.shared.hex(), until_s)
-    return record(replace(context, request=wish, answer=answer), wish, now)
-
-
-def record(context: RequestContext, request: TokenRecord, now: Now) -> list[Effect]:
-    """Commit a token that a member has created, as the leader."""
-
-    def here(member: Member) -> list[Effect]:
-        id, shared = bytes_of(request.id, "the token's id"), bytes_of(request.shared, "its secret")
-        fact = TokenMade(id, shared, request.until_s, context.user)
-
-        def then(proposed: Proposed, _: Now) -> list[Effect]:
-            if not proposed.index:
-                return list(context.fail(NoQuorum(f"not recorded: {proposed.refusal}")))
-            return list(context.ok({"until_s": request.until_s}))
-
-        return list(member.proposals.decide(fact, now, then))
-
-    return context.on_leader(here, now, repeatable=True)
 
 
 def join(context: RequestContext, request: ClusterJoin, now: Now) -> list[Effect]:
@@ -103,7 +56,7 @@ def admit(context: RequestContext, request: NodeAdmit, now: Now) -> list[Effect]
         id, key = bytes_of(request.token, "the token's id"), bytes_of(request.key, "the key", 32)
         if _unfinished(member, member.machine.log.voters.newest, request.name, key) is None:
             if member.ledger.trust.shared_of(id, now.wall.timestamp()) is None:
-                text = "the token was used or has expired"
+                text = "the token was used, revoked, or has expired"
                 raise Failed(text, "pcsx cluster token, again.")
             _check_name_is_free(member, request.name)
         _check_not_fenced(member)
@@ -146,7 +99,7 @@ def admit(context: RequestContext, request: NodeAdmit, now: Now) -> list[Effect]
 
 
 def remove(context: RequestContext, request: NodeRemove, now: Now) -> list[Effect]:
-    """Remove a node from the ring and the CIB, and change the cluster's key, as the leader."""
+    """Remove a node from the ring and the CIB, end all tokens, and change the cluster's key."""
 
     def here(member: Member) -> list[Effect]:
         cluster_state = member.cluster_state
@@ -180,12 +133,14 @@ def remove(context: RequestContext, request: NodeRemove, now: Now) -> list[Effec
             effects = change_cib(
                 member, lambda cib: nodes.without_core_node(cib, request.node), later
             )
-            if not member.ledger.trust.pending:
-                key = context.node.own.entropy(32)
-                effects += member.keys.rotate(key, f"{request.node} was removed", later)
+            effects += revoke_all(member, context.user, later)
+            key = context.node.own.entropy(32)  # also in place of a prepared one, which it may have
+            effects += member.keys.rotate(key, f"{request.node} was removed", later)
             return [*effects, *context.ok({"removed": request.node})]
 
-        return list(member.proposals.edit(edit, now, then))
+        # The tokens end first, so that no crash of this node leaves them valid.
+        edit(config)
+        return [*revoke_all(member, context.user, now), *member.proposals.edit(edit, now, then)]
 
     return context.on_leader(here, now)
 

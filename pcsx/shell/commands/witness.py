@@ -24,9 +24,10 @@ def command(run: Run, arguments: tuple[str, ...]) -> None:
     """Vote in clusters from a machine outside of them, so that one half of two may go on.
 
     Without a subcommand it runs in the foreground and serves any number of clusters. token prints a
-    token that admits one cluster, once; status shows the clusters; forget UUID removes one. Votes
-    are on disk before they are sent. A witness that has lost its state directory therefore counts
-    as a new one, and has to be added again. For its options: pcsx witness --help
+    token that admits one cluster, once; tokens shows the valid ones, and revoke ID ends one. status
+    shows the clusters; forget UUID removes one. Votes are on disk before they are sent. A witness
+    that has lost its state directory therefore counts as a new one, and has to be added again. For
+    its options: pcsx witness --help
 
     \b
     Example: on the third machine

@@ -42,6 +42,7 @@ from pcsx.protocol import (
     RingStats,
     RingStatus,
 )
+from pcsx.shell.commands.cluster import tokens
 from pcsx.shell.commands.cluster.leaving import staying
 from pcsx.shell.core import args
 from pcsx.shell.core.run import Run
@@ -56,7 +57,7 @@ SERVICE: Final = "pcsx.service"
 
 def register(level: CommandGroup, node: CommandGroup) -> None:
     """Add the commands of this file to *level*, and those for nodes to *node*."""
-    level.verb("token", usage="[TIME]")(token)
+    level.verb("token", usage="[TIME] | list | revoke ID... | revoke all")(token)
     level.verb("join", usage="TOKEN [ADDRESS]...")(join)
     level.verb("discover")(discover)
     level.verb("check", options={"fix": "Repair what can be repaired."})(check)
@@ -91,12 +92,18 @@ def _client(run: Run) -> Client:
 def token(run: Run, words: list[str]) -> None:
     """Print a token that lets one node join, once, within an hour or TIME.
 
-    Anyone who has the token can join: treat it like a password.
+    Anyone who has the token can join: treat it like a password. list shows the ids of the valid
+    tokens. revoke ends those with the given ids, or all. The removal of a node ends all tokens too.
 
     \b
     Example:
         pcsx cluster token 10min
+        pcsx cluster token list
+        pcsx cluster token revoke all
     """
+    if words[:1] in (["list"], ["revoke"]):
+        (tokens.show if words[0] == "list" else tokens.revoke)(run, _client(run), words[1:])
+        return
     milliseconds = parse_duration_ms(words[0]) if words else 3_600_000
     if milliseconds is None:
         raise Failed(f"{words[0]!r} is not a time", "For example: 10min or 1h")
@@ -257,9 +264,9 @@ def add(run: Run, words: list[str]) -> None:
 def remove(run: Run, words: list[str]) -> None:
     """Remove a node from the cluster for good: its vote, then its resources, then its key.
 
-    If the remaining nodes would have no quorum, nothing is changed. All keys that the node knew
-    become invalid. A node that cannot be stopped must first be fenced, or confirmed to be off. With
-    --force, you confirm that it is off.
+    If the remaining nodes would have no quorum, nothing is changed. The node's key, the cluster's
+    key and all join tokens become invalid. A node that cannot be stopped must first be fenced, or
+    confirmed to be off. With --force, you confirm that it is off.
 
     \b
     Example:
@@ -280,6 +287,7 @@ def remove(run: Run, words: list[str]) -> None:
     client.call(NodeRemove(name, run.force))
     run.changed = True
     run.say(f"{name} was removed from the cluster. The cluster's key is being changed.")
+    run.note("It still knows the bootstrap key and the passwords of fence devices and services.")
 
 
 def _retire(run: Run, client: Client, status: dict[str, Any], name: str) -> None:

@@ -1,0 +1,94 @@
+"""Requests about join tokens: make, list and revoke them.
+
+A token is revoked by recording it again as expired, which nodes of every release understand.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any
+
+from pcsx.daemon.effects import Effect
+from pcsx.daemon.keys.tokens import TokenMade
+from pcsx.daemon.requests.context import RequestContext
+from pcsx.daemon.requests.reading import bytes_of
+from pcsx.errors import Failed, NoQuorum, PcsxError
+from pcsx.protocol import ClusterToken, TokenList, TokenRecord, TokenRevoke
+from pcsx.ring.port import Proposed
+from pcsx.ring.transport.first_trust import Token, digest_of
+from pcsx.values import Now
+
+if TYPE_CHECKING:
+    from pcsx.daemon.cluster.member import Member
+
+TTL_MAX_S = 7 * 86400
+
+
+def token(context: RequestContext, request: ClusterToken, now: Now) -> list[Effect]:
+    """Create a join token. The newcomer will connect to this node, whose address the token has."""
+    member = context.member
+    if not 1 <= request.ttl_s <= TTL_MAX_S:
+        raise Failed(f"a token is good for 1 s to {TTL_MAX_S // 86400} days")
+    if not member.cluster_state.quorum.quorate:
+        raise NoQuorum("creating a token needs quorum")
+    config = member.cluster_state.config
+    mine = config.node(member.me)
+    made = Token(
+        config.cluster,
+        digest_of(mine.key),
+        context.node.own.entropy(16),
+        tuple(f"{address.host} {address.port}" for address in mine.addresses),
+    )
+    until_s = int(now.wall.timestamp()) + request.ttl_s
+    text = {
+        "token": made.to_text(),
+        "until_s": until_s,
+        "node": str(mine.name),
+        "id": made.id.hex(),
+    }
+
+    def answer(told: dict[str, Any] | PcsxError, last: bool) -> list[Effect]:
+        failed = isinstance(told, PcsxError) or "error" in told
+        return context.answer(told if failed else text, last)
+
+    wish = TokenRecord(made.id.hex(), made.shared.hex(), until_s)
+    return record(replace(context, request=wish, answer=answer), wish, now)
+
+
+def record(context: RequestContext, request: TokenRecord, now: Now) -> list[Effect]:
+    """Commit a token that a member has created, as the leader."""
+
+    def here(member: Member) -> list[Effect]:
+        id, shared = bytes_of(request.id, "the token's id"), bytes_of(request.shared, "its secret")
+        fact = TokenMade(id, shared, request.until_s, context.user)
+
+        def then(proposed: Proposed, _: Now) -> list[Effect]:
+            if not proposed.index:
+                return list(context.fail(NoQuorum(f"not recorded: {proposed.refusal}")))
+            return list(context.ok({"until_s": request.until_s}))
+
+        return list(member.proposals.decide(fact, now, then))
+
+    return context.on_leader(here, now, repeatable=True)
+
+
+def listed(context: RequestContext, _request: TokenList, now: Now) -> list[Effect]:
+    """Answer with the valid tokens, without their secrets."""
+    valid = context.member.ledger.trust.valid(now.wall.timestamp())
+    return context.ok(
+        {"tokens": [{"id": t.id.hex(), "until_s": t.until_s, "by": t.by} for t in valid]}
+    )
+
+
+def revoke(context: RequestContext, request: TokenRevoke, now: Now) -> list[Effect]:
+    """End a token."""
+    if not context.member.cluster_state.quorum.quorate:
+        raise NoQuorum("revoking a token needs quorum")
+    wish = TokenRecord(request.token, "", 0)
+    return record(replace(context, request=wish), wish, now)
+
+
+def revoke_all(member: Member, by: str, now: Now) -> list[Effect]:
+    """End all tokens, as the leader: each node has their keys, so a removed one has too."""
+    ended = [TokenMade(t.id, b"", 0, by) for t in member.ledger.trust.valid(now.wall.timestamp())]
+    return [effect for fact in ended for effect in member.proposals.decide(fact, now)]

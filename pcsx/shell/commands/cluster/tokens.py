@@ -1,0 +1,44 @@
+"""`pcsx cluster token list` and `revoke`; their help text is that of `members.token`."""
+
+from __future__ import annotations
+
+import time
+from typing import TYPE_CHECKING
+
+from pcsx.errors import Failed
+from pcsx.protocol import TokenList, TokenRevoke
+from pcsx.shell.core import args
+
+if TYPE_CHECKING:
+    from pcsx.client import Client
+    from pcsx.shell.core.run import Run
+
+
+def show(run: Run, client: Client, words: list[str]) -> None:
+    """Print the valid tokens."""
+    if words:
+        raise args.misused("pcsx cluster token list")
+    answer = client.call(TokenList())
+    run.give(answer)
+    for token in answer["tokens"]:
+        minutes = int(token["until_s"] - time.time()) // 60
+        run.say(f"{token['id']}: made by {token['by']}, valid for {minutes} min")
+    if not answer["tokens"]:
+        run.say("No token is valid.")
+
+
+def revoke(run: Run, client: Client, words: list[str]) -> None:
+    """End the tokens with the ids *words*, or all."""
+    if not words:
+        raise args.misused("pcsx cluster token revoke ID... | all")
+    valid = [token["id"] for token in client.call(TokenList())["tokens"]]
+    ids = valid if words == ["all"] else list(dict.fromkeys(words))
+    for id in ids:
+        if id not in valid:
+            raise Failed(f"no valid token has the id {id!r:.40}", "pcsx cluster token list")
+    for id in ids:
+        if run.acts(f"revoke the token {id}"):
+            client.call(TokenRevoke(id))
+            run.changed = True
+            run.say(f"The token {id} is revoked.")
+    run.give({"revoked": ids})
