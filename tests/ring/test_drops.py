@@ -176,8 +176,23 @@ def test_call_without_the_nodes_key_or_with_a_weak_point_is_counted() -> None:
     assert target.new() == {"handshake": 1, "key": 1}
 
 
-def test_repeated_call_is_counted() -> None:
+def after_a_loss() -> Target:
+    """Return a target that does not hear node 1 any more, so that another boot may call."""
     target = Target()
+    target.network.kill(1)
+    target.network.run(1100)
+    target.before = target.drops()
+    return target
+
+
+def test_call_beside_a_boot_that_is_heard_is_counted() -> None:
+    target = Target()
+    assert not target.throw(target.caller().attempt(0)[0])
+    assert target.new() == {"copy": 1}
+
+
+def test_repeated_call_is_counted() -> None:
+    target = after_a_loss()
     call = target.caller().attempt(0)[0]
     assert target.throw(call) and not target.throw(call)
     assert target.new() == {"replay": 1}
@@ -206,7 +221,7 @@ def test_call_of_an_ended_boot_is_counted() -> None:
 
 
 def test_flood_of_calls_and_forged_cookie_are_counted() -> None:
-    target = Target()
+    target = after_a_loss()
     caller = target.caller()
     for _ in range(Gate.BUSY):
         target.throw(caller.attempt(0)[0])

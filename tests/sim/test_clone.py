@@ -1,4 +1,4 @@
-"""A copied machine runs beside its original: they end each other's lives, and never vote twice."""
+"""A copy that has the addresses of its original gets no session while the original is heard."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ import pytest
 
 from pcsx.daemon.cluster.node_states import LOG
 from pcsx.daemon.effects import Disown
-from tests.sim.chaos import RESOURCES
+from tests.sim.chaos import EXCLUSIVE, RESOURCES
 from tests.sim.cluster import Cluster, set_property
 
 
@@ -22,26 +22,45 @@ def said(cluster: Cluster, turn: int) -> bool:
     return call.done and call.ok is not None
 
 
-@pytest.mark.parametrize("seed", (0, 1))
-def test_of_two_copies_of_a_node_neither_votes_twice_and_all_is_well_once_one_is_gone(seed: int):
-    cluster = Cluster(seed, 3, profile="fast", resources=RESOURCES)
+@pytest.mark.parametrize("id", (1, 3))
+@pytest.mark.parametrize("age", ("new", "of an earlier boot"))
+def test_a_copy_at_the_same_address_stays_out_and_costs_no_view(id: int, age: str):
+    cluster = Cluster(id, 3, profile="fast", resources=RESOURCES)
+    cluster.judge.exclusive = set(EXCLUSIVE)
     cluster.boot()
     cluster.until(cluster.at_rest, 30_000)
-    copy = cluster.clone(3)
-    cluster.run(2000)
+    disk = cluster.machines[id].disk.copy()
+    if age != "new":
+        cluster.power_off(id)
+        cluster.until(lambda: cluster.machines[id].is_up and cluster.at_rest(), 30_000)
+    copy = cluster.clone(id)
+    copy.disk = disk
+    view = cluster.machines[2].node.member.cluster_state.view
     cluster.boot(copy.id)  # from here on each step is judged as ever: terms, votes, entries
-    done = [said(cluster, turn) for turn in range(30)]
-    assert any(done[2:]), "the others go on with their work in between"
-    assert "the others have seen a later boot of this node" in "\n".join(cluster.story)
+    assert all(said(cluster, turn) for turn in range(8))
+    assert copy.out == "ever" and "is a copy" in copy.node.misfit and not copy.services
+    assert cluster.machines[2].node.member.cluster_state.view == view
     cluster.scrap(copy)
-    for machine in cluster.machines.values():
-        if not machine.is_up:
-            cluster.boot(machine.id)
-    # Who was lost so often is held out for minutes.
-    cluster.until(lambda: len(cluster.members()) == 3 and cluster.at_rest(), 400_000)
-    members = [m.node.member for m in cluster.members() if m.node is not None]
-    assert len({member.ledger.replica.cib.digest for member in members if member}) == 1
-    assert not any(member.local.attributes.get(LOG) for member in members if member)
+    cluster.until(cluster.at_rest, 1000)
+    members = [m.node.member for m in cluster.members()]
+    assert len({member.ledger.replica.cib.digest for member in members}) == 1
+    assert not any(member.local.attributes.get(LOG) for member in members)
+
+
+def test_an_old_disk_is_not_taken_for_each_fenced_boot_since():
+    cluster = Cluster(1, 3, profile="fast", resources=RESOURCES)
+    cluster.boot()
+    cluster.until(cluster.at_rest, 30_000)
+    machine = cluster.machines[3]
+    old = machine.disk.copy()
+    cluster.power_off(3)
+    machine.disk.hard = replace(machine.disk.hard, boot_counter=500)
+    cluster.until(lambda: machine.is_up and cluster.at_rest(), 30_000)
+    cluster.power_off(3)
+    machine.disk = old
+    cluster.judge.restored(machine)
+    cluster.lost_disks.add(3)
+    cluster.until(lambda: len(cluster.members()) == 3 and cluster.at_rest(), 15_000)
 
 
 def test_a_node_whose_later_boots_have_ended_begins_beyond_them():

@@ -133,9 +133,10 @@ class Doubt:
 class RefusedByPeer:
     """A peer refuses this node.
 
-    *verdict* is `EXCLUDED`, `FENCED`, `REMOVED`, `CLONED`, `SUPERSEDED` (the cluster was begun anew
-    without this node), `LINEAGE` (two clusters were begun anew, and neither yields) or `VERSION`
-    (this program is too old or too new for the cluster's feature level).
+    *verdict* is `EXCLUDED`, `FENCED`, `REMOVED`, `CLONED` (the disk is an old one), `COPY` (another
+    machine runs as this node), `SUPERSEDED` (the cluster was begun anew without this node),
+    `LINEAGE` (two clusters were begun anew, and neither yields) or `VERSION` (this program is too
+    old or too new for the cluster's feature level).
     """
 
     node: int

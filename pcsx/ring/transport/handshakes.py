@@ -58,6 +58,7 @@ class Handshakes:
         if kind == packets.COOKIE:
             association.take_cookie(event.data, now_ms)
             return
+        self._note_heard(association, now_ms)
         outcome = association.finish(attempt, event.data, now_ms)
         node = association.peer.id
         self._report_offer(self._state.peers.get(node), now_ms, out)
@@ -103,6 +104,7 @@ class Handshakes:
             cookie = self._gate.cookie_for(event.data, header, event.source, association)
             out.append(SendDatagram(event.link, address, cookie))
             raise Dropped("busy")
+        self._note_heard(association, now_ms)
         answer = association.answer(event.data, header, now_ms)
         self._report_offer(peer, now_ms, out)
         _note_source(peer, event)
@@ -120,6 +122,13 @@ class Handshakes:
         if now_ms >= self._unknown_ms and has_key(self._state.local, event.data):
             self._unknown_ms = now_ms + UNKNOWN_MS
             report([UnknownCaller(caller, event.source.host, event.source.port)], out)
+
+    def _note_heard(self, association: Association, now_ms: int) -> None:
+        """Let *association* know whether the peer's present boot is still heard."""
+        peer = self._state.peers.get(association.peer.id)
+        if peer is not None:
+            heard_ms, suspect_ms = peer.health.heard_ms, self._state.detector.timers.suspect_ms
+            association.rivals.update(heard_ms, is_silent=now_ms - heard_ms >= suspect_ms)
 
     # --- the outcome ------------------------------------------------------------------------------
 

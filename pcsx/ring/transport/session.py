@@ -54,6 +54,7 @@ from pcsx.ring.transport.packets import (
     Welcome,
 )
 from pcsx.ring.transport.ring_handshake import Parties, RingHandshake
+from pcsx.ring.transport.rivals import Rivals
 from pcsx.ring.transport.seal import SealedChannel, Suites
 
 REKEY_MS: Final = 120_000
@@ -222,6 +223,7 @@ class Association:
         self.current: SealedChannel | None = None
         self.newest_boot: Boot | None = None
         self.ended: Boot | None = None
+        self.rivals = Rivals()
         self.offer: FeatureOffer | None = None
         """Feature levels of the newest boot that proved itself, accepted or not."""
         self._directory = directory
@@ -565,15 +567,15 @@ class Association:
             return Refusal("REMOVED", f"node {self.peer.id} was removed from the cluster")
         if lineage != self.local.lineage:
             return _other_lineage(self.local.lineage, lineage)
-        if 0 < boot.counter <= self.peer.over:
+        if 0 < boot.counter == self.peer.over:
             return Refusal("FENCED", f"boot {boot.counter} of node {self.peer.id} has ended")
         newest = self.newest_boot
-        floor = max(self.peer.boot, 0 if newest is None else newest.counter)
+        floor = max(self.peer.boot, self.peer.over, 0 if newest is None else newest.counter)
         if boot.counter < floor:
             return Refusal("CLONED", f"boot counter {boot.counter} is behind {floor}")
         if newest is not None and boot.counter == newest.counter and boot.nonce != newest.nonce:
             return Refusal("CLONED", f"another node runs with boot counter {boot.counter}")
-        return None
+        return self.rivals.refusal(boot, self.current.boot if self.current is not None else None)
 
     def _misfit(self, features: Range) -> Refusal | None:
         """Return why a program with the levels *features* gets no session; None if it gets one.

@@ -138,20 +138,25 @@ def test_changed_beat_payload_is_reported_once_by_each_peer() -> None:
 
 
 @pytest.mark.parametrize("node", [1, 3])
-def test_restarted_node_ends_its_earlier_boot_at_once(node: int) -> None:
+@pytest.mark.parametrize(("away_ms", "within_ms"), [(1100, 300), (0, 1300)])
+def test_restarted_node_ends_its_earlier_boot_as_soon_as_that_is_silent(
+    node: int, away_ms: int, within_ms: int
+) -> None:
     network = settled(3)
     old = network.sites[node].boot
     network.kill(node)
+    network.run(away_ms)
     forget(network)
     started = network.now
     new = network.boot(node, 2).boot
-    network.run(1000)
+    network.run(2000)
     for peer in {1, 2, 3} - {node}:
-        assert [(s.reach, s.why, s.boot) for s in network.states(peer, node)] == [
+        states = [s for s in network.states(peer, node) if s.reach is not Reach.SUSPECT]
+        assert [(s.reach, s.why, s.boot) for s in states] == [
             (Reach.DOWN, ReachReason.REBOOTED, old),
             (Reach.UP, ReachReason.HEARD, new),
         ]
-        assert network.reported(peer, PeerState)[-1][0] - started < 300
+        assert network.reported(peer, PeerState)[-1][0] - started < within_ms
 
 
 def test_farewell_counts_at_once_and_the_boot_may_return() -> None:
