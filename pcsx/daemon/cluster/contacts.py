@@ -44,7 +44,7 @@ from pcsx.daemon.witness.line import (
 from pcsx.errors import Failed
 from pcsx.protocol import LinkChange
 from pcsx.ring.config import WITNESS, Address
-from pcsx.ring.port import FetchSnapshot, Note, Priority, ToWitness
+from pcsx.ring.port import FetchSnapshot, Mistrust, Note, Priority, ToWitness
 from pcsx.ring.transport.first_trust import Token
 from pcsx.ring.transport.frames import AskStats, Boot, Reach
 from pcsx.values import Now, earlier
@@ -257,6 +257,7 @@ class Contacts:
                 effects.append(each)
             elif member is not None and each.host:
                 reason = f"another machine at {each.host} is the node {member.cluster_state.name}"
+                effects += member.ring(Mistrust(), now)  # it must not lead while it stops
                 effects += member.halting.refused("COPY", reason, now)
             elif member is not None:
                 self._recovery.has_lost(tuple(self._lacking), member.boot.nonce)

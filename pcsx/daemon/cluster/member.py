@@ -700,8 +700,9 @@ class Member:
         return again + self.control(dc.Stir("the ring's configuration changed"), now)
 
     def _use_name(self, name: str) -> None:
-        """Give agents the *name* of this node in the cluster, which may not be the host's."""
-        self.local.executor.host = replace(self.local.executor.host, node=name)
+        """Have agents and devices go by the *name* in the cluster, which may not be the host's."""
+        self.local.executor.host = host = replace(self.local.executor.host, node=name)
+        self.fences.fencer.host = self.fences.fencer.known.host = host
 
     def _release(self, node: int, now: Now) -> list[Effect]:
         """Remove the vote of *node* if `without_leaver` does, then release the node."""

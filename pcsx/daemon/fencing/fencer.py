@@ -209,7 +209,7 @@ class Fencer:
         is_described_soon: Callable[[str], bool] = lambda _agent: False,
         later_boot: Callable[[int, str], int] = lambda _case, _target: 0,
     ) -> None:
-        self._host = host
+        self.host = host
         self.known = KnownDevices(host, children, metadata)
         self._sees_lease = sees_lease
         self._is_heard = is_heard
@@ -483,7 +483,7 @@ class Fencer:
     def _choose_for_on(self, case: _Case) -> None:
         target, case.has_chosen = case.fence.target, True
         if case.fence.is_member:
-            is_here = target == self._host.node
+            is_here = target == self.host.node
             case.levels = levels_to_unfence(self.known, case.levels, is_here=is_here)
         else:
             case.levels = levels_to_switch_on(self.known, case.levels)
@@ -578,7 +578,7 @@ class Fencer:
             delay_ms = (
                 0
                 if case.fence.delay_ms < 0
-                else drawn_delay_ms(device, target, case=case.fence.case, node=self._host.node)
+                else drawn_delay_ms(device, target, case=case.fence.case, node=self.host.node)
             )
             if delay_ms:
                 case.wake_ms = now.ms + delay_ms

@@ -73,7 +73,7 @@ class KnownDevices:
     """
 
     def __init__(self, host: Host, children: Iterator[int], metadata: Metadata) -> None:
-        self._host, self._children, self._metadata = host, children, metadata
+        self.host, self._children, self._metadata = host, children, metadata
         self._known = Devices()
         self._unread: Callable[[], Devices] | None = None
         self._questions: dict[int, _Question] = {}
@@ -216,7 +216,7 @@ class KnownDevices:
         Without *now*, only the configuration counts. The device is used from *node*, or else from
         this one.
         """
-        if (self._host.node if node is None else node) in device.banned:
+        if (self.host.node if node is None else node) in device.banned:
             return False
         match self._check_of(device):
             case "static-list":
@@ -364,7 +364,7 @@ class KnownDevices:
             device.agent,
             device.param(f"pcmk_{action}_action", action),
             dict(device.params),
-            self._host,
+            self.host,
             timeout_ms=limit_ms,
             target=target,
             plug=plug_of(device, target),
