@@ -448,7 +448,10 @@ def _start(element: etree._Element) -> bytes:
 
 def canonical(tree: etree._Element) -> bytes:
     """Return the canonical XML of *tree*, which does not depend on the order of attributes."""
-    return etree.tostring(tree, method="c14n", with_tail=False)
+    try:
+        return etree.tostring(tree, method="c14n", with_tail=False)
+    except etree.LxmlError:
+        raise _refused("cib-not-xml", "The CIB has an XML namespace that is not a URI") from None
 
 
 def _opening(bare: etree._Element) -> bytes:

@@ -9,13 +9,15 @@ again only when the conditions that determine its result may have changed.
 from __future__ import annotations
 
 from dataclasses import replace
-from datetime import MAXYEAR, datetime, timedelta
+from datetime import MAXYEAR, UTC, datetime, timedelta
 from typing import Final
 
 from pcsx.cib.evaluate import Circumstances, Finder, holds, in_spec, passes
 from pcsx.cib.objects.rules import Condition, DateExpression, DateSpec, Rule
 
 STEPS_MAX: Final = 40_000
+_LAST_S: Final = int(datetime(MAXYEAR, 12, 30, tzinfo=UTC).timestamp())
+"""Later times may not be dates in every time zone."""
 HORIZON: Final = timedelta(days=40_000)
 """More than a hundred years. Later changes are ignored."""
 _FINER: Final = (
@@ -68,7 +70,7 @@ def _date_not_before(part: DateExpression, at: Circumstances, finder: Finder) ->
         return _boundary(part.date_spec, at.now)
     at = replace(at, turns=[])
     holds(part, at, finder)
-    moments = [datetime.fromtimestamp(turn, at.now.tzinfo) for turn in at.turns]
+    moments = [datetime.fromtimestamp(turn, at.now.tzinfo) for turn in at.turns if turn < _LAST_S]
     return min(moments, default=None)
 
 

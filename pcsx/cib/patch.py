@@ -128,6 +128,8 @@ class Patch:
         """Read the output of `to_bytes`. Raise `Refused` if it is invalid."""
         try:
             number, base, target, root = json.loads(text)
+            if b"\\u" in text:  # which may be half of a surrogate pair
+                json.dumps(root, ensure_ascii=False).encode()
             if number != _FORMAT:
                 raise ValueError(f"format {number!r}")
             return cls(

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from datetime import datetime
 from typing import Any
 
@@ -85,6 +86,18 @@ class PrepareLoss:
     situation: Situation
     node: str
     urgent: bool
+
+
+@dataclass(frozen=True, slots=True)
+class Search:
+    """Call *work*, which uses an XPath or a pattern of *user*, in a child process with limits.
+
+    *work* changes no state, and its result can be pickled. `Searched` answers.
+    """
+
+    job: int
+    user: str
+    work: Callable[[], Any]
 
 
 @dataclass(frozen=True, slots=True)
@@ -407,6 +420,7 @@ Effect = (
     | PlanTransition
     | PrepareLoss
     | Depict
+    | Search
     | WriteState
     | ReadState
     | KeepDecision

@@ -124,6 +124,14 @@ class Planned:
 
 
 @dataclass(frozen=True, slots=True)
+class Searched:
+    """The *result* of a `Search`, or the `PcsxError` that ended it."""
+
+    job: int
+    result: Any
+
+
+@dataclass(frozen=True, slots=True)
 class Depicted:
     """A worker has computed the state that `pe.state.state_of` returns; None if it failed."""
 
@@ -259,6 +267,7 @@ Event = (
     | Load
     | Planned
     | Depicted
+    | Searched
     | StateWritten
     | StateRead
     | Requested

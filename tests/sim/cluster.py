@@ -31,6 +31,7 @@ from pcsx.daemon.controller.past_decisions import packed
 from pcsx.daemon.io import panic
 from pcsx.daemon.joining.port import Me
 from pcsx.daemon.node import Brain
+from pcsx.errors import PcsxError
 from pcsx.group_wire import pack_reply, read_reply
 from pcsx.pe.schedule import schedule
 from pcsx.protocol import HEADER, GroupSend
@@ -503,6 +504,12 @@ class Cluster:
                 for _ in still.slices():
                     pass
                 self._give(machine, 3, self._node, events.StateWritten(job, still.to_bytes()))
+            case out.Search(job, _, work):
+                try:
+                    result = work()
+                except PcsxError as error:
+                    result = error
+                self._give(machine, 10, self._node, events.Searched(job, result))
             case out.ReadState(job, state):
                 self._give(machine, 3, self._node, events.StateRead(job, Ledger.restored(state)))
             case out.PlanTransition(job, situation, wall, busy):

@@ -16,6 +16,7 @@ from lxml import etree
 
 from pcsx.cib.edit.tree import Element, clean_id, free_id, refuse
 from pcsx.lean import dataclass
+from pcsx.values import NOT_IN_XML
 
 if TYPE_CHECKING:
     from pcsx.cib.objects.rules import Rule
@@ -131,6 +132,8 @@ class _Words:
         return self.rest[0] if self.rest else ""
 
     def whole(self) -> Part:
+        if found := NOT_IN_XML.search(self.all):
+            raise self.fault(f"the CIB cannot hold the character {found[0]!a}")
         part = self.chain()
         if self.rest:
             raise self.fault(f"unexpected '{self.rest[0]}'")

@@ -6,20 +6,24 @@ is too large would otherwise end the sending daemon.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
+from itertools import starmap
 from typing import Final
 
 from pcsx.daemon.cluster import messages
-from pcsx.daemon.cluster.cluster_state import ClusterState
 from pcsx.daemon.cluster.context import carried
 from pcsx.daemon.cluster.messages import AttributesChanged, Orders, ViewMessage
-from pcsx.daemon.executor.attributes import AttributeEvent, Update
+from pcsx.daemon.executor.attributes import Update
 from pcsx.errors import Failed
 from pcsx.ring.ring import PAYLOAD_MAX
 
 ATTRIBUTES_MAX: Final = 512 << 10
 """Most bytes of one node's transient attributes together: its status is one message."""
+SMALL: Final = 1024
+SMALL_RESERVE: Final = 256 << 10
+"""Further bytes for attributes smaller than `SMALL`, so that agents can still set their scores."""
+_LENGTHS: Final = 4
 
 
 def in_parts(message: ViewMessage) -> Iterator[bytes]:
@@ -39,17 +43,22 @@ def in_parts(message: ViewMessage) -> Iterator[bytes]:
     yield carried(payload)
 
 
-def check_attribute(cluster_state: ClusterState, event: AttributeEvent) -> None:
-    """Raise `Failed` if the attribute in *event* makes its node's status too large."""
-    if not isinstance(event, Update) or not event.value or len(event.value) < 1024:
+def check_attributes(node: str, present: Mapping[str, str], updates: Iterable[Update]) -> None:
+    """Raise `Failed` if *updates* make the *present* attributes of *node* too large together."""
+    sizes = {each.name: _size(each.name, each.value or "") for each in updates}
+    growth = sum(size - _size(name, present.get(name, "")) for name, size in sizes.items())
+    if growth <= 0:
         return
-    known = cluster_state.node_table.nodes.get(event.node)
-    others = dict(known.attributes) if known is not None else {}
-    others.pop(event.name, None)
-    size = sum(len(name) + len(value.encode()) for name, value in others.items())
-    if size + len(event.value.encode()) > ATTRIBUTES_MAX:
-        text = f"the attributes of {cluster_state.name_of(event.node)} would have more than "
+    name = max(sizes, key=sizes.__getitem__)
+    most = ATTRIBUTES_MAX + (SMALL_RESERVE if sizes[name] < SMALL else 0)
+    if growth + sum(starmap(_size, present.items())) > most:
+        text = f"the attributes of {node} would have more than "
         raise Failed(
-            f"{text}{ATTRIBUTES_MAX >> 10} KiB together: {event.name} was not set",
+            f"{text}{most >> 10} KiB together: {name} was not set",
             "Put the text into a file on the node, and name the file.",
         )
+
+
+def _size(name: str, value: str) -> int:
+    """Return the bytes of an attribute in a message; 0 if it has no value."""
+    return len(name.encode()) + len(value.encode()) + _LENGTHS if value else 0

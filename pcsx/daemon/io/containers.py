@@ -45,6 +45,8 @@ LONGEST: Final = 1 << 16
 """Most bytes of a request."""
 AGAIN_S: Final = 0.005
 TRIES: Final = 2000
+OPEN_CALLS_MAX: Final = 128
+"""Most calls of one container's tools whose answers were not read yet. More are ignored."""
 
 _REPLY: Final = re.compile(r"r\d{1,10}")
 _ESCAPED: Final = re.compile("\x1e([nur])")
@@ -75,6 +77,7 @@ class _Door:
     ask: int
     calls: int
     unread: bytes = b""
+    open_calls: int = 0
     is_ready: bool = False
     """Whether the container's first process runs calls."""
 
@@ -167,6 +170,9 @@ class ContainerDoors:
                 self._calls.ended(name, code, door.directory)
         if len(words) < 4 or not _REPLY.fullmatch(words[0]) or words[1] not in TOOLS:
             return
+        if door.open_calls >= OPEN_CALLS_MAX:
+            return
+        door.open_calls += 1
         reply, tool, resource, node, *rest = words
         env = (("OCF_RESOURCE_INSTANCE", resource), ("PCSX_NODE", node or door.node))
         wish = Tool(tool, tuple(rest), env)
@@ -187,6 +193,7 @@ class ContainerDoors:
         if door not in self._doors.values() or not tries:
             if pipe >= 0:
                 os.close(pipe)
+            door.open_calls -= 1
             return
         try:
             if pipe < 0:
@@ -199,6 +206,7 @@ class ContainerDoors:
                 tries = 1
         if not text:
             os.close(pipe)
+            door.open_calls -= 1
             return
         again = asyncio.get_running_loop().call_later
         again(AGAIN_S, self._send, door, name, text, tries - 1, pipe)

@@ -14,8 +14,8 @@ from pcsx.protocol import MAX_MESSAGE
 WAITING_BYTES_MAX: Final = 2 * MAX_MESSAGE
 """Most bytes of the waiting requests of one user."""
 
-_Sender = tuple[str, bool]
-"""A user, and whether the requests come from containers, whose clients have negative numbers."""
+_Sender = tuple[str, str]
+"""A user, and the container in which the user is, if any."""
 
 
 class RequestQueue:
@@ -35,15 +35,15 @@ class RequestQueue:
     def put(self, event: Requested | ClientGone) -> str:
         """Queue *event*; return why it is refused, or an empty string."""
         if isinstance(event, ClientGone):
-            sender = self._senders.pop(event.client, ("", False))
+            sender = self._senders.pop(event.client, ("", ""))
         else:
-            sender = (event.caller.user, event.client < 0)
+            sender = (event.caller.user, event.caller.container)
             if len(self._queues.get(sender, ())) >= self._most:
                 return f"{self._most} requests of {event.caller.user} wait"
             if self._sizes[sender] + event.size > WAITING_BYTES_MAX:
                 return f"{self._sizes[sender] >> 20} MiB of requests of {event.caller.user} wait"
             self._sizes[sender] += event.size
-            if event.client > 0:
+            if not event.caller.container:  # whose clients ask once, and are never reported as gone
                 self._senders[event.client] = sender
         self._queues.setdefault(sender, deque()).append(event)
         return ""

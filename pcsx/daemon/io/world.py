@@ -34,6 +34,7 @@ from pcsx.daemon.io.frame_socket import FrameSocket
 from pcsx.daemon.io.listener import Listener
 from pcsx.daemon.io.quick_loop import QuickLoop
 from pcsx.daemon.io.request_queue import RequestQueue
+from pcsx.daemon.io.searches import Searches
 from pcsx.daemon.io.short_turns import ShortTurns
 from pcsx.daemon.io.state import StateDirectory, read_bootstrap_key
 from pcsx.daemon.io.streams import Streams
@@ -121,6 +122,7 @@ class World:
             settings.socket_path, settings.group, self._feed_asked, self._needs_groups,
             self._hurry,
         )  # fmt: skip
+        self._searches = Searches()
         self._streams = Streams(self.feed)
         pipes = Path(settings.run_dir, PLACE)
         self._doors = ContainerDoors(
@@ -431,6 +433,8 @@ class World:
                 self._planner.prepare(effect)
             case out.Depict():
                 self._planner.depict(effect)
+            case out.Search():
+                self._spawn_task(self._search(effect))
             case out.WriteState():
                 self._spawn_task(self._write_state(effect))
             case out.ReadState():
@@ -650,6 +654,9 @@ class World:
             except (OSError, ValueError, KeyError) as error:
                 failure = f"{error}" or type(error).__name__
         self.feed(events.KeysKept(order.keys, failure))
+
+    async def _search(self, order: out.Search) -> None:
+        self.feed(await self._searches.run(order))
 
     async def _write_state(self, order: out.WriteState) -> None:
         self.feed(events.StateWritten(order.job, await states.written(order.still)))

@@ -41,6 +41,7 @@ from pcsx.daemon.joining.survey import (
     survey_of,
 )
 from pcsx.errors import Failed, Finding, PcsxError, Refused, Severity, TimedOut
+from pcsx.json_input import natural
 from pcsx.lean import dataclass
 from pcsx.protocol import ClusterSetup, SetupNode
 from pcsx.ring.config import LINEAGE_BYTES, Address, RingConfig, RingNode
@@ -428,9 +429,11 @@ class Founder:
     def _surveyed(self, peer: _Peer, answer: dict[str, Any], now: Now) -> list[Effect | Outcome]:
         try:
             lowest, highest = answer.get("features", (1, 1))
+            if len(bytes.fromhex(answer["key"])) != 32:
+                raise ValueError("not a key")
             peer.survey = Survey(
                 str(answer["name"]), str(answer["version"]), int(answer["protocol"]),
-                str(answer["cluster"]), str(answer["key"]), int(answer["wall_ms"]),
+                str(answer["cluster"]), str(answer["key"]), natural(answer["wall_ms"]),
                 (peer.asked_ms + int(now.wall.timestamp() * 1000)) // 2,
                 tuple(map(str, answer.get("managers", ()))), (int(lowest), int(highest)),
             )  # fmt: skip

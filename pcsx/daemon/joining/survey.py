@@ -16,7 +16,7 @@ from pcsx.protocol import ClusterSetup
 from pcsx.ring.config import MAX_NODES, PROFILES, Address
 from pcsx.ring.feature_levels import Range
 from pcsx.ring.transport.first_trust import public_of
-from pcsx.values import Now
+from pcsx.values import Now, count_of
 
 SKEW_WARN_MS: Final = 1_000
 SKEW_REFUSE_MS: Final = 60_000
@@ -81,7 +81,7 @@ def split_address(text: str, port: int) -> tuple[str, int] | None:
         number = rest or None
         if text.endswith(":"):
             return None
-    if number is not None and (not number.isdigit() or not 0 < int(number) < 65536):
+    if number is not None and not 0 < count_of(number) < 65536:
         return None
     if not host or re.search(r"[\s/=,]", host):
         return None

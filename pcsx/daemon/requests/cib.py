@@ -5,6 +5,7 @@ from __future__ import annotations
 from pcsx.cib import Version
 from pcsx.cib.change_rights import require_patch
 from pcsx.cib.replica import Change, ChangeCommitted, Proposal
+from pcsx.daemon.border import reading_input
 from pcsx.daemon.cluster.answers import cluster_of, nodes_of, rest_of
 from pcsx.daemon.cluster.change_size import check_members, check_size
 from pcsx.daemon.cluster.ledger import ChangeConfirmed, CibChange, encode
@@ -120,7 +121,8 @@ def commit(context: RequestContext, request: Commit, now: Now) -> list[Effect]:
             if subject.node
             else context.origin or member.cluster_state.name,
         )
-        judged = replica.judge(proposal, subject.node)
+        with reading_input():  # `judge` changes the replica only in its last step
+            judged = replica.judge(proposal, subject.node)
         if isinstance(judged, ChangeCommitted):
             told = _told(judged.version, judged.digest, changed=judged.changed)
             return context.ok(told) if judged.changed else unchanged(context, told, now)

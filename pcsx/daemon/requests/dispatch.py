@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from pcsx.cib.subject import DAEMON, AskingNode, Subject
 from pcsx.daemon import events
+from pcsx.daemon.border import reading_input
 from pcsx.daemon.cluster.context import AGAIN, NotLeading
 from pcsx.daemon.effects import Effect, RemoteAsks, Reply, ServeForward
 from pcsx.daemon.requests.context import RequestContext
@@ -21,7 +22,7 @@ from pcsx.daemon.requests.rights import require_right
 from pcsx.daemon.requests.table import TABLE
 from pcsx.daemon.requests.tool_rights import ReadableParts
 from pcsx.daemon.services.service import Answerer
-from pcsx.errors import NoCluster, NotAuthorised, PcsxError
+from pcsx.errors import Failed, NoCluster, NotAuthorised, PcsxError
 from pcsx.group_wire import NO_ANSWER, Arrived, Placed
 from pcsx.protocol import (
     Accept,
@@ -43,6 +44,8 @@ if TYPE_CHECKING:
     from pcsx.daemon.cluster.member import Member
     from pcsx.daemon.node import Brain
 
+OPEN_MAX: Final = 4096
+"""Most requests of one user that are not answered yet, such as waits, watches and locks."""
 _UNREAD: Final = Request()
 """The request of a client before it is parsed."""
 _SEND_RIGHT: Final = TABLE[GroupSend][1]
@@ -110,8 +113,21 @@ class RequestDispatch:
 
         subject = self._subject_of(caller)
         context = RequestContext(self._node, _UNREAD, subject, answer, False, client, caller.pid)
+        if refusal := self._refusal(client, id, context.user):
+            return [Reply(client, id, {"error": refusal.to_json()}, True)]
         self._open[client, id] = context
         return self.serve(event.request, context, now)
+
+    def _refusal(self, client: int, id: int, user: str) -> Failed | None:
+        """Return why *user* may not have another open request, or None."""
+        if (client, id) in self._open:
+            return Failed(f"the request {id} of this connection is still open")
+        if len(self._open) >= OPEN_MAX and (
+            sum(each.user == user for each in self._open.values()) >= OPEN_MAX
+        ):
+            text = f"this node is busy: {OPEN_MAX} requests of {user} are open"
+            return Failed(text, "End the programs that wait or watch.")
+        return None
 
     def _subject_of(self, caller: events.Caller) -> Subject:
         node, member = None, self._node.member
@@ -208,7 +224,8 @@ class RequestDispatch:
         """Serve the request *message*. *context* has the user and the function that answers."""
         effects: list[Effect] = []
         try:
-            request = parse(message) if isinstance(message, dict) else message
+            with reading_input():
+                request = parse(message) if isinstance(message, dict) else message
             if (member := self._node.member) is not None:
                 effects += member.follow(now)
             context.request = request

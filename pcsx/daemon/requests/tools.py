@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
 from typing import Any
@@ -12,12 +13,14 @@ from pcsx.cib.authors import AGENT, is_agent
 from pcsx.cib.patch import diff
 from pcsx.cib.secrets import with_secrets
 from pcsx.cib.status import placed
+from pcsx.daemon.border import reading_input
 from pcsx.daemon.cluster.answers import fencing_of
-from pcsx.daemon.cluster.fitting import check_attribute
+from pcsx.daemon.cluster.fitting import check_attributes
 from pcsx.daemon.cluster.member import Member
 from pcsx.daemon.cluster.node_states import PRIVATE
-from pcsx.daemon.effects import Effect
-from pcsx.daemon.executor.attributes import merged
+from pcsx.daemon.effects import Effect, Search
+from pcsx.daemon.events import Searched
+from pcsx.daemon.executor.attributes import Update, merged
 from pcsx.daemon.executor.records import OpRecord
 from pcsx.daemon.executor.running import running_on
 from pcsx.daemon.remote.registry import RemoteEntry
@@ -26,8 +29,8 @@ from pcsx.daemon.requests.context import RequestContext
 from pcsx.daemon.requests.newest import when_newest
 from pcsx.daemon.requests.tool_rights import require_attributes, visible
 from pcsx.daemon.tools.port import ERROR, NodeFacts, Running, ToolFacts, ToolResult
-from pcsx.daemon.tools.table import answer
-from pcsx.errors import PcsxError
+from pcsx.daemon.tools.table import answer, searches
+from pcsx.errors import NoCluster, PcsxError
 from pcsx.plain_text import command_line
 from pcsx.protocol import Commit, Request, Tool
 from pcsx.redact import redacted_words
@@ -48,19 +51,65 @@ def tool(
     if context.origin:  # a remote node, whose tools speak of that node
         whole = replace(whole, me=context.origin)
     facts = visible(whole, request.tool, subject, context.node.requests.readable_parts)
-    said = answer(request.tool, request.words, dict(request.env), facts)
-    if said.cib is not None:
-        said = replace(said, cib=with_secrets(said.cib, facts.cib, _private(context)))
-    if said.cib is not None and said.cib == facts.cib:
+
+    def call() -> ToolResult:
+        with reading_input():
+            said = answer(request.tool, request.words, dict(request.env), facts)
+            if said.cib is None:
+                return said
+            return replace(said, cib=with_secrets(said.cib, facts.cib, _private(context)))
+
+    then = partial(_carry_out, context, request, whole, facts.cib, is_newest=is_newest)
+    if searches(request.tool, request.words):
+        return _in_a_child(context, call, then)
+    return then(call(), now)
+
+
+def _in_a_child(
+    context: RequestContext,
+    call: Callable[[], ToolResult],
+    then: Callable[[ToolResult, Now], list[Effect]],
+) -> list[Effect]:
+    """Have a child process make the *call*, which may take long; pass its result to *then*."""
+    member = context.member
+
+    def work() -> tuple[ToolResult, bytes]:
+        said = call()
+        return replace(said, cib=None), b"" if said.cib is None else said.cib.packed()
+
+    def searched(event: Searched, now: Now) -> list[Effect]:
+        try:
+            if isinstance(event.result, PcsxError):
+                raise event.result
+            if context.node.member is not member:
+                raise NoCluster("this node left the cluster before it answered")
+            said, text = event.result
+            return then(replace(said, cib=Cib.from_bytes(text) if text else None), now)
+        except PcsxError as error:
+            return context.fail(error)
+
+    return [Search(context.node.owners.number(searched), context.user, work)]
+
+
+def _carry_out(
+    context: RequestContext, request: Tool, whole: ToolFacts, base: Cib, said: ToolResult, now: Now,
+    *, is_newest: bool,
+) -> list[Effect]:  # fmt: skip
+    """Make the changes in *said*, which the tool has made from *base*, and answer."""
+    member, subject = context.member, context.subject
+    with reading_input():
+        is_unchanged = said.cib is not None and said.cib == base
+    if is_unchanged:
         if not (is_newest or is_agent(dict(request.env))):
             return when_newest(context, partial(tool, context, request, is_newest=True), now)
         said = replace(said, cib=None)
     require_attributes(whole, said.transient, subject)
     if said.then is not None:
         context.node.requests.check(said.then, subject)
-    for event in said.transient:
+    for node in (*whole.nodes, *whole.remotes) if said.transient else ():
         # All changes are checked before the first one is sent, because none can be undone.
-        check_attribute(member.cluster_state, event)
+        updates = (e for e in said.transient if isinstance(e, Update) and e.node == node.id)
+        check_attributes(node.name, node.attributes, updates)
     effects: list[Effect] = []
     for event in said.transient:
         effects += member.set_attributes(event, now)
@@ -68,7 +117,7 @@ def tool(
         return [*effects, *_after(context, request, said, said.then, now)]
     if said.cib is None:
         return [*effects, *context.ok(_told(said))]
-    return [*effects, *_commit(context, request, facts.cib, said, now)]
+    return [*effects, *_commit(context, request, base, said, now)]
 
 
 def facts_of(member: Member) -> ToolFacts:
@@ -196,12 +245,14 @@ def _commit(
             return context.answer(told, last)
         return context.answer(_told(said), True)
 
+    with reading_input():
+        patch = diff(base, said.cib).to_bytes().decode()
     version = base.version
     author = AGENT if is_agent(dict(request.env)) else "tool-"
     wish = Commit(
         base=(version.admin_epoch, version.epoch, version.num_updates),
         base_digest=base.digest,
-        patch=diff(base, said.cib).to_bytes().decode(),
+        patch=patch,
         command=command_line(redacted_words((request.tool, *request.words), _private(context))),
         client=f"{author}{member.me}-{member.boot.counter}-{member.next_wish()}",
         seq=1,

@@ -101,6 +101,14 @@ def _several(options: Options, scope: str, node: NodeFacts | None, facts: ToolFa
     return ToolResult(stdout="".join(_shown(options, n, scope, values[n]).stdout for n in names))
 
 
+def has_pattern(tool: str, words: tuple[str, ...]) -> bool:
+    """Return whether this call of *tool* matches names against its caller's pattern."""
+    if tool not in ("crm_attribute", "crm_master", "attrd_updater"):
+        return False
+    table = _UPDATER_OPTIONS if tool == "attrd_updater" else _ATTRIBUTE_OPTIONS
+    return "pattern" in parsed(words, table)[0]
+
+
 def _fitting(pattern: str, names: Iterable[str]) -> list[str]:
     """Return the *names* that match *pattern*, sorted."""
     try:
@@ -192,15 +200,16 @@ def _property(options: Options, name: str, facts: ToolFacts, section: str) -> To
 
 # --- attrd_updater --------------------------------------------------------------------------------
 
+_UPDATER_OPTIONS: Final = """
+    name|n= update|U|v= update-both|B= update-delay|Y delete|D query|Q refresh|R delay|d=
+    set|s|S= node|N= all|A private|p pattern|P= lifetime|l= wait|W= quiet|q verbose|V
+    output-as=
+"""
+
 
 def attrd_updater(words: tuple[str, ...], env: Mapping[str, str], facts: ToolFacts) -> ToolResult:
     """Handle one call."""
-    options, _ = parsed(
-        words,
-        """name|n= update|U|v= update-both|B= update-delay|Y delete|D query|Q refresh|R delay|d=
-        set|s|S= node|N= all|A private|p pattern|P= lifetime|l= wait|W= quiet|q verbose|V
-        output-as=""",
-    )
+    options, _ = parsed(words, _UPDATER_OPTIONS)
     if "refresh" in options:
         return ToolResult(transient=(FlushAttributes(),))
     if "pattern" in options:

@@ -74,6 +74,13 @@ def erases(words: Sequence[str]) -> bool:
     return "erase" in parsed(tuple(words), _OPTIONS)[0]
 
 
+def has_xpath(words: tuple[str, ...]) -> bool:
+    """Return whether this call evaluates its caller's XPath: a scope or a patch may have one."""
+    options, _ = parsed(words, _OPTIONS)
+    is_name = options.get("scope", "cib").replace("-", "_").isidentifier()
+    return "xpath" in options or "patch" in options or not is_name
+
+
 def _digest(options: Options, *, versioned: bool) -> ToolResult:
     """Return the digest of the given XML."""
     if "xml-text" not in options:

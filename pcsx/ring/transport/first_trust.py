@@ -28,6 +28,7 @@ from pcsx.ring.config import Address
 from pcsx.ring.transport.noise import KEY_BYTES, BadMessage, product, public_bytes
 from pcsx.ring.transport.old_handshakes import OLD_MAGIC, OldTcpHandshake
 from pcsx.ring.transport.tcp_handshake import TcpHandshake
+from pcsx.values import count_of
 
 _MAGIC: Final = b"pcsx-join-2"
 _REFUSAL: Final = b"pcsx-refused-2:"
@@ -102,7 +103,7 @@ class Token:
         return tuple(
             Address(host, int(port))
             for host, _, port in parted
-            if host and port.isdecimal() and 0 < int(port) < 65536
+            if host and 0 < count_of(port) < 65536
         )
 
     def to_text(self) -> str:

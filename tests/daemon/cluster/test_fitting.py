@@ -3,12 +3,11 @@
 from __future__ import annotations
 
 from random import Random
-from types import SimpleNamespace
 
 import pytest
 
 from pcsx.daemon.cluster import messages
-from pcsx.daemon.cluster.fitting import ATTRIBUTES_MAX, check_attribute, in_parts
+from pcsx.daemon.cluster.fitting import ATTRIBUTES_MAX, SMALL_RESERVE, check_attributes, in_parts
 from pcsx.daemon.cluster.messages import AttributesChanged
 from pcsx.daemon.executor.attributes import Update
 from pcsx.daemon.executor.records import ActionOrder
@@ -39,12 +38,22 @@ def test_orders_and_attributes_go_in_as_many_messages_as_they_need():
 
 
 def test_attributes_that_do_not_fit_a_nodes_state_are_refused():
-    known = SimpleNamespace(attributes={"old": "x" * (ATTRIBUTES_MAX // 2)})
-    cluster_state = SimpleNamespace(
-        node_table=SimpleNamespace(nodes={1: known}), name_of=lambda id: f"n{id}"
-    )
     half = "y" * (ATTRIBUTES_MAX // 2)
-    check_attribute(cluster_state, Update(1, "old", half))  # type: ignore[arg-type]
-    check_attribute(cluster_state, Update(2, "new", half))  # type: ignore[arg-type]
-    with pytest.raises(Failed, match="the attributes of n1"):
-        check_attribute(cluster_state, Update(1, "new", half))  # type: ignore[arg-type]
+    check_attributes("n1", {"old": half}, [Update(1, "old", half)])
+    check_attributes("n2", {}, [Update(2, "new", half)])
+    for updates in (
+        [Update(1, "new", half)],
+        [Update(1, half, "1")],
+        [Update(1, f"a{number}", half[:2000]) for number in range(200)],
+    ):
+        with pytest.raises(Failed, match="the attributes of n1"):
+            check_attributes("n1", {"old": half}, updates)
+
+
+def test_small_attributes_have_a_reserve_which_also_ends():
+    score = [Update(1, "master-db", "10")]
+    check_attributes("n1", {"old": "x" * ATTRIBUTES_MAX}, score)
+    full = {"old": "x" * (ATTRIBUTES_MAX + SMALL_RESERVE)}
+    with pytest.raises(Failed, match="master-db was not set"):
+        check_attributes("n1", full, score)
+    check_attributes("n1", full | {"master-db": "20"}, score)

@@ -7,7 +7,8 @@ from pcsx.daemon.io.request_queue import WAITING_BYTES_MAX, RequestQueue
 
 
 def asked(client: int, user: str, size: int = 0) -> Requested:
-    return Requested(client, 1, {"do": "status"}, Caller(0, 0, 0, user), size)
+    caller = Caller(0, 0, 0, user, container="db-0" if client < 0 else "")
+    return Requested(client, 1, {"do": "status"}, caller, size)
 
 
 def test_a_full_queue_of_one_user_neither_refuses_nor_delays_another():

@@ -8,7 +8,9 @@ from typing import Any
 
 import pytest
 
-from pcsx.protocol import REQUESTS
+from pcsx.daemon.requests import dispatch
+from pcsx.daemon.tools.table import TOOLS, searches
+from pcsx.protocol import REQUESTS, QuorumWatch, Tool
 from tests.sim.chaos import RESOURCES
 from tests.sim.cluster import Cluster
 
@@ -69,3 +71,58 @@ def test_requests_without_sense_are_answered_and_everybody_lives(seed: int) -> N
         made.ask(chance.choice((1, 2, 3)), Spelled({"do": do, **plain}))
         made.run(chance.choice((1, 5, 50)))
     assert all(machine.is_up for machine in made.machines.values())
+
+
+def told(made: Cluster, *words: str) -> dict[str, Any]:
+    call = made.ask(1, Tool(words[0], words[1:]))
+    made.until(lambda: call.done, 20_000)
+    return call.replies[-1].get("ok") or call.replies[-1]
+
+
+@pytest.fixture(scope="module")
+def single() -> Cluster:
+    made = Cluster(1, 1, resources=RESOURCES)
+    made.boot()
+    made.until(made.at_rest, 40_000)
+    return made
+
+
+@pytest.mark.parametrize(
+    ("words", "status"),
+    [
+        (("attrd_updater", "-n", "colour", "-U", "\x1b[32mok"), 64),
+        (("crm_ticket", "-c", "-t", "it's"), 105),
+        (("cibadmin", "-R", "-X", '<cib epoch="x"/>'), 78),
+        (("crm_attribute", "-G", "-l", "reboot", "-P", "a{99999999999}"), 64),
+        (("crm_attribute", "-G", "-l", "reboot", "-P", "(" * 600), 64),
+    ],
+)
+def test_odd_arguments_of_a_tool_get_its_own_refusal(single, words, status) -> None:
+    assert told(single, *words)["status"] == status
+
+
+def test_a_bug_in_a_tool_ends_only_its_request(single, monkeypatch) -> None:
+    monkeypatch.setitem(TOOLS, "crm_node", lambda *_: 1 // 0)
+    assert told(single, "crm_node", "-n")["error"]["code"] == "internal-error"
+    assert any("ZeroDivisionError" in line for line in single.story)
+    assert told(single, "crm_mon", "-1")["status"] == 0
+
+
+def test_xpath_and_patterns_are_left_to_a_child_and_their_changes_are_made(single) -> None:
+    for words in (("cibadmin", "-Q", "-A", "//*"), ("cibadmin", "-Q", "-o", "*[//*]"),
+                  ("cibadmin", "-P"), ("attrd_updater", "-DP", "a")):  # fmt: skip
+        assert searches(words[0], words[1:])
+    assert not searches("cibadmin", ("-Q", "-o", "fencing-topology"))
+    assert told(single, "cibadmin", "-D", "-A", "//nvpair[@id='db-s']")["status"] == 0
+    assert told(single, "cibadmin", "-Q", "-A", "//nvpair[@id='db-s']")["status"] == 105
+    told(single, "attrd_updater", "-n", "ping", "-U", "1")
+    assert told(single, "attrd_updater", "-P", "^pi", "-U", "2")["status"] == 0
+    assert told(single, "crm_attribute", "-Gq", "-l", "reboot", "-P", "ng$")["stdout"] == "2\n"
+
+
+def test_a_user_has_only_so_many_open_requests(single, monkeypatch) -> None:
+    monkeypatch.setattr(dispatch, "OPEN_MAX", 2)
+    calls = [single.ask(1, QuorumWatch()) for _ in range(3)]
+    single.run(100)
+    assert [call.done for call in calls] == [False, False, True]
+    assert "2 requests of root are open" in calls[2].replies[-1]["error"]["message"]
