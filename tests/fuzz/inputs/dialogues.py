@@ -1,0 +1,145 @@
+"""TCP dialogues between the real parts, with some messages spoiled before they are sealed."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import replace
+from itertools import count
+from random import Random
+from unittest.mock import patch
+
+from pcsx.daemon.effects import CloseStream, SendStream
+from pcsx.daemon.events import StreamClosed, StreamData, StreamOpened
+from pcsx.daemon.joining.dialogue import Credentials, Dialogue
+from pcsx.daemon.joining.port import Me
+from pcsx.daemon.witness.line import Enrolment
+from pcsx.protocol import ClusterJoin, ClusterToken, NodeStart, NodeStop, RemoteAdd, Tool
+from pcsx.ring.config import Address
+from pcsx.ring.messages import Vote, encode
+from pcsx.ring.transport.first_trust import TrustChannel
+from tests.daemon.joining.town import Town
+from tests.daemon.witness.test_witness import PAIR, TOKEN, Stand
+from tests.fuzz.inputs.odd import only_faults_of_pcsx, spoiled_bytes, spoiled_json
+from tests.sim.cluster import identity_of
+from tests.sim.remotes.world import RemoteCluster
+
+DUMMY = '<primitive id="db" class="ocf" provider="pcsx" type="dummy"/>'
+QUESTIONS = (
+    '{"ask": "recall", "lineage": 7, "lost": [0], "link": 0, "address": "10.0.0.9"}',
+    '{"ask": "snapshot", "lineage": 7, "index": 0, "raw": true}',
+    '{"ask": "rejoin", "lineage": 6}',
+    '{"ask": "start", "lineage": 7, "force": false}',
+    '{"ask": "forgotten"}',
+    '{"ask": "present", "over": 0}',
+    '{"ask": "survey"}',
+)
+
+
+@contextmanager
+def spoiling(chance: Random, share: float) -> Iterator[list[bytes]]:
+    """Spoil this *share* of all messages; the list gets each spoiled one."""
+    seal, spoiled = TrustChannel.seal, []
+
+    def spoil(channel: TrustChannel, payload: bytes) -> bytes:
+        if chance.random() < share:
+            is_json = payload.startswith(b"{") and chance.random() < 0.95
+            payload = (
+                spoiled_json(chance, payload).encode()
+                if is_json
+                else spoiled_bytes(chance, payload)
+            )
+            spoiled.append(payload)
+        return seal(channel, payload)
+
+    with patch.object(TrustChannel, "seal", spoil):
+        yield spoiled
+
+
+def with_remote(chance: Random) -> RemoteCluster:
+    """Return a cluster of n1 and n2 with the remote node n3, and n4 in its lobby."""
+    made = RemoteCluster(chance.getrandbits(32), 2, resources=DUMMY)
+    made.boot()
+    made.until(made.at_rest, 40_000)
+    made.prefer("db", made.add_remote().name)
+    made.boot(made.add().id)
+    made.run(500)
+    made.judge.fail = lambda *_: None  # it expects honest nodes
+    return made
+
+
+def of_cluster(chance: Random) -> Iterator[object]:
+    """Spoil what members, a remote node and a joining node say to each other."""
+    made = with_remote(chance)
+    token = made.ask(1, ClusterToken())
+    made.until(lambda: token.done, 20_000)
+    wishes = (
+        (4, ClusterJoin(token.ok["token"], ("10.0.0.4",), 2000)),
+        (1, RemoteAdd("n4", "10.0.0.4")),
+        (3, Tool("attrd_updater", ("-n", "a", "-U", "1"))),
+        (3, Tool("crm_resource", ("-R",))),
+        (2, NodeStop()),
+        (1, NodeStart(("n2",))),
+    )
+    with only_faults_of_pcsx(), spoiling(chance, 0.3) as spoiled:
+        for _ in range(20):
+            id, wish = chance.choice(wishes)
+            if made.machines[id].is_up:
+                made.ask(id, wish)
+            made.run(700)
+            while spoiled:
+                yield spoiled.pop(0)
+
+
+def of_strangers(chance: Random) -> Iterator[object]:
+    """Ask a member, a remote node and a lobby with any key, and spoil handshakes too."""
+    made, numbers = with_remote(chance), count(10**6 + 1, 2)
+    for _ in range(150):
+        machine = made.machines[chance.choice((1, 3, 4))]
+        key = chance.choice((identity_of(2), chance.randbytes(32), chance.randbytes(32)))
+        own = Credentials(Me("x", "", 5450, key, "0"), chance.randbytes)
+        channel = chance.choice((*[own.by_node_key("c" * 32)] * 6, own.by_token(TOKEN)))
+        dialogue = Dialogue(numbers, [Address("10.0.0.1", 5450)], channel)
+        dialogue.connect()
+        stream, question = dialogue.stream, spoiled_json(chance, chance.choice(QUESTIONS))
+        yield question
+        now = machine.clock.now(made.now_ms)
+        machine.node.step(StreamOpened(stream, "10.0.0.99", True), now)
+        sent = dialogue.step(StreamOpened(stream, "10.0.0.1", False)).effects
+        while sent and isinstance(sent[0], SendStream):
+            data = sent.pop(0).data
+            data = spoiled_bytes(chance, data) if chance.random() < 0.05 else data
+            for effect in machine.node.step(StreamData(stream, data), now):
+                if isinstance(effect, SendStream) and effect.stream == stream:
+                    heard = dialogue.step(StreamData(stream, effect.data))
+                    sent += heard.effects + (
+                        dialogue.send(question.encode()) if heard.proven else []
+                    )
+                    assert key == identity_of(2) or not {"keys", "state"} & {*(heard.message or ())}
+                elif isinstance(effect, CloseStream) and effect.stream == stream:
+                    sent = []
+        machine.node.step(StreamClosed(stream), now)
+
+
+def of_founder(chance: Random) -> Iterator[object]:
+    """Spoil what a founder and the lobbies say to each other."""
+    for _ in range(30):
+        with spoiling(chance, 0.15) as spoiled:
+            Town("n1", "n2", "n3").found()
+        yield from spoiled
+
+
+def of_witness(chance: Random) -> Iterator[object]:
+    """Spoil what nodes, strangers and a witness say to each other."""
+    for _ in range(15):
+        stand = Stand()
+        with spoiling(chance, 0.2) as spoiled:
+            config = replace(PAIR, witness=None)
+            enrolment = Enrolment(TOKEN, stand.own("n1"), count(2, 2), config, 4)
+            stand.do(enrolment, enrolment.begin(stand.now()))
+            seat = getattr(stand.got.get(id(enrolment), [None])[0], "seat", PAIR.witness)
+            for index, name in enumerate(("n1", "n2", "n9", "n1"), 5):
+                line = stand.line(name, replace(PAIR, witness=seat))
+                stand.look(line, replace(PAIR, witness=seat), index=index)
+                stand.do(line, line.say(encode(Vote(index, 1, 1, 0))))
+        yield from spoiled
