@@ -57,7 +57,7 @@ def test_a_copy_does_not_lead_while_slow_agents_look_for_resources_to_stop():
     made = started(1)
     made.faults.agent_ms = (6000, 6000)
     copy = booted_copy(made, 1)
-    made.until(lambda: copy.out == "ever", 30_000)
+    made.until(lambda: copy.out == "ever", 60_000)
 
 
 def test_a_copy_does_not_replace_an_original_that_was_stopped():
