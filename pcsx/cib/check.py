@@ -62,7 +62,9 @@ class _Section:
         self.elements = list(self.root.iter(etree.Element))[1:]
         self.by_id: dict[str, etree._Element] = {}
         for element in self.elements:
-            if element.tag not in REFERENCES and (name := element.get("id")):
+            # The entry of a remote node has the same id as its connection.
+            is_entry = element.tag == "node" and element.get("type") == "remote"
+            if element.tag not in REFERENCES and not is_entry and (name := element.get("id")):
                 self.by_id.setdefault(name, element)
         self.named = [
             name

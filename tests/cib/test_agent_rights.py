@@ -5,9 +5,11 @@ from lxml import etree
 
 from pcsx.cib import Cib
 from pcsx.cib.access import readable
-from pcsx.cib.attributes import with_attribute, with_property
+from pcsx.cib.attributes import with_attribute, with_property, with_remote_node
+from pcsx.cib.change_check import check_change
 from pcsx.cib.change_rights import forbidden_places
 from pcsx.cib.edit import moves
+from pcsx.cib.edit.tree import by_id
 from pcsx.cib.subject import AskingNode, Subject
 
 
@@ -130,3 +132,13 @@ def test_a_user_on_a_remote_node_needs_the_rights_of_both():
 
 def test_a_node_named_root_is_not_root():
     assert secrets(document(), Subject("root", node=AskingNode("root"))) == []
+
+
+def test_the_entry_of_a_remote_node_does_not_hide_its_connection():
+    connection = '<primitive id="r5" class="ocf" provider="pacemaker" type="remote"/>'
+    cib = moves.ban(
+        append(".//resources", connection)(document()), "r5", "n1", role="Started", until=""
+    )
+    new = with_remote_node(cib, "r5")
+    assert check_change(cib, new) == []
+    assert by_id(new.tree, "r5").tag == "primitive"

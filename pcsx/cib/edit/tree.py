@@ -140,10 +140,11 @@ def by_id(conf: Element, id: str, tags: Iterable[str] | None = None) -> Element 
     """Return the element with *id* (and one of *tags*, if given), or None."""
     wanted = tuple(tags) if tags is not None else None
     for element in conf.iter(etree.Element):
-        if element.get("id") == id and element.tag not in REFERENCES:
-            if wanted is None or element.tag in wanted:
-                return element
-            return None
+        if element.get("id") != id or element.tag in REFERENCES:
+            continue
+        if element.tag == "node" and element.get("type") == "remote":
+            continue  # its id is that of its connection, or of no other element
+        return element if wanted is None or element.tag in wanted else None
     return None
 
 
