@@ -29,6 +29,12 @@ def spared(rsc: Primitive, node: Node) -> str:
     return ""
 
 
+def spared_for(work: WorkingSet, node: Node) -> list[str]:
+    """Return a sentence for each resource whose failure would have *node* fenced, and does not."""
+    whys = {rsc.base_id: spared(rsc, node) for rsc, at, _ in _failures(work) if at is node}
+    return [f"{id} is blocked: {why}." for id, why in whys.items() if why]
+
+
 def causes(work: WorkingSet, node: Node) -> list[str]:
     """Return the failures for which *node* is fenced, each as resource, blank, action."""
     found = {

@@ -14,6 +14,7 @@ from typing import Final
 from lxml import etree
 
 from pcsx.cib.document import Cib
+from pcsx.cib.status import KEPT_OFF
 from pcsx.lean import dataclass
 from pcsx.pe.injections import Wishes
 from pcsx.pe.simulate import StoryLine, child, count_failure, raise_updates, record_operation
@@ -213,6 +214,9 @@ class _Editor:
             if node in ("", state.get("uname"), state.get("id")):
                 _forget_failures(state, name)
                 self.updates += 1
+        for pair in list(self.status.iter("nvpair")):
+            if pair.get("name") == KEPT_OFF + name.partition(":")[0]:
+                _drop(pair)
 
     def inject(self, text: str) -> None:
         """Record an operation that did not run."""

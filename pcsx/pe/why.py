@@ -11,6 +11,7 @@ from datetime import datetime
 from typing import Final
 
 from pcsx.lean import dataclass
+from pcsx.pe.fence_limits import spared_for
 from pcsx.pe.flags import BLOCK, MIN, OPTIONAL, RUNNABLE
 from pcsx.pe.model import (
     Action,
@@ -509,6 +510,7 @@ class Explainer:
             for reason in self.reasons
             if reason.node == node.name and reason.why in (Why.FENCED, Why.CANNOT_FENCE)
         ]
+        texts = texts or spared_for(self.work, node)
         if not texts:
             state = state_of(node)
             tail = f" {node.name} cannot take resources: {state}." if state else ""

@@ -329,8 +329,8 @@ class Judge:
         having = [m for m in self.cluster.machines.values() if _has_intent(m, number)]
         holders = {each.node_id for each in having}
         holders |= {self.cluster.machines[id].node_id for id in self.cluster.lost_disks}
-        # A failed disk does not know who counts now.
-        knowing = having if by.disk.failed else [by]
+        # The fencer's own disk may be behind or have failed, and not know who counts now.
+        knowing = (by, *having)
         if not any(voters.have_quorum(holders) for each in knowing for voters in voters_on(each)):
             self.fail("S6 a durable intent", f"{by.name} fences {target.name}, held by {holders}")
 

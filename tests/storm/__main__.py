@@ -122,7 +122,7 @@ class Storm:
         return False
 
     def help_by_hand(self) -> None:
-        """Do what RING.md leaves to people: 2.5, and a reboot whose *on* failed."""
+        """Do what RING.md leaves to people: 2.5, 7.45, and a reboot whose *on* failed."""
         for node in self.lab.machines:
             if not node.switch:
                 self.lab.history.note(node.name, "by-hand switched-on")
@@ -139,6 +139,10 @@ class Storm:
                 if "is not running on this node" in str(error):
                     self.fail(f"stopped: {node.name}, after `cluster start` had ended with 0")
                     node.pcsx("cluster start")
+        node = self.lab.nodes[0]
+        if not self.admin.open and "is kept off" in node.pcsx("status", 20)[1]:
+            self.counts["by hand"] += 1
+            node.pcsx("resource cleanup")
 
     def restore_old_disks(self) -> bool:
         """Sabotage: every disk forgets the last round."""

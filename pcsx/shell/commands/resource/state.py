@@ -208,7 +208,8 @@ def unmanage(run: Run, words: list[str]) -> None:
 def cleanup(run: Run, words: list[str]) -> None:
     """Clear failures, so that the cluster tries again after it had given up.
 
-    For a member of a group, clone or bundle this clears all members, unless --strict is given.
+    For a member of a group, clone or bundle this clears all members, unless --strict is given. A
+    resource that is kept off, because it had nodes fenced twice, may start again.
 
     \b
     Example:
