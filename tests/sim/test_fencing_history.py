@@ -57,6 +57,8 @@ def test_a_removed_node_keeps_its_name_in_the_history(monkeypatch: pytest.Monkey
         done = made.ask(1, request)
         made.until(lambda done=done: done.done, 30_000)
         assert done.ok is not None
+        made.until(lambda: 3 not in made.machines[1].node.member.cluster_state.members, 30_000)
+        made.run(100)
     made.until(lambda: len(made.machines[2].node.member.cluster_state.config.nodes) == 2, 5000)
     assert [targets(made, at) for at in (1, 2)] == [["n3"]] * 2
     made.until(lambda: len(made.machines[1].disk.snapshot.config.nodes) == 2, 20_000)

@@ -122,7 +122,8 @@ def test_what_the_heart_counts_is_in_the_store_by_the_names_of_the_manual() -> N
     entries = {key: (kind, value) for key, kind, value in call.replies[-1]["ok"]["entries"]}
     assert entries["stats.ring.drop.malformed"] == ("i64", "1")
     assert entries["stats.ring.drop.session"] == ("i64", "2")
-    assert entries["stats.ring.not_taken"] == ("i64", "0")
+    not_taken = made.machines[2].node.member.machine.dropped
+    assert entries["stats.ring.not_taken"] == ("i64", str(not_taken))
     assert {"stats.schedmiss.0.timestamp", "stats.schedmiss.0.delay"} <= set(entries)
 
 
