@@ -97,8 +97,6 @@ class RequestDispatch:
             if reply.__class__ is Arrived:
                 return [Reply(client, id, reply, last)] if (client, id) in self._open else []
             error = reply.to_json() if isinstance(reply, PcsxError) else None
-            if isinstance(reply, dict):
-                error = reply.get("error")
             refused = error is not None and last and context.request is not _UNREAD
             notes = note(context.request, context.user, error) if refused and error else []
             if (client, id) not in self._open:
@@ -107,7 +105,7 @@ class RequestDispatch:
                 del self._open[client, id]
             if isinstance(reply, PcsxError):
                 return [*notes, Reply(client, id, {"error": error}, True)]
-            if last and isinstance(reply, dict) and error is None:
+            if last and isinstance(reply, dict):
                 return [Reply(client, id, {"ok": reply}, True)]
             return [*notes, Reply(client, id, reply, last)]
 

@@ -48,7 +48,7 @@ def token(context: RequestContext, request: ClusterToken, now: Now) -> list[Effe
     }
 
     def answer(told: dict[str, Any] | PcsxError, last: bool) -> list[Effect]:
-        failed = isinstance(told, PcsxError) or "error" in told
+        failed = isinstance(told, PcsxError)
         return context.answer(told if failed else text, last)
 
     wish = TokenRecord(made.id.hex(), made.shared.hex(), until_s)
