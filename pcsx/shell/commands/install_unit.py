@@ -122,6 +122,7 @@ def _restart(run: Run) -> bool:
         if _systemctl("restart", "pcsx.service"):
             raise Failed("the daemon did not start again", "See the reason: journalctl -u pcsx")
 
-    restarting.restart(status, maintain, restart_daemon, holds_locks=holds_locks())
-    run.say("The daemon was restarted. Its resources kept running.")
+    is_kept = restarting.restart(status, maintain, restart_daemon, holds_locks=holds_locks())
+    fate = "kept running" if is_kept else "were moved away first, because it is a remote node"
+    run.say(f"The daemon was restarted. Its resources {fate}.")
     return True
