@@ -104,3 +104,22 @@ def test_a_leader_whose_lease_is_over_does_not_answer_that_nothing_changed():
     calls.append(made.commit(leader, lambda tree: None))
     made.until(lambda: all(call.done for call in calls), 30_000)
     assert [call.replies[-1]["error"]["code"] for call in calls] == ["no-quorum"] * 3
+
+
+@pytest.mark.parametrize("is_cut_off", [False, True])
+def test_a_change_that_repeats_an_open_one_ends_as_that_one_does(is_cut_off):
+    made = in_maintenance()
+    leader = leader_of(made)
+    if is_cut_off:
+        made.partition((leader,), tuple(id for id in made.machines if id != leader))
+    calls = [made.commit(leader, lambda tree: set_property(tree, "a", "1")) for _ in range(2)]
+    made.until(lambda: all(call.done for call in calls), 30_000)
+    assert [call.ok is None for call in calls] == [is_cut_off] * 2
+
+
+def test_a_node_whose_disk_failed_does_not_answer_by_its_old_copy(typed):
+    made = in_maintenance()
+    made.machines[3].disk.failing = "No space left on device"
+    assert typed(made, 1, "maintenance off").status == 0
+    made.run(500)
+    assert typed(made, 3, "maintenance on").status == 7

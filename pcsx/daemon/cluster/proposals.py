@@ -30,6 +30,7 @@ class Proposals:
         self._cluster_state, self._machine, self._hands = cluster_state, machine, hands
         self._ticket = 0
         self._proposed: dict[int, Then] = {}
+        self._followers: dict[int, list[Then]] = {}
         self._barriers: dict[int, Callable[[port.Readable, Now], list[Effect]]] = {}
         self._applied_waits: list[tuple[int, Callable[[], list[Effect]]]] = []
         self._edits: deque[tuple[Edit, Then | None]] = deque()
@@ -152,7 +153,14 @@ class Proposals:
     def proposed(self, answer: port.Proposed, now: Now) -> list[Effect]:
         """Pass the result of a proposal to its caller."""
         then = self._proposed.pop(answer.ticket, None)
-        return then(answer, now) if then is not None else []
+        waiting = [*([then] if then is not None else []), *self._followers.pop(answer.ticket, ())]
+        return [effect for each in waiting for effect in each(answer, now)]
+
+    def follow_last(self, then: Then) -> bool:
+        """Have *then* get the result of the last open proposal too; return whether one is open."""
+        if self._proposed:
+            self._followers.setdefault(max(self._proposed), []).append(then)
+        return bool(self._proposed)
 
     def readable(self, answer: port.Readable, now: Now) -> list[Effect]:
         """Pass the result of a read barrier to its caller."""

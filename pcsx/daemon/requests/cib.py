@@ -125,7 +125,9 @@ def commit(context: RequestContext, request: Commit, now: Now) -> list[Effect]:
             judged = replica.judge(proposal, subject.node)
         if isinstance(judged, ChangeCommitted):
             told = _told(judged.version, judged.digest, changed=judged.changed)
-            return context.ok(told) if judged.changed else unchanged(context, told, now)
+            if judged.changed:
+                return context.ok(told)
+            return unchanged(context, told, now, after_open=replica.pending > 0)
         change: Change = judged
         until_s = 0
         if request.confirm_ms:

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.requests.context import RequestContext
 from pcsx.errors import NoQuorum, PcsxError
-from pcsx.ring.port import Readable
+from pcsx.ring.port import Proposed, Readable
 from pcsx.values import Now
 
 
@@ -29,9 +29,21 @@ def when_newest(
     return list(context.member.proposals.when_fresh(passed, now))
 
 
-def unchanged(context: RequestContext, answer: dict[str, object], now: Now) -> list[Effect]:
+def unchanged(
+    context: RequestContext, answer: dict[str, object], now: Now, *, after_open: bool = False
+) -> list[Effect]:
     """Send *answer* to a change without effect, once it is certain that this node still leads.
 
     A leader that is cut off does not notice it at once, and its successor may have changed much.
+    *after_open*: the change was compared with open proposals, so these must be committed first.
     """
-    return when_newest(context, lambda _: context.ok({**answer, "changed": False}), now)
+
+    def certain(later: Now) -> list[Effect]:
+        return when_newest(context, lambda _: context.ok({**answer, "changed": False}), later)
+
+    def decided(proposed: Proposed, later: Now) -> list[Effect]:
+        if not proposed.index:
+            return context.fail(NoQuorum(f"not committed: {proposed.refusal}"))
+        return certain(later)
+
+    return [] if after_open and context.member.proposals.follow_last(decided) else certain(now)

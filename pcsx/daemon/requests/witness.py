@@ -9,6 +9,7 @@ from pcsx.daemon.cluster.member import Member
 from pcsx.daemon.cluster.quorum_words import require_quorum
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.requests.context import RequestContext
+from pcsx.daemon.requests.newest import unchanged
 from pcsx.daemon.requests.reading import addresses_of, bytes_of
 from pcsx.daemon.witness.line import Enrolled, SeatRefused
 from pcsx.errors import Failed, NoQuorum, PcsxError
@@ -62,11 +63,13 @@ def decide(context: RequestContext, request: WitnessSet, now: Now) -> list[Effec
     def here(member: Member) -> list[Effect]:
         check(member.machine.log.voters.newest, adding=seat is not None)
 
-        def then(proposed: Proposed, _: Now) -> list[Effect]:
+        def then(proposed: Proposed, later: Now) -> list[Effect]:
             if not proposed.index and proposed.refusal:
                 return list(context.fail(NoQuorum(f"not committed: {proposed.refusal}")))
             where = " ".join(request.addresses)
-            return list(context.ok({"witness": where, "changed": bool(proposed.index)}))
+            if not proposed.index:
+                return unchanged(context, {"witness": where}, later)
+            return list(context.ok({"witness": where, "changed": True}))
 
         def edit(config: RingConfig) -> RingConfig:
             changed = replace(config, witness=seat)
