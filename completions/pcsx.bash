@@ -226,7 +226,7 @@ _pcsx_options() {
         'config') printf '%s\n' '--output-format=' '--show-secrets' ;;
         'config checkpoint') printf '%s\n' '--limit=' ;;
         'config checkpoint list') printf '%s\n' '--limit=' ;;
-        'config checkpoint view') printf '%s\n' '--format=' ;;
+        'config checkpoint view') printf '%s\n' '--format=' '--show-secrets' ;;
         'config convert') printf '%s\n' '--format=' ;;
         'config load') printf '%s\n' '--replace' '--push' '--format=' ;;
         'config restore') printf '%s\n' '--local' ;;

@@ -447,7 +447,7 @@ function __pcsx_options
         case 'config checkpoint list'
             printf '%s\n' '--limit=	Show at most N entries.'
         case 'config checkpoint view'
-            printf '%s\n' '--format=	Use this format: crm, xml, cmd or json.'
+            printf '%s\n' '--format=	Use this format: crm, xml, cmd or json.' '--show-secrets	Show passwords in clear text.'
         case 'config convert'
             printf '%s\n' '--format=	Use this format: crm, xml, cmd or json.'
         case 'config load'

@@ -28,6 +28,7 @@ from pcsx.cib.document import (
 )
 from pcsx.errors import Conflict, Finding, Refused
 from pcsx.lean import dataclass
+from pcsx.redact import masked
 from pcsx.values import is_secret
 
 Key = tuple[str, str, int]
@@ -575,7 +576,8 @@ def _tell(edit: Edit, path: str, names: Mapping[str, str] | None) -> Iterator[st
         if hides and attribute.name == "value":
             yield f"~ {path}/@value: a value that is not shown"
         elif edit.key[0] != "cib" or attribute.name not in BOOKKEEPING:
-            yield f"~ {path}/@{attribute.name}: {attribute.old!r} -> {attribute.new!r}"
+            old, new = (text and masked("", text) for text in (attribute.old, attribute.new))
+            yield f"~ {path}/@{attribute.name}: {old!r} -> {new!r}"
     for placed in edit.gone:
         if placed.xml is not None:
             yield f"- {path}/{_name(placed.key)}"

@@ -67,11 +67,12 @@ def keep(run: Run, words: list[str]) -> None:
         run.say(f"Change {name} is kept.")
 
 
-def option_names(cib: Cib) -> dict[str, str]:
-    """Return the names of the options in *cib* by the id of their `nvpair`."""
+def option_names(run: Run) -> dict[str, str]:
+    """Return the names of the options that are not private, by the id of their `nvpair`."""
     from pcsx.shell.preview import change
+    from pcsx.shell.secrets import private_in
 
-    return change.option_names(cib)
+    return change.option_names(run.cib(), private_in(run, run.cib()))
 
 
 def history_of(run: Run) -> ChangeHistory:
@@ -92,7 +93,7 @@ def turn(run: Run, words: list[str], *, back: bool) -> None:
         record = history.to_undo() if back else history.to_redo()
     run.argv = ["undo" if back else "redo", record.name]  # the history must name the change
     command = redacted_command(record.change.command)
-    run.give(to_json(record, option_names(run.cib())))
+    run.give(to_json(record, option_names(run)))
     effect = history.effect(run.cib(), record)
     if not effect:
         _turn_what_left_nothing(run, history, record, back=back)
@@ -176,7 +177,7 @@ def list_changes(run: Run, words: list[str]) -> None:
     if run.flag("changes") or (is_program and not since and not word):
         records = history.newest(_count(run))
         if run.as_json:
-            names = option_names(run.cib())
+            names = option_names(run)
             run.give([to_json(record, names) for record in records])
         for record in records:
             run.say(line_of(record))
@@ -185,7 +186,7 @@ def list_changes(run: Run, words: list[str]) -> None:
 
 
 def _show_change(run: Run, history: ChangeHistory, record: Record) -> None:
-    run.give(to_json(record, option_names(run.cib())))
+    run.give(to_json(record, option_names(run)))
     run.say(line_of(record))
     lines = _lines_of(run, history, record)
     if lines:
@@ -231,7 +232,7 @@ def _lines_of(run: Run, history: ChangeHistory, record: Record) -> Sequence[str]
         after = history.at(run.cib(), record.change.version)
         before = rebase(after, record.patch.inverse())
     except (Conflict, Failed, Refused):
-        return record.patch.summary(option_names(run.cib()))
+        return record.patch.summary(option_names(run))
     return change.difference(before, after, private_names(run, before, after)).lines
 
 

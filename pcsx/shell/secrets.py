@@ -45,9 +45,10 @@ def learn_private_words(run: Run, cib: Cib) -> None:
     private_in(run, cib, {name for word in run.argv for name in re.findall(r"[\w-]+", word)})
 
 
-def shown_cib(run: Run) -> Cib:
-    """Return the configuration for printing: without secrets, if a person reads it as text."""
+def shown_cib(run: Run, cib: Cib | None = None) -> Cib:
+    """Return the configuration, or *cib*, for printing: without secrets if a person reads it."""
+    cib = run.cib() if cib is None else cib
     is_text = run.output_format == "text" and not run.as_json
     if not (is_text and sys.stdout.isatty()) or run.flag("show-secrets"):
-        return run.cib()
-    return with_stars(run.cib(), private_in(run, run.cib()), one_line)
+        return cib
+    return with_stars(cib, private_in(run, cib), one_line)

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 
 from pcsx.cib.edit import alerts
 from pcsx.cib.edit.alerts import AlertSettings
+from pcsx.redact import masked
 from pcsx.shell.core import args
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup, wrong_words
@@ -118,7 +119,7 @@ def test(run: Run, words: list[str]) -> None:
     answer = run.source.call(TestAlert(names[0], kind, options.get("node", "")))
     run.give(answer)
     for told in answer["told"]:
-        to = f" to {told['recipient']}" if told["recipient"] else ""
+        to = f" to {masked('', told['recipient'])}" if told["recipient"] else ""
         end = "ok" if told["ok"] else told["error"] or f"failed, exit status {told['code']}"
         if told["timed_out"]:
             end = "did not finish in time"

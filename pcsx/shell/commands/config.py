@@ -331,7 +331,14 @@ def list_checkpoints(run: Run, words: list[str]) -> None:
     list_changes(run, [])
 
 
-@checkpoint.verb("view", usage="ID", options={"format": "Use this format: crm, xml, cmd or json."})
+@checkpoint.verb(
+    "view",
+    usage="ID",
+    options={
+        "format": "Use this format: crm, xml, cmd or json.",
+        "show-secrets": "Show passwords in clear text.",
+    },
+)
 def view_checkpoint(run: Run, words: list[str]) -> None:
     """Show the configuration as it was after a change.
 
@@ -341,8 +348,10 @@ def view_checkpoint(run: Run, words: list[str]) -> None:
     """
     from pcsx.shell.changes import state_of
     from pcsx.shell.crm.formats import write
+    from pcsx.shell.secrets import shown_cib
 
-    run.say(write(state_of(run, words[0]), _format_to_write(run, "")).rstrip("\n"))
+    cib, form = state_of(run, words[0]), _format_to_write(run, "")
+    run.say(write(shown_cib(run, cib) if form == "crm" else cib, form).rstrip("\n"))
 
 
 @checkpoint.verb("diff", usage="ID [ID | live]")

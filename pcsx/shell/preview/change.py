@@ -96,14 +96,15 @@ def difference(old: Cib, new: Cib, private: Collection[str] = ()) -> Difference:
         if plain_old.get(name) != plain_new.get(name):
             sides.add(shown_old.get(name, []), shown_new.get(name, []))
     if not sides.lines:  # only an order, an attribute of the root or a generated id differs
-        names = option_names(old) | option_names(new)
+        names = option_names(old, private) | option_names(new, private)
         sides.lines = list(diff(_bare(old), _bare(new)).summary(names))
     return Difference(_text(sides.before), _text(sides.after), tuple(sides.lines))
 
 
-def option_names(cib: Cib) -> dict[str, str]:
-    """Return the names of all options in *cib*, by the id of their `nvpair`."""
-    return {str(pair.get("id")): str(pair.get("name")) for pair in cib.tree.iter("nvpair")}
+def option_names(cib: Cib, private: Collection[str]) -> dict[str, str]:
+    """Return the names of the options in *cib* but the *private*, by the id of their `nvpair`."""
+    names = {str(pair.get("id")): str(pair.get("name")) for pair in cib.tree.iter("nvpair")}
+    return {id: name for id, name in names.items() if name not in private}
 
 
 def _bare(cib: Cib) -> Cib:
