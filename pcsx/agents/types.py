@@ -31,12 +31,14 @@ class Secret:
 class Started:
     """The agent and the parameters with which a resource was started on this node.
 
-    *busy* means that a start or a stop has begun and has not succeeded yet.
+    *busy* means that a start or a stop has begun and has not succeeded yet. *tracked* is false
+    once an administrator has deleted the resource's history, to let it run without the cluster.
     """
 
     agent: tuple[str, str, str]
     params: tuple[tuple[str, str], ...]
     busy: bool = False
+    tracked: bool = True
 
 
 @dataclass(frozen=True, slots=True)

@@ -260,6 +260,13 @@ class ServeContainer:
 
 
 @dataclass(frozen=True, slots=True)
+class ForgetStart:
+    """Delete the *file* that tells the next boot how a resource was started."""
+
+    file: str
+
+
+@dataclass(frozen=True, slots=True)
 class LeaveContainer:
     """Serve *container* no more, which is about to stop, and delete its files."""
 
@@ -434,6 +441,7 @@ Effect = (
     | Reopen
     | StoreRemote
     | ServeContainer
+    | ForgetStart
     | LeaveContainer
     | RemoteAsks
     | ReadKey

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from pcsx.cib.left_alone import nodes_left_alone
 from pcsx.cib.status import placed
 from pcsx.daemon.cluster import messages
 from pcsx.daemon.cluster.alert_events import AlertEvents
@@ -9,7 +10,7 @@ from pcsx.daemon.cluster.cluster_state import ClusterState
 from pcsx.daemon.cluster.context import MemberContext
 from pcsx.daemon.cluster.forwards import Forwards
 from pcsx.daemon.cluster.messages import FenceResult, NodeStatus, Ran
-from pcsx.daemon.cluster.node_states import DONE, PENDING, PRIVATE, WATCHDOG
+from pcsx.daemon.cluster.node_states import DONE, PENDING, PRIVATE, WATCHDOG, is_unprobed
 from pcsx.daemon.cluster.shutdown import Shutdown
 from pcsx.daemon.controller import port as dc
 from pcsx.daemon.controller.controller import Controller
@@ -25,7 +26,7 @@ from pcsx.daemon.services.services import Services
 from pcsx.lean import dataclass
 from pcsx.ring import port
 from pcsx.ring.codec import Malformed
-from pcsx.values import Now
+from pcsx.values import Now, parse_bool
 
 
 @dataclass(slots=True)
@@ -96,8 +97,9 @@ class MessageDispatch:
                 if node not in (0, self.cluster_state.me):
                     return effects
                 cleaned = self.local.clean(
-                    resource, refresh=refresh, operation=operation, interval_ms=interval_ms
-                )
+                    resource, refresh=refresh, operation=operation, interval_ms=interval_ms,
+                    lets_go=self._may_let_go,
+                )  # fmt: skip
                 if self.local.attributes.get("shutdown"):
                     cleaned += self.local.report_unrecorded(now)  # a leaving node is not probed
                 return effects + self.hands.of_local(cleaned, now)
@@ -138,6 +140,8 @@ class MessageDispatch:
         match message:
             case Ran(record, changed):
                 known.hear(record, changed, int(now.wall.timestamp()))
+                if is_unprobed(record):
+                    return self.hands.control(dc.Stir(f"{record.resource} must be probed"), now)
                 known.answered(record.term, record.transition, record.action)
                 if record.status != PENDING:
                     claim = (record.term, record.transition, record.action)
@@ -167,6 +171,16 @@ class MessageDispatch:
                 known.fencing = tuple(number for number in known.fencing if number != case)
                 return self.hands.control(dc.FenceTold(sender, message), now)
         return []
+
+    @property
+    def _may_let_go(self) -> bool:
+        """Return whether the cluster would leave a deleted resource running on this node."""
+        state = self.cluster_state
+        return bool(
+            not state.options.stop_removed_resources
+            or parse_bool(self.local.attributes.get("maintenance", ""))
+            or nodes_left_alone(state.ledger.replica.cib, (state.name,))
+        )
 
     def _answered(self, answer: dc.Answered, now: Now) -> list[Effect]:
         self.cluster_state.open_orders.answered(answer.term, answer.transition, answer.action, now)

@@ -211,6 +211,10 @@ class NodeHistory:
         """Return whether an operation of the resource *id* has failed, according to its history."""
         return any(failed(record) for record in self._slots.get(id, {}).values())
 
+    def newest(self, id: str) -> OpRecord | None:
+        """Return the record of the last operation on the resource *id*, or None."""
+        return max(self._slots.get(id, {}).values(), key=lambda each: each.call, default=None)
+
     def is_pending(self, order: ActionOrder) -> bool:
         """Return whether the operation of *order* has begun and has no result yet."""
         name = (PENDING, order.term, order.transition, order.action)
@@ -220,9 +224,9 @@ class NodeHistory:
         )
 
     def pop_unprobed(self) -> list[OpRecord]:
-        """Delete and return the records of resources that an earlier boot may have left running."""
+        """Delete and return the records of resources that may run and were not probed."""
         found = [
-            each for slots in self._slots.values() for each in slots.values() if _is_mark(each)
+            each for slots in self._slots.values() for each in slots.values() if is_unprobed(each)
         ]
         for record in found:
             self.forget(record.resource)
@@ -384,7 +388,7 @@ def _is_probe(order: ActionOrder) -> bool:
     return order.task == "monitor" and not order.interval_ms
 
 
-def _is_mark(record: OpRecord) -> bool:
+def is_unprobed(record: OpRecord) -> bool:
     """Return whether *record* only tells that its resource may run, and was not probed yet."""
     return record.status == PENDING and record.reason == UNPROBED
 

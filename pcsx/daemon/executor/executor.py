@@ -43,7 +43,7 @@ from pcsx.agents.outcome import (
 from pcsx.agents.types import Invocation
 from pcsx.cib.agents import ALL
 from pcsx.cib.fencing import WATCHDOG_AGENT
-from pcsx.daemon.effects import Kill, Spawn
+from pcsx.daemon.effects import ForgetStart, Kill, Spawn
 from pcsx.daemon.events import ChildExited, UnitChanged
 from pcsx.daemon.executor.port import (
     Abandon,
@@ -217,6 +217,8 @@ class Executor:
         self._active: dict[str, ActionOrder] = {}
         self._started = dict(host.started)
         """How each resource was started or found running. The same agent and parameters stop it."""
+        self.unprobed = {name: how for name, how in host.started if how.tracked}
+        """The resources that may run here without a history: after a restart, or a cleanup."""
         self._devices: dict[str, ActionOrder] = {}
         self._stopping: _Stopping | None = None
 
@@ -498,13 +500,15 @@ class Executor:
             return [order]
         old = replace(order, agent=known.agent, params=known.params)
         is_same_agent = order.agent == known.agent
-        if order.task == "stop":
+        if order.task == "stop" or (order.task == "demote" and not order.params):
             return [old]
         if order.task != "monitor" or order.interval_ms:
             return [order if is_same_agent else old]
         steps = [order]
         if not is_same_agent:
             steps.insert(0, old)
+        elif known.params and not order.params and order.resource in self.unprobed:
+            steps = [old]  # the resource was deleted, so the DC has no parameters
         elif order.params != known.params:
             steps.append(old)
         if known.busy:
@@ -531,10 +535,35 @@ class Executor:
             self._started[name] = Started(order.agent, params, busy=True)
         elif task == "stop" and name in self._started:
             self._started[name] = replace(self._started[name], busy=True)
-        elif task != "monitor" or name in self._started:
+        elif task != "monitor" or self._is_kept(name):
             return made
         started = self._started.get(name) or Started(order.agent, params)
         return replace(made, kept=kept_of(name, started, task, self.host))
+
+    def _is_kept(self, name: str) -> bool:
+        """Return whether the next boot would know how *name* was started."""
+        known = self._started.get(name)
+        return known is not None and (known.tracked or known.busy)
+
+    def doubt(self, name: str) -> Started | None:
+        """Add *name* to `unprobed` if it may run here; return how it was started, or None."""
+        if (known := self._started.get(name)) is not None:
+            self.unprobed[name] = known
+        return known
+
+    def untrack(self, name: str) -> list[ForgetStart]:
+        """Keep the next boot from looking for *name*, because its history is deleted.
+
+        A probe that finds the resource running reverts this.
+        """
+        known = self._started.get(name)
+        if known is None or known.busy or name in self.unprobed:
+            return []
+        self._started[name] = replace(known, tracked=False)
+        return [self._forget_start(name, known)]
+
+    def _forget_start(self, name: str, known: Started) -> ForgetStart:
+        return ForgetStart(kept_of(name, known, "stop", self.host).file)
 
     def number(self) -> int:
         """Return the next call number, for an operation that another part has seen end."""
@@ -655,13 +684,17 @@ class Executor:
     ) -> list[ExecutorEffect]:
         order = operation.order
         self._free(order.resource, resource)
+        known = self._started.get(order.resource)
         self._keep_track(operation.runs, outcome)
         if operation.recurring is not None:
             return self._recurred(operation, operation.recurring, outcome, took_ms, now)
         if order.task == "notify":
             return [self._answer(order, Notified(order, outcome.rc))]
         record = self._record(operation, outcome, took_ms, _epoch_s(now))
-        return [self._answer(order, OperationReport(record))]
+        report = self._answer(order, OperationReport(record))
+        if known is not None and order.task == "monitor" and order.resource not in self._started:
+            return [self._forget_start(order.resource, known), report]
+        return [report]
 
     def _recurred(
         self, operation: _Operation, recurring: _Recurring, outcome: Outcome, took_ms: int, now: Now
@@ -704,15 +737,19 @@ class Executor:
         self._free(order.resource, resource)
         self._active.pop(order.resource, None)
         self._devices.pop(order.resource, None)
-        self._started.pop(order.resource, None)
+        untracked = self.untrack(order.resource)
+        if order.resource not in self.unprobed:  # a DC of release 0.2.0 does not probe first
+            self._started.pop(order.resource, None)
         if not resource.queue:
             del self._resources[order.resource]
-        return [self._answer(order, Forgotten(order))]
+        return [*untracked, self._answer(order, Forgotten(order))]
 
     def _keep_track(self, order: ActionOrder, outcome: Outcome) -> None:
         """Update the resources that may run here, and the fence devices that are started."""
         name, done = order.resource, outcome.rc == OK
         known = self._started.get(name)
+        if order.task != "notify" and not order.interval_ms:
+            self.unprobed.pop(name, None)
         if order.task in _TELLING and known is not None:
             if done:
                 self._started[name] = replace(known, busy=False)
@@ -720,7 +757,9 @@ class Executor:
                 del self._started[name]  # the agent never ran
         elif order.task == "monitor" and order.agent[0] != "stonith":
             if plain(outcome.rc) in (OK, RUNNING_PROMOTED):
-                self._started.setdefault(name, Started(order.agent, _lasting(order.params)))
+                if known is None or not known.tracked:
+                    found = known or Started(order.agent, _lasting(order.params))
+                    self._started[name] = replace(found, tracked=True)
             elif outcome.rc == NOT_RUNNING and not order.interval_ms:
                 self._started.pop(name, None)
         if order.task == "stop":

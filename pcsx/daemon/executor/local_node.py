@@ -22,7 +22,7 @@ from pcsx.daemon.cluster.messages import (
     ViewMessage,
 )
 from pcsx.daemon.cluster.node_states import DONE, PENDING, NodeHistory, failed
-from pcsx.daemon.effects import Kill, Spawn
+from pcsx.daemon.effects import ForgetStart, Kill, Spawn
 from pcsx.daemon.executor.executor import (
     AgentCallEnded,
     AllStopped,
@@ -37,7 +37,7 @@ from pcsx.daemon.executor.executor import (
 from pcsx.daemon.executor.operation_log import OperationLog
 from pcsx.daemon.executor.records import ActionOrder, OpRecord
 from pcsx.daemon.executor.under_way import UNDER_WAY, encoded
-from pcsx.daemon.executor.unprobed import probes, unprobed
+from pcsx.daemon.executor.unprobed import deleted, marked, probes, unprobed
 from pcsx.lean import dataclass
 from pcsx.ring.port import Note
 from pcsx.ring.transport.frames import Boot
@@ -57,7 +57,7 @@ class TellStatus:
     message: ViewMessage
 
 
-LocalEffect = TellStatus | Spawn | Kill | AllStopped | Note
+LocalEffect = TellStatus | Spawn | Kill | ForgetStart | AllStopped | Note
 
 
 class LocalNode:
@@ -110,7 +110,7 @@ class LocalNode:
                 case Refuse(order, why):
                     declined = Declined(order.term, order.transition, order.action, why)
                     effects.append(TellStatus(declined))
-                case Spawn() | Kill() | AllStopped() | Note():
+                case Spawn() | Kill() | ForgetStart() | AllStopped() | Note():
                     effects.append(effect)
         return effects
 
@@ -132,8 +132,10 @@ class LocalNode:
         return tuple(sorted((self.attributes | running).items()))
 
     def status_records(self, now: Now) -> tuple[OpRecord, ...]:
-        """Return the records for a status."""
-        return self.history.records()
+        """Return the records for a status, with the resources that may run here unseen."""
+        known, wall_s = set(self.history.resources), int(now.wall.timestamp())
+        unknown = [each for each in self.executor.unprobed.items() if each[0] not in known]
+        return (*self.history.records(), *(marked(id, how, wall_s) for id, how in unknown))
 
     def _take(self, record: OpRecord) -> list[LocalEffect]:
         """Store *record*, count it if it is a failure, and report both."""
@@ -204,12 +206,15 @@ class LocalNode:
         ]
 
     def lacks_probes(self, cib: Cib) -> bool:
-        """Return whether a resource of *cib* has no record here yet."""
-        return next(unprobed(cib, self._primitives), None) is not None
+        """Return whether a resource of *cib* has no record here yet, or may run unseen."""
+        return (
+            bool(self.executor.unprobed) or next(unprobed(cib, self._primitives), None) is not None
+        )
 
     def own_probes(self, cib: Cib) -> tuple[ActionOrder, ...]:
-        """Return probes for the resources of *cib* that have no record here yet."""
-        return probes(cib, self._primitives, self.executor.host.started)
+        """Return probes for the resources, of *cib* or deleted, that have no record here yet."""
+        own = probes(cib, self._primitives, self.executor.host.started)
+        return (*own, *deleted(cib, self.executor.unprobed.items()))
 
     @property
     def _primitives(self) -> set[str]:
@@ -225,32 +230,41 @@ class LocalNode:
 
     def forget(self, resource: str, *, name: tuple[int, int, int] = (0, 0, 0)) -> list[LocalEffect]:
         """Delete the history and failures of *resource* (of all if empty), and report that."""
+        ids = [resource] if resource else self.history.resources
+        effects: list[LocalEffect] = [each for id in ids for each in self.executor.untrack(id)]
         self.history.forget(resource)
         cleared = self._failures(resource)
         self.set(cleared)
-        effects: list[LocalEffect] = [TellStatus(Forgot(resource, *name))]
+        effects.append(TellStatus(Forgot(resource, *name)))
         if cleared:
             effects.append(TellStatus(AttributesChanged(self._me, cleared)))
         return effects
 
     def clean(
-        self, resource: str, *, refresh: bool, operation: str = "", interval_ms: int = -1
+        self,
+        resource: str,
+        *,
+        refresh: bool,
+        operation: str = "",
+        interval_ms: int = -1,
+        lets_go: bool = True,
     ) -> list[LocalEffect]:
         """Carry out a cleanup: delete failed history, or with *refresh* all history, and report it.
 
         With *operation* (and *interval_ms*, unless it is below zero), delete only the failures of
-        that operation.
+        that operation. Unless it *lets_go*, a resource that may run is reported as unprobed, so
+        that it is stopped even if it is deleted before its probe.
         """
         ids = [id for id in self.history.resources if _is_of(id, resource)]
         if operation:
-            return self._clean_operation(ids, operation, interval_ms)
+            return self._clean_operation(ids, operation, interval_ms, lets_go=lets_go)
         if not refresh:
             failing = {id for id in self.history.resources if self.history.has_failed(id)}
             counted = {_resource_of(name) for name, _ in self._failures("")}
             ids = [id for id in ids if id in failing or id in counted]
         effects: list[LocalEffect] = []
         for id in ids:
-            effects += self.forget(id)
+            effects += self._clean_history(id, lets_go=lets_go)
         leftover = tuple(
             pair for pair in self._failures("") if _is_of(_resource_of(pair[0]), resource)
         )
@@ -259,8 +273,17 @@ class LocalNode:
             effects.append(TellStatus(AttributesChanged(self._me, leftover)))
         return effects
 
+    def _clean_history(self, id: str, *, lets_go: bool) -> list[LocalEffect]:
+        """Delete the history of *id*. After a failed stop, that ends all attempts to stop it."""
+        newest = self.history.newest(id)
+        is_given_up = newest is None or (newest.task == "stop" and failed(newest))
+        how = None if lets_go or is_given_up else self.executor.doubt(id)
+        if how is None or newest is None:
+            return self.forget(id)
+        return [*self.forget(id), TellStatus(Ran(marked(id, how, newest.changed_s)))]
+
     def _clean_operation(
-        self, ids: list[str], operation: str, interval_ms: int
+        self, ids: list[str], operation: str, interval_ms: int, *, lets_go: bool
     ) -> list[LocalEffect]:
         effects: list[LocalEffect] = []
         for id in ids:
@@ -272,7 +295,7 @@ class LocalNode:
                 and interval_ms in (-1, int(end[2]))
             )
             if gone and gone == mine:
-                effects += self.forget(id)
+                effects += self._clean_history(id, lets_go=lets_go)
             elif gone:
                 self.set(gone)
                 effects.append(TellStatus(AttributesChanged(self._me, gone)))

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from pcsx.agents import Exit, Outcome
-from pcsx.daemon.effects import Kill, Spawn
+from pcsx.daemon.effects import ForgetStart, Kill, Spawn
 from pcsx.daemon.events import ChildExited, UnitChanged
 from pcsx.daemon.executor.records import ActionOrder, OpRecord
 from pcsx.lean import dataclass
@@ -66,7 +66,7 @@ class Resume:
 ExecutorEvent = Obey | Abandon | Anew | StopAll | Resume | ChildExited | UnitChanged | Tick
 
 
-# --- effects, besides Spawn, Kill and Note --------------------------------------------------------
+# --- effects, besides Spawn, Kill, ForgetStart and Note -------------------------------------------
 
 
 @dataclass(frozen=True, slots=True)
@@ -127,6 +127,7 @@ ExecutorEffect = (
     AgentCallEnded
     | Spawn
     | Kill
+    | ForgetStart
     | OperationReport
     | Notified
     | Cancelled

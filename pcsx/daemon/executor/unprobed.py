@@ -1,19 +1,25 @@
-"""Probes for a node that stops its resources without a DC before the DC has probed it.
+"""The resources that an earlier boot may have left running, and that no DC has probed yet.
 
-An earlier daemon may have crashed and left resources running that this boot does not know of.
+The node reports them as unknown. It probes them itself if it stops its resources without a DC.
 """
 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator
+from dataclasses import replace
 from typing import Final
 
+from pcsx.agents import OperationStatus, Outcome
+from pcsx.agents.outcome import UNKNOWN
 from pcsx.agents.types import Started
 from pcsx.cib import Cib
+from pcsx.cib.cluster_options import cluster_options
 from pcsx.cib.edit.read import agent_of, every_parameter
 from pcsx.cib.edit.tree import Element
 from pcsx.cib.stop_time import is_left_alone
-from pcsx.daemon.executor.records import ActionOrder
+from pcsx.daemon.executor.recording import record_of
+from pcsx.daemon.executor.records import ActionOrder, OpRecord
+from pcsx.pe.transition import UNPROBED
 
 PROBE_MS: Final = 20_000
 """Longest time for one probe, in ms."""
@@ -56,11 +62,33 @@ def probes(
     return (*own, *left_running([each for each in started if each[0].startswith(parts)], known))
 
 
+def deleted(cib: Cib, started: Iterable[tuple[str, Started]]) -> tuple[ActionOrder, ...]:
+    """Return a probe for each of *started* that is not in *cib* any more, and has to be stopped."""
+    if not cluster_options(cib).stop_removed_resources:
+        return ()
+    ids = {each.get("id") for each in cib.tree.iterfind("configuration/resources//primitive")}
+    parts = tuple(
+        f"{each.get('id')}-" for each in cib.tree.iterfind("configuration/resources/bundle")
+    )
+    return tuple(
+        probe(id, how.agent, how.params)
+        for id, how in started
+        if id.partition(":")[0] not in ids and not id.startswith(parts)
+    )
+
+
 def left_running(
     started: Iterable[tuple[str, Started]], known: Collection[str]
 ) -> tuple[ActionOrder, ...]:
     """Return a probe for each resource that an earlier boot *started*, unless it is *known*."""
     return tuple(probe(id, how.agent, how.params) for id, how in started if id not in known)
+
+
+def marked(id: str, how: Started, wall_s: int) -> OpRecord:
+    """Return the record which tells the DC that *id* may run here, started as *how*."""
+    outcome = Outcome(UNKNOWN, OperationStatus.PENDING, UNPROBED)
+    order = replace(probe(id, how.agent, how.params), transition=0, action=0)
+    return record_of(order, outcome, None, call=0, changed_s=wall_s, exec_ms=0, queue_ms=0)
 
 
 def probe(id: str, agent: tuple[str, str, str], params: Iterable[tuple[str, str]]) -> ActionOrder:

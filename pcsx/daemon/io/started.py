@@ -45,6 +45,12 @@ def ended(kept: Kept | None, exit: Exit) -> None:
             _write(kept, busy=False)
 
 
+def forget(file: str) -> None:
+    """Delete the record in *file*."""
+    with contextlib.suppress(OSError):
+        os.unlink(file)
+
+
 def read(run_dir: str) -> tuple[tuple[str, Started], ...]:
     """Return the parameters of the resources started since the machine booted, by resource."""
     found: list[tuple[str, Started]] = []
@@ -56,7 +62,9 @@ def read(run_dir: str) -> tuple[tuple[str, Started], ...]:
                 continue
             params = tuple((str(name), str(value)) for name, value in record["params"])
             standard, provider, type_ = map(str, record["agent"])
-            started = Started((standard, provider, type_), params, busy=bool(record["busy"]))
+            # Release 0.2.0 also kept the files of resources whose history was deleted.
+            busy, tracked = bool(record["busy"]), record.get("tracked") is True
+            started = Started((standard, provider, type_), params, busy, tracked)
             found.append((file.name.removesuffix(_SUFFIX), started))
         except (OSError, ValueError, KeyError, TypeError):
             continue
@@ -71,6 +79,7 @@ def _write(kept: Kept, *, busy: bool) -> None:
         "agent": started.agent,
         "params": started.params,
         "busy": busy,
+        "tracked": True,
     }
     os.makedirs(os.path.dirname(kept.file), mode=0o700, exist_ok=True)
     fresh = f"{kept.file}.new"

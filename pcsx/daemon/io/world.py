@@ -25,7 +25,7 @@ from typing import Any, Final
 from pcsx.cib.status import Situation
 from pcsx.daemon import effects as out
 from pcsx.daemon import events
-from pcsx.daemon.io import faults, journal, late_address, remote, states
+from pcsx.daemon.io import faults, journal, late_address, remote, started, states
 from pcsx.daemon.io.children import Children, boottime_ms
 from pcsx.daemon.io.containers import PLACE, ContainerDoors
 from pcsx.daemon.io.discovery import LobbyDiscovery
@@ -451,6 +451,8 @@ class World:
                 self._spawn_task(self._store_remote(effect))
             case out.ServeContainer():
                 self._spawn_task(self._serve_container(effect))
+            case out.ForgetStart(file):
+                started.forget(file)
             case out.LeaveContainer(container):
                 self._spawn_task(self._doors.remove(container))
             case out.KeepIdentity():

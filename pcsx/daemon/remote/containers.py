@@ -24,7 +24,7 @@ from pcsx.daemon.cluster.messages import (
     ViewMessage,
     encode,
 )
-from pcsx.daemon.effects import Kill, LeaveContainer, ServeContainer, Spawn
+from pcsx.daemon.effects import ForgetStart, Kill, LeaveContainer, ServeContainer, Spawn
 from pcsx.daemon.events import ChildExited, Stored
 from pcsx.daemon.executor.executor import AllStopped, Anew, Executor, ExecutorEvent, Obey
 from pcsx.daemon.executor.local_node import LocalEffect, LocalNode, TellStatus
@@ -329,7 +329,7 @@ class Containers:
                     effects.append(Report(RemoteTold(known.remote.id, (encode(message),))))
                 case Spawn(child, invocation):
                     effects += self._call(known, child, invocation, now)
-                case AllStopped():
+                case AllStopped() | ForgetStart():
                     pass
                 case Note():  # beside the lines about this machine's own resources
                     effects.append(replace(effect, text=f"{effect.text} on {known.remote.name}"))

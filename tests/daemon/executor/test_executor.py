@@ -14,7 +14,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from pcsx.agents import AgentDescription, Exit, Host, OperationStatus, Started, parse_metadata
-from pcsx.daemon.effects import Kill, Spawn
+from pcsx.daemon.effects import ForgetStart, Kill, Spawn
 from pcsx.daemon.events import ChildExited
 from pcsx.daemon.executor.executor import (
     Abandon,
@@ -293,11 +293,11 @@ def test_a_delete_waits_for_its_turn_and_forgets_what_recurs():
     delete = rig.obey("delete")
     assert rig.effects == []
     rig.end(1)
-    assert words(rig.effects) == ["OperationReport", "Forgotten"]
+    assert words(rig.effects) == ["OperationReport", "ForgetStart", "Forgotten"]
     assert rig.effects[-1] == Forgotten(delete)
     rig.monitored()
     rig.obey("delete")
-    assert words(rig.effects) == ["Forgotten"]
+    assert words(rig.effects) == ["ForgetStart", "Forgotten"]
     assert rig.executor.deadline_ms is None
 
 
@@ -778,6 +778,33 @@ def test_a_new_life_finds_what_the_agent_of_the_last_one_started():
     assert (rig.records()[-1].agent, rig.records()[-1].rc) == (AGENT, 0)
     rig.obey("stop", agent=OTHER)
     assert called(rig) == ("Dummy", "stop")
+
+
+def test_a_deleted_resource_is_probed_and_demoted_as_it_was_started():
+    rig = left()
+    rig.obey("delete")  # as a DC of release 0.2.0 orders it
+    for task in ("monitor", "demote"):
+        rig.obey(task, params=())
+        assert (called(rig), said(rig, "ip")) == (("Dummy", task), "10.0.0.1")
+        rig.end(rig.spawned()[-1], 0)
+        assert not rig.executor.unprobed
+
+
+def test_the_next_boot_does_not_look_for_what_a_probe_has_not_found():
+    rig = left()
+    rig.obey("monitor", params=IP)
+    rig.end(rig.spawned()[-1], 7)
+    assert ForgetStart(f"{HOST.run_dir}/started/r.json") in rig.effects
+
+
+def test_a_probe_tracks_a_resource_again_whose_history_was_deleted():
+    rig = Rig()
+    rig.obey("start", params=IP)
+    rig.end(rig.spawned()[-1])
+    (forgotten,) = rig.executor.untrack("r")
+    rig.obey("monitor", params=IP)
+    kept = [each for each in rig.effects if isinstance(each, Spawn)][-1].invocation.kept
+    assert (kept.file, kept.started.params) == (forgotten.file, IP)
 
 
 def test_a_new_life_finds_what_was_started_with_other_parameters():

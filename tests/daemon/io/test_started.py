@@ -51,6 +51,15 @@ def test_an_agent_that_does_not_exist_has_started_nothing(tmp_path: Path):
     assert started.read(str(tmp_path)) == ()
 
 
+def test_a_record_of_the_last_release_is_read_but_not_tracked(tmp_path: Path):
+    do(tmp_path, "start", "exit 0")
+    file = tmp_path / "started" / "web:0.json"
+    file.write_text(file.read_text().replace(', "tracked": true', ""))
+    assert started.read(str(tmp_path)) == (("web:0", replace(WEB, tracked=False)),)
+    started.forget(str(file))
+    assert started.read(str(tmp_path)) == ()
+
+
 def test_a_reboot_ends_all_that_ran(tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
     do(tmp_path, "start", "exit 0")
     (tmp_path / "started" / "broken.json").write_text("{")
