@@ -9,7 +9,7 @@ from typing import Final
 from lxml import etree
 
 from pcsx.protocol import Cleanup
-from tests.sim import half_alive, trouble
+from tests.sim import half_alive, roles, trouble
 from tests.sim.administrators import Administrators
 from tests.sim.cluster import NEW, Call, Cluster
 from tests.sim.faults import Faults
@@ -204,7 +204,11 @@ class Chaos:
             resources = resources.replace("</meta_attributes>", f"{MOVES}</meta_attributes>")
             self.menu = (*self.menu, *["standby"] * 5)
             faults.agent_ms = Random(f"moves {seed}").choice(((5, 60), (5, 4000), (5, 9000)))
-        return Cluster(
+        make = Cluster
+        if roles.is_drawn(seed):
+            make, self.menu = roles.RoleCluster, (*self.menu, *roles.menu(unfenced=self.unfenced))
+            faults.agent_ms = Random(f"slow {seed}").choice(((5, 60), (5, 1500), (5, 4000)))
+        return make(
             seed,
             count,
             profile=chance.choice(("fast", "standard")),
@@ -277,7 +281,7 @@ class Chaos:
 
     def _trouble(self) -> None:
         name = self.chance.choice(self.menu)
-        (trouble.MENU.get(name) or half_alive.MENU[name])(self.cluster_state)
+        (trouble.MENU | half_alive.MENU | roles.MENU)[name](self.cluster_state)
 
     def _administrate(self, number: int) -> None:
         """Have administrators do some things in this round, now and then two at once."""
@@ -397,6 +401,8 @@ class Chaos:
             node.member.machine.log.committed_config.level for node in nodes if node and node.member
         }
         if self.upgrades and levels != {NEW[1]}:
+            return False
+        if isinstance(cluster, roles.RoleCluster) and not cluster.is_placed():
             return False
         return all(len(cluster.active(resource)) == 1 for resource in EXCLUSIVE) and len(
             cluster.active("sentry")

@@ -1,0 +1,179 @@
+"""Clusters with a promotable clone and orders, and trouble that strikes while an operation runs.
+
+Their machines also keep the files by which a new boot knows what an earlier one started.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import replace
+from pathlib import PurePath
+from random import Random
+from typing import Any, Final
+
+from lxml import etree
+
+from pcsx.agents import Host
+from pcsx.agents.types import Exit, Invocation, Started
+from pcsx.daemon import effects as out
+from tests.sim.cluster import Cluster
+from tests.sim.machine import Machine
+from tests.sim.role_judge import RoleJudge
+from tests.sim.trouble import Scene, Trouble, set_standby
+
+ROLES_FROM: Final = 21_000_000
+"""Every other seed from here on has such a cluster."""
+
+RESOURCES: Final = """
+<clone id="stores"><meta_attributes id="stores-meta">
+  <nvpair id="stores-p" name="promotable" value="true"/>
+  <nvpair id="stores-n" name="notify" value="{notify}"/></meta_attributes>
+  <primitive id="store" class="ocf" provider="pcsx" type="dummy"><operations>
+    <op id="store-m" name="monitor" interval="7s" role="Promoted"/></operations></primitive>
+</clone>
+<primitive id="app" class="ocf" provider="pcsx" type="dummy"/>
+<primitive id="spare" class="ocf" provider="pcsx" type="dummy"/>
+"""
+CONSTRAINTS: Final = """
+<rsc_location id="any-store" rsc="stores"><rule id="any-store-r" role="Promoted" score="10">
+  <expression id="any-store-e" attribute="#uname" operation="defined"/></rule></rsc_location>
+<rsc_colocation id="app-store" rsc="app" with-rsc="stores" with-rsc-role="Promoted"
+  score="INFINITY"/>
+<rsc_order id="store-app" first="stores" first-action="promote" then="app" then-action="start"/>
+"""
+
+
+def is_drawn(seed: int) -> bool:
+    """Return whether *seed* has a `RoleCluster`."""
+    return seed >= ROLES_FROM and Random(f"roles {seed}").random() < 0.5
+
+
+class RoleCluster(Cluster):
+    """A cluster in which `app` starts after the promotion of `store`, on its node."""
+
+    def __init__(
+        self, seed: int, count: int = 3, *, resources: str, notify: bool | None = None, **more: Any
+    ) -> None:
+        if notify is None:
+            notify = Random(f"notify {seed}").random() < 0.5
+        resources += RESOURCES.format(notify=str(notify).lower())
+        constraints = CONSTRAINTS + more.pop("constraints", "")
+        super().__init__(seed, count, resources=resources, constraints=constraints, **more)
+        self.role_judge = RoleJudge(self)
+        self._started: dict[int, dict[str, Started]] = {}
+        """The files of `daemon/io/started.py` on each machine."""
+
+    def promoted(self) -> list[Machine]:
+        """Return the machines on which `store` is promoted, in truth."""
+        return [each for each in self.machines.values() if each.services.get("store") == "promoted"]
+
+    def is_placed(self) -> bool:
+        """Return whether `store` and `app` run, and `spare` does if it is configured."""
+        cib = self.members()[0].node.member.ledger.replica.cib
+        spares = len(cib.tree.findall(".//primitive[@id='spare']"))
+        counts = (len(self.promoted()), len(self.active("app")), len(self.active("spare")))
+        return counts == (1, 1, spares)
+
+    def _files(self, machine: Machine) -> dict[str, Started]:
+        return self._started.setdefault(machine.id, {})
+
+    def _host(self, machine: Machine) -> Host:
+        return replace(super()._host(machine), started=tuple(sorted(self._files(machine).items())))
+
+    def power_off(self, id: int) -> None:
+        super().power_off(id)
+        self._started.pop(id, None)
+
+    def _perform_one(self, machine: Machine, effect: out.Effect) -> None:
+        match effect:
+            case out.ForgetStart(file):
+                self._files(machine).pop(PurePath(file).stem, None)
+            case out.Spawn(child, invocation):
+                self.role_judge.spawned(machine, child)
+                if (kept := invocation.kept) is not None and kept.task != "monitor":
+                    started = replace(kept.started, busy=True, tracked=True)
+                    self._files(machine)[PurePath(kept.file).stem] = started
+        super()._perform_one(machine, effect)
+
+    def _ended(self, machine: Machine, child: int, exit: Exit) -> None:
+        invocation = machine.children.get(child)
+        if invocation is not None and (kept := invocation.kept) and exit.code in (0, 8):
+            files, name = self._files(machine), PurePath(kept.file).stem
+            files[name] = replace(kept.started, busy=False, tracked=True)
+            if kept.task == "stop":
+                del files[name]
+        self.role_judge.acted()
+        super()._ended(machine, child, exit)
+
+
+def delete_spare(tree: etree._Element) -> None:
+    """Delete the resource `spare` with its constraints."""
+    for each in tree.xpath("//primitive[@id='spare'] | //constraints/*[@rsc='spare']"):
+        each.getparent().remove(each)
+
+
+def _restart(run: Scene, machine: Machine) -> None:
+    """Kill a daemon, which is mostly back before it is fenced."""
+    if machine.is_up and not run.over:
+        run.cluster.kill(machine.id)
+        run.boot_later(machine.id, 50, 1500)
+
+
+def _in_operation(run: Scene, strike: Callable[[Machine], None]) -> None:
+    """Have the promoted role move, and *strike* the machine of one of the operations."""
+    cluster = run.cluster
+    assert isinstance(cluster, RoleCluster)
+    task = run.chance.choice(("demote", "promote", "promote", "stop", "start", "notify"))
+    after_ms = run.chance.choice((0, 3, 300))
+
+    def is_it(machine: Machine, invocation: Invocation) -> bool:
+        if invocation.argv[-1] == task:
+            cluster.at(after_ms, lambda: None if run.over else strike(machine))
+        return invocation.argv[-1] == task
+
+    def change(tree: etree._Element) -> None:
+        for machine in cluster.machines.values():
+            set_standby(tree, machine.name, "on" if machine in cluster.promoted() else "off")
+
+    cluster.snares.append(is_it)
+    run.say(f"operator: standby of the promoted node; a fault waits for a {task}")
+    run.edit(change)
+    cluster.run(run.chance.choice((0, 3000, 12_000)))
+
+
+def restart_in_operation(run: Scene) -> None:
+    """Kill a daemon while one of its operations runs."""
+    _in_operation(run, lambda machine: _restart(run, machine))
+
+
+def new_view_in_operation(run: Scene) -> None:
+    """Cut the power of a machine, which may be the DC's, while an operation runs on another."""
+    ids = run.chance.sample(run.ids, len(run.ids))
+
+    def strike(machine: Machine) -> None:
+        other = next((id for id in ids if id != machine.id and id in run.ids), 0)
+        if other and run.cluster.machines[other].powered:
+            run.cluster.power_off(other)
+            run.boot_later(other, 500, 8000)
+
+    _in_operation(run, strike)
+
+
+def delete_in_restart(run: Scene) -> None:
+    """Delete a resource while the daemon of its node restarts."""
+    for machine in run.cluster.members():
+        if "spare" in machine.services:
+            _restart(run, machine)
+    run.say("operator: spare is deleted")
+    run.edit(delete_spare)
+
+
+MENU: Final[dict[str, Trouble]] = {
+    each.__name__: each for each in (restart_in_operation, new_view_in_operation, delete_in_restart)
+}
+
+
+def menu(*, unfenced: bool) -> tuple[str, ...]:
+    """Return the trouble that such a cluster gets. Without fencing no daemon is killed."""
+    kills = () if unfenced else ("restart_in_operation",) * 2 + ("delete_in_restart",)
+    return ("standby", "new_view_in_operation", "new_view_in_operation", *kills)

@@ -1,0 +1,170 @@
+"""Unknown is not stopped, and operations under way keep their orders across views and DCs."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+from lxml import etree
+
+from pcsx.agents.types import Invocation
+from pcsx.protocol import Cleanup
+from tests.sim.chaos import RESOURCES
+from tests.sim.cluster import set_property
+from tests.sim.machine import Machine
+from tests.sim.roles import RoleCluster, delete_spare
+from tests.sim.trouble import set_standby
+
+SLOW_MS = 12_000
+FAR = '<rsc_location id="{0}-far" rsc="{0}" node="{1}" score="-INFINITY"/>'
+
+
+class Slow(RoleCluster):
+    """A cluster in which the operations *slow*, as (machine or "", resource, task), take long."""
+
+    def __init__(self, *, notify: bool = False, **more: Any) -> None:
+        super().__init__(1, 3, resources=RESOURCES, notify=notify, **more)
+        self.slow: set[tuple[str, str, str]] = set()
+        self.boot()
+        self.settle()
+
+    def settle(self) -> None:
+        self.run(500)
+        self.until(lambda: self.at_rest() and self.is_placed(), 90_000, 200)
+
+    def _spawn(self, machine: Machine, child: int, invocation: Invocation) -> None:
+        what = (dict(invocation.env).get("OCF_RESOURCE_INSTANCE"), invocation.argv[-1])
+        if self.slow & {(machine.name, *what), ("", *what)}:
+            self._later(machine, SLOW_MS, lambda: self._child(machine, child))
+        else:
+            super()._spawn(machine, child, invocation)
+
+    @property
+    def dc(self) -> Machine:
+        return self.machine_of(self.members()[0].node.member.cluster_state.dc)
+
+    def calls_of(self, resource: str, task: str) -> list[str]:
+        calls = self.role_judge.calls
+        return [name for name, each in calls if (each.resource, each.task) == (resource, task)]
+
+    def move_role(self, resource: str, task: str) -> Machine:
+        """Put the promoted node into standby; return the machine that has begun the operation."""
+        (old,) = self.promoted()
+        self.role_judge.calls.clear()
+        self.commit(self.dc.id, lambda tree: set_standby(tree, old.name, "on"))
+        self.until(lambda: bool(self.calls_of(resource, task)), 20_000, 10)
+        return next(m for m in self.members() if m.name == self.calls_of(resource, task)[0])
+
+    def restart(self, *machines: Machine, meanwhile: Any = None) -> None:
+        for machine in machines:
+            self.kill(machine.id)
+        if meanwhile is not None:
+            self.commit(self.dc.id, meanwhile)
+        self.run(300)
+        self.boot(*(machine.id for machine in machines))
+
+    def host_of(self, resource: str) -> Machine:
+        return next(each for each in self.members() if resource in each.services)
+
+
+def test_no_promotion_comes_before_the_probe_of_a_restarted_node():
+    made = Slow()
+    made.slow = {("", "store", "demote")}
+    old = made.move_role("store", "demote")
+    made.slow = {(old.name, "store", "monitor")}
+    made.restart(old)
+    made.settle()
+    assert made.promoted() != [old] and not made.judge.fencings
+
+
+def test_no_promotion_comes_before_the_probe_that_follows_a_refresh():
+    made = Slow(properties=(("transition-delay", "2s"),))
+    (old,) = made.promoted()
+    made.slow = {(old.name, "store", "monitor")}
+    made.commit(made.dc.id, lambda tree: set_standby(tree, old.name, "on"))
+    made.ask(made.dc.id, Cleanup(resource="store", node=old.name, refresh=True))
+    made.until(lambda: made.promoted() not in ([], [old]), 60_000)
+
+
+@pytest.mark.parametrize("everywhere", (False, True))
+def test_a_resource_that_was_deleted_during_a_restart_is_stopped(everywhere: bool):
+    made = Slow(constraints=FAR.format("spare", "n1"))
+    home = made.host_of("spare")
+    assert home is not made.dc
+    made.restart(home, meanwhile=delete_spare)
+    if everywhere:  # then only the node itself knows
+        made.restart(*made.members())
+    made.settle()
+    assert not made.active("spare") and not made.judge.fencings
+    assert "spare" not in home.node.member.local.history.resources
+
+
+def test_a_resource_that_was_deleted_just_after_a_refresh_is_stopped():
+    made = Slow(properties=(("transition-delay", "2s"),))
+    made.ask(made.dc.id, Cleanup(refresh=True))
+    made.run(100)
+    made.commit(made.dc.id, delete_spare)
+    made.settle()
+    assert not made.active("spare")
+
+
+def test_a_restart_leaves_alone_what_an_administrator_took_out_of_the_cluster():
+    made = Slow()
+    home = made.host_of("spare")
+    for change in (lambda tree: set_property(tree, "maintenance-mode", "true"), delete_spare):
+        made.commit(made.dc.id, change)
+        made.run(500)
+    made.ask(made.dc.id, Cleanup(refresh=True))
+    made.run(1000)
+    made.commit(made.dc.id, lambda tree: set_property(tree, "maintenance-mode", "false"))
+    made.run(1000)
+    made.restart(home)
+    made.run(500)
+    made.until(made.at_rest, 30_000)
+    assert made.active("spare") == [home.name]
+
+
+def test_what_a_node_left_running_is_probed_although_discovery_is_off():
+    made = Slow()
+    home = made.host_of("spare")
+    made.judge.exclusive.add("spare")
+
+    def never(tree: etree._Element) -> None:
+        etree.SubElement(
+            tree.find(".//constraints"), "rsc_location",
+            {"id": "l", "rsc": "spare", "node": home.name, "score": "-5"},
+        ).set("resource-discovery", "never")  # fmt: skip
+
+    made.restart(home, meanwhile=never)
+    made.settle()
+    assert made.active("spare") != [home.name] and not made.judge.fencings
+
+
+@pytest.mark.parametrize("loses_dc", (False, True))
+@pytest.mark.parametrize("slow", (("store", "promote"), ("store", "demote"), ("app", "stop")))
+def test_an_operation_under_way_keeps_its_orders_and_is_called_once(
+    slow: tuple[str, str], loses_dc: bool
+):
+    lost = "n1" if loses_dc else "n3"
+    made = Slow(constraints=FAR.format("stores", lost))
+    assert made.dc.name == "n1"
+    made.slow = {("", *slow)}
+    busy = made.move_role(*slow)
+    made.power_off(int(lost[1]))
+    made.until(lambda: bool(made.judge.fencings), SLOW_MS - 2000)
+    made.settle()
+    assert made.calls_of(*slow) == [busy.name]
+
+
+def test_the_notifications_of_an_operation_follow_it_across_a_change_of_the_view():
+    made = Slow(notify=True, constraints=FAR.format("stores", "n3"))
+    made.slow = {("", "store", "promote")}
+    new = made.move_role("store", "promote")
+    made.role_judge.calls.clear()
+    made.power_off(3)
+    made.until(lambda: bool(made.judge.fencings), SLOW_MS - 2000)
+    made.settle()
+    calls = [(name, each) for name, each in made.role_judge.calls if each.task != "monitor"]
+    (name, first), *_ = (each for each in calls if each[1].resource in ("store", "app"))
+    meta = dict(first.meta)
+    assert (name, meta["notify_type"], meta["notify_operation"]) == (new.name, "post", "promote")
