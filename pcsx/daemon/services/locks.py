@@ -19,6 +19,7 @@ from pcsx.ring.services.service_messages import (
     HolderEnded,
     Holding,
     Process,
+    ServiceState,
 )
 
 
@@ -34,6 +35,8 @@ class LockService(Service):
         self.table = Locks(place.me)
         self._answers: dict[Process, dict[str, Answerer]] = {}
         """The answerer of each lock that a client of this node holds or waits for."""
+        self._unheard: set[int] = set()
+        """The members that have not sent their `ServiceState` in this view."""
 
     @property
     def own_state(self) -> tuple[Holding, ...]:
@@ -63,6 +66,7 @@ class LockService(Service):
 
     def view_changed(self, nodes: Collection[int]) -> list[Effect]:
         """Continue with *nodes* as the members."""
+        self._unheard = set(nodes)
         return self._told(self.table.view_changed(nodes))
 
     def quorum_changed(self, quorum: dict[str, Any]) -> list[Effect]:
@@ -79,6 +83,11 @@ class LockService(Service):
 
     def hear(self, sender: int, message: Any, place: int) -> list[Effect]:
         """Apply an ordered message to the table."""
+        if isinstance(message, ServiceState):
+            self._unheard.discard(sender)
+        elif isinstance(message, Granted) and message.process.node in self._unheard:
+            self.table.pass_over(message)  # that node's state, which lacks the grant, would end it
+            return []
         return self._told(self.table.hear(sender, message, (self._place.epoch, place)))
 
     def arbitrate(self, *, may_grant: bool, over: Collection[int]) -> list[Effect]:

@@ -148,6 +148,10 @@ class Locks:
                 effects += self._replace_state(sender, locks, others)
         return effects + self._tidy()
 
+    def pass_over(self, word: Granted) -> None:
+        """Handle a grant that must not count. The arbiter sends it again."""
+        self._sent.discard((word.name, word.process))
+
     def arbitrate(self, *, may_grant: bool, over: Collection[int]) -> list[LocksEffect]:
         """Return the messages that the arbiter must send; the boots of the nodes in *over* have
         ended."""

@@ -292,3 +292,15 @@ def test_a_node_without_members_of_a_group_is_sent_its_messages_later_and_togeth
     made.run(50)
     assert (sent.count(2), sent.count(3)) == (5, 1)
     assert sum("message" in line for line in lines(streams[2])) == 5
+
+
+def test_a_grant_that_the_last_view_did_not_order_is_not_lost_at_once() -> None:
+    alone = Alone()
+    alone.ask(LockAcquire("backup"))
+    alone.deliver()
+    alone.services.locks.arbitrate(may_grant=True, over=())
+    alone.services.view_begins(ViewId(2, 1), (1,), (1,))
+    for _ in range(2):
+        alone.deliver()
+        alone.services.locks.arbitrate(may_grant=True, over=())
+    assert [told["progress"]["granted"] for told in alone.told] == ["backup"]
