@@ -71,9 +71,13 @@ class LobbyDiscovery:
         until = loop.time() + for_ms / 1000
         while loop.time() < until:
             await asyncio.sleep(0.1)
-            for name in [name for name in names if name not in reported]:
-                info = await zeroconf.async_get_service_info(SERVICE, name, timeout=500)
-                if info is None:
+            # All at once, so that names without an answer delay no other. Anybody may announce
+            # a name, and the library raises for some.
+            new = [name for name in names if name not in reported]
+            asked = (zeroconf.async_get_service_info(SERVICE, name, timeout=500) for name in new)
+            infos = await asyncio.gather(*asked, return_exceptions=True)
+            for name, info in zip(new, infos, strict=True):
+                if info is None or isinstance(info, BaseException):
                     continue
                 reported.add(name)
                 fingerprint = (info.properties or {}).get(b"fp") or b""

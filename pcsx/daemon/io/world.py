@@ -683,7 +683,7 @@ class World:
         def look_up(name: str) -> tuple[str, ...]:
             try:
                 found = socket.getaddrinfo(name, None, type=socket.SOCK_DGRAM)
-            except OSError:
+            except (OSError, ValueError):  # the latter: a name that DNS cannot hold
                 return ()
             return tuple(dict.fromkeys(str(each[4][0]) for each in found))
 

@@ -34,6 +34,7 @@ from pcsx.daemon.controller.takeover_wait import Takeover
 from pcsx.daemon.effects import Effect, RemoteAsks
 from pcsx.daemon.executor.records import STARTS, ActionOrder
 from pcsx.daemon.joining.dialogue import Credentials, Dialogue, StreamEvent
+from pcsx.daemon.remote.client_limits import fitting_answer
 from pcsx.daemon.remote.dialing import Dialer
 from pcsx.daemon.remote.port import (
     ConnectionEffect,
@@ -53,7 +54,7 @@ from pcsx.ring.port import Note, Priority, ViewId
 from pcsx.ring.quorum import keep_ms
 from pcsx.ring.ring import Ring
 from pcsx.ring.transport.frames import Boot, ReachReason
-from pcsx.values import Now
+from pcsx.values import Now, count_of
 
 START_MS: Final = 3_000
 """A start of a connection without an answer fails after this time, in ms."""
@@ -558,7 +559,9 @@ class Connections:
         line = next((line for line in self._lines.values() if line.remote.id == node), None)
         if line is None or line.talk is None:
             return []
-        return line.talk.ask({"ask": "answer", "ticket": ticket, "reply": reply, "last": last})
+        sent = fitting_answer(reply)
+        last = last or sent is not reply
+        return line.talk.ask({"ask": "answer", "ticket": ticket, "reply": sent, "last": last})
 
     def view_changed(self, now: Now) -> list[ConnectionEffect]:
         """Report the state of the connected remote nodes again, as new members do not have it."""
@@ -589,4 +592,4 @@ def address_of(name: str, params: dict[str, str]) -> Address:
     """Return the address of the remote node *name*, from the parameters of its connection."""
     port = params.get("port", "")
     host = params.get("server") or params.get("addr") or name
-    return Address(host, int(port) if port.isascii() and port.isdigit() else PORT)
+    return Address(host, count_of(port, PORT))

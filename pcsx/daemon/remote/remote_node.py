@@ -47,6 +47,7 @@ from pcsx.daemon.executor.throttle import THRESHOLD, jobs_at_once
 from pcsx.daemon.executor.unprobed import left_running
 from pcsx.daemon.joining.port import Me
 from pcsx.daemon.owners import Owners
+from pcsx.daemon.remote.client_limits import refusal_of
 from pcsx.daemon.remote.remote_containers import ContainerHost, RemoteContainers
 from pcsx.daemon.remote.seat import RemoteSeat
 from pcsx.daemon.remote.words import Claim, RemoteRules, claim_of, orders_of, unwrapped, wrapped
@@ -90,6 +91,8 @@ class _Question:
     message: dict[str, Any]
     until_ms: int
     """When to tell the client that no cluster node answers, in ms."""
+    caller: events.Caller
+    size: int
 
     @property
     def is_tool(self) -> bool:
@@ -516,12 +519,21 @@ class RemoteNode:
         if not self._line and not is_tool:
             text = f"no cluster node is connected to the remote node {self.seat.name}"
             return self._refuse(event, NoCluster(text, "On a cluster node: pcsx status"))
+        own = (
+            each.size
+            for each in self._asked.values()
+            if (each.caller.uid, each.caller.container) == (caller.uid, caller.container)
+        )
+        if refusal := refusal_of(request, event.size, own):
+            return self._refuse(event, refusal)
         ticket = next(self._tickets)
         user, groups = caller.user, list(caller.groups)
         asks = {"ticket": ticket, "request": request, "user": user, "groups": groups}
         asks["container"] = caller.container
         until_ms = now.ms + (ANSWER_MS if is_tool else LONG_MS)
-        self._asked[ticket] = _Question(event.client, event.id, {"asks": asks}, until_ms)
+        self._asked[ticket] = _Question(
+            event.client, event.id, {"asks": asks}, until_ms, caller, event.size
+        )
         return self._tell({"asks": asks})
 
     def _answered(self, said: dict[str, Any]) -> list[Effect]:

@@ -1,0 +1,47 @@
+"""Limits for the clients of a remote node, whose requests and answers share its one connection.
+
+A message that the other end cannot read would close that connection, and the node might be fenced.
+So such a request or answer is refused before it is sent.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterable
+from typing import Any, Final
+
+from pcsx.errors import Failed
+from pcsx.json_input import STRUCTURE_MAX, json_object
+
+MESSAGE_MAX: Final = 60 << 20
+"""Most bytes of a request or an answer on the connection, and of one user's open requests."""
+OPEN_MAX: Final = 1024
+"""Most open requests of one user."""
+_SURELY_FITS: Final = STRUCTURE_MAX // 8
+
+
+def refusal_of(request: dict[str, Any], size: int, open_sizes: Iterable[int]) -> Failed | None:
+    """Return why the *request* of *size* bytes is refused, beside the same user's open ones."""
+    sizes = list(open_sizes)
+    if sizes and (len(sizes) >= OPEN_MAX or size + sum(sizes) > MESSAGE_MAX):
+        text = f"this node is busy: {len(sizes)} requests of this user are open"
+        return Failed(text, "Try again in a moment.")
+    return None if size <= _SURELY_FITS else _misfit("request", request)
+
+
+def fitting_answer(reply: dict[str, Any]) -> dict[str, Any]:
+    """Return *reply*, or an error in its place if the remote node could not read it."""
+    error = _misfit("answer", reply)
+    return reply if error is None else {"error": error.to_json()}
+
+
+def _misfit(what: str, value: dict[str, Any]) -> Failed | None:
+    text = json.dumps({"in": {"its": value, "envelope": [0] * 100}})
+    try:
+        if len(text) > MESSAGE_MAX:
+            raise ValueError(f"it has more than {MESSAGE_MAX >> 20} MiB")
+        json_object(text)
+    except ValueError as error:
+        text = f"the {what} cannot pass the connection of a remote node: {error}"
+        return Failed(text, "Run the command on a cluster node.")
+    return None
