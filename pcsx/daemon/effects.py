@@ -115,6 +115,16 @@ class Depict:
 
 
 @dataclass(frozen=True, slots=True)
+class TryPlan:
+    """Plan the change from *before* to *cib* on trial in a worker; `PlanTried` answers."""
+
+    job: int
+    cib: Cib
+    before: Cib
+    wall: datetime
+
+
+@dataclass(frozen=True, slots=True)
 class WriteState:
     """Encode a snapshot of the ledger, in slices and in a thread; `StateWritten` answers."""
 
@@ -428,6 +438,7 @@ Effect = (
     | PrepareLoss
     | Depict
     | Search
+    | TryPlan
     | WriteState
     | ReadState
     | KeepDecision

@@ -140,6 +140,14 @@ class Depicted:
 
 
 @dataclass(frozen=True, slots=True)
+class PlanTried:
+    """The answer to `TryPlan`: why the scheduler failed, or an empty string."""
+
+    job: int
+    failure: str
+
+
+@dataclass(frozen=True, slots=True)
 class StateWritten:
     """The ledger as bytes, in answer to `WriteState`."""
 
@@ -268,6 +276,7 @@ Event = (
     | Planned
     | Depicted
     | Searched
+    | PlanTried
     | StateWritten
     | StateRead
     | Requested

@@ -179,7 +179,7 @@ def run_brain(
     # The supervisor and the heart stay small: modules that only the brain needs are imported here.
     from pcsx.daemon.io import stored_node
     from pcsx.daemon.io.watchdog import allow_reset
-    from pcsx.daemon.io.worker import fork_worker
+    from pcsx.daemon.io.worker import WorkerProcess
     from pcsx.daemon.io.world import World, log
     from pcsx.daemon.joining.port import Me
     from pcsx.daemon.node import Brain
@@ -191,7 +191,7 @@ def run_brain(
     gc.collect()
     gc.freeze()
     sys.setswitchinterval(0.0005)
-    _worker, planner = fork_worker(state_of)
+    worker = WorkerProcess(state_of)
     if settings.realtime:
         be_prompt()
     if notify:
@@ -213,7 +213,7 @@ def run_brain(
         settings,
         state,
         heart,
-        planner,
+        worker,
         group_begins=groups.begin,
         group_ends=groups.end,
         remote_node=remote_node,

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator
 
+from pcsx.cib.loops import tangles
 from pcsx.pe.actions import notify
 from pcsx.pe.actions.base import new_action
 from pcsx.pe.actions.summary import Summary
@@ -30,7 +31,7 @@ from pcsx.pe.flags import (
 from pcsx.pe.model import Action, Bundle, Clone, OrderLink, Resource, ResourceKind, WorkingSet
 from pcsx.pe.optional_orders import relaxed
 from pcsx.pe.reasons import reasons_of
-from pcsx.pe.transition import NEVER_RUNS, Transition
+from pcsx.pe.transition import IN_A_LOOP, NEVER_RUNS, Transition
 from pcsx.pe.transition import GraphAction as Step
 
 _ALWAYS = frozenset(("stonith", "do_shutdown"))
@@ -43,11 +44,14 @@ def build(work: WorkingSet, waits: Callable[[Action], bool] | None = None) -> Tr
         for action in _in_order(work)
         if not (waits and waits(action)) and _enter(action)
     ]
-    inputs = relaxed(work, {action.id: ids for action, ids in entered})
-    entered = [(action, inputs[action.id]) for action, _ in entered]
-    closed = _closed(entered)
+    stuck: tuple[tuple[str, str], ...] = ()
+    if not _all_can_run(entered):
+        inputs = relaxed(work, {action.id: ids for action, ids in entered})
+        every = [(action, inputs[action.id]) for action, _ in entered]
+        entered = _closed(every)
+        stuck = tuple(dict.fromkeys(_stuck(entered if waits else every, entered)))
     return Transition(
-        actions=_steps(work, closed),
+        actions=_steps(work, entered),
         cluster_delay_ms=work.options.cluster_delay_ms,
         fencing_timeout_ms=work.options.fencing_timeout_ms,
         batch_limit=work.options.batch_limit,
@@ -56,7 +60,7 @@ def build(work: WorkingSet, waits: Callable[[Action], bool] | None = None) -> Tr
         recheck_at_s=work.recheck_at_s,
         reasons=reasons_of(work),
         notices=tuple(work.notices),
-        blocked=(*_blocked(work), *(() if waits else _left_out(entered, closed))),
+        blocked=(*_blocked(work), *stuck),
     )
 
 
@@ -76,13 +80,31 @@ def _closed(entered: list[_Entered]) -> list[_Entered]:
     return entered
 
 
-def _left_out(entered: list[_Entered], closed: list[_Entered]) -> Iterator[tuple[str, str]]:
-    """Yield the resources with a required action that can never run, and the reason."""
-    if len(closed) < len(entered):
-        present = {action.id for action, _ in closed}
-        lost = (each for each, _ in entered if each.id not in present and not each.flags & PSEUDO)
-        for id in dict.fromkeys(action.rsc.id for action in lost if action.rsc is not None):
-            yield id, NEVER_RUNS
+def _all_can_run(entered: list[_Entered]) -> bool:
+    """Return whether no action waits for a missing one, or is on a loop."""
+    waits = {action.id: len(inputs) for action, inputs in entered}
+    followers: dict[int, list[int]] = {}
+    for action, inputs in entered:
+        for id in inputs:
+            followers.setdefault(id, []).append(action.id)
+    done = [id for id, count in waits.items() if not count]
+    for id in done:
+        for follower in followers.get(id, ()):
+            waits[follower] -= 1
+            if not waits[follower]:
+                done.append(follower)
+    return len(done) == len(waits)
+
+
+def _stuck(wanted: list[_Entered], closed: list[_Entered]) -> Iterator[tuple[str, str]]:
+    """Yield the resources of the *wanted* actions that can never run, with the reason."""
+    inputs = {action.id: ids for action, ids in closed}
+    looped = {id for tangle in tangles(inputs) for id in tangle}
+    for action, _ in wanted:
+        if action.rsc is not None and action.id in looped:
+            yield action.rsc.topmost.id, IN_A_LOOP
+        elif action.rsc is not None and action.id not in inputs and not action.flags & PSEUDO:
+            yield action.rsc.topmost.id, NEVER_RUNS
 
 
 def _steps(work: WorkingSet, entered: list[_Entered]) -> tuple[Step, ...]:

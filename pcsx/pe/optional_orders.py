@@ -21,8 +21,6 @@ _Work = tuple[str, str] | None
 
 def relaxed(work: WorkingSet, inputs: Inputs) -> Inputs:
     """Return *inputs* without the optional waits that can never end."""
-    if not any(map(_is_optional, work.orderings)):
-        return inputs
     tangle_of = {id: number for number, ids in enumerate(tangles(inputs)) for id in ids}
     endless = {
         (first, then)
@@ -30,8 +28,6 @@ def relaxed(work: WorkingSet, inputs: Inputs) -> Inputs:
         for first in firsts
         if first not in inputs or tangle_of.get(first, -1) == tangle_of.get(then)
     }
-    if not endless:
-        return inputs
     optional = {pair for each in work.orderings if _is_optional(each) for pair in _pairs(each)}
     optional -= {pair for each in work.orderings if not _is_optional(each) for pair in _pairs(each)}
     works = {action.id: _work_of(action) for action in work.actions}

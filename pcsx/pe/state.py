@@ -14,9 +14,7 @@ from typing import Any, Final
 from pcsx.cib.document import Cib
 from pcsx.cib.tickets import told_of
 from pcsx.pe.fence_limits import limit_problems, limits_object
-from pcsx.pe.hints import hints
 from pcsx.pe.model import Bundle, Clone, Collective, Node, Primitive, Resource, WorkingSet
-from pcsx.pe.read.working_set import working_set
 from pcsx.pe.report import (
     StatusReport,
     health_of,
@@ -27,6 +25,7 @@ from pcsx.pe.report import (
     shown_name,
     shown_role,
 )
+from pcsx.pe.status_reading import read_for_status
 
 SCHEMA: Final = "pcsx-status/1"
 _OF_THE_DAEMON: Final = (
@@ -77,16 +76,16 @@ def status_object(cib: Cib, live: Told | None, wall: datetime) -> tuple[dict[str
 
     *live* is the daemon's data about the `cluster` and the `nodes`; None for a CIB from a file.
     """
-    work = working_set(cib, wall)
+    known_fault = "" if live is None else live["cluster"].get("scheduler_fault", "")
+    work, why, fault = read_for_status(cib, wall, known_fault)
     total, disabled, blocked = instance_counts(work)
     nodes = [_node_object(work, node, live) for node in work.nodes]
-    why = hints(cib, wall, work)
     value: dict[str, Any] = {
         "schema": SCHEMA,
         "source": "file" if live is None else "cluster",
         "observed": bool(work.cib.states),
         "at": wall.isoformat(timespec="seconds"),
-        "cluster": _cluster_object(work, live),
+        "cluster": _cluster_object(work, live) | ({"scheduler_fault": fault} if fault else {}),
         "nodes": nodes,
         "resources": [
             resource_object(one, why)
@@ -230,6 +229,8 @@ def problems(value: Told) -> Iterator[dict[str, str]]:
     if value["source"] == "cluster" and not cluster["quorate"]:
         reason = cluster.get("quorum_reason") or "too few nodes are online"
         yield _problem("critical", f"No quorum: {reason}.", "pcsx quorum status")
+    if fault := cluster.get("scheduler_fault"):
+        yield _problem("critical", f"{fault}.", "pcsx cluster verify\npcsx undo")
     yield from _fencing_problems(value)
     whys = [one.get("why", "") for one in leaves(value["resources"])]
     for problem in limit_problems(value.get("fence_limits", {}), whys):

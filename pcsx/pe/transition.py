@@ -20,8 +20,9 @@ MOVES: Final = frozenset(("migrate_to", "migrate_from"))
 
 UNPROBED: Final = "an earlier boot of the daemon may have left it running"
 """The exit reason of a pending probe in a history that means just this (`unknown.py`)."""
-NEVER_RUNS: Final = "an action waits for another one that cannot be scheduled"
-"""A reason in `Transition.blocked` that is a fault of the configuration or of the scheduler."""
+NEVER_RUNS: Final = "an order has them wait for an action that cannot be scheduled"
+IN_A_LOOP: Final = "orders have them wait for each other"
+"""Two reasons in `Transition.blocked`: required actions of the resource can never run."""
 
 
 class ActionKind(StrEnum):
@@ -109,7 +110,7 @@ class Transition:
     notices: tuple[str, ...] = ()
     """Messages for the administrator about the configuration, errors first."""
     blocked: tuple[tuple[str, str], ...] = field(default=())
-    """(resource, reason) of resources that cannot start without quorum, or `NEVER_RUNS`."""
+    """(resource, reason) if a resource cannot start without quorum, or its actions are stuck."""
 
     def to_bytes(self) -> bytes:
         """Return the transition as bytes. The same transition gives the same bytes."""

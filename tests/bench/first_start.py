@@ -25,7 +25,7 @@ from pcsx.cib.status import Situation
 from pcsx.daemon import effects as out
 from pcsx.daemon import events
 from pcsx.daemon.executor.recording import record_of
-from pcsx.daemon.io import worker
+from pcsx.daemon.io import planner, worker
 from pcsx.pe.state import state_of
 from tests.bench.prepared import wait_for_first
 from tests.sim.cluster import Cluster
@@ -48,10 +48,11 @@ class Timed(Cluster):
 
     def __init__(self, nodes: int, resources: int) -> None:
         self._loop = asyncio.new_event_loop()
-        self.worker, sock = worker.fork_worker(state_of)
+        process = worker.WorkerProcess(state_of)
+        self.worker = process.pid
         self._answers: asyncio.Queue[Any] = asyncio.Queue()
         self._idle: Callable[[], Situation | None] = lambda: None
-        self._planner = worker.Planner(sock, self._answers.put_nowait, lambda: self._idle())
+        self._planner = planner.Planner(process, self._answers.put_nowait, lambda: self._idle())
         self._serving = self._loop.create_task(self._planner.run())
         faults = Faults(delay_ms=(0, 1), sync_ms=(3, 3), fence_ms=(100, 100))
         text = DEVICE + "".join(RESOURCE.format(number) for number in range(resources))
@@ -122,7 +123,7 @@ class Timed(Cluster):
     def _perform_one(self, machine: Machine, effect: out.Effect) -> None:
         if isinstance(effect, out.PlanTransition):
             began_s = time.perf_counter()
-            self._planner.plan(effect)
+            self._planner.submit(effect)
             planned = self._loop.run_until_complete(self._answers.get())
             took_ms = round((time.perf_counter() - began_s) * 1000) if self.is_timed else 20
             self._give(machine, took_ms, self._node, planned)

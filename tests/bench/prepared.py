@@ -31,7 +31,8 @@ from pcsx.cib.status import (
     bare,
 )
 from pcsx.daemon.effects import PlanTransition, PrepareLoss
-from pcsx.daemon.io.worker import LONG_S, Planner, fork_worker
+from pcsx.daemon.io.planner import Planner
+from pcsx.daemon.io.worker import LONG_S, WorkerProcess
 from pcsx.pe.state import state_of
 from tests.bench.scheduler import document
 
@@ -87,7 +88,7 @@ async def measure(
         nonlocal job
         job += 1
         began_s = time.monotonic()
-        planner.plan(PlanTransition(job, situation, datetime.now(UTC)))
+        planner.submit(PlanTransition(job, situation, datetime.now(UTC)))
         assert (await answers.get()).transition is not None
         return (time.monotonic() - began_s) * 1000
 
@@ -109,10 +110,10 @@ async def measure_successor(
     lost = replace(resting.states[0], in_ccm=False, online=False, join="down")
     without = replace(resting, states=(lost, *resting.states[1:]))
     for job, (what, prepared_s) in enumerate((("idle", IDLE_S), ("after a change", SILENT_S))):
-        planner.prepare(PrepareLoss(resting, lost.id, urgent=job > 0))
+        planner.submit(PrepareLoss(resting, lost.id, urgent=job > 0))
         await asyncio.sleep(prepared_s)
         began_s = time.monotonic()
-        planner.plan(PlanTransition(job, without, datetime.now(UTC)))
+        planner.submit(PlanTransition(job, without, datetime.now(UTC)))
         assert (await answers.get()).transition is not None
         took_ms = (time.monotonic() - began_s) * 1000
         print(f"  by the successor of a DC  {took_ms:9.1f} ms  (goal {GOAL_MS:g}), {what}")
@@ -132,11 +133,12 @@ def main() -> None:
 
 
 def _with_worker(measurement: Measurement, resting: Situation) -> None:
-    pid, sock = fork_worker(state_of)
+    process = WorkerProcess(state_of)
+    pid = process.pid
 
     async def run() -> None:
         answers: asyncio.Queue[Any] = asyncio.Queue()
-        planner = Planner(sock, answers.put_nowait, lambda: resting)
+        planner = Planner(process, answers.put_nowait, lambda: resting)
         serving = asyncio.create_task(planner.run())
         await measurement(planner, answers, resting, pid)
         serving.cancel()

@@ -39,7 +39,8 @@ from pcsx.daemon.effects import PlanTransition
 from pcsx.daemon.executor.records import OpRecord
 from pcsx.daemon.io.frame_socket import FrameSocket, pair
 from pcsx.daemon.io.heart import HeartSettings, run_heart
-from pcsx.daemon.io.worker import Planner, fork_worker
+from pcsx.daemon.io.planner import Planner
+from pcsx.daemon.io.worker import WorkerProcess
 from pcsx.pe.run import TransitionRun
 from pcsx.pe.state import state_of
 from pcsx.ring.transport.frames import AskStats, Boot, ConfigureHeart, HeartStats, Pulse
@@ -209,7 +210,7 @@ async def measure(
             while more:  # as the scene of a brain in charge does, turn by turn
                 await asyncio.sleep(0)
                 more = daemon.gather()
-            planner.plan(daemon.order())
+            planner.submit(daemon.order())
             planned = await answers.get()
             assert planned.transition is not None, planned.failure
             daemon.decisions.decided(planned, after=0)
@@ -232,7 +233,8 @@ def main() -> None:
     with tempfile.TemporaryDirectory(prefix="pcsx-bench-") as place:
         cib = Cib.from_bytes(document(Path(place), given.size, "stable").read_bytes())
     heart = Beating()
-    worker, sock = fork_worker(state_of)
+    process = WorkerProcess(state_of)
+    worker = process.pid
     daemon = Daemon(cib)
     del cib
     gc.collect()
@@ -240,7 +242,7 @@ def main() -> None:
 
     async def run() -> list[Row]:
         answers: asyncio.Queue[Any] = asyncio.Queue()
-        planner = Planner(sock, answers.put_nowait)
+        planner = Planner(process, answers.put_nowait)
         return await measure(daemon, worker, planner, answers, heart, given.failures)
 
     try:

@@ -12,6 +12,7 @@ from pcsx.cib.loops import shortest_loop, tangles
 from pcsx.errors import Severity
 from pcsx.pe.schedule import schedule
 from pcsx.pe.simulate import carry_out
+from pcsx.pe.transition import IN_A_LOOP
 from tests.pe import small
 from tests.pe.small import NOON, primitive
 
@@ -153,7 +154,9 @@ def gets_stuck(cib):
         text.replace(b"</cluster_property_set>", off),
     ):
         plan = schedule(Cib.from_bytes(each), NOON)
-        if tangles({action.id: action.inputs for action in plan.actions}) or plan.blocked:
+        has_loop = bool(tangles({action.id: action.inputs for action in plan.actions}))
+        assert has_loop == any(why == IN_A_LOOP for _, why in plan.blocked)
+        if plan.blocked:
             return True
     return False
 

@@ -28,12 +28,14 @@ from pcsx.daemon import effects as out
 from pcsx.daemon import events
 from pcsx.daemon.cluster.ledger import Ledger
 from pcsx.daemon.controller.past_decisions import packed
+from pcsx.daemon.controller.scheduler_faults import HANG_MS
 from pcsx.daemon.io import panic
 from pcsx.daemon.joining.port import Me
 from pcsx.daemon.node import Brain
 from pcsx.errors import PcsxError
 from pcsx.group_wire import pack_reply, read_reply
 from pcsx.pe.schedule import schedule
+from pcsx.pe.trial import try_plan
 from pcsx.protocol import HEADER, GroupSend
 from pcsx.ring.config import Address, RingConfig, RingNode
 from pcsx.ring.feature_levels import Range
@@ -145,6 +147,8 @@ class Cluster:
         self.network = Network(Random(f"network {seed}"))
         self.switch = Switch(self)
         self.streams = Streams(self)
+        self.hung_workers: set[str] = set()
+        """The machines whose worker does not answer its next plan."""
         self.calls: dict[tuple[int, int], Call] = {}
         self.judge = Judge(self)
         self.moved = 0
@@ -512,6 +516,12 @@ class Cluster:
                 self._give(machine, 10, self._node, events.Searched(job, result))
             case out.ReadState(job, state):
                 self._give(machine, 3, self._node, events.StateRead(job, Ledger.restored(state)))
+            case out.TryPlan(job, cib, before, wall):
+                try_plan(before.sections, cib.sections, wall)
+                self._give(machine, 2, self._node, events.PlanTried(job, ""))
+            case out.PlanTransition(job) if machine.name in self.hung_workers:
+                self.hung_workers.remove(machine.name)  # it is replaced at its time limit
+                self._give(machine, HANG_MS, self._node, events.Planned(job, None, "no answer"))
             case out.PlanTransition(job, situation, wall, busy):
                 planned = planned_of(job, situation.document(), wall, busy)
                 self._give(machine, 20, self._node, planned)

@@ -16,6 +16,7 @@ from pcsx.daemon.cluster.cluster_state import ClusterState
 from pcsx.daemon.cluster.ledger import Fencing
 from pcsx.daemon.cluster.node_states import FENCE_FAULTS, LOG
 from pcsx.daemon.controller.controller import Controller
+from pcsx.daemon.controller.scheduler_faults import scheduler_fault_of
 from pcsx.daemon.controller.takeover_wait import watchdog_of
 from pcsx.daemon.executor.local_node import TOOLS
 from pcsx.daemon.fencing.device_params import static_names
@@ -60,6 +61,7 @@ def cluster_of(
         )
         if cluster_state.in_charge
         else "",
+        "scheduler_fault": scheduler_fault_of(cluster_state),
         "recovery": recovery_of(cluster_state, controller, devices),
         "fencing": fencing_summary(
             cluster_state, len(devices.devices), watchdog_timeout_ms=devices.watchdog_timeout_ms
@@ -260,10 +262,11 @@ def fencing_of(case: Fencing, cluster_state: ClusterState) -> dict[str, Any]:
 
 def rest_of(cluster_state: ClusterState, controller: Controller, *, rested: bool) -> dict[str, Any]:
     """Return the outstanding work: *blocked* actions, notices, and the event waited for."""
+    failure = controller.faults.failure
     return {
         "rested": rested,
         "in_charge": cluster_state.in_charge,
         "blocked": [list(each) for each in controller.blocked],
         "notices": list(controller.notices),
-        "waits_for": controller.waits_for,
+        "waits_for": f"unable to plan: {failure}" if failure else controller.waits_for,
     }

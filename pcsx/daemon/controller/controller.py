@@ -51,6 +51,7 @@ from pcsx.daemon.controller.port import (
     TellAll,
 )
 from pcsx.daemon.controller.repeated_transitions import Repeats
+from pcsx.daemon.controller.scheduler_faults import SchedulerFaults
 from pcsx.daemon.controller.slow_operations import (
     SLOW_MS,
     SlowOperations,
@@ -127,6 +128,7 @@ class Controller:
         """
         self.pauses = FencingBackoff()
         self._repeats = Repeats()
+        self.faults = SchedulerFaults(cluster_state)
         self._admitting: dict[int, int] = {}
         self._ending: dict[int, int] = {}
         self._intending: set[int] = set()
@@ -261,6 +263,7 @@ class Controller:
             return
         self.run, self._planning, self._dirty = None, False, False
         self._repeats.clear()
+        self.faults.clear()
         self._hold_ms, self._recheck_ms, self.at_rest = 0, None, False
         self.waits.end()
         self._cases.clear()
@@ -289,7 +292,7 @@ class Controller:
     @property
     def _may_plan(self) -> bool:
         """Return whether a plan is wanted and only a wait can still delay it."""
-        busy = self._planning or self.run is not None
+        busy = (self._planning and not self.faults.is_plan_obsolete) or self.run is not None
         unsettled = self._admitting or self._ending or self._intending
         may = self._dirty and not busy and not unsettled and self.cluster_state.all_heard
         return may and not self.cluster_state.halting
@@ -318,6 +321,7 @@ class Controller:
         self._paced, self._plan_began_ms = False, now.ms
         self._plan_from_ms = now.ms + PLAN_GAP_MS
         self._job += 1
+        self.faults.asked()
         self.decisions.asked(self._job, now.wall)
         self._slow.find(self.cluster_state, now)
         self._owed.keep(self._slow.has)
@@ -332,9 +336,11 @@ class Controller:
         rest_ms = max(took_ms, min(3 * took_ms, PLAN_REST_MS))
         self._plan_from_ms = max(self._plan_from_ms, now.ms + rest_ms)
         if event.transition is None:
-            self._recheck_ms = now.ms + 5_000
-            note = Note("controller", f"the scheduler failed: {event.failure}")
-            return [note, *self.decisions.failed(event)]
+            is_new = event.failure != self.faults.failure and bool(event.read)
+            reported = self.faults.failed(event.failure)
+            self._recheck_ms, self._plan_from_ms = now.ms + self.faults.retry_ms, now.ms
+            self.at_rest = False
+            return [*reported, *(self.decisions.failed(event) if is_new else ())]
         if self._dirty and (self._view_changed or self._stale_plans < STALE_PLANS_MAX):
             self._stale_plans += 1
             return []
@@ -350,7 +356,7 @@ class Controller:
         told = self._repeats.told
         self._repeats.begun(transition, now)
         count = sum(1 for action in transition.actions if action.kind != "pseudo_event")
-        effects: list[ControllerEffect] = [*kept]
+        effects: list[ControllerEffect] = [*kept, *self.faults.planned(transition)]
         if count:
             effects.append(Note("controller", f"transition {self.number} actions={count}"))
             started = {each.resource or "" for each in transition.actions if each.task == "start"}
@@ -388,18 +394,24 @@ class Controller:
 
     def _run_over(self, aborted: str) -> list[ControllerEffect]:
         assert self.run is not None
-        count, self.run = len(self.run.done), None
+        run, self.run = self.run, None
+        left = len(run.actions) - len(run.done)
+        outcome = aborted or (f"{left} actions could never run" if left else "")
         self._ordered.clear()
         self._waiting.clear()
         self._postponed.clear()
         self._going.clear()
         self._parting.clear()
-        effects: list[ControllerEffect] = [*self.decisions.ended(self.number, aborted)]
+        effects: list[ControllerEffect] = [*self.decisions.ended(self.number, outcome)]
         if aborted:
             self._dirty = True
             text = f"transition {self.number} stopped: {aborted}"
             return [*effects, Note("controller", text)]
-        if count:
+        if left:
+            self._dirty |= bool(run.did)  # what was done may have opened the loop
+            text = f"transition {self.number} stopped: {outcome}"
+            effects.append(Note("controller", text, Priority.WARNING))
+        elif run.done:
             effects.append(Note("controller", f"transition {self.number} complete"))
         if not self._dirty and not self._slow.operations and not any(moving(self.cluster_state)):
             self.at_rest = True

@@ -1,9 +1,9 @@
 """The worker process, which runs the scheduler so that a long plan does not block the brain.
 
-It is forked from the brain before the loop and any thread start, shares the brain's memory, and
-does one job at a time. It keeps a copy of the CIB and gets its changes over a socket pair
-(`cib/planning_updates.py`). Transitions are returned as bytes. For a report of the state it gets a
-separate CIB, because the user may not be allowed to read everything.
+It is forked from the brain, shares the brain's memory, and does one job at a time. `planner.py`
+sends the jobs, and has it replaced if it fails or hangs. It keeps a copy of the CIB and gets its
+changes over a socket pair (`cib/planning_updates.py`). Transitions are returned as bytes. For a
+report of the state it gets a separate CIB, because the user may not be allowed to read everything.
 
 While the cluster is idle, the worker plans the loss of each node (`loss_planning.py`), if a plan
 takes long in this cluster.
@@ -20,61 +20,123 @@ import signal
 import socket
 import struct
 import time
+import traceback
+import warnings
 from collections.abc import Callable
 from datetime import datetime
-from typing import Any, Final
+from enum import IntEnum
+from typing import Any, Final, NoReturn
 
 from pcsx.cib import Cib
 from pcsx.cib.compression import Packer
-from pcsx.cib.planning_updates import Draft, DraftWritten, NodeChanged
-from pcsx.cib.status import Situation
+from pcsx.cib.excerpts import Sections
+from pcsx.cib.planning_updates import Draft, NodeChanged
+from pcsx.daemon.cluster.crashes import Crash
 from pcsx.daemon.controller.past_decisions import packed
-from pcsx.daemon.effects import Depict, PlanTransition, PrepareLoss
-from pcsx.daemon.events import Depicted, Planned
 from pcsx.daemon.io.loss_planning import LossPlanning, Made, end_with
 from pcsx.pe import Transition, transition_lines
 from pcsx.pe.loss_plans import LossPlans
 from pcsx.pe.replan import Replanner
+from pcsx.pe.trial import try_plan
 
-_HEADER: Final = struct.Struct(">BQI")
-_PART: Final = 0
-"""A part of the CIB, without a job."""
-_PLAN: Final = 1
-_DEPICT: Final = 2
-_IDLE: Final = 3
-"""The cluster is idle in the situation of the parts before; without an answer."""
-_LOSS: Final = 4
-"""A node may soon be lost in the situation of the parts before; without an answer."""
-_IDLE_S: Final = 5.0
-"""The worker is told that the cluster is idle this long after the last plan."""
+HEADER: Final = struct.Struct(">BQI")
+"""A `Frame`, the number of the job, and the length of the pickled value that follows."""
 LONG_S: Final = 0.05
 """From this duration of a plan on, the loss of each node is planned in advance."""
 _WORK_A_SWEEP: Final = 8
 """Garbage is collected once the jobs since the last time took this many times as long."""
+_END_LOOKS: Final = 100
+_LINE_MAX: Final = 200
+_FRAMES_MAX: Final = 20
 
 StateOf = Callable[..., dict[str, Any]]
 _Answer = tuple[bytes, bytes, bytes, str]
 """The brief transition, the CIB and full decision to store, and a failure."""
 
 
-def fork_worker(state_of: StateOf) -> tuple[int, socket.socket]:
-    """Fork the worker; return its pid and the brain's end of the socket. No thread may run yet."""
-    ours, theirs = socket.socketpair()
-    brain = os.getpid()
-    pid = os.fork()
-    if pid:
-        theirs.close()
-        return pid, ours
+class Frame(IntEnum):
+    """The kind of a message between the brain and the worker."""
+
+    PART = 0
+    """A part of the CIB, without a job."""
+    PLAN = 1
+    DEPICT = 2
+    IDLE = 3
+    """The cluster is idle in the situation of the parts before; without an answer."""
+    LOSS = 4
+    """A node may soon be lost in the situation of the parts before; without an answer."""
+    TRY = 5
+    FAILED = 6
+    """The worker's last message: the failure that ends it."""
+
+
+class WorkerProcess:
+    """The present worker: its `pid`, and the brain's end of its `socket`.
+
+    The first one is forked before any thread starts. A later one may inherit a lock that a thread
+    held; then it hangs, and is replaced like any other.
+    """
+
+    def __init__(self, state_of: StateOf) -> None:
+        self._state_of = state_of
+        self.start()
+
+    def start(self) -> None:
+        """Fork a new worker. Raise `OSError` if that is impossible."""
+        ours, theirs = socket.socketpair()
+        brain = os.getpid()
+        with theirs, warnings.catch_warnings(action="ignore"), contextlib.ExitStack() as undo:
+            undo.callback(ours.close)
+            if not (pid := os.fork()):
+                _become_worker(theirs, brain, self._state_of)
+            undo.pop_all()
+        self.pid, self.socket = pid, ours
+
+    async def end(self) -> str:
+        """Kill the worker, and return how it ended. One that hangs in the kernel is left behind."""
+        os.kill(self.pid, signal.SIGKILL)
+        for _ in range(_END_LOOKS):
+            await asyncio.sleep(0.02)
+            found, status = os.waitpid(self.pid, os.WNOHANG)  # noqa: ASYNC222
+            if found:
+                return Crash(0, os.waitstatus_to_exitcode(status), "").cause
+        return "killed"
+
+
+def _become_worker(sock: socket.socket, brain: int, state_of: StateOf) -> NoReturn:
+    """Serve the brain until it ends. Any exception ends this process, and is sent to the brain."""
     status = 1
     try:
-        ours.close()
         end_with(brain)
+        signal.set_wakeup_fd(-1)
         signal.signal(signal.SIGINT, signal.SIG_IGN)
         signal.signal(signal.SIGTERM, signal.SIG_DFL)
-        _serve(theirs, state_of)
+        _release_files(but=sock.fileno())
+        _serve(sock, state_of)
         status = 0
+    except Exception as error:
+        _reply(sock, Frame.FAILED, 0, _failure(error))
     finally:
         os._exit(status)
+
+
+def _release_files(*, but: int) -> None:
+    """Let go of the brain's sockets and files. Their numbers stay in use, as objects hold them."""
+    null = os.open(os.devnull, os.O_RDWR)
+    for number in map(int, os.listdir("/proc/self/fd")):
+        if number > 2 and number not in (but, null):
+            os.dup2(null, number)
+
+
+def _failure(error: Exception) -> str:
+    """Return *error* in one line, followed by its traceback."""
+    line = " ".join(f"{type(error).__name__}: {error}".split())[:_LINE_MAX]
+    return "\n".join((line, *traceback.format_tb(error.__traceback__, limit=-_FRAMES_MAX)))
+
+
+def _reply(sock: socket.socket, kind: int, job: int, value: Any) -> None:
+    body = pickle.dumps(value)
+    sock.sendall(HEADER.pack(kind, job, len(body)) + body)
 
 
 def _serve(sock: socket.socket, state_of: StateOf) -> None:
@@ -93,35 +155,37 @@ def _serve(sock: socket.socket, state_of: StateOf) -> None:
     planning, took_s = LossPlanning(plans, plan_loss), 0.0
     while True:
         planning.go_on(sock)
-        if (head := _exactly(sock, _HEADER.size)) is None:
+        if (head := _exactly(sock, HEADER.size)) is None:
             return
-        kind, job, length = _HEADER.unpack(head)
+        kind, job, length = HEADER.unpack(head)
         body = _exactly(sock, length)
         if body is None:
             return
         value = pickle.loads(body)
-        if kind == _PART:
+        if kind == Frame.PART:
             draft.take(value)
             plans.take(value)
             planning.take_news()
             continue
-        if kind == _IDLE:
+        if kind == Frame.IDLE:
             planning.rest(urgent=False)
             if took_s >= LONG_S:
                 plans.rest()
             continue
-        if kind == _LOSS:
+        if kind == Frame.LOSS:
             node, urgent = value
             planning.rest(urgent=urgent)
             plans.rest(only=node)
             continue
-        if kind == _PLAN:
+        if kind == Frame.TRY:
+            answer: Any = _tried(*value)
+        elif kind == Frame.PLAN:
             wall, busy = value
             if busy:
                 planning.stop()
             else:
                 planning.complete()
-            answer: Any = None if busy else plans.plan(wall)
+            answer = None if busy else plans.plan(wall)
             plans.busy()
             if answer is None:
                 began_s = time.process_time()
@@ -130,9 +194,8 @@ def _serve(sock: socket.socket, state_of: StateOf) -> None:
                     took_s = time.process_time() - began_s
         else:
             answer = _node_state(state_of, *value)
-        reply = pickle.dumps(answer)
-        sock.sendall(_HEADER.pack(kind, job, len(reply)) + reply)
-        if kind == _DEPICT or not replanner.local:
+        _reply(sock, kind, job, answer)
+        if kind != Frame.PLAN or not replanner.local:
             sweeper.sweep()
 
 
@@ -174,12 +237,21 @@ def _answer(
     try:
         transition = replanner.plan(cib, wall, changed=changed, busy=busy)
     except Exception as error:  # a fault of the scheduler must not end the cluster
-        return (b"", packer.pack(cib), b"", f"{type(error).__name__}: {error}"), None
+        return (b"", packer.pack(cib), b"", _failure(error)), None
     until_s = transition.recheck_at_s
     brief = transition_lines.brief(transition).to_bytes()
     if not transition.actions:
         return (brief, b"", b"", ""), until_s
     return (brief, packer.pack(cib), packed(transition.to_bytes()), ""), until_s
+
+
+def _tried(before: Sections, after: Sections, wall: datetime) -> str:
+    """Return the failure of the trial plan of a change, or an empty string."""
+    try:
+        try_plan(before, after, wall)
+    except Exception as error:  # the change is refused for it
+        return _failure(error)
+    return ""
 
 
 def _node_state(
@@ -201,98 +273,3 @@ def _exactly(sock: socket.socket, count: int) -> bytes | None:
         parts.append(part)
         count -= len(part)
     return b"".join(parts)
-
-
-class Planner:
-    """The brain's end: sends jobs to the worker, and feeds its answers as events.
-
-    *idle* returns the situation of the cluster if nothing happens in it.
-    """
-
-    def __init__(
-        self,
-        sock: socket.socket,
-        feed: Callable[[Planned | Depicted], None],
-        idle: Callable[[], Situation | None] = lambda: None,
-    ) -> None:
-        self._socket, self._feed, self._idle = sock, feed, idle
-        self._told_idle = True
-        """Whether the worker knows that the cluster is idle, or there was no plan yet."""
-        self._told = DraftWritten()
-        self._orders: asyncio.Queue[PlanTransition | PrepareLoss | Depict] = asyncio.Queue()
-
-    async def run(self) -> None:
-        """Send jobs and read answers. Raise `RuntimeError` when the worker ends."""
-        self._socket.setblocking(False)
-        reader, writer = await asyncio.open_connection(sock=self._socket)
-        try:
-            async with asyncio.TaskGroup() as group:
-                group.create_task(self._read(reader))
-                group.create_task(self._write(writer))
-        except BaseExceptionGroup as errors:
-            # Not `except*`: early releases of Python 3.11 wrap exceptions raised there in a group.
-            if errors.split((asyncio.IncompleteReadError, ConnectionError))[1] is not None:
-                raise
-            raise RuntimeError("the planning worker has died") from errors
-
-    def plan(self, order: PlanTransition) -> None:
-        """Send a job to the worker; the answer comes as an event."""
-        self._orders.put_nowait(order)
-
-    def prepare(self, order: PrepareLoss) -> None:
-        """Have the worker plan the loss of a node in advance; there is no answer."""
-        self._orders.put_nowait(order)
-
-    def depict(self, order: Depict) -> None:
-        """Send a job to the worker; the answer comes as an event."""
-        self._orders.put_nowait(order)
-
-    async def _read(self, reader: asyncio.StreamReader) -> None:
-        while True:
-            kind, job, length = _HEADER.unpack(await reader.readexactly(_HEADER.size))
-            answer = pickle.loads(await reader.readexactly(length))
-            if kind == _DEPICT:
-                self._feed(Depicted(job, answer))
-                continue
-            brief, read, decided, failure = answer
-            transition = None if failure else Transition.from_bytes(brief)
-            self._feed(Planned(job, transition, failure, read, decided))
-
-    async def _write(self, writer: asyncio.StreamWriter) -> None:
-        """Send the changes of the CIB piece by piece, so that other tasks can run in between."""
-        while True:
-            order = await self._next_order(writer)
-            if isinstance(order, Depict):
-                job = (order.cib.packed(), order.live, order.wall, order.hide_inactive)
-                _send(writer, _DEPICT, order.job, job)
-                continue
-            await self._tell(writer, order.situation)
-            if isinstance(order, PrepareLoss):
-                _send(writer, _LOSS, 0, (order.node, order.urgent))
-                continue
-            _send(writer, _PLAN, order.job, (order.wall, order.busy))
-            self._told_idle = False
-
-    async def _next_order(
-        self, writer: asyncio.StreamWriter
-    ) -> PlanTransition | PrepareLoss | Depict:
-        while not self._told_idle:
-            with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(_IDLE_S):
-                    return await self._orders.get()
-            if (situation := self._idle()) is not None:
-                await self._tell(writer, situation)
-                _send(writer, _IDLE, 0, None)
-                self._told_idle = True
-        return await self._orders.get()
-
-    async def _tell(self, writer: asyncio.StreamWriter, situation: Situation) -> None:
-        for part in self._told.parts(situation):
-            _send(writer, _PART, 0, part)
-            await writer.drain()
-            await asyncio.sleep(0)
-
-
-def _send(writer: asyncio.StreamWriter, kind: int, job: int, value: Any) -> None:
-    body = pickle.dumps(value, protocol=5)
-    writer.write(_HEADER.pack(kind, job, len(body)) + body)

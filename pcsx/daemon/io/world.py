@@ -32,6 +32,7 @@ from pcsx.daemon.io.discovery import LobbyDiscovery
 from pcsx.daemon.io.disk import Disk
 from pcsx.daemon.io.frame_socket import FrameSocket
 from pcsx.daemon.io.listener import Listener
+from pcsx.daemon.io.planner import Planner
 from pcsx.daemon.io.quick_loop import QuickLoop
 from pcsx.daemon.io.request_queue import RequestQueue
 from pcsx.daemon.io.searches import Searches
@@ -40,7 +41,7 @@ from pcsx.daemon.io.state import StateDirectory, read_bootstrap_key
 from pcsx.daemon.io.streams import Streams
 from pcsx.daemon.io.units import Units
 from pcsx.daemon.io.watchdog import reset_machine
-from pcsx.daemon.io.worker import Planner
+from pcsx.daemon.io.worker import WorkerProcess
 from pcsx.daemon.node import EXIT_REFUSED, Brain
 from pcsx.daemon.remote.remote_node import RemoteNode
 from pcsx.daemon.remote.seat import RemoteSeat
@@ -93,7 +94,7 @@ class World:
         settings: Settings,
         state: StateDirectory,
         heart: socket.socket,
-        planner: socket.socket,
+        worker: WorkerProcess,
         *,
         group_begins: Callable[[int], None],
         group_ends: Callable[[int], None],
@@ -117,7 +118,12 @@ class World:
         self._load_ms = 0
         self._room_seen = 0
         self._groups = (group_begins, group_ends)
-        self._planner = Planner(planner, self.feed, self._idle_situation)
+        self._planner = Planner(
+            worker,
+            self.feed,
+            self._idle_situation,
+            lambda text: log("worker", text, Priority.ERROR),
+        )
         self._listener = Listener(
             settings.socket_path, settings.group, self._feed_asked, self._needs_groups,
             self._hurry,
@@ -427,14 +433,10 @@ class World:
             case out.Kill(child):
                 if not (self._units.kill(child) or self._doors.kill(child)):
                     self._children.kill(child)
-            case out.PlanTransition():
-                self._planner.plan(effect)
-            case out.PrepareLoss():
-                self._planner.prepare(effect)
-            case out.Depict():
-                self._planner.depict(effect)
             case out.Search():
                 self._spawn_task(self._search(effect))
+            case out.PlanTransition() | out.PrepareLoss() | out.Depict() | out.TryPlan():
+                self._planner.submit(effect)
             case out.WriteState():
                 self._spawn_task(self._write_state(effect))
             case out.ReadState():

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from functools import partial
+
 from pcsx.cib import Version
 from pcsx.cib.change_rights import require_patch
 from pcsx.cib.replica import Change, ChangeCommitted, Proposal
@@ -15,6 +17,7 @@ from pcsx.daemon.effects import Effect
 from pcsx.daemon.events import Depicted
 from pcsx.daemon.requests.context import RequestContext
 from pcsx.daemon.requests.newest import unchanged, when_newest
+from pcsx.daemon.requests.trial_plan import after_trial, must_try
 from pcsx.errors import Failed, NoQuorum, PcsxError
 from pcsx.protocol import (
     Changes,
@@ -104,8 +107,9 @@ def commit(context: RequestContext, request: Commit, now: Now) -> list[Effect]:
         if subject.node is not None:  # a leader of release 0.2.0 knows only the user
             require_patch(context.member.ledger.replica.cib, request.patch.encode(), subject)
 
-    def here(member: Member) -> list[Effect]:
+    def propose(member: Member, now: Now, *, is_tried: bool) -> list[Effect]:
         replica = member.ledger.replica
+        old = replica.tip
         proposal = Proposal(
             base=Version(*request.base),
             base_digest=request.base_digest,
@@ -139,6 +143,9 @@ def commit(context: RequestContext, request: Commit, now: Now) -> list[Effect]:
         except PcsxError:
             replica.forget_pending(change)
             raise
+        if not is_tried and must_try(context, old, new := replica.tip):
+            replica.forget_pending(change)
+            return after_trial(context, old, new, partial(propose, member, is_tried=True), now)
 
         def then(proposed: Proposed, _: Now) -> list[Effect]:
             if not proposed.index:
@@ -148,6 +155,7 @@ def commit(context: RequestContext, request: Commit, now: Now) -> list[Effect]:
 
         return list(member.proposals.decide(entry, now, then, awaited=context.passed))
 
+    here = partial(propose, now=now, is_tried=False)
     return context.on_leader(here, now, straight=True, repeatable=True, lookup="pcsx history")
 
 

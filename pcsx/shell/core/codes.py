@@ -243,6 +243,8 @@ members-changed: An edit of the configuration cannot add, delete or rename membe
 Nodes join with pcsx cluster join, and leave with pcsx cluster node remove.
 order-loop: The orders form a loop, so that their actions wait for each other and never run. The \
 inverse of a symmetrical order and the order within a group count too. Change or delete one of them.
+cannot-plan: The scheduler failed or hung when it planned this change on trial, so the change was \
+refused. That is a fault in pcsx; the journal of the DC has the details.
 rule-loop: A rule contains itself through id-ref. Remove the reference.
 inside-a-clone: The resource is in a clone or bundle. Set the constraint on that, or use --force.
 location-nowhere: The constraint has neither a node nor a rule.

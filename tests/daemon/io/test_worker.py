@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import contextlib
 import os
 import signal
 import zlib
@@ -16,12 +17,15 @@ import pytest
 
 from pcsx.cib.planning_updates import NodeChanged
 from pcsx.cib.status import NodeStateRecord, OperationRecord, ResourceHistory, Situation
-from pcsx.daemon.effects import Depict, PlanTransition, PrepareLoss
-from pcsx.daemon.events import Depicted
+from pcsx.daemon.effects import Depict, PlanTransition, PrepareLoss, TryPlan
+from pcsx.daemon.events import Depicted, PlanTried
+from pcsx.daemon.io import planner as brains_end
 from pcsx.daemon.io import worker
-from pcsx.daemon.io.worker import Planner, fork_worker
+from pcsx.daemon.io.planner import Planner
+from pcsx.daemon.io.worker import WorkerProcess
 from pcsx.pe import Transition
 from pcsx.pe.loss_plans import LossPlans
+from pcsx.pe.read import working_set
 from pcsx.pe.schedule import schedule
 from pcsx.pe.state import state_of
 from tests.pe import small
@@ -57,12 +61,14 @@ def _situation() -> Situation:
 def _with_worker(
     act: Callable[[Planner, asyncio.Queue[Any], int], object],
     idle: Callable[[], Situation | None] = lambda: None,
+    log: Callable[[str], None] = lambda text: None,
 ) -> None:
-    pid, sock = fork_worker(state_of)
+    process = WorkerProcess(state_of)
+    pid = process.pid
 
     async def run() -> None:
         answers: asyncio.Queue[Any] = asyncio.Queue()
-        planner = Planner(sock, answers.put_nowait, idle)
+        planner = Planner(process, answers.put_nowait, idle, log)
         serving = asyncio.create_task(planner.run())
         try:
             await act(planner, answers, pid)  # type: ignore[misc]
@@ -73,15 +79,16 @@ def _with_worker(
     try:
         asyncio.run(run())
     finally:
-        os.kill(pid, signal.SIGKILL)
-        os.waitpid(pid, 0)
+        with contextlib.suppress(ProcessLookupError):  # it may have been ended a moment ago
+            os.kill(process.pid, signal.SIGKILL)
+            os.waitpid(process.pid, 0)
 
 
 def test_a_worker_answers_each_situation_as_the_engine_would() -> None:
     async def act(planner: Planner, answers: asyncio.Queue[Any], _pid: int) -> None:
         situation = _situation()
         for job in range(1, 6):
-            planner.plan(PlanTransition(job, situation, NOON))
+            planner.submit(PlanTransition(job, situation, NOON))
             planned = await asyncio.wait_for(answers.get(), 30)
             expected = schedule(situation.document(), NOON)
             assert planned.job == job and planned.transition is not None
@@ -104,32 +111,142 @@ def test_a_worker_tells_the_state_of_a_document_and_none_where_it_cannot() -> No
     async def act(planner: Planner, answers: asyncio.Queue[Any], _pid: int) -> None:
         cib = _situation().document()
         live = {"cluster": {}, "nodes": {}}
-        planner.depict(Depict(4, cib, live, NOON))
+        planner.submit(Depict(4, cib, live, NOON))
         told = await asyncio.wait_for(answers.get(), 30)
         assert told == Depicted(4, state_of(cib, live, NOON))
-        planner.depict(Depict(5, cib, {}, NOON))
-        planner.plan(PlanTransition(1, _situation(), NOON))
+        planner.submit(Depict(5, cib, {}, NOON))
+        planner.submit(PlanTransition(1, _situation(), NOON))
         assert await asyncio.wait_for(answers.get(), 30) == Depicted(5, None)
         assert (await asyncio.wait_for(answers.get(), 30)).transition is not None
 
     _with_worker(act)
 
 
-def test_the_end_of_the_worker_is_a_fault() -> None:
-    async def act(planner: Planner, _answers: asyncio.Queue[Any], pid: int) -> None:
-        serving = asyncio.create_task(planner.run())
-        await asyncio.sleep(0)
-        os.kill(pid, signal.SIGKILL)
-        with pytest.raises(RuntimeError, match="worker has died"):
-            await asyncio.wait_for(serving, 30)
+async def _planned(planner, answers, job, situation=None):
+    planner.submit(PlanTransition(job, situation or _situation(), NOON))
+    return await asyncio.wait_for(answers.get(), 30)
 
-    pid, sock = fork_worker(state_of)
 
-    async def run() -> None:
-        await act(Planner(sock, lambda _planned: None), asyncio.Queue(), pid)
+def _poisoned(monkeypatch, fault):
+    """Have the scheduler call *fault* if a resource is called `poison`. Return such a situation."""
+    read_resources = working_set.read_resources
 
-    asyncio.run(run())
-    os.waitpid(pid, 0)
+    def reading(work):
+        if any(each.id == "poison" for each in work.cib.resources):
+            fault()
+        read_resources(work)
+
+    monkeypatch.setattr(working_set, "read_resources", reading)
+    return replace(_situation(), configuration=small.cluster(small.primitive("poison")))
+
+
+def _raise():
+    raise ValueError("year 12025\nis out of range")
+
+
+def _die():
+    os.kill(os.getpid(), signal.SIGKILL)
+
+
+def _hang():
+    os.kill(os.getpid(), signal.SIGSTOP)
+
+
+@pytest.fixture
+def impatient(monkeypatch):
+    """Have a job's time end when the worker is stopped, however slow the machine is."""
+
+    def limit_s(self, _job):
+        state = Path(f"/proc/{self._worker.pid}/stat").read_text().rpartition(") ")[2][0]
+        if state == "T":
+            return 0
+        waited.append(brains_end.LOOK_S)
+        return sum(waited)
+
+    waited = [1e-9]
+    monkeypatch.setattr(brains_end, "HANG_S", 0)
+    monkeypatch.setattr(brains_end, "LOOK_S", 0.01)
+    monkeypatch.setattr(Planner, "_limit_s", limit_s)
+
+
+FAULTS = [
+    (_raise, "ValueError: year 12025 is out of range"),
+    (_die, "its process ended (killed by SIGKILL)"),
+    (_hang, "it gave no answer within 0 s"),
+]
+
+
+@pytest.mark.usefixtures("impatient")
+@pytest.mark.parametrize(("fault", "cause"), FAULTS)
+def test_a_worker_that_fails_is_replaced_and_the_cause_is_named(monkeypatch, fault, cause):
+    poisoned, lines = _poisoned(monkeypatch, fault), []
+
+    async def act(planner, answers, pid):
+        for job in (1, 2):
+            planned = await _planned(planner, answers, job, poisoned)
+            assert (planned.job, planned.transition, planned.failure) == (job, None, cause)
+        planned = await _planned(planner, answers, 3)
+        assert planned.transition == replace(schedule(_situation().document(), NOON), reasons=())
+        with pytest.raises(ProcessLookupError):
+            os.kill(pid, 0)
+
+    _with_worker(act, log=lines.append)
+    assert lines.count(f"the scheduler failed: {cause}") == 1
+    assert any("in _raise" in line for line in lines) == (fault is _raise)
+
+
+@pytest.mark.usefixtures("impatient")
+@pytest.mark.parametrize(("fault", "cause"), FAULTS)
+def test_a_trial_names_the_cause_and_holds_up_no_other_job(monkeypatch, fault, cause):
+    good, bad = _situation().configuration, _poisoned(monkeypatch, fault).configuration
+
+    async def act(planner, answers, _pid):
+        planner.submit(TryPlan(2, bad, good, NOON))
+        planner.submit(TryPlan(4, good, bad, NOON))
+        assert await _planned(planner, answers, 1) == PlanTried(2, cause)
+        assert await asyncio.wait_for(answers.get(), 30) == PlanTried(4, "")
+        assert (await asyncio.wait_for(answers.get(), 30)).transition is not None
+
+    _with_worker(act)
+
+
+@pytest.mark.usefixtures("impatient")
+def test_a_worker_that_was_stopped_refuses_no_change():
+    async def act(planner, answers, pid):
+        os.kill(pid, signal.SIGSTOP)
+        planner.submit(TryPlan(2, _situation().configuration, small.cluster(""), NOON))
+        planner.submit(Depict(4, _situation().document(), {}, NOON))
+        told = {await asyncio.wait_for(answers.get(), 30) for _ in range(2)}
+        assert told == {PlanTried(2, ""), Depicted(4, None)}
+
+    _with_worker(act)
+
+
+def test_a_value_that_ends_the_worker_outside_of_a_plan_is_a_failure_too():
+    first, other = _situation().states
+    bad = replace(_situation(), states=(replace(first, uname="a\x1b"), other))
+
+    async def act(planner, answers, _pid):
+        assert (await _planned(planner, answers, 1, bad)).failure.startswith("ValueError: ")
+        assert (await _planned(planner, answers, 2)).transition is not None
+
+    _with_worker(act)
+
+
+def test_a_plan_that_hangs_again_gives_way_to_a_newer_one(monkeypatch):
+    poisoned = _poisoned(monkeypatch, _hang)
+    limits = iter((0, 1000, 1000))
+    monkeypatch.setattr(brains_end, "HANG_S", 0.01)
+    monkeypatch.setattr(brains_end, "LOOK_S", 0.01)
+    monkeypatch.setattr(Planner, "_limit_s", lambda _self, _job: next(limits))
+
+    async def act(planner, answers, _pid):
+        assert (await _planned(planner, answers, 1, poisoned)).failure
+        planner.submit(PlanTransition(2, poisoned, NOON))
+        assert (await _planned(planner, answers, 3)).job == 2
+        assert (await asyncio.wait_for(answers.get(), 30)).transition is not None
+
+    _with_worker(act)
 
 
 def test_the_loss_of_a_node_is_planned_before_it_happens(
@@ -150,13 +267,13 @@ def test_the_loss_of_a_node_is_planned_before_it_happens(
 
     monkeypatch.setattr(worker, "LossPlans", Logged)
     monkeypatch.setattr(worker, "LONG_S", 0)
-    monkeypatch.setattr(worker, "_IDLE_S", 0.1)
+    monkeypatch.setattr(brains_end, "IDLE_S", 0.1)
     idle = _situation()
 
     async def act(planner: Planner, answers: asyncio.Queue[Any], _pid: int) -> None:
         async def check(job: int, situation: Situation) -> None:
             wall = datetime.now(UTC)
-            planner.plan(PlanTransition(job, situation, wall))
+            planner.submit(PlanTransition(job, situation, wall))
             planned = await asyncio.wait_for(answers.get(), 30)
             expected = schedule(situation.document(), wall)
             assert planned.transition == replace(expected, reasons=())
@@ -195,9 +312,9 @@ def test_the_successor_of_the_dc_waits_for_the_plan_that_was_begun(
 
     async def act(planner: Planner, answers: asyncio.Queue[Any], _pid: int) -> None:
         for job, situation, wanted in ((1, without, "ready"), (2, idle, "not ready")):
-            planner.prepare(PrepareLoss(idle, lost.id, urgent=True))
+            planner.submit(PrepareLoss(idle, lost.id, urgent=True))
             wall = datetime.now(UTC) + timedelta(seconds=5)
-            planner.plan(PlanTransition(job, situation, wall))
+            planner.submit(PlanTransition(job, situation, wall))
             planned = await asyncio.wait_for(answers.get(), 30)
             assert planned.transition == replace(schedule(situation.document(), wall), reasons=())
             assert log.read_text() == wanted

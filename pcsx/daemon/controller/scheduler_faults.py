@@ -1,0 +1,92 @@
+"""Faults of the scheduler on the DC: their cause for the status on every node, and retries.
+
+The DC keeps the cause in a private attribute of its node, which nodes of every release pass on.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from pcsx.cib import Cib
+from pcsx.daemon.cluster.cluster_state import ClusterState
+from pcsx.daemon.cluster.messages import AttributesChanged
+from pcsx.daemon.cluster.node_states import PRIVATE
+from pcsx.daemon.controller.port import TellAll
+from pcsx.pe import Transition
+from pcsx.pe.status_reading import FAILS
+from pcsx.pe.transition import IN_A_LOOP, NEVER_RUNS
+from pcsx.ring.port import Note, Priority
+
+HANG_MS: Final = 10_000
+"""A job of the worker hangs after this time, in ms. A large cluster gets more time."""
+RETRY_MS: Final = (1000, 2000, 5000, 10_000, 30_000)
+"""Delays before the next plan after failures in a row. A change is planned at once."""
+_ATTRIBUTE: Final = f"{PRIVATE}scheduler-fault"
+_CAUSE_MAX: Final = 300
+_NAMES_MAX: Final = 6
+
+
+def scheduler_fault_of(cluster_state: ClusterState) -> str:
+    """Return the DC's present fault as a sentence without its full stop, or an empty string."""
+    dc = cluster_state.node_table.nodes.get(cluster_state.dc)
+    return "" if dc is None else dc.attributes.get(_ATTRIBUTE, "")
+
+
+class SchedulerFaults:
+    """Records whether the last plan failed, or has actions that can never run."""
+
+    def __init__(self, cluster_state: ClusterState) -> None:
+        self._cluster_state = cluster_state
+        self.failure = ""
+        """Why the last plan failed; empty if it did not."""
+        self._failures = 0
+        self._planned_for: Cib | None = None
+        self._reported = ""
+
+    def clear(self) -> None:
+        """Forget the failures, because another node is in charge."""
+        self.failure, self._failures = "", 0
+
+    def asked(self) -> None:
+        """Record that a plan for the present configuration begins."""
+        self._planned_for = self._cluster_state.ledger.replica.cib
+
+    @property
+    def is_plan_obsolete(self) -> bool:
+        """Return whether the plan under way may hang on a configuration that is replaced now."""
+        cib = self._cluster_state.ledger.replica.cib
+        return bool(self.failure) and cib is not self._planned_for
+
+    @property
+    def retry_ms(self) -> int:
+        """Return the delay before the next plan after a failure."""
+        return RETRY_MS[min(self._failures, len(RETRY_MS)) - 1]
+
+    def failed(self, failure: str) -> list[TellAll | Note]:
+        """Record that a plan failed."""
+        self.failure, self._failures = failure, self._failures + 1
+        return self._report(FAILS + failure)
+
+    def planned(self, transition: Transition) -> list[TellAll | Note]:
+        """Record that a plan was made."""
+        self.clear()
+        for reason in (IN_A_LOOP, NEVER_RUNS):
+            if names := [name for name, why in transition.blocked if why == reason]:
+                listed = ", ".join(names[:_NAMES_MAX]) + ", …" * (len(names) > _NAMES_MAX)
+                return self._report(f"Actions of {listed} can never run: {reason}")
+        return self._report("")
+
+    def _report(self, text: str) -> list[TellAll | Note]:
+        """Send *text* to all nodes, unless they have it. A new view may have lost the message."""
+        text = "".join(char if char.isprintable() else " " for char in text[:_CAUSE_MAX])
+        me = self._cluster_state.me
+        own = self._cluster_state.node_table.nodes.get(me)
+        known = "" if own is None else own.attributes.get(_ATTRIBUTE, "")
+        if text == known == self._reported:
+            return []
+        effects: list[TellAll | Note] = [TellAll(AttributesChanged(me, ((_ATTRIBUTE, text),)))]
+        if text != self._reported:
+            priority = Priority.ERROR if text else Priority.NOTICE
+            effects.append(Note("controller", text or "the scheduler works again", priority))
+        self._reported = text
+        return effects

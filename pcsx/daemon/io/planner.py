@@ -1,0 +1,249 @@
+"""The brain's end of the worker: it sends jobs, and replaces a worker that fails, ends or hangs.
+
+Every job gets an answer. If the worker is lost, the answer names the cause.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import pickle
+import time
+from collections.abc import Callable
+from typing import Any, Final
+
+from pcsx.cib import Cib
+from pcsx.cib.planning_updates import DraftWritten
+from pcsx.cib.status import Situation
+from pcsx.daemon.controller.scheduler_faults import HANG_MS
+from pcsx.daemon.effects import Depict, PlanTransition, PrepareLoss, TryPlan
+from pcsx.daemon.events import Depicted, Planned, PlanTried
+from pcsx.daemon.io.worker import HEADER, Frame, WorkerProcess
+from pcsx.pe import Transition
+
+IDLE_S: Final = 5.0
+"""The worker is told that the cluster is idle this long after the last plan."""
+HANG_S: Final = HANG_MS / 1000
+LOOK_S: Final = 0.25
+"""A job's time is counted in steps of this length, so that a pause of the brain does not count."""
+_PAIR_S: Final = 0.002
+"""Further time for a job, for each pair of a resource and a node."""
+_DOUBLINGS_MAX: Final = 5
+"""The time for a plan doubles after each one that hung, this often at most."""
+
+_Job = PlanTransition | Depict | TryPlan
+
+
+class _LostError(Exception):
+    """The worker must be replaced. The text is the cause; it is empty if no job has failed."""
+
+
+class Planner:
+    """Sends jobs to the worker, and feeds its answers as events.
+
+    *idle* returns the situation of the cluster if nothing happens in it. *log* writes an error to
+    the journal.
+    """
+
+    def __init__(
+        self,
+        worker: WorkerProcess,
+        feed: Callable[[Planned | Depicted | PlanTried], None],
+        idle: Callable[[], Situation | None] = lambda: None,
+        log: Callable[[str], None] = lambda text: None,
+    ) -> None:
+        self._worker, self._feed, self._idle, self._log = worker, feed, idle, log
+        self._told_idle = True
+        """Whether the worker knows that the cluster is idle, or there was no plan yet."""
+        self._told = DraftWritten()
+        self._orders: asyncio.Queue[_Job | PrepareLoss] = asyncio.Queue()
+        self._open: list[_Job] = []
+        """The jobs without an answer. The worker does the first."""
+        self._has_jobs = asyncio.Event()
+        self._began_s = 0.0
+        self._hangs = 0
+        """Plans in a row that were ended at their time limit."""
+        self._last_plan_s = 0.0
+        self._repeated: TryPlan | None = None
+        self._logged = ""
+
+    def submit(self, order: _Job | PrepareLoss) -> None:
+        """Send *order* to the worker. The answer comes as an event; `PrepareLoss` has none."""
+        self._orders.put_nowait(order)
+        if not isinstance(order, PrepareLoss):
+            self._began_s = self._began_s if self._open else time.monotonic()
+            self._open.append(order)
+            self._has_jobs.set()
+
+    async def run(self) -> None:
+        """Send jobs and read answers, with one worker after the other."""
+        while True:
+            cause = await self._serve()
+            ending = await self._worker.end()
+            self._answer_open(f"its process ended ({ending})" if cause is None else cause)
+            while not self._restart():  # noqa: ASYNC110
+                await asyncio.sleep(1)
+
+    def _restart(self) -> bool:
+        try:
+            self._worker.start()
+        except OSError as error:
+            self._answer_open(f"its process cannot be started: {error.strerror}")
+            return False
+        self._told, self._told_idle, self._began_s = DraftWritten(), True, time.monotonic()
+        return True
+
+    async def _serve(self) -> str | None:
+        """Work with the present worker until it is lost. Return the cause; None: it has ended."""
+        self._worker.socket.setblocking(False)
+        reader, writer = await asyncio.open_connection(sock=self._worker.socket)
+        cause = None
+        try:
+            async with asyncio.TaskGroup() as group:
+                group.create_task(self._read(reader))
+                group.create_task(self._write(writer))
+                group.create_task(self._watch())
+        except BaseExceptionGroup as errors:
+            # Not `except*`: early releases of Python 3.11 wrap exceptions raised there in a group.
+            if errors.split((asyncio.IncompleteReadError, ConnectionError, _LostError))[1]:
+                raise
+            cause = next((str(e) for e in errors.exceptions if isinstance(e, _LostError)), None)
+        finally:
+            writer.transport.abort()
+        return cause
+
+    def _answer_open(self, cause: str) -> None:
+        """Fail the job of the lost worker with *cause*, and queue the others for the next worker.
+
+        States are not computed again: their clients do that. A trial gets a second attempt, because
+        the worker may have been lost for another reason than the change.
+        """
+        if cause:
+            self._report(cause)
+        jobs, self._open, self._orders = self._open, [], asyncio.Queue()
+        answers: list[Planned | Depicted | PlanTried] = []
+        for job in jobs:
+            has_failed = bool(cause) and job is jobs[0]
+            if isinstance(job, Depict):
+                answers.append(Depicted(job.job, None))
+            elif isinstance(job, TryPlan) and has_failed and job is self._repeated:
+                answers.append(PlanTried(job.job, _summary(cause)))
+            elif isinstance(job, TryPlan):
+                self._repeated = job if has_failed else self._repeated
+                self.submit(job)
+            elif has_failed:
+                answers.append(Planned(job.job, None, _summary(cause)))
+            else:
+                self.submit(job)
+        for answer in answers:
+            self._feed(answer)
+
+    def _report(self, failure: str) -> None:
+        """Write *failure* with its traceback to the journal, unless it was the last one too."""
+        if failure != self._logged:
+            self._logged = failure
+            for line in f"the scheduler failed: {failure}".splitlines():
+                self._log(line)
+
+    async def _watch(self) -> None:
+        """Raise `_LostError` when a job takes too long."""
+        while True:
+            await self._has_jobs.wait()
+            if not self._open:
+                self._has_jobs.clear()
+                continue
+            job, waited_s, limit_s = self._open[0], 0.0, HANG_S
+            while self._open and self._open[0] is job:
+                if self._hangs and sum(isinstance(each, PlanTransition) for each in self._open) > 1:
+                    raise _LostError("its plan was given up for a newer one")
+                if waited_s >= limit_s and waited_s >= (limit_s := self._limit_s(job)):
+                    self._hangs += isinstance(job, PlanTransition)
+                    raise _LostError(f"it gave no answer within {limit_s:.0f} s")
+                await asyncio.sleep(LOOK_S)
+                waited_s += LOOK_S
+
+    def _limit_s(self, job: _Job) -> float:
+        """Return the time for *job*. A plan that is only slow succeeds at a later attempt."""
+        if not isinstance(job, PlanTransition):
+            return HANG_S + _PAIR_S * _pairs_in(job.cib)
+        limit_s = HANG_S + _PAIR_S * _pairs_in(job.situation.configuration)
+        return max(limit_s * (1 << min(self._hangs, _DOUBLINGS_MAX)), 4 * self._last_plan_s)
+
+    async def _read(self, reader: asyncio.StreamReader) -> None:
+        while True:
+            kind, job, length = HEADER.unpack(await reader.readexactly(HEADER.size))
+            answer = pickle.loads(await reader.readexactly(length))
+            if kind == Frame.FAILED:
+                raise _LostError(answer)
+            del self._open[0]
+            began_s, self._began_s = self._began_s, time.monotonic()
+            if kind == Frame.DEPICT:
+                self._feed(Depicted(job, answer))
+            elif kind == Frame.TRY:
+                if answer:
+                    self._report(answer)
+                self._feed(PlanTried(job, _summary(answer)))
+            else:
+                self._planned(job, *answer, took_s=self._began_s - began_s)
+
+    def _planned(
+        self, job: int, brief: bytes, read: bytes, decided: bytes, failure: str, *, took_s: float
+    ) -> None:
+        if failure:
+            self._report(failure)
+            self._feed(Planned(job, None, _summary(failure), read))
+            raise _LostError  # its copy of the CIB may be damaged
+        self._hangs, self._logged = 0, ""
+        self._last_plan_s = max(took_s, self._last_plan_s * 0.9)
+        self._feed(Planned(job, Transition.from_bytes(brief), "", read, decided))
+
+    async def _write(self, writer: asyncio.StreamWriter) -> None:
+        """Send the changes of the CIB piece by piece, so that other tasks can run in between."""
+        while True:
+            match order := await self._next_order(writer):
+                case Depict(job, cib, live, wall, hide_inactive):
+                    _send(writer, Frame.DEPICT, job, (cib.packed(), live, wall, hide_inactive))
+                case TryPlan(job, cib, before, wall):
+                    _send(writer, Frame.TRY, job, (before.sections, cib.sections, wall))
+                case PrepareLoss():
+                    await self._tell(writer, order.situation)
+                    _send(writer, Frame.LOSS, 0, (order.node, order.urgent))
+                case PlanTransition():
+                    await self._tell(writer, order.situation)
+                    _send(writer, Frame.PLAN, order.job, (order.wall, order.busy))
+                    self._told_idle = False
+
+    async def _next_order(self, writer: asyncio.StreamWriter) -> _Job | PrepareLoss:
+        while not self._told_idle:
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(IDLE_S):
+                    return await self._orders.get()
+            if (situation := self._idle()) is not None:
+                await self._tell(writer, situation)
+                _send(writer, Frame.IDLE, 0, None)
+                self._told_idle = True
+        return await self._orders.get()
+
+    async def _tell(self, writer: asyncio.StreamWriter, situation: Situation) -> None:
+        for part in self._told.parts(situation):
+            _send(writer, Frame.PART, 0, part)
+            await writer.drain()
+            await asyncio.sleep(0)
+
+
+def _send(writer: asyncio.StreamWriter, kind: Frame, job: int, value: Any) -> None:
+    body = pickle.dumps(value, protocol=5)
+    writer.write(HEADER.pack(kind, job, len(body)) + body)
+
+
+def _summary(failure: str) -> str:
+    """Return the cause of *failure* without its traceback."""
+    return failure.partition("\n")[0]
+
+
+def _pairs_in(cib: Cib) -> int:
+    """Return the number of primitives times the number of nodes."""
+    resources, nodes = cib.section("resources"), cib.section("nodes")
+    if resources is None or nodes is None:
+        return 0
+    return sum(1 for _ in resources.iter("primitive")) * len(nodes)

@@ -1,0 +1,40 @@
+"""The leader has its worker plan a change on trial, and refuses it if the scheduler fails."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from pcsx.cib import Cib
+from pcsx.daemon.cluster.context import NotLeading
+from pcsx.daemon.effects import Effect, TryPlan
+from pcsx.daemon.events import PlanTried
+from pcsx.daemon.requests.context import RequestContext
+from pcsx.errors import Finding, PcsxError, Refused
+from pcsx.pe.trial import needs_trial
+from pcsx.values import Now
+
+
+def must_try(context: RequestContext, old: Cib, new: Cib) -> bool:
+    """Return whether the change needs a trial. A failing scheduler may need it as its cure."""
+    return not context.member.controller.faults.failure and needs_trial(old, new)
+
+
+def after_trial(
+    context: RequestContext, old: Cib, new: Cib, then: Callable[[Now], list[Effect]], now: Now
+) -> list[Effect]:
+    """Call *then* once the scheduler has planned the change from *old* to *new*, or refuse it."""
+    member = context.member
+
+    def tried(event: PlanTried, later: Now) -> list[Effect]:
+        if event.failure:
+            text = f"The scheduler cannot plan this change, so it was not saved: {event.failure}"
+            hint = "This is a fault in pcsx. The journal of the DC has the details."
+            return context.fail(Refused([Finding.error("cannot-plan", "cluster", text, hint=hint)]))
+        if context.node.member is not member or not member.cluster_state.leading:
+            return context.fail(NotLeading(f"{member.cluster_state.name} does not lead any more"))
+        try:
+            return then(later)
+        except PcsxError as error:
+            return context.fail(error)
+
+    return [TryPlan(context.node.owners.number(tried), new, old, now.wall)]

@@ -1,0 +1,36 @@
+"""The trial plan of a change, which shows before the commit whether the scheduler fails on it.
+
+The plan covers only what changed and what that is constrained with, on nodes that run nothing. So
+it takes a few milliseconds in a cluster of any size.
+"""
+
+from __future__ import annotations
+
+from datetime import datetime
+from typing import Final
+
+from pcsx.cib.cluster_options import cluster_options
+from pcsx.cib.document import Cib
+from pcsx.cib.excerpts import Sections, changed_part
+from pcsx.cib.objects import Document
+from pcsx.cib.upgrade import upgraded
+from pcsx.pe.read.working_set import read
+from pcsx.pe.schedule import decide
+
+_PLANNED: Final = ("resources", "constraints", "rsc_defaults", "op_defaults", "tags")
+
+
+def needs_trial(old: Cib, new: Cib) -> bool:
+    """Return whether *new* differs from *old* in more than plain attributes, alerts and rights."""
+    before = old.sections
+    changed = {tag: text for tag, text in new.sections.items() if before.get(tag) != text}
+    return (
+        any(tag in _PLANNED or b"<rule" in text for tag, text in changed.items())
+        or b"<utilization" in changed.get("nodes", b"")
+        or ("crm_config" in changed and cluster_options(old) != cluster_options(new))
+    )
+
+
+def try_plan(before: Sections, after: Sections, wall: datetime) -> None:
+    """Plan the part of *after* that differs from *before*. Raise what the scheduler raises."""
+    decide(read(Document(upgraded(changed_part(before, after))), wall, devices=True))
