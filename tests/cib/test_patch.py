@@ -244,9 +244,9 @@ def test_garbage_is_refused(text: bytes) -> None:
     "change", ('["\\u0000",null,"x"]', '["a b",null,"x"]', '["a",null,"\\ud800"]', '["",null,"x"]')
 )
 def test_what_no_xml_can_hold_is_refused(change: str) -> None:
-    patch = Patch.from_bytes(f'[1,[0,0,0],[0,0,0],[["cib","",0],[{change}],[],[],[]]]'.encode())
+    text = f'[1,[0,0,0],[0,0,0],[["cib","",0],[{change}],[],[],[]]]'.encode()
     with pytest.raises(Refused):
-        apply(Cib.from_bytes(b"<cib/>"), patch)
+        apply(Cib.from_bytes(b"<cib/>"), Patch.from_bytes(text))
 
 
 def test_an_element_that_contradicts_its_key_is_a_conflict() -> None:

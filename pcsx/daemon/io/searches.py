@@ -34,6 +34,8 @@ RUNNING_MAX: Final = 2
 """Most searches of one user that run at the same time."""
 WAITING_MAX: Final = 256
 """Most searches of one user that run or wait."""
+_NICE: Final = 5
+"""The priority of a search: below that of services, whatever the brain has."""
 
 
 class Searches:
@@ -101,7 +103,7 @@ def _be_the_child(work: Callable[[], Any], pipe: int) -> NoReturn:
         os.closerange(0, pipe)
         os.closerange(pipe + 1, resource.getrlimit(resource.RLIMIT_NOFILE)[0])
         _limit_memory()
-        os.nice(5)
+        os.nice(max(0, _NICE - os.nice(0)))
         try:
             with reading_input():
                 answer = pickle.dumps((work(), None))

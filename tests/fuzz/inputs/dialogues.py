@@ -82,11 +82,11 @@ def of_cluster(chance: Random) -> Iterator[object]:
         (1, NodeStart(("n2",))),
     )
     with only_faults_of_pcsx(), spoiling(chance, 0.3) as spoiled:
-        for _ in range(20):
+        for _ in range(60):
             id, wish = chance.choice(wishes)
             if made.machines[id].is_up:
                 made.ask(id, wish)
-            made.run(700)
+            made.run(chance.choice((20, 100, 700)))
             while spoiled:
                 yield spoiled.pop(0)
 

@@ -16,6 +16,7 @@ from pcsx.errors import InternalError, PcsxError
 from pcsx.json_input import json_object
 from pcsx.protocol import REQUESTS, Commit, Tool, pack
 from tests.daemon.requests.test_hostile_requests import ENDS, Spelled, value_of
+from tests.fuzz.inputs.dialogues import with_remote
 from tests.fuzz.inputs.odd import IN_XML, TEXTS, only_faults_of_pcsx, spoil_xml, spoiled_json
 from tests.fuzz.inputs.tools import call_of
 from tests.sim.cluster import Call, Cluster
@@ -80,7 +81,7 @@ def send(made: Cluster, chance: Random, text: str) -> None:
         request = json_object(text, depth_max=DEPTH_MAX)
     except ValueError:
         return
-    machine = made.machines[chance.choice((1, 2))]
+    machine = chance.choice(list(made.machines.values()))
     if machine.is_up and "do" in request:  # the simulator reads it
         made.ask(machine.id, Spelled(request))
     made.run(chance.choice((1, 5, 50, 200)))
@@ -107,8 +108,8 @@ def request_of(chance: Random) -> dict:
 
 
 def of_clients(chance: Random) -> Iterator[object]:
-    """Send requests of all kinds, and calls of tools."""
-    made = started(chance)
+    """Send requests of all kinds, and calls of tools, also on a remote node and in a lobby."""
+    made = started(chance) if chance.random() < 0.6 else with_remote(chance)
     with only_faults_of_pcsx():
         for _ in range(150):
             text = json.dumps(request_of(chance))
