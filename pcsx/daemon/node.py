@@ -46,7 +46,7 @@ from pcsx.daemon.effects import (
 from pcsx.daemon.joining import managers
 from pcsx.daemon.joining.dialogue import Credentials
 from pcsx.daemon.joining.formation import Formation
-from pcsx.daemon.joining.original import stays_out
+from pcsx.daemon.joining.original import COPY_CURE
 from pcsx.daemon.joining.port import Me
 from pcsx.daemon.joining.start_stop import NodeAnswers, StartStop, still_stopping, stop_result
 from pcsx.daemon.joining.visitors import Visitors
@@ -545,8 +545,9 @@ class Brain:
                 return [RememberStopped(True, lasting=True), Note("node", text), RunsHere(text)]
             case "COPY":
                 self.away, self.visitors.lobby.cluster = config, config.name
-                self.misfit, self.is_copy = stays_out(member.halting.reason), True
-                note = Note("node", self.misfit, Priority.ERROR)
+                self.misfit = f"{member.halting.reason}: this machine is a copy, and stays out"
+                self.is_copy = True
+                note = Note("node", f"{self.misfit}. {COPY_CURE}", Priority.ERROR)
                 return [RememberStopped(True, lasting=True), note, RunsHere(self.misfit)]
             case "VERSION":
                 self.away, self.visitors.lobby.cluster = config, config.name

@@ -166,9 +166,14 @@ class WitnessDaemon:
         self.files = Files(settings.state_dir)
         self.files.make()
         self._state = StateDirectory(settings.state_dir)
-        self._hub = Hub(
-            self._state.identity(), os.urandom, self.files.seats(), self._shared_of, read_ms()
-        )
+        seats, key = self.files.seats(), self.files.path / "identity.key"
+        if seats and not key.exists():
+            raise Failed(
+                f"this witness's identity {key} is missing",
+                f"Put it back. Or delete {self.files.path / 'seats'}; then, in each cluster: "
+                "pcsx quorum witness remove, and add.",
+            )
+        self._hub = Hub(self._state.identity(), os.urandom, seats, self._shared_of, read_ms())
         self._used: set[bytes] = set()
         """Tokens used since the start. They are not valid any more, even if the disk has failed."""
         self._queue: deque[HubEvent] = deque()

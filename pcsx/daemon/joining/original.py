@@ -20,6 +20,11 @@ ASK: Final = "original"
 """The word of the question."""
 SEARCH_MS: Final = 4_000
 """Longest time in ms for the original's answer."""
+COPY_CURE: Final = (
+    "To use it elsewhere, stop pcsx and delete its state directory. To have it replace the "
+    "original, switch that off, point the fence device at this machine, and run here: "
+    "pcsx cluster start"
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,12 +84,3 @@ class OriginalSearch:
     def _hang_up(self) -> list[Effect]:
         dialogues, self._dialogues, self.deadline_ms = self._dialogues, {}, None
         return [effect for dialogue, _ in dialogues.values() for effect in dialogue.close()]
-
-
-def stays_out(reason: str) -> str:
-    """Return the message of a copy that stays out of its cluster for *reason*, with the cure."""
-    return (
-        f"{reason}. This machine is a copy and stays out of the cluster. To use it elsewhere, stop "
-        "pcsx and delete its state directory. To have it replace the original, switch that off, "
-        "point the fence device at this machine, and run here: pcsx cluster start"
-    )

@@ -13,6 +13,7 @@ from pcsx.daemon.cluster.context import Answerer, NotLeading
 from pcsx.daemon.cluster.leader_requests import LeaderRequest
 from pcsx.daemon.cluster.member import Member
 from pcsx.daemon.effects import Effect
+from pcsx.daemon.joining.original import COPY_CURE
 from pcsx.daemon.requests.reading import node_named
 from pcsx.errors import Failed, NoCluster, PcsxError
 from pcsx.lean import dataclass
@@ -64,6 +65,8 @@ class RequestContext:
             if self.node.superseded:
                 reason = self.node.superseded
                 advice = "pcsx cluster rejoin gives up this node's state and comes over."
+            elif self.node.is_copy:
+                reason, advice = self.node.misfit, COPY_CURE
             elif self.node.misfit:
                 reason = self.node.misfit
                 advice = "Its state is kept. Install a release that fits, then it takes part again."

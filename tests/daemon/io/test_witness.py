@@ -9,7 +9,10 @@ import pytest
 
 from pcsx.daemon.io.witness import Files, WitnessDaemon, WitnessSettings, new_token
 from pcsx.daemon.witness.witness import UseToken
+from pcsx.errors import Failed
 from pcsx.ring.transport.first_trust import Token
+from pcsx.ring.witness import Seat
+from tests.ring.world import config_of
 
 IDENTITY = bytes(range(32))
 
@@ -54,3 +57,10 @@ def test_unreadable_tokens_do_not_end_the_daemon(files: Files, capfd: pytest.Cap
     assert files.shared_of(token.id) == token.shared, "the disk could not be told"
     assert daemon._shared_of(token.id) is None, "but the daemon knows that it was used"
     assert capfd.readouterr().err.count("tokens.lock") == 2
+
+
+def test_a_witness_with_seats_does_not_make_a_lost_identity_anew(files: Files):
+    files.keep("0" * 32, Seat(5, config_of(2)).to_bytes())
+    with pytest.raises(Failed, match=r"identity\.key is missing"):
+        WitnessDaemon(WitnessSettings(str(files.path), "127.0.0.1", 5451))
+    assert not (files.path / "identity.key").exists()
