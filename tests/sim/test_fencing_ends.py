@@ -13,7 +13,7 @@ from pcsx.daemon.cluster.ledger import Ledger
 from pcsx.pe.state import status_object
 from pcsx.protocol import Cleanup, Fence
 from pcsx.ring.feature_levels import FENCING_CAUSES
-from tests.sim.cluster import RELEASED, Cluster
+from tests.sim.cluster import RELEASED, Cluster, set_property
 
 POWER = '<primitive id="power" class="stonith" type="fence_pcsx_demo"/>'
 WEB = '<primitive id="web" class="ocf" provider="x" type="x"/>'
@@ -212,6 +212,20 @@ def test_the_last_node_switches_on_what_a_lost_fencer_left_off(is_closed):
     made.switch.dead.add(fencer)
     made.until(lambda: made.machines[target].powered, 20_000 if is_closed else 120_000, 500)
     assert any("is switched on without quorum" in line for line in made.story)
+
+
+def test_a_node_that_boots_alone_does_not_switch_on_what_was_fenced_long_ago():
+    made = cluster(3, properties=(("stonith-timeout", "5s"),))
+    made.machines[3].disk.failing = "boot"
+    made.power_off(3)
+    made.until(lambda: made.machines[3].powered and made.at_rest(), 20_000)
+    later = made.commit(1, lambda tree: set_property(tree, "batch-limit", "9"))
+    made.run(8000)
+    for id in made.machines:
+        made.power_off(id)
+    made.boot(1)
+    made.run(10_000)
+    assert later.ok and not made.machines[3].powered
 
 
 def test_a_node_that_may_not_fence_does_not_plan_it_again_and_again():

@@ -51,6 +51,9 @@ class LeftOff:
     def closed(self, case: Fencing, now: Now) -> None:
         """Handle the end of *case*, which the log has closed."""
         self._reboots.pop(case.target, None)
+        is_old = now.wall.timestamp() > case.ended_s + case.limit_ms / 1000
+        if is_old and self._cluster_state.view is None:
+            return  # it is read from this node's disk at boot, and the target may be off for repair
         if (case.action, case.verdict) == ("reboot", "done") and case.executor:
             self._reboots[case.target] = _Reboot(case, now.ms + case.limit_ms)
 
@@ -130,6 +133,8 @@ class LeftOff:
         config, members = cluster_state.config, cluster_state.members
         if cluster_state.partner or target in members or not cluster_state.knows(target):
             return []
+        if has_quorum(config, members):
+            return []  # only a leader is missing, which will open a case
         elsewhere = {node.id for node in config.nodes} - {*members, target}
         name = str(cluster_state.name_of(target))
         if has_quorum(config, elsewhere | {WITNESS}) or not self._fencer.known.is_power(name):
