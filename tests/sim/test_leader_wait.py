@@ -38,3 +38,17 @@ def test_services_go_on_while_the_view_has_the_votes(policy: str):
 def test_the_policy_takes_effect_when_no_leader_comes_in_time():
     _, story = without_leader(LEADER_WAIT_MS + 20_000)
     assert " stop ok" in story, story
+
+
+@pytest.mark.parametrize(("alone_ms", "stops"), [(1000, False), (6000, True)])
+def test_a_restarted_daemon_stops_its_services_only_if_it_stays_alone(alone_ms: int, stops: bool):
+    made = Cluster(5, 3, resources=RESOURCES)
+    made.boot()
+    made.until(made.at_rest, 40_000)
+    made.switch.dead.add(3)
+    made.kill(3)
+    made.partition((1, 2), (3,))
+    made.boot(3)
+    made.run(alone_ms)
+    assert made.machines[3].node.member.cluster_state.members == (3,)
+    assert ("sentry" not in made.machines[3].services) is stops
