@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 MOVES: Final = frozenset(("migrate_to", "migrate_from"))
 """The two tasks of a live migration: on the node that the resource leaves, and on the other."""
 
-UNPROBED: Final = "an earlier boot of the daemon may have left it running"
+UNPROBED: Final = "it may run, and was not probed yet"
 """The exit reason of a pending probe in a history that means just this (`unknown.py`)."""
 NEVER_RUNS: Final = "an order has them wait for an action that cannot be scheduled"
 IN_A_LOOP: Final = "orders have them wait for each other"

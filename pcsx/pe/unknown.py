@@ -1,6 +1,6 @@
 """Unknown is not stopped: actions wait for the probes of resources that may run unseen.
 
-A node whose daemon has restarted reports each resource that an earlier boot left there, as a
+After a restart of its daemon or a cleanup, a node reports each resource that it had started as a
 pending probe with the reason `UNPROBED`. Pacemaker has no such records, so its CIBs are not
 concerned.
 """
@@ -11,6 +11,7 @@ from collections.abc import Callable, Collection, Hashable, Iterable
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from pcsx.cib.remote import CONNECTION
 from pcsx.pe.components import Cells, called, join_related, member_of, tops_of
 from pcsx.pe.transition import ActionKind, GraphAction, Transition
 
@@ -49,7 +50,26 @@ def unprobed_first(work: WorkingSet, transition: Transition) -> Transition:
     return _after(transition, probes, shutdowns, lambda action: action.node)
 
 
-def promotions_last(transition: Transition) -> Transition:
+def with_safe_orders(transition: Transition) -> Transition:
+    """Return *transition* with the orders after probes that Pacemaker's scheduler lacks."""
+    return _guests_probed_first(_promotions_last(transition))
+
+
+def _guests_probed_first(transition: Transition) -> Transition:
+    """Return *transition* with the stop of a guest's machine after the probes of its connection.
+
+    The scheduler restarts a machine whose connection is not known to run.
+    """
+    probes = [each for each in transition.actions if each.is_probe and each.agent == CONNECTION]
+    stops = [each for each in transition.actions if each.task == "stop" and each.agent]
+    return _after(transition, probes, stops, _machine_of)
+
+
+def _machine_of(action: GraphAction) -> str | None:
+    return action.meta_value("container") if action.is_probe else action.resource
+
+
+def _promotions_last(transition: Transition) -> Transition:
     """Return *transition* with each promotion after all probes and demotes of its resource.
 
     A node without a history of the resource may have the promoted role, and so may a replica that

@@ -67,7 +67,7 @@ from pcsx.daemon.fencing.backoff import FencingBackoff
 from pcsx.pe import GraphAction, Transition, transition_lines
 from pcsx.pe.run import Abort, ActionConfirmed, Fail, Perform, RunBegins, RunEffect, TransitionRun
 from pcsx.pe.run import RunEnded as RunOver
-from pcsx.pe.unknown import promotions_last
+from pcsx.pe.unknown import with_safe_orders
 from pcsx.ring.config import RingNode
 from pcsx.ring.feature_levels import FENCING_CAUSES
 from pcsx.ring.port import Note, Priority
@@ -345,7 +345,7 @@ class Controller:
             self._stale_plans += 1
             return []
         self._stale_plans = 0
-        transition = promotions_last(targets_first(event.transition, self.cluster_state))
+        transition = with_safe_orders(targets_first(event.transition, self.cluster_state))
         last = self.cluster_state.last_transition
         self.number, kept = self.decisions.decided(event, after=last)
         self.blocked, self.notices = transition.blocked, transition.notices
