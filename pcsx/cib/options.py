@@ -221,7 +221,7 @@ CLUSTER: Final = _table((
     ),
     _clockless(_choice(
         "no-quorum-policy", "stop", "stop freeze ignore demote fence suicide",
-        "What a partition without quorum does with its resources",
+        "What a partition without quorum does with its resources; it never starts one",
     ), "ignore freeze demote stop fence"),
     _flag(
         "symmetric-cluster", "true",
@@ -306,10 +306,10 @@ CLUSTER: Final = _table((
         "node-action-limit", "0", "Maximum parallel actions on a node; 0: twice its cores", 0,
     )),
     _flag("stop-all-resources", "false", "Stop all resources"),
-    _flag(
+    _clockless(_flag(
         "stop-orphan-resources", "true", "Stop resources that are no longer configured",
         "stop-removed-resources",
-    ),
+    )),
     _flag(
         "stop-orphan-actions", "true", "Cancel recurring operations that are no longer configured",
         "cancel-removed-actions", "stop-removed-actions",
@@ -368,7 +368,8 @@ CLUSTER: Final = _table((
     ), "likely proven never"),
     _clockless(Option(
         "unsafe-two-node", Kind.BOOLEAN, "false",
-        "Let two nodes continue alone without fencing; a service may then run twice", own=True,
+        "With no-quorum-policy=ignore, each of two nodes goes on alone; a service may run twice",
+        own=True,
     ), "true false"),
 ))  # fmt: skip
 """Cluster properties, by name and alias."""

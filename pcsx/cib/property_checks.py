@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
+from pcsx.cib.cluster_options import ClusterOptions, QuorumPolicy, options_from
 from pcsx.cib.property_sets import Setting, prevailing
 from pcsx.errors import Finding
 
@@ -11,6 +12,7 @@ from pcsx.errors import Finding
 def check_settings(settings: list[Setting]) -> Iterator[Finding]:
     """Yield an error for each rule that an option cannot take, and warn of overridden values."""
     counting = prevailing(each for each in settings if each.rule is None)
+    yield from _check_ignored_quorum(options_from(counting))
     for setting in settings:
         option, id = setting.option, str(setting.block.get("id"))
         if option is None:
@@ -40,3 +42,17 @@ def check_settings(settings: list[Setting]) -> Iterator[Finding]:
                 f" {winner.name}={winner.value} in {winner.block.get('id')} overrides it",
                 hint=f"Keep one value: pcsx property set {setting.name}=VALUE",
             )  # fmt: skip
+
+
+def _check_ignored_quorum(options: ClusterOptions) -> Iterator[Finding]:
+    """Warn of the two options that start resources without quorum only together."""
+    ignores = options.no_quorum_policy is QuorumPolicy.IGNORE
+    if ignores and not options.unsafe_two_node:
+        yield Finding.warning(
+            "option-no-effect", "cluster",
+            "no-quorum-policy=ignore has no effect on starts: without quorum, resources keep"
+            " running, but none is started. Only a pair with unsafe-two-node=true starts them",
+        )  # fmt: skip
+    elif options.unsafe_two_node and not ignores:
+        text = "unsafe-two-node=true has no effect without no-quorum-policy=ignore"
+        yield Finding.warning("option-no-effect", "cluster", text)

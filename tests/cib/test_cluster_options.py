@@ -57,7 +57,8 @@ def test_each_option_has_its_effect_or_says_that_it_has_none(name):
     option = CLUSTER[name]
     cib = cib_of(own(f"{name}={other_value(option)}"))
     assert (cluster_options(cib) != DEFAULTS) == option.has_effect
-    assert codes(cib) == ([] if option.has_effect else ["option-no-effect"])
+    is_idle = not option.has_effect or name == "unsafe-two-node"  # that needs a second option
+    assert codes(cib) == (["option-no-effect"] if is_idle else [])
     assert option.text.startswith("No effect") != option.has_effect
 
 
@@ -171,6 +172,11 @@ def test_an_option_of_the_scheduler_follows_its_rule():
     assert work.turns == [int(datetime(2030, 1, 1, tzinfo=UTC).timestamp())]
     assert not cluster_options(cib, NOW.replace(year=2031)).stop_all
     assert codes(cib) == []
+
+
+def test_ignoring_quorum_says_that_it_starts_nothing_unless_the_pair_is_unsafe():
+    assert codes(cib_of(own("no-quorum-policy=ignore"))) == ["option-no-effect"]
+    assert codes(cib_of(own("no-quorum-policy=ignore;unsafe-two-node=true"))) == []
 
 
 def test_a_value_that_never_counts_is_reported():

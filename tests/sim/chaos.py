@@ -72,6 +72,8 @@ LINGERING_FROM: Final = 9_600_000
 """Seeds from here on have fence agents that go on after the machine is off."""
 HALF_ALIVE_FROM: Final = 20_000_000
 """Of four seeds from here on, one has copied or moved machines, and one a pair with bad disks."""
+HUNG_WORKERS_FROM: Final = 22_000_000
+"""In every third seed from here on, workers hang in their next plan."""
 BAD_DISKS: Final = ("fail_disk", "hang_disk")
 RARE_FROM: Final = 1_000_000
 """Seeds from here on have what is rare in their menus too."""
@@ -250,6 +252,7 @@ class Chaos:
                 if number in self.skip:
                     continue
             self._upgrade()
+            self._hang_workers(number)
             self._trouble()
             self._administrate(number)
             for _ in range(self.chance.randint(0, 3)):
@@ -278,6 +281,13 @@ class Chaos:
                 chance.choice((50, 500, 3000)),
                 lambda: cluster.boot(id) if machine.powered and machine.life == life else None,
             )
+
+    def _hang_workers(self, number: int) -> None:
+        """Have some workers hang just when the trouble of this round needs a plan."""
+        if self.seed >= HUNG_WORKERS_FROM and self.seed % 3 == 0:
+            chance = Random(f"{self.seed}/{number}/workers")
+            names = [machine.name for machine in self.cluster.machines.values()]
+            self.cluster.hung_workers = {name for name in names if chance.random() < 0.5}
 
     def _trouble(self) -> None:
         name = self.chance.choice(self.menu)
@@ -321,6 +331,7 @@ class Chaos:
         cluster.partition()
         cluster.faults = Faults()
         cluster.snares.clear()
+        cluster.hung_workers.clear()
         cluster.switch.dead.clear()
         if self.administrators is not None:  # whoever was removed joins again
             self.cluster_state.ids = list(cluster.machines)

@@ -474,6 +474,12 @@ class ClusterState:
         options = self.options
         return not (options.unsafe_two_node and options.no_quorum_policy is QuorumPolicy.IGNORE)
 
+    @property
+    def runs_alone(self) -> bool:
+        """Return whether this node of an unsafe pair starts resources although it has no quorum."""
+        is_alone = self.members == (self.me,) and not self.quorum.quorate
+        return is_alone and bool(self.partner) and not self.freezes_alone
+
     def _with_watchdog(self, cib: Cib) -> Cib:
         return set_properties(cib, {"have-watchdog": "true"}) if self.has_watchdog else cib
 

@@ -134,7 +134,9 @@ class Member:
             executor.Executor(
                 host,
                 children=numbers(self.run),
-                sees_lease=self.machine.log.sees_lease,
+                sees_lease=lambda term, now: (
+                    self.machine.log.sees_lease(term, now) or self.cluster_state.runs_alone
+                ),
                 metadata=metadata,
                 fenced_since=lambda wall_s: self.ledger.fenced_since(wall_s),
             ),

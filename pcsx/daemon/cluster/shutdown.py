@@ -6,9 +6,10 @@ expect.
 
 from __future__ import annotations
 
+from datetime import datetime
 from typing import Final
 
-from pcsx.cib.cluster_options import QuorumPolicy
+from pcsx.cib.cluster_options import QuorumPolicy, cluster_options
 from pcsx.cib.left_alone import instances_of, left_alone, nodes_left_alone
 from pcsx.cib.stop_time import Stopping, stopping_of
 from pcsx.daemon.cluster import left_running, messages
@@ -71,6 +72,8 @@ class Shutdown:
         """When this boot began."""
         self._awaits_quorum = True
         """Whether this boot has not had quorum yet, and has stopped nothing for the lack of it."""
+        self._going_at: datetime | None = None
+        """When this node began to leave, for rules."""
         self._look_ms: int | None = None
         """When to check again whether this node was probed, so that it may leave."""
         self._going_since_ms: int | None = None
@@ -171,7 +174,7 @@ class Shutdown:
         if is_young and self._local.lacks_probes(self._cluster_state.ledger.replica.cib):
             self._look_ms = now.ms + LOOK_MS
             return []
-        self._going_since_ms = now.ms
+        self._going_since_ms, self._going_at = now.ms, now.wall
         self._waits_until_ms = now.ms + min(STATUS_WAIT_MS, self._escalation_ms)
         if self.is_maintenance:
             return self.leave(now)
@@ -256,7 +259,8 @@ class Shutdown:
     @property
     def is_maintenance(self) -> bool:
         """Return whether the cluster is in maintenance mode, in which nothing is stopped."""
-        return self._cluster_state.options.maintenance_mode
+        cib = self._cluster_state.ledger.replica.cib
+        return cluster_options(cib, self._going_at).maintenance_mode
 
     # --- stopping resources -----------------------------------------------------------------------
 
