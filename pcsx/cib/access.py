@@ -23,7 +23,7 @@ from pcsx.cib.acl_checks import xpath_fault
 from pcsx.cib.agent_rights import COMMAND_LINE, AgentRights
 from pcsx.cib.cluster_options import cluster_options
 from pcsx.cib.document import Cib
-from pcsx.cib.observed import observed
+from pcsx.cib.observed import hide_parameters
 from pcsx.cib.patch import Key
 from pcsx.cib.subject import Subject
 from pcsx.cib.xpaths import BadXPath, select
@@ -181,16 +181,24 @@ def readable(cib: Cib, subject: Subject) -> Cib:
     """
     if not is_limited(cib, subject):
         return cib
+    if subject.is_observer and subject.node is None:
+        return cib.edited(_hide_from_observer)
     kept = _readable_part(cib.tree, Rights(cib, subject))
     if kept is None:
         raise NotAuthorised(subject.name, "read the configuration")
     for name in ("validate-with", "admin_epoch", "epoch", "num_updates"):
         if (value := cib.tree.get(name)) is not None:
             kept.set(name, value)
-    is_whole = subject.node is None and not subject.is_observer
-    if not is_whole or _count_parameters(kept) < _count_parameters(cib.tree):
+    if subject.is_observer:
+        _hide_from_observer(kept)
+    elif subject.node is not None or _count_parameters(kept) < _count_parameters(cib.tree):
         _hide_digests(kept)
-    return observed(Cib(kept)) if subject.is_observer else Cib(kept)
+    return Cib(kept)
+
+
+def _hide_from_observer(tree: etree._Element) -> None:
+    hide_parameters(tree)
+    _hide_digests(tree)
 
 
 def path_of(element: etree._Element) -> str:

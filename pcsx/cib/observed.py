@@ -2,28 +2,19 @@
 
 from __future__ import annotations
 
-from typing import Final
-
 from lxml import etree
 
-from pcsx.cib.document import Cib
-from pcsx.cib.secrets import with_stars
-
-_PARAMETERS: Final = etree.XPath(
-    "configuration/*[not(self::nodes)]//instance_attributes/nvpair[@value]"
-    " | configuration/alerts//recipient"
-)
+from pcsx.cib.secrets import put_stars
 
 
-def observed(cib: Cib) -> Cib:
-    """Return *cib* with stars for its secrets and for all that agents get: any may be private."""
-
-    def change(root: etree._Element) -> None:
-        found = _PARAMETERS(root)
-        assert isinstance(found, list)
-        for each in found:
-            assert isinstance(each, etree._Element)
+def hide_parameters(root: etree._Element) -> None:
+    """Put stars for all secrets, and for all that agents get: any parameter may be private."""
+    for part in root.iterfind("configuration/*"):
+        for each in () if part.tag == "nodes" else part.iterfind(".//instance_attributes/nvpair"):
             if not each.get("name", "").startswith("pcmk_"):
                 each.set("value", "********")
-
-    return with_stars(cib).edited(change)
+        for each in part.iter("recipient"):
+            each.set("value", "********")
+        put_stars(part)
+    for part in root.iterfind("status/node_state/transient_attributes"):
+        put_stars(part)

@@ -92,12 +92,15 @@ def secrets_of(cib: Cib, private: Collection[str] = ()) -> list[str]:
 
 def with_stars(cib: Cib, private: Collection[str] = (), shown: Callable[[str], str] = str) -> Cib:
     """Return *cib* with stars in place of its secrets, and each text as *shown* returns it."""
+    return cib.edited(lambda root: put_stars(root, private, shown))
 
-    def change(root: etree._Element) -> None:
-        for each in _values(root):
-            each.element.set(each.attribute, shown(masked(each.name, each.text, private)))
 
-    return cib.edited(change)
+def put_stars(
+    part: etree._Element, private: Collection[str] = (), shown: Callable[[str], str] = str
+) -> None:
+    """Do what `with_stars` does, in place, to the element *part* and all below it."""
+    for each in _values(part):
+        each.element.set(each.attribute, shown(masked(each.name, each.text, private)))
 
 
 def starred_names(cib: Cib) -> set[str]:

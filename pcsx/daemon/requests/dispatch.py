@@ -11,6 +11,7 @@ from pcsx.daemon.border import reading_input
 from pcsx.daemon.cluster.context import AGAIN, NotLeading
 from pcsx.daemon.effects import Effect, RemoteAsks, Reply, ServeForward
 from pcsx.daemon.requests.context import RequestContext
+from pcsx.daemon.requests.observer_rights import require_observing
 from pcsx.daemon.requests.refusals import note
 from pcsx.daemon.requests.remote_rights import (
     container_node,
@@ -240,6 +241,7 @@ class RequestDispatch:
         A stopped node goes by its last configuration. The lobby has no access lists.
         """
         require_served(request, subject)
+        require_observing(request, subject)
         node, (_, right) = self._node, TABLE[type(request)]
         member, cib = node.member, node.last_cib
         if member is None and not node.cluster:

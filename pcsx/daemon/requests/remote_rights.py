@@ -15,7 +15,6 @@ from pcsx.cib.agent_rights import AgentRights
 from pcsx.cib.attributes import members
 from pcsx.cib.subject import AskingNode, Subject
 from pcsx.daemon.cluster.cluster_state import ClusterState
-from pcsx.daemon.requests.observer_rights import require_observing
 from pcsx.errors import NotAuthorised
 
 SERVED: Final = frozenset(
@@ -32,7 +31,6 @@ SERVED: Final = frozenset(
 
 def require_served(request: ask.Request, subject: Subject) -> None:
     """Raise `NotAuthorised` if *request* is only for cluster nodes, and *subject* is not on one."""
-    require_observing(request, subject)
     if subject.node is not None and type(request) not in SERVED:
         raise NotAuthorised(subject.name, f"do this ({request.do}): run it on a cluster node")
 
