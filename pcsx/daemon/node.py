@@ -87,7 +87,7 @@ class Brain:
     ) -> None:
         """Start in the cluster of *life*, or stopped in that of *away*, or else in the lobby."""
         self.host, self._random, self._life, self._discovery = host, random, life, discovery
-        self.own = Credentials(me, entropy)
+        self.own = Credentials(me, entropy, self._level)
         self._lobby_name = me.name
         """The name by the settings or the host. In a cluster, the node has its name there."""
         self._named_by: RingConfig | None = None
@@ -291,6 +291,9 @@ class Brain:
     def has_access_lists(self) -> bool:
         """Return whether access lists are enabled, so that the groups of a client matter."""
         return self.last_cib is not None and is_enabled(self.last_cib)
+
+    def _level(self) -> int:
+        return self.last_config.level if self.last_config is not None else 0
 
     @property
     def cluster_name(self) -> str:

@@ -43,7 +43,6 @@ class Visitors:
     def __init__(self, node: Brain) -> None:
         self._node = node
         self.lobby = Lobby(node.own, node.owners.numbers(self.take), node.cluster_name)
-        node.own.level = lambda: node.last_config.level if node.last_config is not None else 0
         self.lobby.tokens = self._token
         self.lobby.is_node = self._is_node
         self.lobby.looks = node.is_the_machines

@@ -45,12 +45,16 @@ class LevelCheck:
         self._fit: set[bytes] = set()
         """Public keys of those that have completed the handshake."""
         self._look_ms = self._call_ms = self._turn = 0
+        self._led = False
+        """Whether this node led at the last look. A new leader looks at once."""
 
     @property
     def deadline_ms(self) -> int | None:
         """Return when `look` is due."""
         is_below = self._cluster_state.config.level < NOISE <= self._machine.features[1]
-        return self._look_ms if is_below else None
+        if not is_below:
+            return None
+        return self._look_ms if self._led == self._cluster_state.leading else 0
 
     @property
     def _members_behind(self) -> dict[int, str]:
@@ -85,7 +89,7 @@ class LevelCheck:
 
     def look(self, now: Now) -> list[ConnectionEffect]:
         """Call those that have not answered, unless a member is not ready either."""
-        self._look_ms = now.ms + LOOK_MS
+        self._look_ms, self._led = now.ms + LOOK_MS, self._cluster_state.leading
         if self._members_behind:
             self._fit, self._call_ms = set(), 0
             return self._hang_up()
