@@ -84,7 +84,7 @@ def unusable_findings(cib: Cib) -> list[Finding]:
     """Return an error for each fence device that can fence no node."""
     code = "fence-device-unusable"
     return [
-        Finding.error(code, id, f"{id} can fence no node: {each.why}", hint=each.advice, force=code)
+        Finding.error(code, id, f"{id} can fence no node: {each.why}", hint=each.advice)
         for id, each in unusable_devices(cib).items()
     ]
 

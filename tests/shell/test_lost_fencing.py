@@ -8,9 +8,10 @@ import pytest
 
 from pcsx.cib.document import Cib
 from pcsx.shell.takeover import pacemaker
+from tests.shell.demo_cluster import DemoCluster, demo
 from tests.shell.support import Shell, shell
 
-__all__ = ["shell"]
+__all__ = ["demo", "shell"]
 
 NODES = "nodelist {\n node {\n  name: n1\n  ring0_addr: 192.0.2.1\n }\n}\n"
 QDEVICE = "quorum {\n wait_for_all: 1\n device {\n  model: net\n }\n}\n"
@@ -100,3 +101,23 @@ def test_a_configuration_of_pcsx_with_watchdogs_is_imported(shell: Shell, tmp_pa
 def test_no_advice_leads_to_sbd(shell: Shell):
     ran = shell("stonith sbd device setup")
     assert ran.status != 0 and "never believed" in ran.err and "sbd -d" not in ran.err
+
+
+def test_a_running_cluster_reports_a_device_that_needs_sbd(demo: DemoCluster):
+    demo.must("stonith create pill fence_sbd devices=/nowhere --disabled --force")
+    try:
+        for command in ("stonith test pill", "cluster check"):
+            ran = demo(*command.split())
+            assert ran.returncode == 1 and "pill can fence no node" in ran.stderr, command
+    finally:
+        demo.must("stonith delete pill --force")
+
+
+@pytest.mark.parametrize("name", ["diskless", "qdevice"])
+def test_a_running_cluster_without_a_replacement_refuses(demo: DemoCluster, tmp_path: Path, name):
+    text, conf, advice = LOST[name]
+    (tmp_path / "old.xml").write_text(text)
+    (tmp_path / "c.conf").write_text(NODES + conf)
+    words = ("import", str(tmp_path / "old.xml"), "--corosync_conf", str(tmp_path / "c.conf"))
+    ran = demo("--dry-run", "cluster", *words)
+    assert ran.returncode == 1 and advice in ran.stderr, ran.stderr

@@ -7,6 +7,7 @@ These are fence devices that pcsx cannot use, sbd, and a quorum device. `cluster
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator
+from dataclasses import replace
 from typing import Final
 
 from pcsx.cib.attributes import property_of
@@ -34,7 +35,7 @@ def lost_devices(cib: Cib, installed: Collection[str] | None) -> Iterator[Findin
     *installed* are the agents of this node; None if it is not a node of the cluster.
     """
     unusable = unusable_findings(cib)
-    yield from unusable
+    yield from (replace(each, force=each.code) for each in unusable)
     if installed is None:
         return
     devices = (e for e in cib.tree.iter("primitive", "template") if e.get("class") == "stonith")
