@@ -16,7 +16,7 @@ from pcsx.daemon.fencing.switch_on import RETRY_MS
 from pcsx.lean import dataclass
 from pcsx.ring.config import WITNESS
 from pcsx.ring.port import Note, Priority, Proposed
-from pcsx.ring.quorum import has_quorum
+from pcsx.ring.quorum import Voters, has_quorum
 from pcsx.ring.transport.frames import Boot, Reach
 from pcsx.values import Now, earlier
 
@@ -131,7 +131,8 @@ class LeftOff:
         """Switch the target on without a case, unless nodes elsewhere may have quorum."""
         cluster_state, target = self._cluster_state, reboot.case.target
         config, members = cluster_state.config, cluster_state.members
-        if cluster_state.partner or target in members or not cluster_state.knows(target):
+        is_pair = cluster_state.partner or Voters(config).pair
+        if is_pair or target in members or not cluster_state.knows(target):
             return []
         if has_quorum(config, members):
             return []  # only a leader is missing, which will open a case
