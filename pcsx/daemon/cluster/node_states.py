@@ -18,6 +18,7 @@ from pcsx.daemon.cluster.left_running import LeftRunning
 from pcsx.daemon.cluster.messages import LostNode, NodeStatus, Pairs
 from pcsx.daemon.executor.recording import record_of
 from pcsx.daemon.executor.records import STARTS, ActionOrder, OpRecord
+from pcsx.daemon.executor.under_way import UNDER_WAY
 from pcsx.lean import dataclass
 from pcsx.pe.transition import MOVES, UNPROBED
 from pcsx.ring.transport.frames import Boot, ReachReason
@@ -619,7 +620,7 @@ class NodeTable:
         self.nodes[node] = NodeStatusTable(
             status.boot,
             history,
-            dict(status.attributes),
+            {name: value for name, value in status.attributes if name != UNDER_WAY},
             present=True,
             fencing=status.fencing,
             devices=status.devices,

@@ -10,10 +10,10 @@ import json
 from collections.abc import Iterable
 from typing import Final
 
-from pcsx.daemon.cluster.node_states import PRIVATE
 from pcsx.daemon.executor.records import ActionOrder
 
-UNDER_WAY: Final = f"{PRIVATE}under-way"
+UNDER_WAY: Final = "#private:under-way"
+"""The attribute's name. It belongs to one status, so it is not stored with the others."""
 
 Running = tuple[ActionOrder, int]
 """The order of a running operation, and for how long it has run, in ms."""
