@@ -20,7 +20,7 @@ from pcsx.ring.messages import Vote, encode
 from pcsx.ring.transport.first_trust import TrustChannel
 from tests.daemon.joining.town import Town
 from tests.daemon.witness.test_witness import PAIR, TOKEN, Stand
-from tests.fuzz.inputs.odd import only_faults_of_pcsx, spoiled_bytes, spoiled_json
+from tests.fuzz.inputs.odd import spoiled_bytes, spoiled_json
 from tests.sim.cluster import identity_of
 from tests.sim.remotes.world import RemoteCluster
 
@@ -81,7 +81,7 @@ def of_cluster(chance: Random) -> Iterator[object]:
         (2, NodeStop()),
         (1, NodeStart(("n2",))),
     )
-    with only_faults_of_pcsx(), spoiling(chance, 0.3) as spoiled:
+    with spoiling(chance, 0.3) as spoiled:
         for _ in range(60):
             id, wish = chance.choice(wishes)
             if made.machines[id].is_up:

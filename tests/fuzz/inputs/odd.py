@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 import json
-import traceback
-from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from collections.abc import Sequence
 from copy import deepcopy
 from random import Random
 from typing import Any
@@ -121,16 +119,3 @@ def spoil_xml(chance: Random, root: etree._Element) -> None:
     else:
         name = "value" if "value" in names and way > 6 else chance.choice(names)
         element.set(name, chance.choice(IN_XML))
-
-
-@contextmanager
-def only_faults_of_pcsx() -> Iterator[None]:
-    """End the round if the simulator objects: it expects honest nodes and a sensible cluster."""
-    try:
-        yield
-    except Exception as fault:
-        frames = traceback.walk_tb(fault.__traceback__)
-        modules = [frame.f_globals.get("__name__", "") for frame, _ in frames]
-        last = [name for name in modules if name.startswith(("pcsx.", "tests."))][-1]
-        if not last.startswith("tests.sim"):
-            raise

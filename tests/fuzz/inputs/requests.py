@@ -17,7 +17,7 @@ from pcsx.json_input import json_object
 from pcsx.protocol import REQUESTS, Commit, Tool, pack
 from tests.daemon.requests.test_hostile_requests import ENDS, Spelled, value_of
 from tests.fuzz.inputs.dialogues import with_remote
-from tests.fuzz.inputs.odd import IN_XML, TEXTS, only_faults_of_pcsx, spoil_xml, spoiled_json
+from tests.fuzz.inputs.odd import IN_XML, TEXTS, spoil_xml, spoiled_json
 from tests.fuzz.inputs.tools import call_of
 from tests.sim.cluster import Call, Cluster
 
@@ -110,17 +110,16 @@ def request_of(chance: Random) -> dict:
 def of_clients(chance: Random) -> Iterator[object]:
     """Send requests of all kinds, and calls of tools, also on a remote node and in a lobby."""
     made = started(chance) if chance.random() < 0.6 else with_remote(chance)
-    with only_faults_of_pcsx():
-        for _ in range(150):
-            text = json.dumps(request_of(chance))
-            text = spoiled_json(chance, text) if chance.random() < 0.3 else text
-            if not any(f'"do": "{do}"' in text for do in ENDS):
-                yield text
-                send(made, chance, text)
-        # The daemons then read the state again: in a new view, and from the disk.
-        made.kill(2)
-        made.boot(2)
-        made.run(5000)
+    for _ in range(150):
+        text = json.dumps(request_of(chance))
+        text = spoiled_json(chance, text) if chance.random() < 0.3 else text
+        if not any(f'"do": "{do}"' in text for do in ENDS):
+            yield text
+            send(made, chance, text)
+    # The daemons then read the state again: in a new view, and from the disk.
+    made.kill(2)
+    made.boot(2)
+    made.run(5000)
     check(list(made.calls.values()))
 
 
@@ -149,21 +148,20 @@ def edit(chance: Random, tree: etree._Element) -> None:
 def changes(chance: Random) -> Iterator[object]:
     """Commit odd configurations with `--force`, and spoiled patches."""
     made = started(chance)
-    with only_faults_of_pcsx():
-        for number in range(40):
-            node = made.machines[1].node
-            if node is None or node.member is None:
-                break
-            old = node.member.ledger.replica.cib
-            try:
-                patch = diff(old, old.edited(lambda tree: edit(chance, tree))).to_bytes().decode()
-            except (PcsxError, AssertionError):  # the client's own edit is not a CIB
-                continue
-            patch = spoiled_json(chance, patch) if chance.random() < 0.25 else patch
-            base = (old.version.admin_epoch, old.version.epoch, old.version.num_updates)
-            wish = Commit(base, old.digest, patch, "edit", f"c{number}", 1, ("*",))
-            yield patch
-            send(made, chance, json.dumps(wish.to_json()))
-            made.run(100)
-        made.run(3000)
+    for number in range(40):
+        node = made.machines[1].node
+        if node is None or node.member is None:
+            break
+        old = node.member.ledger.replica.cib
+        try:
+            patch = diff(old, old.edited(lambda tree: edit(chance, tree))).to_bytes().decode()
+        except (PcsxError, AssertionError):  # the client's own edit is not a CIB
+            continue
+        patch = spoiled_json(chance, patch) if chance.random() < 0.25 else patch
+        base = (old.version.admin_epoch, old.version.epoch, old.version.num_updates)
+        wish = Commit(base, old.digest, patch, "edit", f"c{number}", 1, ("*",))
+        yield patch
+        send(made, chance, json.dumps(wish.to_json()))
+        made.run(100)
+    made.run(3000)
     check(list(made.calls.values()))

@@ -185,6 +185,8 @@ class RemoteCluster(Cluster):
     def _by_engine(self, machine: Machine, invocation: Invocation) -> Exit:
         """Do what is asked of podman: look at a container, or run something inside."""
         words = invocation.argv[4:]
+        if not words:  # the look for other cluster managers
+            return Exit(code=0)
         if words[0] == "inspect":
             process = self.processes.get((machine.id, words[-1]), 0)
             return Exit(code=0 if process else 125, stdout=f"{process}\n".encode())
