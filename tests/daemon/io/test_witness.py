@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from pcsx.daemon.io.witness import Files, WitnessDaemon, WitnessSettings, new_token
+from pcsx.daemon.main import witness_main
 from pcsx.daemon.witness.witness import UseToken
 from pcsx.errors import Failed
 from pcsx.ring.transport.first_trust import Token
@@ -64,3 +65,25 @@ def test_a_witness_with_seats_does_not_make_a_lost_identity_anew(files: Files):
     with pytest.raises(Failed, match=r"identity\.key is missing"):
         WitnessDaemon(WitnessSettings(str(files.path), "127.0.0.1", 5451))
     assert not (files.path / "identity.key").exists()
+
+
+def test_tokens_are_listed_and_revoked(files: Files, capsys: pytest.CaptureFixture[str]):
+    (files.path / "identity.key").write_bytes(IDENTITY)
+    first, second, place = token_of(files), token_of(files), ["--state-dir", str(files.path)]
+    assert witness_main(["revoke", first.id.hex(), *place]) == 0
+    assert witness_main(["revoke", first.id.hex(), *place]) == 1
+    assert witness_main(["tokens", *place]) == 0
+    assert [line[:32] for line in capsys.readouterr().out.splitlines()] == [second.id.hex()]
+    assert witness_main(["revoke", "all", *place]) == 0
+    assert files.shared_of(first.id) is files.shared_of(second.id) is None
+
+
+def test_no_link_in_the_directory_is_followed(files: Files, tmp_path: Path):
+    (tmp_path / "private").touch()
+    (files.path / "tokens.json.new").symlink_to(tmp_path / "private")
+    token_of(files)
+    assert (tmp_path / "private").read_bytes() == b""
+    (files.path / "tokens.lock").unlink()
+    (files.path / "tokens.lock").symlink_to(tmp_path / "private")
+    with pytest.raises(OSError):
+        token_of(files)

@@ -8,8 +8,9 @@ import pytest
 from lxml import etree
 
 from pcsx.daemon.remote.remote_node import RemoteNode
-from pcsx.protocol import RemoteRecord, RemoteRemove, Tool
+from pcsx.protocol import NodeRemove, RemoteRecord, RemoteRemove, Tool
 from tests.sim.chaos import EXCLUSIVE, RESOURCES
+from tests.sim.cluster import NEW, RELEASED
 from tests.sim.remotes.world import RemoteCluster
 
 UNFENCED = (("stonith-enabled", "false"),)
@@ -197,3 +198,41 @@ def test_without_fencing_a_restarted_daemon_that_is_cut_off_stops_what_it_finds(
     made.boot(4)
     made.until(lambda: made.active("db") not in ([], ["n4"]), 30_000)
     assert not made.machines[4].services
+
+
+@pytest.mark.parametrize("seed", [1, 2])
+def test_a_remote_node_forgets_a_removed_member(seed: int):
+    made = served(seed, properties=UNFENCED)
+    made.power_off(3)
+    made.run(20_000)
+    call = made.ask(1, NodeRemove("n3", force=True))
+    made.until(lambda: call.ok is not None, 20_000)
+    made.run(3000)
+    assert [node.name for node in made.machines[4].node.seat.config.nodes] == ["n1", "n2"]
+
+
+def test_a_remote_node_that_is_away_holds_the_feature_level_back():
+    made = RemoteCluster(1, 3, resources=RESOURCES, properties=UNFENCED)
+    made.machines[3].features = RELEASED
+    made.boot()
+    made.until(made.at_rest, 20_000)
+    made.add_remote()
+    made.power_off(4)
+    made.kill(3)
+    made.machines[3].features = NEW
+    made.boot(3)
+    made.run(15_000)
+    member = made.machines[1].node.member
+    assert member.cluster_state.config.level == 2 and list(member.remotes.level_check.behind) == [
+        "n4"
+    ]
+    made.boot(4)
+    made.until(lambda: member.cluster_state.config.level == 3, 15_000)
+
+
+def test_a_member_that_starts_as_stopped_is_no_lobby():
+    made = served()
+    made.kill(2)
+    made.machines[2].out = True
+    made.boot(2)
+    assert made.machines[2].node.visitors.lobby.cluster == "sim"
