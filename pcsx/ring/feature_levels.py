@@ -28,6 +28,9 @@ NOISE: Final = 3
 FENCING_CAUSES: Final = 3
 """From this level on, the log counts the fencings that the failures of each resource cause."""
 
+HIDDEN_TOKENS: Final = 3
+"""From this level on, only the issuer of a join token can read its key in the log."""
+
 ON_DEMAND: Final[dict[int, str]] = {REMOTE_NODES: "remote_nodes"}
 """Levels that become active only if the quorum option with this name is on, or on the way up.
 

@@ -141,6 +141,10 @@ def test_a_replaced_machine_is_told_how_it_takes_the_place_of_the_old_one(cluste
     assert refused.returncode == 1
     assert re.search("on n[12]: pcsx cluster node remove n3", refused.stderr)
     done(cluster, "n1", "cluster", "node", "remove", "n3", "--force")
+    leaked = cluster.json("n1", "cluster", "token")
+    assert leaked["id"] in done(cluster, "n1", "cluster", "token", "list")
+    done(cluster, "n1", "cluster", "token", "revoke", leaked["id"])
+    assert "revoked" in cluster.run("n3", "cluster", "join", leaked["token"]).stderr
     done(cluster, "n3", "cluster", "join", token)
     cluster.until_online("n1", 3)
 

@@ -117,7 +117,8 @@ class Visitors:
         if (made := member.ledger.trust.tokens.get(id)) is not None:
             self._tokens[id] = made
         self._tokens = {key: each for key, each in self._tokens.items() if wall_s < each.until_s}
-        return self._tokens[id].shared if id in self._tokens else None
+        made = self._tokens.get(id)
+        return made.key_for(member.me, self._node.own.me.identity) if made is not None else None
 
     def _let_in(self, newcomer: port.Newcomer, now: Now) -> list[Effect]:
         """Have the leader admit a new node that has authenticated with a token, and answer it."""

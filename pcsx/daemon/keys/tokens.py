@@ -1,17 +1,20 @@
 """Join tokens and the state of the cluster's key, as the log has them.
 
-`Trust` is the result of all facts. The log never contains a token or a key: of a token it has the
-shared key with which both ends authenticate, of a key the SHA-256.
+`Trust` is the result of all facts. The log never contains a token or a key. Of a key it has the
+SHA-256. Of a token it has the shared key with which both ends authenticate, hidden from all nodes
+but the issuer; below the feature level `HIDDEN_TOKENS` it is not hidden.
 """
 
 from __future__ import annotations
 
+import hmac
 from typing import Any, Final
 
 from pcsx.lean import dataclass
 
 TOKENS_MAX: Final = 64
 """Most valid tokens at a time. A new one replaces the oldest."""
+_SHARED_BYTES: Final = 32
 
 
 @dataclass(frozen=True, slots=True)
@@ -25,6 +28,27 @@ class TokenMade:
     shared: bytes
     until_s: int
     by: str
+
+    @property
+    def issuer(self) -> int:
+        """Return the only node that can read the key; 0: all can."""
+        return self.shared[0] if len(self.shared) > _SHARED_BYTES else 0
+
+    def key_for(self, node: int, identity: bytes) -> bytes | None:
+        """Return the shared key, if *node* with the private key *identity* can read it."""
+        if not self.issuer:
+            return self.shared
+        return _masked(self.shared[1:], self.id, identity) if node == self.issuer else None
+
+
+def hidden(shared: bytes, id: bytes, issuer: int, identity: bytes) -> bytes:
+    """Return the *shared* key of the token *id* for the log, hidden by the issuer's private key."""
+    return bytes((issuer,)) + _masked(shared, id, identity)
+
+
+def _masked(shared: bytes, id: bytes, identity: bytes) -> bytes:
+    mask = hmac.digest(identity, b"pcsx token" + id, "sha256")
+    return bytes(one ^ other for one, other in zip(shared, mask, strict=False))
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,11 +116,6 @@ class Trust:
             case KeyRetired(sha256):
                 if sha256 == self.active:
                     self.pending, self.overlaps = b"", False
-
-    def shared_of(self, id: bytes, wall_s: float) -> bytes | None:
-        """Return the shared key of the token *id*, or None if the token is invalid."""
-        token = self.tokens.get(id)
-        return token.shared if token is not None and wall_s < token.until_s else None
 
     def valid(self, wall_s: float) -> list[TokenMade]:
         """Return the tokens that are neither used, revoked nor expired."""

@@ -9,11 +9,12 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from pcsx.daemon.effects import Effect
-from pcsx.daemon.keys.tokens import TokenMade
+from pcsx.daemon.keys.tokens import TokenMade, hidden
 from pcsx.daemon.requests.context import RequestContext
 from pcsx.daemon.requests.reading import bytes_of
 from pcsx.errors import Failed, NoQuorum, PcsxError
 from pcsx.protocol import ClusterToken, TokenList, TokenRecord, TokenRevoke
+from pcsx.ring.feature_levels import HIDDEN_TOKENS
 from pcsx.ring.port import Proposed
 from pcsx.ring.transport.first_trust import Token, digest_of
 from pcsx.values import Now
@@ -51,7 +52,10 @@ def token(context: RequestContext, request: ClusterToken, now: Now) -> list[Effe
         failed = isinstance(told, PcsxError)
         return context.answer(told if failed else text, last)
 
-    wish = TokenRecord(made.id.hex(), made.shared.hex(), until_s)
+    shared = made.shared
+    if config.level >= HIDDEN_TOKENS:
+        shared = hidden(shared, made.id, member.me, context.node.own.me.identity)
+    wish = TokenRecord(made.id.hex(), shared.hex(), until_s)
     return record(replace(context, request=wish, answer=answer), wish, now)
 
 
@@ -88,7 +92,8 @@ def revoke(context: RequestContext, request: TokenRevoke, now: Now) -> list[Effe
     return record(replace(context, request=wish), wish, now)
 
 
-def revoke_all(member: Member, by: str, now: Now) -> list[Effect]:
-    """End all tokens, as the leader: each node has their keys, so a removed one has too."""
-    ended = [TokenMade(t.id, b"", 0, by) for t in member.ledger.trust.valid(now.wall.timestamp())]
+def revoke_known_to(node: int, member: Member, by: str, now: Now) -> list[Effect]:
+    """End the tokens whose keys *node* can read, as the leader."""
+    valid = member.ledger.trust.valid(now.wall.timestamp())
+    ended = [TokenMade(token.id, b"", 0, by) for token in valid if token.issuer in (0, node)]
     return [effect for fact in ended for effect in member.proposals.decide(fact, now)]

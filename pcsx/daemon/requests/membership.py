@@ -16,7 +16,7 @@ from pcsx.daemon.joining.moved_addresses import attempt, tried
 from pcsx.daemon.joining.survey import is_numeric, split_address
 from pcsx.daemon.keys.tokens import TokenUsed
 from pcsx.daemon.requests.context import RequestContext
-from pcsx.daemon.requests.join_tokens import revoke_all
+from pcsx.daemon.requests.join_tokens import revoke_known_to
 from pcsx.daemon.requests.reading import addresses_of, bytes_of
 from pcsx.errors import Failed, Finding, NoQuorum, PcsxError, Refused
 from pcsx.protocol import (
@@ -55,7 +55,7 @@ def admit(context: RequestContext, request: NodeAdmit, now: Now) -> list[Effect]
     def here(member: Member) -> list[Effect]:
         id, key = bytes_of(request.token, "the token's id"), bytes_of(request.key, "the key", 32)
         if _unfinished(member, member.machine.log.voters.newest, request.name, key) is None:
-            if member.ledger.trust.shared_of(id, now.wall.timestamp()) is None:
+            if all(each.id != id for each in member.ledger.trust.valid(now.wall.timestamp())):
                 text = "the token was used, revoked, or has expired"
                 raise Failed(text, "pcsx cluster token, again.")
             _check_name_is_free(member, request.name)
@@ -99,7 +99,7 @@ def admit(context: RequestContext, request: NodeAdmit, now: Now) -> list[Effect]
 
 
 def remove(context: RequestContext, request: NodeRemove, now: Now) -> list[Effect]:
-    """Remove a node from the ring and the CIB, end all tokens, and change the cluster's key."""
+    """Remove a node from the ring and the CIB, end its tokens, and change the cluster's key."""
 
     def here(member: Member) -> list[Effect]:
         cluster_state = member.cluster_state
@@ -133,14 +133,15 @@ def remove(context: RequestContext, request: NodeRemove, now: Now) -> list[Effec
             effects = change_cib(
                 member, lambda cib: nodes.without_core_node(cib, request.node), later
             )
-            effects += revoke_all(member, context.user, later)
+            effects += revoke_known_to(node.id, member, context.user, later)
             key = context.node.own.entropy(32)  # also in place of a prepared one, which it may have
             effects += member.keys.rotate(key, f"{request.node} was removed", later)
             return [*effects, *context.ok({"removed": request.node})]
 
         # The tokens end first, so that no crash of this node leaves them valid.
         edit(config)
-        return [*revoke_all(member, context.user, now), *member.proposals.edit(edit, now, then)]
+        revoked = revoke_known_to(node.id, member, context.user, now)
+        return [*revoked, *member.proposals.edit(edit, now, then)]
 
     return context.on_leader(here, now)
 
@@ -351,7 +352,7 @@ def _check_name_is_free(member: Member, name: str) -> None:
     raise Failed(
         f"node {name} exists already, which is offline",
         f"If this machine replaces it, on {member.cluster_state.name}: "
-        f"pcsx cluster node remove {name}. Then run the same pcsx cluster join here again.",
+        f"pcsx cluster node remove {name}. Then run pcsx cluster join here again.",
     )
 
 

@@ -123,10 +123,10 @@ def test_a_token_is_good_once_and_for_its_time() -> None:
     trust.apply(TokenMade(b"i" * 16, b"s" * 32, 100, "root"))
 
     assert Trust.from_json(trust.to_json()).tokens == trust.tokens
-    assert trust.shared_of(b"i" * 16, 99) == b"s" * 32
-    assert trust.shared_of(b"i" * 16, 100) is None
+    assert [token.key_for(1, b"") for token in trust.valid(99)] == [b"s" * 32]
+    assert trust.valid(100) == []
     trust.apply(TokenUsed(b"i" * 16, "n4"))
-    assert trust.shared_of(b"i" * 16, 99) is None
+    assert trust.valid(99) == []
 
 
 def test_who_was_away_goes_by_the_keys_that_a_member_gives_and_has_them_on_disk():

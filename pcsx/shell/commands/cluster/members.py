@@ -93,7 +93,7 @@ def token(run: Run, words: list[str]) -> None:
     """Print a token that lets one node join, once, within an hour or TIME.
 
     Anyone who has the token can join: treat it like a password. list shows the ids of the valid
-    tokens. revoke ends those with the given ids, or all. The removal of a node ends all tokens too.
+    tokens. revoke ends those with the given ids, or all. Those of a removed node end too.
 
     \b
     Example:
@@ -265,7 +265,7 @@ def remove(run: Run, words: list[str]) -> None:
     """Remove a node from the cluster for good: its vote, then its resources, then its key.
 
     If the remaining nodes would have no quorum, nothing is changed. The node's key, the cluster's
-    key and all join tokens become invalid. A node that cannot be stopped must first be fenced, or
+    key and its join tokens become invalid. A node that cannot be stopped must first be fenced, or
     confirmed to be off. With --force, you confirm that it is off.
 
     \b
