@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from tests.sim.cluster import set_property
+from tests.sim.cluster import Cluster, set_property
 
 if TYPE_CHECKING:
     from tests.sim.machine import Machine
@@ -36,6 +36,8 @@ def copy(run: Scene) -> None:
         return is_there and is_found and not cluster.network.parts(made.id, original.id)
 
     def watch() -> None:
+        if followers := _who_uses(cluster, made.host):
+            cluster.judge.fail("S15 a copy is never its original", f"{followers} use its address")
         if run.over or not (made.out or can_answer()):
             cluster.power_off(made.id)
         else:
@@ -49,6 +51,17 @@ def copy(run: Scene) -> None:
     after_ms = run.chance.choice((0, 0, 3000))
     cluster.at(after_ms, boot)
     cluster.run(after_ms + run.chance.choice((0, 4000, 7000)))
+
+
+def _who_uses(cluster: Cluster, host: str) -> list[str]:
+    """Return the machines that take *host* for the address of a node."""
+    found = []
+    for machine in cluster.members():
+        if (member := machine.node.member) is not None:
+            nodes = member.machine.log.voters.nodes
+            places = [*member.machine.new_addresses.values(), *(node.addresses for node in nodes)]
+            found += [machine.name] * any(each[0].host == host for each in places)
+    return found
 
 
 def move(run: Scene) -> None:

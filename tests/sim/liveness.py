@@ -64,6 +64,8 @@ class Liveness:
             self._views.clear()
         if any(member.halting.verdict for member in known):
             self._since_ms = cluster.now_ms  # it begins anew once slow agents have stopped all
+        if self._fencing_hung and any(_awaits_fencing(m, cluster) for m in known):
+            self._since_ms = cluster.now_ms
         stood = [m.stood_until_ms for m in cluster.members()]
         kept_out = [self._kept_out_until(member) for member in known]
         self._since_ms = max([self._since_ms, *stood, *kept_out])
@@ -137,6 +139,12 @@ class Liveness:
         self.took_ms[law] = max(self.took_ms.get(law, 0), took_ms)
         if took_ms > PATIENCE * limit_ms:
             self.cluster.judge.fail(law, f"not {took_ms} ms after the last fault")
+
+
+def _awaits_fencing(member: Member, cluster: Cluster) -> bool:
+    """Return whether *member* has moved, and is followed only once its earlier boot is fenced."""
+    has_moved = bool(cluster.machine_of(member.me).host)
+    return has_moved and "once it is fenced" in member.cluster_state.left_out
 
 
 def _unexplained(member: Member, cluster: Cluster) -> str:

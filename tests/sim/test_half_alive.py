@@ -1,0 +1,41 @@
+"""The judge of copies and bad disks sees a program that is wrong on purpose."""
+
+from __future__ import annotations
+
+from random import Random
+
+import pytest
+
+from pcsx.daemon.cluster import contacts
+from pcsx.daemon.joining.original import OriginalSearch
+from pcsx.ring.log.disk_faults import DiskFaults
+from tests.sim import half_alive
+from tests.sim.chaos import RESOURCES
+from tests.sim.cluster import Cluster
+from tests.sim.judge import Violation
+from tests.sim.trouble import Scene
+
+
+def befall(name: str) -> None:
+    cluster = Cluster(1, 2, resources=RESOURCES)
+    cluster.boot()
+    cluster.until(cluster.at_rest, 15_000)
+    half_alive.MENU[name](Scene(cluster, Random(6)))
+    cluster.run(12_000)
+
+
+@pytest.mark.parametrize("name", ["fail_disk", "hang_disk"])
+def test_a_pair_that_ignores_a_bad_disk_is_caught(name: str, monkeypatch: pytest.MonkeyPatch):
+    befall(name)
+    monkeypatch.setattr(DiskFaults, "receive", lambda *_: None)
+    with pytest.raises(Violation, match="L10"):
+        befall(name)
+
+
+def test_a_cluster_that_follows_a_copy_is_caught(monkeypatch: pytest.MonkeyPatch):
+    befall("copy")
+    begin = OriginalSearch.begin
+    monkeypatch.setattr(OriginalSearch, "begin", lambda self, _, *more: begin(self, (), *more))
+    monkeypatch.setattr(contacts, "why_not_followed", lambda *_, **__: "")
+    with pytest.raises(Violation, match="S15"):
+        befall("copy")
