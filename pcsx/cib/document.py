@@ -176,18 +176,6 @@ class Cib:
                 known.setdefault((place[0], child.tag, child.get("id", "")), child)
         return known.get(place)
 
-    def cluster_option(self, name: str) -> str | None:
-        """Return the value of a cluster property, or None if it is not set.
-
-        Rules are ignored. Use it for options that must be known without a time, such as maintenance
-        mode.
-        """
-        section = self.section("crm_config")
-        for pair in () if section is None else section.iterfind("cluster_property_set/nvpair"):
-            if pair.get("name") == name:
-                return pair.get("value")
-        return None
-
     @property
     def version(self) -> Version:
         """Return (admin_epoch, epoch, num_updates). Missing or invalid numbers are 0."""

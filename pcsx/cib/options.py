@@ -463,9 +463,9 @@ OPERATION: Final = _table((
     _flag("enabled", "true", "Whether the operation runs"),
     _flag("record-pending", "true", "Whether the operation is recorded while it is running"),
     Option("role", Kind.ROLE, "", "Run it only where the resource has this role"),
-    _choice(
-        "requires", "", "nothing quorum fencing unfencing",
-        "Condition for running the operation (old)",
+    _without_effect(
+        _choice("requires", "", "nothing quorum fencing unfencing", ""),
+        "use the meta attribute requires of the resource",
     ),
     _time("start-delay", "0", "Delay before the first run"),
     _text("interval-origin", "", "Time from which the intervals are counted"),
@@ -475,6 +475,7 @@ OPERATION: Final = _table((
 """Attributes of operations, by name."""
 
 _FENCE_ACTIONS: Final = ("reboot", "off", "on", "list", "monitor", "status")
+_PER_ACTION: Final = "use pcmk_reboot_timeout and pcmk_off_timeout"
 
 FENCING: Final = _table((
     _text(
@@ -510,9 +511,9 @@ FENCING: Final = _table((
             ),
         )
     ),
-    _text("pcmk_poweroff_action", "off", "Action to run instead of poweroff (old)"),
-    _time("pcmk_timeout", "60s", "Timeout of all actions (old)"),
-    _text("stonith-timeout", "", "Timeout of all actions (old)"),
+    _without_effect(_text("pcmk_poweroff_action", "off", ""), "use pcmk_off_action"),
+    _without_effect(_time("pcmk_timeout", "60s", ""), _PER_ACTION),
+    _without_effect(_text("stonith-timeout", "", ""), _PER_ACTION),
     _text("priority", "", "Devices with a higher priority are tried first (old)"),
 ))  # fmt: skip
 """Parameters that every fence device has in addition to its agent's."""

@@ -8,6 +8,7 @@ timeouts, and the order in which resources stop. Unknown values are replaced by 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping
+from graphlib import CycleError, TopologicalSorter
 from itertools import pairwise
 from typing import Final
 
@@ -136,31 +137,13 @@ def worst_of(known: Iterable[Stopping]) -> Stopping:
 def _longest(times: Mapping[str, int], followers: Mapping[str, list[str]]) -> int | None:
     """Return the length of the longest path through *followers*, or None if there is a loop."""
     ends: dict[str, int] = {}
-    under_way: set[str] = set()
-
-    def end_of(name: str) -> int | None:
-        if name in ends:
-            return ends[name]
-        if name in under_way:
-            return None
-        under_way.add(name)
-        rest = 0
-        for follower in followers.get(name, ()):
-            end = end_of(follower)
-            if end is None:
-                return None
-            rest = max(rest, end)
-        under_way.discard(name)
-        ends[name] = times[name] + rest
-        return ends[name]
-
-    longest = 0
-    for name in sorted(times):
-        end = end_of(name)
-        if end is None:
-            return None
-        longest = max(longest, end)
-    return longest
+    after = {name: followers.get(name, []) for name in times}
+    try:
+        for name in TopologicalSorter(after).static_order():
+            ends[name] = times[name] + max((ends[each] for each in after[name]), default=0)
+    except CycleError:
+        return None
+    return max(ends.values(), default=0)
 
 
 def _stop_limits(element: etree._Element | None) -> Iterator[int]:

@@ -32,6 +32,19 @@ def test_members_of_a_group_stop_one_after_the_other_last_first():
     assert found.chain_ms(dict(found.limits), parallel=8) == 12_000
 
 
+def test_a_chain_may_be_of_any_length():
+    members = "".join(primitive(f"r{9999 - n}", "1s") for n in range(1500))
+    found = stopping_of(document(f'<group id="g">{members}</group>'))
+    assert found.chain_ms(dict(found.limits), parallel=8) == 1_500_000
+
+
+def test_a_timeout_counts_as_the_scheduler_reads_it():
+    found = stopping_of(
+        document(primitive("a", "1d") + primitive("b", "0") + primitive("c", "90.5"))
+    )
+    assert found.limits == (("a", 86_400_000), ("b", 20_000), ("c", 90_000))
+
+
 def test_an_order_makes_a_chain_and_what_is_not_on_it_runs_beside():
     order = '<rsc_order id="o1" first="a" then="b"/>'
     found = stopping_of(document(primitive("a", "5s") + primitive("b", "7s") + primitive("c", "4s"),

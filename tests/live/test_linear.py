@@ -17,6 +17,7 @@ from typing import Any
 import pytest
 
 from pcsx.cib import Cib
+from pcsx.cib.attributes import property_of
 from pcsx.cib.patch import diff
 from pcsx.client import Client
 from pcsx.errors import PcsxError
@@ -82,7 +83,7 @@ class Clients:
             with Client(path, timeout_s=8) as client:
                 began = time.monotonic()
                 cib = Cib.from_bytes(client.call(GetCib(bare=True, fresh=True))["cib"].encode())
-                old = cib.cluster_option(key)
+                old = property_of(cib, key)
                 self._note(Read(key, began, time.monotonic(), old))
                 self._set(client, cib, key, old, new)
         except (PcsxError, OSError):
@@ -117,7 +118,7 @@ def last_reads(made: Cluster, keys: set[str]) -> Iterator[Operation]:
             answer: Any = client.call(GetCib(bare=True, fresh=True))
             cib = Cib.from_bytes(answer["cib"].encode())
             for key in sorted(keys):
-                yield Read(key, began, time.monotonic(), cib.cluster_option(key))
+                yield Read(key, began, time.monotonic(), property_of(cib, key))
 
 
 def start_again(made: Cluster, machine: Machine) -> None:

@@ -8,6 +8,7 @@ from typing import Final
 
 from lxml import etree
 
+from pcsx.cib.attributes import property_of
 from pcsx.protocol import Cleanup
 from tests.sim import half_alive, roles, trouble
 from tests.sim.administrators import Administrators
@@ -444,4 +445,4 @@ def holds(cib: object, patch: str) -> bool:
         return True  # what an operator sets may be set again
     start = patch.index("note-")
     name = patch[start:].split('"')[0].split("\\")[0]
-    return cib.cluster_option(name) is not None  # type: ignore[attr-defined]
+    return property_of(cib, name) is not None

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
+from pcsx.cib.attributes import property_of
 from tests.sim.cluster import set_property
 from tests.sim.linear import Change, Operation, Read, Value, first_impossible
 
@@ -41,7 +42,7 @@ class Registers:
         """Return what machine *id* shows of *key*, and remember that it did."""
         node = self._cluster.machines[id].node
         assert node is not None and node.member is not None
-        value = node.member.ledger.replica.cib.cluster_option(key)
+        value = property_of(node.member.ledger.replica.cib, key)
         own = [
             call.ended_ms
             for known, _, _, _, call in self._changes

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from pcsx.cib.attributes import property_of
 from pcsx.daemon.cluster.node_states import LOG
 from pcsx.protocol import GetCib
 from tests.sim.chaos import RESOURCES
@@ -61,7 +62,7 @@ def test_a_follower_that_diverged_tells_so_and_takes_the_leaders_state(both: boo
     told = [line for line in cluster.story if "does not match the log" in line]
     assert len(told) == 1 + both
     assert len(digests(cluster)) == 1
-    assert member.ledger.replica.cib.cluster_option("odd") is None
+    assert property_of(member.ledger.replica.cib, "odd") is None
     assert not member.local.attributes.get(LOG)
     assert {name: cluster.active(name) for name in before} == before
 

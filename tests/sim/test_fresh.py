@@ -6,6 +6,7 @@ from dataclasses import replace
 from typing import Any
 
 from pcsx.cib import Cib
+from pcsx.cib.attributes import property_of
 from pcsx.protocol import GetCib, WaitIdle
 from tests.sim.chaos import RESOURCES
 from tests.sim.cluster import Call, Cluster, set_property
@@ -24,7 +25,7 @@ def standing() -> Cluster:
 def value_in(call: Call, name: str) -> str | None:
     answer: Any = call.ok
     assert answer is not None, call.replies
-    return Cib.from_bytes(answer["cib"].encode()).cluster_option(name)
+    return property_of(Cib.from_bytes(answer["cib"].encode()), name)
 
 
 def test_what_one_node_has_acknowledged_another_reads():

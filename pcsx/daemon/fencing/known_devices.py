@@ -13,12 +13,13 @@ from pcsx.agents import AgentDescription, Exit, Host, Invocation, Outcome, fence
 from pcsx.agents.bundled import FENCE_AGENTS
 from pcsx.agents.outcome import INSTALLED
 from pcsx.agents.types import OperationStatus
+from pcsx.cib.evaluate import duration_ms_of
 from pcsx.cib.fencing import Device, Devices
 from pcsx.cib.unsupported_agents import cannot_fence
 from pcsx.daemon.effects import Spawn
 from pcsx.daemon.fencing.device_params import names_in, plug_of, static_names
 from pcsx.lean import dataclass
-from pcsx.values import Now, parse_duration_ms
+from pcsx.values import Now
 
 KNOWN_MS: Final = 60_000
 """How long a device's answer about the nodes that it reaches is valid, in ms."""
@@ -352,7 +353,7 @@ class KnownDevices:
 
     def call_limit_ms(self, device: Device, action: str) -> int:
         text = device.param(f"pcmk_{action}_timeout")
-        return parse_duration_ms(text) or self.devices.timeout_ms
+        return duration_ms_of(text) or self.devices.timeout_ms
 
     def invocation(
         self, device: Device, action: str, limit_ms: int, target: str

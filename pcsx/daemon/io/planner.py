@@ -122,7 +122,7 @@ class Planner:
             self._report(cause)
         jobs, self._open, self._orders = self._open, [], asyncio.Queue()
         answers: list[Planned | Depicted | PlanTried] = []
-        for job in jobs:
+        for job in sorted(jobs, key=lambda job: isinstance(job, TryPlan)):  # recovery comes first
             has_failed = bool(cause) and job is jobs[0]
             if isinstance(job, Depict):
                 answers.append(Depicted(job.job, None))

@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
+from pcsx.cib.evaluate import duration_ms_of
 from pcsx.daemon.cluster.cluster_state import ClusterState
 from pcsx.daemon.cluster.messages import RemoteBack
 from pcsx.daemon.effects import CloseStream, Effect
@@ -21,7 +22,7 @@ from pcsx.daemon.remote.registry import RemoteEntry
 from pcsx.daemon.remote.relay import Relays
 from pcsx.lean import dataclass
 from pcsx.ring.config import Address
-from pcsx.values import Now, earlier, parse_duration_ms
+from pcsx.values import Now, earlier
 
 CALL_MS: Final = 5_000
 LOOK_MS: Final = 1_000
@@ -88,7 +89,7 @@ class AbsentRemotes:
         paths = [self._numbers, *self._relays.paths(self._turn, 1, self._step)]
         for remote in absent:
             params = self._cluster_state.implied[remote.name].params
-            pause_ms = parse_duration_ms(params.get("reconnect_interval", "")) or 0
+            pause_ms = duration_ms_of(params.get("reconnect_interval"))
             if wall_s - self._cluster_state.node_table.nodes[remote.id].since_s < pause_ms // 1000:
                 continue
             over = self._cluster_state.ledger.boots.over.get(remote.id, 0)

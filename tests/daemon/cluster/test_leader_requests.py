@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from pcsx.cib.attributes import property_of
 from pcsx.protocol import ClusterRename, NodeStop
 from tests.sim.cluster import Call, Cluster, set_property
 
@@ -55,7 +56,7 @@ def test_change_on_the_leader_is_made_by_the_next_one():
     made.partition()
     made.until(lambda: call.done, 30_000)
     made.until(made.at_rest, 60_000)
-    cibs = {m.node.member.ledger.replica.cib.cluster_option("x") for m in made.members()}
+    cibs = {property_of(m.node.member.ledger.replica.cib, "x") for m in made.members()}
     assert cibs == {"1" if call.ok else None}
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from pcsx.cib.attributes import property_of
 from pcsx.cib.replica import Replica
 from pcsx.daemon.cluster.node_states import LOG
 from pcsx.daemon.cluster.state_repair import AWAY_MS
@@ -36,7 +37,7 @@ def test_a_cluster_starts_and_changes_with_an_entry_that_nobody_can_apply(
     apply = Replica.apply
 
     def fails(replica: Replica, change: object) -> object:
-        if BAD in change.patch and not replica.cib.cluster_option(BAD.decode()):  # type: ignore[attr-defined]
+        if BAD in change.patch and not property_of(replica.cib, BAD.decode()):
             raise RecursionError("too deep")
         return apply(replica, change)  # type: ignore[arg-type]
 
@@ -52,8 +53,8 @@ def test_a_cluster_starts_and_changes_with_an_entry_that_nobody_can_apply(
     cluster.run(1000)
     for member in members_of(cluster):
         cib = member.ledger.replica.cib
-        assert cib.cluster_option("before") == cib.cluster_option("after") == "1"
-        assert cib.cluster_option(BAD.decode()) is None
+        assert property_of(cib, "before") == property_of(cib, "after") == "1"
+        assert property_of(cib, BAD.decode()) is None
     # Who was late took the state of one that had left the entry out already.
     told = [member.local.attributes.get(LOG, "") for member in members_of(cluster)]
     assert any("skipped entry" in text and "RecursionError" in text for text in told)

@@ -203,9 +203,10 @@ def test_a_trial_names_the_cause_and_holds_up_no_other_job(monkeypatch, fault, c
     async def act(planner, answers, _pid):
         planner.submit(TryPlan(2, bad, good, NOON))
         planner.submit(TryPlan(4, good, bad, NOON))
-        assert await _planned(planner, answers, 1) == PlanTried(2, cause)
-        assert await asyncio.wait_for(answers.get(), 30) == PlanTried(4, "")
-        assert (await asyncio.wait_for(answers.get(), 30)).transition is not None
+        told = [await _planned(planner, answers, 1)]
+        told += [await asyncio.wait_for(answers.get(), 30) for _ in range(2)]
+        assert told.pop(2 if fault is _raise else 0).transition is not None
+        assert told == [PlanTried(2, cause), PlanTried(4, "")]
 
     _with_worker(act)
 
