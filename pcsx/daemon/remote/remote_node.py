@@ -538,6 +538,8 @@ class RemoteNode:
 
     def _answered(self, said: dict[str, Any]) -> list[Effect]:
         last = said["last"] is True
+        if not isinstance(said["reply"], dict):
+            raise TypeError("its answer is not an object")
         asked = self._asked.pop(said["ticket"], None) if last else self._asked.get(said["ticket"])
         return [Reply(asked.client, asked.id, said["reply"], last)] if asked is not None else []
 

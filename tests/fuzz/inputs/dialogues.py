@@ -21,10 +21,10 @@ from pcsx.ring.transport.first_trust import TrustChannel
 from tests.daemon.joining.town import Town
 from tests.daemon.witness.test_witness import PAIR, TOKEN, Stand
 from tests.fuzz.inputs.odd import spoiled_bytes, spoiled_json
+from tests.sim.chaos import RESOURCES
 from tests.sim.cluster import identity_of
 from tests.sim.remotes.world import RemoteCluster
 
-DUMMY = '<primitive id="db" class="ocf" provider="pcsx" type="dummy"/>'
 QUESTIONS = (
     '{"ask": "recall", "lineage": 7, "lost": [0], "link": 0, "address": "10.0.0.9"}',
     '{"ask": "snapshot", "lineage": 7, "index": 0, "raw": true}',
@@ -58,13 +58,14 @@ def spoiling(chance: Random, share: float) -> Iterator[list[bytes]]:
 
 def with_remote(chance: Random) -> RemoteCluster:
     """Return a cluster of n1 and n2 with the remote node n3, and n4 in its lobby."""
-    made = RemoteCluster(chance.getrandbits(32), 2, resources=DUMMY)
+    made = RemoteCluster(chance.getrandbits(32), 2, resources=RESOURCES)
     made.boot()
     made.until(made.at_rest, 40_000)
     made.prefer("db", made.add_remote().name)
     made.boot(made.add().id)
+    made.until(lambda: made.active("db") == ["n3"], 20_000)
     made.run(500)
-    made.judge.fail = lambda *_: None  # it expects honest nodes
+    made.judge.fail = made.judge.spawned = lambda *_: None  # it expects honest nodes
     return made
 
 
@@ -81,7 +82,7 @@ def of_cluster(chance: Random) -> Iterator[object]:
         (2, NodeStop()),
         (1, NodeStart(("n2",))),
     )
-    with spoiling(chance, 0.3) as spoiled:
+    with spoiling(chance, chance.choice((0.1, 0.2, 0.4))) as spoiled:
         for _ in range(60):
             id, wish = chance.choice(wishes)
             if made.machines[id].is_up:

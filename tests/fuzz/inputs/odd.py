@@ -4,11 +4,16 @@ from __future__ import annotations
 
 import json
 from collections.abc import Sequence
+from contextlib import suppress
 from copy import deepcopy
+from dataclasses import fields, is_dataclass, replace
 from random import Random
 from typing import Any
 
 from lxml import etree
+
+from pcsx.daemon.remote.words import unwrapped, wrapped
+from pcsx.ring.codec import Malformed
 
 NUMBERS = (0, 1, -1, 2, 3, 64, 65, 255, 1000, 60_000, 2**31, 2**53, 2**63 - 1, -(2**63))
 TEXTS = (
@@ -58,7 +63,20 @@ def spoiled_value(chance: Random, value: Any) -> Any:
             return spoiled_json(chance, value)
         if value.startswith("7b22"):
             return spoiled_json(chance, bytes.fromhex(value)).encode().hex()
+        with suppress(Malformed):
+            return wrapped(_spoiled_field(chance, unwrapped(value)))
     return odd_value(chance, value)
+
+
+def _spoiled_field(chance: Random, value: Any) -> Any:
+    """Return a message of the codec with one number or text replaced."""
+    if is_dataclass(value) and fields(value):
+        name = chance.choice(fields(value)).name
+        return replace(value, **{name: _spoiled_field(chance, getattr(value, name))})
+    if isinstance(value, tuple) and value:
+        at = chance.randrange(len(value))
+        return (*value[:at], _spoiled_field(chance, value[at]), *value[at + 1 :])
+    return chance.choice({int: NUMBERS, str: TEXTS}.get(type(value), (value,)))
 
 
 def spoiled_json(chance: Random, text: str | bytes) -> str:

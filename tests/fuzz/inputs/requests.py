@@ -22,6 +22,7 @@ from tests.fuzz.inputs.tools import call_of
 from tests.sim.cluster import Call, Cluster
 
 RESOURCES = """
+<primitive id="power" class="stonith" type="fence_pcsx_demo"/>
 <clone id="c"><meta_attributes id="cm"><nvpair id="cm1" name="clone-max" value="2"/>
 </meta_attributes><primitive id="db" class="ocf" provider="pcsx" type="dummy"/></clone>
 <primitive id="vm" class="ocf" provider="pcsx" type="dummy">
@@ -38,7 +39,8 @@ PARTS = (
      "</date_expression></rule></rsc_location>"),
     ("constraints", '<rsc_ticket id="k" rsc="vm" ticket="t" loss-policy="stop"/>'),
     ("constraints", '<rsc_order id="ro" first="c" then="vm" kind="Optional"/>'),
-    ("resources", '<primitive id="f" class="stonith" type="fence_sim"><instance_attributes id="fi">'
+    ("resources", '<primitive id="f" class="stonith" type="fence_pcsx_demo">'
+     '<instance_attributes id="fi">'
      + "".join(
          f'<nvpair id="f-{name}" name="pcmk_{name}" value="1"/>'
          for name in ("action_limit", "delay_max", "delay_base", "host_map", "monitor_retries",
@@ -68,10 +70,12 @@ SENSIBLE = {
 
 
 def started(chance: Random) -> Cluster:
-    made = Cluster(chance.getrandbits(32), 2, resources=RESOURCES)
+    fencing = (("stonith-enabled", chance.choice(("true", "false"))),)
+    made = Cluster(chance.getrandbits(32), 2, resources=RESOURCES, properties=fencing)
     made.boot()
     made.until(made.at_rest, 40_000)
-    made.judge.fail = lambda *_: None  # it expects sensible requests
+    assert made.active("vm")
+    made.judge.fail = made.judge.spawned = lambda *_: None  # it expects sensible requests
     return made
 
 
