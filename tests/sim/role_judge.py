@@ -13,7 +13,8 @@ if TYPE_CHECKING:
 
 PROMOTED_MAX: Final = 1
 AFTER: Final = {
-    ("app", "start"): (("store", "start"), ("store", "promote")),
+    ("app", "start"): (("store", "promote"),),
+    ("spare", "start"): (("sentry", "start"),),
     ("web", "start"): (("vip", "start"),),
     ("store", "promote"): (("store", "start"), ("store", "demote"), ("store", "stop")),
 }

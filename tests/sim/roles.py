@@ -40,6 +40,7 @@ CONSTRAINTS: Final = """
 <rsc_colocation id="app-store" rsc="app" with-rsc="stores" with-rsc-role="Promoted"
   score="INFINITY"/>
 <rsc_order id="store-app" first="stores" first-action="promote" then="app" then-action="start"/>
+<rsc_order id="all-spare" first="all" then="spare"/>
 """
 
 
@@ -49,7 +50,10 @@ def is_drawn(seed: int) -> bool:
 
 
 class RoleCluster(Cluster):
-    """A cluster in which `app` starts after the promotion of `store`, on its node."""
+    """A cluster in which `app` starts after the promotion of `store`, on its node.
+
+    `spare` starts after the clone `all`.
+    """
 
     def __init__(
         self, seed: int, count: int = 3, *, resources: str, notify: bool | None = None, **more: Any
@@ -62,6 +66,8 @@ class RoleCluster(Cluster):
         self.role_judge = RoleJudge(self)
         self._started: dict[int, dict[str, Started]] = {}
         """The files of `daemon/io/started.py` on each machine."""
+        self.delays_ms: dict[tuple[int, str, str], int] = {}
+        """How much longer the next operation takes, by machine, resource and task."""
 
     def promoted(self) -> list[Machine]:
         """Return the machines on which `store` is promoted, in truth."""
@@ -95,6 +101,14 @@ class RoleCluster(Cluster):
                     self._files(machine)[PurePath(kept.file).stem] = started
         super()._perform_one(machine, effect)
 
+    def _child(self, machine: Machine, child: int) -> None:
+        invocation = machine.children.get(child)
+        delay_ms = invocation and self.delays_ms.pop(_name_of(machine, invocation), 0)
+        if delay_ms:
+            self._later(machine, delay_ms, lambda: self._child(machine, child))
+        else:
+            super()._child(machine, child)
+
     def _ended(self, machine: Machine, child: int, exit: Exit) -> None:
         invocation = machine.children.get(child)
         if invocation is not None and (kept := invocation.kept) and exit.code in (0, 8):
@@ -106,44 +120,60 @@ class RoleCluster(Cluster):
         super()._ended(machine, child, exit)
 
 
+def _name_of(machine: Machine, invocation: Invocation) -> tuple[int, str, str]:
+    return machine.id, dict(invocation.env).get("OCF_RESOURCE_INSTANCE", ""), invocation.argv[-1]
+
+
 def delete_spare(tree: etree._Element) -> None:
     """Delete the resource `spare` with its constraints."""
-    for each in tree.xpath("//primitive[@id='spare'] | //constraints/*[@rsc='spare']"):
+    for each in tree.xpath("//primitive[@id='spare'] | //constraints/*[@*='spare']"):
         each.getparent().remove(each)
 
 
 def _restart(run: Scene, machine: Machine) -> None:
-    """Kill a daemon, which is mostly back before it is fenced."""
+    """Kill a daemon, which is mostly back before it is fenced. Its probe of `store` may be slow."""
+    assert isinstance(run.cluster, RoleCluster)
     if machine.is_up and not run.over:
+        run.cluster.delays_ms[machine.id, "store", "monitor"] = run.chance.choice((0, 5000))
         run.cluster.kill(machine.id)
-        run.boot_later(machine.id, 50, 1500)
+        run.boot_later(machine.id, 50, 2000)
 
 
-def _in_operation(run: Scene, strike: Callable[[Machine], None]) -> None:
+def _in_operation(run: Scene, tasks: tuple[str, ...], strike: Callable[[Machine], None]) -> None:
     """Have the promoted role move, and *strike* the machine of one of the operations."""
     cluster = run.cluster
     assert isinstance(cluster, RoleCluster)
-    task = run.chance.choice(("demote", "promote", "promote", "stop", "start", "notify"))
+    task = run.chance.choice(tasks)
     after_ms = run.chance.choice((0, 3, 300))
 
     def is_it(machine: Machine, invocation: Invocation) -> bool:
-        if invocation.argv[-1] == task:
-            cluster.at(after_ms, lambda: None if run.over else strike(machine))
-        return invocation.argv[-1] == task
+        name = _name_of(machine, invocation)
+        if name[1] not in ("store", "app") or name[2] != task:
+            return False
+        cluster.delays_ms[name] = 8000
+        cluster.at(after_ms, lambda: None if run.over else strike(machine))
+        return True
 
     def change(tree: etree._Element) -> None:
         for machine in cluster.machines.values():
             set_standby(tree, machine.name, "on" if machine in cluster.promoted() else "off")
 
+    for _ in range(20):  # slow agents may not have promoted a node yet
+        if not cluster.active("app"):
+            cluster.run(1000)
     cluster.snares.append(is_it)
     run.say(f"operator: standby of the promoted node; a fault waits for a {task}")
     run.edit(change)
-    cluster.run(run.chance.choice((0, 3000, 12_000)))
+    cluster.run(run.chance.choice((3000, 12_000, 20_000)))
 
 
 def restart_in_operation(run: Scene) -> None:
     """Kill a daemon while one of its operations runs."""
-    _in_operation(run, lambda machine: _restart(run, machine))
+    _in_operation(
+        run,
+        ("demote", "demote", "promote", "stop", "start"),
+        lambda machine: _restart(run, machine),
+    )
 
 
 def new_view_in_operation(run: Scene) -> None:
@@ -156,7 +186,7 @@ def new_view_in_operation(run: Scene) -> None:
             run.cluster.power_off(other)
             run.boot_later(other, 500, 8000)
 
-    _in_operation(run, strike)
+    _in_operation(run, ("promote", "promote", "demote", "stop", "notify"), strike)
 
 
 def delete_in_restart(run: Scene) -> None:
@@ -176,4 +206,4 @@ MENU: Final[dict[str, Trouble]] = {
 def menu(*, unfenced: bool) -> tuple[str, ...]:
     """Return the trouble that such a cluster gets. Without fencing no daemon is killed."""
     kills = () if unfenced else ("restart_in_operation",) * 2 + ("delete_in_restart",)
-    return ("standby", "new_view_in_operation", "new_view_in_operation", *kills)
+    return ("standby", *("new_view_in_operation", "new_view_in_operation", *kills) * 2)

@@ -60,7 +60,7 @@ class Slow(RoleCluster):
             self.kill(machine.id)
         if meanwhile is not None:
             self.commit(self.dc.id, meanwhile)
-        self.run(300)
+        self.run(1200)  # the others accept the new boot at once
         self.boot(*(machine.id for machine in machines))
 
     def host_of(self, resource: str) -> Machine:
@@ -86,17 +86,24 @@ def test_no_promotion_comes_before_the_probe_that_follows_a_refresh():
     made.until(lambda: made.promoted() not in ([], [old]), 60_000)
 
 
-@pytest.mark.parametrize("everywhere", (False, True))
-def test_a_resource_that_was_deleted_during_a_restart_is_stopped(everywhere: bool):
+def test_a_resource_that_was_deleted_during_a_restart_is_stopped():
     made = Slow(constraints=FAR.format("spare", "n1"))
     home = made.host_of("spare")
     assert home is not made.dc
     made.restart(home, meanwhile=delete_spare)
-    if everywhere:  # then only the node itself knows
-        made.restart(*made.members())
     made.settle()
     assert not made.active("spare") and not made.judge.fencings
     assert "spare" not in home.node.member.local.history.resources
+
+
+def test_a_resource_that_was_deleted_just_before_all_daemons_restart_is_stopped():
+    made = Slow(properties=(("transition-delay", "2s"),))
+    made.commit(made.dc.id, delete_spare)
+    made.run(1000)
+    assert made.active("spare")
+    made.restart(*made.members())
+    made.settle()
+    assert not made.active("spare") and not made.judge.fencings
 
 
 def test_a_resource_that_was_deleted_just_after_a_refresh_is_stopped():
