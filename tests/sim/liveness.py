@@ -77,6 +77,8 @@ class Liveness:
         limit_ms = cluster.config.timers.down_ms + VIEW_MS
         if len({member.keys.rotation.keys for member in known}) > 1:
             limit_ms += KEY_MS
+        elif any(machine.host for machine in cluster.members()):
+            limit_ms += KEY_MS  # it asks for its new address in the same way
         self._judge("L1 one view", _in_one_view(known), limit_ms)
         untold = [reason for member in known if (reason := _unexplained(member, cluster))]
         self._judge(f"L5 what holds a node up is seen: {untold}", not untold, limit_ms)
