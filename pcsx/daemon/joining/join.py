@@ -13,9 +13,11 @@ from typing import Any, ClassVar, Final
 from pcsx.daemon.effects import Effect, Forget, StoreFounding
 from pcsx.daemon.events import Stored, StreamClosed, StreamData, StreamOpened
 from pcsx.daemon.joining.dialogue import Credentials, Dialogue, DialogueEnd, StreamEvent
+from pcsx.daemon.joining.first_state import state_in
 from pcsx.daemon.joining.port import VERSION, Founded, Ignite, Outcome, ProgressLine, Ruined
 from pcsx.daemon.joining.survey import SKEW_REFUSE_MS, split_address, survey_of
 from pcsx.errors import Failed, Finding, PcsxError, Refused, TimedOut
+from pcsx.json_input import natural
 from pcsx.protocol import ClusterJoin
 from pcsx.ring.config import RingConfig
 from pcsx.ring.port import Snapshot
@@ -123,10 +125,12 @@ class Entrant:
             return []
         try:
             config = RingConfig.from_bytes(bytes.fromhex(answer["config"]))
-            me, index, term = int(answer["me"]), int(answer["index"]), int(answer["term"])
+            me, index, term = (natural(answer[name]) for name in ("me", "index", "term"))
             keys = tuple(bytes.fromhex(key) for key in answer["keys"])
-            state = bytes.fromhex(answer["state"])
-            boot = int(answer.get("boot", 0))
+            state = state_in(answer)
+            boot = natural(answer.get("boot", 0))
+            if any(len(key) != 32 for key in keys):
+                raise ValueError("a key is not 32 bytes long")
             if config.node(me).key != public_of(self.me.identity) or not keys:
                 raise ValueError("it is for another node")
         except (ValueError, KeyError, TypeError, StopIteration) as error:

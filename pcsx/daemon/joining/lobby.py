@@ -20,6 +20,7 @@ from pcsx.daemon.effects import (
 )
 from pcsx.daemon.events import KeyRead, Stored, StreamClosed, StreamData, StreamOpened
 from pcsx.daemon.joining.dialogue import Credentials
+from pcsx.daemon.joining.first_state import state_in
 from pcsx.daemon.joining.port import (
     AskSurvey,
     Compare,
@@ -258,7 +259,7 @@ class Lobby:
         try:
             config = RingConfig.from_bytes(bytes.fromhex(message["config"]))
             me, psk = natural(message["me"]), bytes.fromhex(message["psk"])
-            state = bytes.fromhex(message["state"])
+            state = state_in(message)
             mine = config.node(me)
             if mine.key != public_of(self._own.me.identity) or len(psk) != 32:
                 raise ValueError("not for this node")

@@ -1,0 +1,23 @@
+"""The state that a founder or a member sends to a new node, checked before it is stored.
+
+A node with an unreadable state on its disk could never start.
+"""
+
+from __future__ import annotations
+
+from typing import Any
+
+from pcsx.daemon.border import reading_input
+from pcsx.daemon.cluster.ledger import Ledger
+from pcsx.errors import PcsxError
+
+
+def state_in(message: dict[str, Any]) -> bytes:
+    """Return the state in *message*; raise ValueError, KeyError or TypeError if it is invalid."""
+    state = bytes.fromhex(message["state"])
+    try:
+        with reading_input():
+            Ledger.restored(state)
+    except PcsxError:
+        raise ValueError("the cluster's state in it cannot be read") from None
+    return state
