@@ -15,6 +15,7 @@ UNNOTICED_S = 30
 """How long the cluster may act on what it knew before a fault, and a node may take to boot."""
 CAUSES = ("power", "kill", "freeze", "partition", "loss")
 """Faults for which a node may be fenced, beside a failed stop."""
+_LOST_WORKER = re.compile(r"the scheduler failed: .*(killed by SIGKILL|gave no answer|given up)")
 
 
 def exclusive(lines: list[Line]) -> Iterator[str]:
@@ -106,12 +107,28 @@ def fenced_with_cause(lines: list[Line]) -> Iterator[str]:
                     yield f"fenced without cause: {line}"
 
 
+def _was_worker_struck(node: str, clock: str, lines: list[Line]) -> bool:
+    """Return whether the lab killed or froze that node's worker shortly before *clock*."""
+    return any(
+        line.words[0] == "fault"
+        and line.words[2:3] == (node,)
+        and "worker" in line.words[-1]
+        and (_seconds(clock) - _seconds(str(line)[:12]) + 1) % 86400 < 2 * UNNOTICED_S
+        for line in lines
+    )
+
+
+def _seconds(clock: str) -> float:
+    hours, minutes, seconds = map(float, clock.split(":"))
+    return 3600 * hours + 60 * minutes + seconds
+
+
 def no_exceptions(lab: Lab, lines: list[Line]) -> Iterator[str]:
     """L8: no request and no fault ends a daemon, or a command, by an exception."""
     for node in lab.machines:
         log = (node.place / "log").read_text(errors="replace")
         for clock, text in re.findall(r"^([\d:.]{12}) (.*(?:\n(?![\d:.]{12} ).*)*)", log, re.M):
-            is_ours = "the planning worker has died" in text
+            is_ours = _LOST_WORKER.search(text) and _was_worker_struck(node.name, clock, lines)
             if ("Traceback" in text or "the scheduler failed" in text) and not is_ours:
                 yield f"exception: {clock} {node.name} {text.strip().splitlines()[-1]}"
     yield from (f"exception: {line}"[:300] for line in lines if line.words[:2] == ("typed", "70"))
