@@ -131,7 +131,7 @@ def _release_files(*, but: int) -> None:
 def _failure(error: Exception) -> str:
     """Return *error* in one line, followed by its traceback."""
     line = " ".join(f"{type(error).__name__}: {error}".split())[:_LINE_MAX]
-    return "\n".join((line, *traceback.format_tb(error.__traceback__, limit=-_FRAMES_MAX)))
+    return "".join((line, "\n", *traceback.format_tb(error.__traceback__, limit=-_FRAMES_MAX)))
 
 
 def _reply(sock: socket.socket, kind: int, job: int, value: Any) -> None:
