@@ -20,6 +20,8 @@ MOVES: Final = frozenset(("migrate_to", "migrate_from"))
 
 UNPROBED: Final = "it may run, and was not probed yet"
 """The exit reason of a pending probe in a history that means just this (`unknown.py`)."""
+MAY_BE_PROMOTED: Final = "it may still be promoted"
+"""The end of the exit reason of a failed stop, if the node has not seen a lower role."""
 NEVER_RUNS: Final = "an order has them wait for an action that cannot be scheduled"
 IN_A_LOOP: Final = "orders have them wait for each other"
 """Two reasons in `Transition.blocked`: required actions of the resource can never run."""

@@ -86,6 +86,23 @@ def test_no_promotion_comes_before_the_probe_that_follows_a_refresh():
     made.until(lambda: made.promoted() not in ([], [old]), 60_000)
 
 
+@pytest.mark.parametrize("was_promoted", (True, False))
+def test_a_failed_stop_blocks_promotions_if_its_instance_may_be_promoted(was_promoted: bool):
+    made = Slow(properties=(("stonith-enabled", "false"),))
+    (old,) = made.promoted()
+    stuck = old if was_promoted else next(each for each in made.members() if each is not old)
+    stuck.barren_until_ms = made.now_ms + 60_000  # no agent can be started there
+
+    def empty(tree: etree._Element) -> None:
+        for machine in (old, stuck):
+            set_standby(tree, machine.name, "on")
+
+    made.restart(stuck, meanwhile=empty) if was_promoted else made.commit(made.dc.id, empty)
+    made.run(10_000)
+    (now,) = made.promoted()
+    assert "store" in stuck.services and (now is old) is was_promoted
+
+
 def test_a_resource_that_was_deleted_during_a_restart_is_stopped():
     made = Slow(constraints=FAR.format("spare", "n1"))
     home = made.host_of("spare")

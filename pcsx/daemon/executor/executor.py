@@ -45,6 +45,7 @@ from pcsx.cib.agents import ALL
 from pcsx.cib.fencing import WATCHDOG_AGENT
 from pcsx.daemon.effects import ForgetStart, Kill, Spawn
 from pcsx.daemon.events import ChildExited, UnitChanged
+from pcsx.daemon.executor.known_roles import KnownRoles
 from pcsx.daemon.executor.port import (
     Abandon,
     AgentCallEnded,
@@ -219,6 +220,7 @@ class Executor:
         """How each resource was started or found running. The same agent and parameters stop it."""
         self.unprobed = {name: how for name, how in host.started if how.tracked}
         """The resources that may run here without a history: after a restart, or a cleanup."""
+        self._roles = KnownRoles()
         self._devices: dict[str, ActionOrder] = {}
         self._stopping: _Stopping | None = None
 
@@ -684,6 +686,7 @@ class Executor:
     ) -> list[ExecutorEffect]:
         order = operation.order
         self._free(order.resource, resource)
+        outcome = self._roles.take(order, outcome)
         known = self._started.get(order.resource)
         self._keep_track(operation.runs, outcome)
         if operation.recurring is not None:

@@ -26,7 +26,7 @@ from pcsx.pe.read.expiry import is_expired
 from pcsx.pe.read.operations import on_fail, role_after_failure
 from pcsx.pe.reasons import Why, note
 from pcsx.pe.scores import ban, ban_everywhere
-from pcsx.pe.transition import UNPROBED
+from pcsx.pe.transition import MAY_BE_PROMOTED, UNPROBED
 from pcsx.values import INFINITY
 
 PENDING: Final = -1
@@ -277,6 +277,8 @@ class HistoryReader:
         if task == "stop":
             ban(rsc, self.node)
             note(work, Why.FAILED_STOP, rsc, self.node)
+            if rsc.top.promotable and entry.get("exit-reason").endswith(MAY_BE_PROMOTED):
+                rsc.role = Role.PROMOTED
         elif task == "migrate_to":
             migrations.take_failed_migrate_to(work, rsc, self.node, entry)
         elif task == "migrate_from":

@@ -1,0 +1,40 @@
+"""The instances on this node that are certainly not promoted.
+
+A history cannot tell: the record of a failed stop replaces the one that showed the role.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Final
+
+from pcsx.agents import OperationStatus, Outcome
+from pcsx.agents.outcome import FAILED_PROMOTED, NOT_RUNNING, OK, RUNNING_PROMOTED, plain
+from pcsx.daemon.executor.records import ActionOrder
+from pcsx.pe.transition import MAY_BE_PROMOTED
+
+_UNPROMOTED: Final = frozenset(
+    (("monitor", OK), ("monitor", NOT_RUNNING), ("start", OK), ("demote", OK), ("stop", OK))
+)
+"""The tasks and results after which an instance is not promoted."""
+
+
+class KnownRoles:
+    """Follows the results of operations. After a restart, no role is known."""
+
+    def __init__(self) -> None:
+        self._unpromoted: set[str] = set()
+
+    def take(self, order: ActionOrder, outcome: Outcome) -> Outcome:
+        """Return *outcome*. The reason of a failed stop says if the instance may be promoted."""
+        name, task, code = order.resource, order.task, plain(outcome.rc)
+        if task == "promote" or code in (RUNNING_PROMOTED, FAILED_PROMOTED):
+            self._unpromoted.discard(name)
+        elif outcome.status == OperationStatus.DONE and (task, code) in _UNPROMOTED:
+            self._unpromoted.add(name)
+        is_doubtful = task == "stop" and name not in self._unpromoted
+        if is_doubtful and "promoted_max" in dict(order.meta):
+            return replace(
+                outcome, reason="; ".join(filter(None, (outcome.reason, MAY_BE_PROMOTED)))
+            )
+        return outcome
