@@ -2,8 +2,9 @@ import xml.etree.ElementTree as ET
 
 from pcsx.pe.emit import dot, graph_xml
 from pcsx.pe.transition import ActionKind, GraphAction, Transition
+from tests.outside import needs_scheduler_cases
 
-from .graphs import case_names, expected_graph, needs_cases, read_graph
+from .graphs import case_names, expected_graph, read_graph
 
 STOP = GraphAction(
     id=3, kind=ActionKind.RSC, task="stop", key="vip_stop_0", node="a", node_id="1",
@@ -15,7 +16,7 @@ STOPPED = GraphAction(
 )
 
 
-@needs_cases
+@needs_scheduler_cases
 def test_what_is_written_reads_back_as_the_same_transition() -> None:
     for name in case_names()[::10]:
         graph = expected_graph(name)
