@@ -131,3 +131,16 @@ def test_a_disk_that_hangs_and_is_not_needed_is_only_reported():
     assert "hangs" in shown(made, 1, 3) and votes(made, 1) == [1, 2, 3]
     made.run(1500)
     assert not shown(made, 1, 3) and not made.machines[3].quits
+
+
+@pytest.mark.parametrize(
+    ("count", "cure"), [(1, "from a backup"), (2, "force-new --accept-loss n1")]
+)
+def test_a_lost_log_that_leaves_no_leader_is_shown_with_the_cure(count: int, cure: str):
+    made = started(count)
+    for id in made.machines:
+        made.power_off(id)
+    made.machines[1].disk.rot()
+    made.boot()
+    made.run(3000)
+    assert not member(made, count).cluster_state.leader and cure in shown(made, count, 1)

@@ -17,7 +17,6 @@ from pcsx.daemon.cluster.node_states import LOG
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.executor.local_node import LocalNode
 from pcsx.ring import port
-from pcsx.ring.quorum import has_quorum, weights
 from pcsx.ring.ring import Ring
 from pcsx.values import Now
 
@@ -141,15 +140,16 @@ class StateRepair:
 
     def _lost_log(self) -> str:
         """Return the text about this node's lost log, with the cure if there may be no leader."""
-        config, me = self._cluster_state.config, self._cluster_state.me
-        if len(config.nodes) == 1:
+        # Votes say nothing here: without the log they are those of an old snapshot.
+        count = max(len(self._cluster_state.config.nodes), len(self._cluster_state.members))
+        if count == 1:
             return (
                 "has lost its log, and no other node has a copy. Restore its state directory from "
                 "a backup. Without one, destroy the cluster, set it up again, and load a saved "
                 "configuration"
             )
         text = "has lost its log, does not vote, and fetches the log from the leader"
-        if has_quorum(config, weights(config).keys() - {me}):
+        if count > 2:
             return text
         name = self._cluster_state.name
         return (
