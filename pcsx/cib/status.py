@@ -171,8 +171,8 @@ def node_element(state: NodeStateRecord) -> etree._Element:
 
 def history_element(resource: ResourceHistory) -> etree._Element:
     """Return *resource* as a new `lrm_resource` element."""
-    kind, provider, type_ = resource.agent
-    entry = etree.Element("lrm_resource", {"id": resource.id, "class": kind})
+    id, kind, provider, type_ = (NOT_IN_XML.sub("?", x) for x in (resource.id, *resource.agent))
+    entry = etree.Element("lrm_resource", {"id": id, "class": kind})
     if provider:
         entry.set("provider", provider)
     entry.set("type", type_)
