@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
+import gc
 import signal
+from collections import Counter
 
+import pytest
 from hypothesis import settings
 
 from pcsx.lean import guard_frozen
@@ -17,3 +20,21 @@ signal.signal(signal.SIGQUIT, signal.SIG_DFL)
 # The same examples in every run: a failure follows from the change, never from chance.
 settings.register_profile("patient", deadline=None, derandomize=True)
 settings.load_profile("patient")
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
+    """Mark the cases of a test with `sample(n)` as slow, except every n-th."""
+    cases: Counter[str] = Counter()
+    for item in items:
+        if sample := item.get_closest_marker("sample"):
+            test = item.nodeid.partition("[")[0]
+            if cases[test] % sample.args[0]:
+                item.add_marker(pytest.mark.slow)
+            cases[test] += 1
+
+
+def pytest_collection_finish() -> None:
+    """Keep the collected tests out of garbage collections, which the simulator causes often."""
+    gc.freeze()
+    gc.set_threshold(20_000)

@@ -39,6 +39,7 @@ TASKS: dict[str, tuple[str, dict[str, Any]]] = {
 
 
 @pytest.mark.parametrize("task", TASKS)
+@pytest.mark.sample(3)
 def test_a_second_run_changes_nothing(cluster: Collection, task: str):
     name, given = TASKS[task]
     before = cluster.file.read_bytes()

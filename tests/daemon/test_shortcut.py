@@ -60,6 +60,7 @@ def talk(seed: int) -> list[list[dict]]:
 
 
 @pytest.mark.parametrize("seed", range(6))
+@pytest.mark.sample(3)
 def test_clients_get_the_same_replies_with_and_without_it(seed, monkeypatch):
     taken, step = [], Shortcut.step
 

@@ -14,6 +14,7 @@ from pcsx import cli
 from tests.loopback.conftest import Town
 
 
+@pytest.mark.slow
 def test_a_trial_outlives_its_leader_and_is_taken_back_by_the_next(cluster: Town):
     leader = cluster.json("n1", "status")["cluster"]["dc"]
     other = next(node.name for node in cluster.nodes.nodes if node.name != leader)

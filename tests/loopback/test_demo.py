@@ -61,6 +61,7 @@ def place() -> Iterator[Path]:
 
 
 @pytest.mark.parametrize("event", ["daemons", "formed", "service", "kill", "fencing"])
+@pytest.mark.sample(3)
 def test_an_interrupt_leaves_no_process_and_no_file(event: str, place: Path):
     demo = begin(place)
     assert demo.stdout is not None

@@ -40,6 +40,7 @@ def test_all_nodes_are_stopped_and_started_from_one(cluster: Town):
     cluster.until_online("n1", 3)
 
 
+@pytest.mark.slow
 def test_a_node_whose_daemon_does_not_run_is_told_as_such(cluster: Town):
     cluster.nodes.strike(cluster["n3"])
     cluster.until_online("n1", 2)
@@ -75,6 +76,7 @@ def test_another_node_is_restarted_from_here(cluster: Town):
 
 
 @pytest.mark.parametrize("taken", ["n2", "n3"])
+@pytest.mark.sample(2)
 def test_a_node_is_taken_out_while_services_run_on(cluster: Town, taken: str):
     done(cluster, "n1", "property", "set", "stonith-enabled=false")
     done(cluster, "n1", "resource", "create", "web", "ocf:pcsx:dummy", "--wait=30")
@@ -129,6 +131,7 @@ def test_destroying_all_returns_when_every_node_has_forgotten_the_cluster(cluste
         assert not list(node.place.glob("**/member.json")), node.name
 
 
+@pytest.mark.slow
 def test_a_replaced_machine_is_told_how_it_takes_the_place_of_the_old_one(cluster: Town):
     done(cluster, "n1", "property", "set", "stonith-enabled=false")
     cluster.nodes.strike(cluster["n3"])
@@ -165,6 +168,7 @@ def test_dry_runs_of_drain_and_of_saving_the_document_do_nothing(cluster: Town, 
     assert not list(tmp_path.iterdir())
 
 
+@pytest.mark.slow
 def test_five_nodes_join_at_the_same_moment():
     town = Town(8)
     try:

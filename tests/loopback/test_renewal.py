@@ -5,6 +5,8 @@ from __future__ import annotations
 import re
 import time
 
+import pytest
+
 from tests.loopback.conftest import Town
 
 
@@ -53,6 +55,7 @@ def test_a_lone_survivor_begins_anew_and_the_others_come_over(cluster: Town):
     assert "stonith-enabled" in cluster.run("n3", "property").stdout
 
 
+@pytest.mark.slow
 def test_a_node_that_was_taken_out_finds_itself_in_the_lobby(cluster: Town):
     cluster["n3"].kill()
     cluster.until_online("n1", 2)

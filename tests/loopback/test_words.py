@@ -5,12 +5,14 @@ from __future__ import annotations
 import tarfile
 from pathlib import Path
 
+import pytest
 from lxml import etree
 
 from tests.loopback.conftest import Town
 from tests.loopback.test_crashes import until
 
 
+@pytest.mark.slow
 def test_a_ticket_lets_run_what_needs_it_and_outlives_a_restart_of_the_node(cluster: Town):
     def done(*words: str) -> str:
         ran = cluster.run("n1", *words)
@@ -36,6 +38,7 @@ def test_a_ticket_lets_run_what_needs_it_and_outlives_a_restart_of_the_node(clus
     assert "sales: not granted" in cluster.run("n2", "ticket", "show").stdout
 
 
+@pytest.mark.slow
 def test_what_the_cluster_does_by_itself_says_so_and_ends_with_0(cluster: Town, tmp_path: Path):
     for words in (
         "cluster sync", "cluster sync corosync", "cluster reload corosync", "cluster auth",

@@ -97,6 +97,7 @@ class Chaos:
 
 
 @pytest.mark.parametrize("seed", range(12))
+@pytest.mark.sample(3)
 def test_all_nodes_are_up_in_their_newest_boot_after_faults_stop(seed: int) -> None:
     chaos = Chaos(seed)
     network = chaos.network

@@ -58,6 +58,7 @@ def others(world: World, *gone: int) -> list[int]:
 
 
 @pytest.mark.parametrize("seed", range(120))
+@pytest.mark.sample(3)
 def test_invariants_hold_in_a_storm_and_the_nodes_settle_after_it(seed: int) -> None:
     storm(seed, rounds=6)
 

@@ -23,6 +23,7 @@ BATCH = 4
 
 
 @pytest.mark.parametrize("first", range(ADMINISTRATORS_FROM, ADMINISTRATORS_FROM + SEEDS, BATCH))
+@pytest.mark.sample(3)
 def test_no_administrator_breaks_an_invariant(first: int):
     for seed in range(first, first + BATCH, 2):
         chaos = Chaos(seed)
@@ -95,6 +96,7 @@ def test_votes_changed_without_a_joint_change_are_caught(monkeypatch: pytest.Mon
 
 
 @pytest.mark.parametrize("forgets", [False, True])
+@pytest.mark.sample(2)
 def test_a_change_that_is_never_answered_is_caught(forgets: bool, monkeypatch: pytest.MonkeyPatch):
     """A rule broken on purpose: a leader that lost touch forgets what it was asked."""
     if forgets:

@@ -36,6 +36,7 @@ def join(made: Cluster, by: int = 2) -> None:
     ("joins", "options"),
     [(1, ()), (2, ()), (4, ()), (1, (("last_man_standing", "1"),))],
 )
+@pytest.mark.sample(3)
 def test_a_node_that_was_away_while_others_joined_returns(joins: int, options: Any):
     made = cluster_of(3, options=options)
     made.power_off(1)

@@ -127,6 +127,7 @@ def test_a_daemon_that_died_and_comes_back_stops_nothing():
 
 
 @pytest.mark.parametrize("seed", range(1, 9))
+@pytest.mark.sample(3)
 def test_a_node_that_joins_and_has_not_heard_of_the_leader_yet_stops_nothing(seed: int):
     made = cluster(seed, 5)
     made.until(made.at_rest, 30_000)

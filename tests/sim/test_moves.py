@@ -19,6 +19,7 @@ DB = """
 
 @pytest.mark.parametrize("options", ["", 'record-pending="false"'])
 @pytest.mark.parametrize("seed", [1, 2, 3])
+@pytest.mark.sample(3)
 def test_a_service_is_not_started_elsewhere_while_it_migrates_and_the_view_changes(
     seed: int, options: str
 ) -> None:
@@ -45,6 +46,7 @@ def test_a_service_is_not_started_elsewhere_while_it_migrates_and_the_view_chang
 @pytest.mark.parametrize("lost", ["source", "target"])
 @pytest.mark.parametrize("after_ms", [100, 2000, 4900, 6100])
 @pytest.mark.parametrize("how", ["power", "daemon", "daemon, for long"])
+@pytest.mark.sample(7)
 def test_a_service_runs_once_although_a_node_is_lost_while_it_migrates(
     fencing: str, lost: str, after_ms: int, how: str
 ) -> None:
@@ -73,6 +75,7 @@ def test_a_service_runs_once_although_a_node_is_lost_while_it_migrates(
 
 @pytest.mark.parametrize("options", ["", 'record-pending="false"'])
 @pytest.mark.parametrize("seed", range(1, 9))
+@pytest.mark.sample(5)
 def test_a_service_that_migrated_and_is_being_stopped_is_not_started_elsewhere(
     seed: int, options: str
 ) -> None:

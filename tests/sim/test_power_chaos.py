@@ -54,5 +54,6 @@ def trouble(seed: int) -> Cluster:
 
 
 @pytest.mark.parametrize("seed", range(20))
+@pytest.mark.sample(5)
 def test_no_service_runs_twice_whatever_the_devices_report(seed: int):
     trouble(seed)

@@ -131,6 +131,7 @@ def test_n_to_n_spreads_the_services_of_a_lost_node(shell: Shell):
     assert paper.regain("n1") == before
 
 
+@pytest.mark.slow
 def test_all_shapes_survive_the_loss_of_a_node(tmp_path: Path):
     with running(5, str(tmp_path)) as cluster:
         names = ["ap", "all", "one1", "one2", "many1", "many2", "to1", "to2", "nn1", "nn2", "nn3"]
