@@ -81,7 +81,7 @@ def test_a_daemon_starts_again_after_an_exception_and_stays_down_after_a_loop(cl
     daemon = cluster["n1"].daemon
     assert daemon is not None
     for _ in range(CRASHES_MAX - 1):
-        cluster.until("n1", "cluster", "info")
+        cluster.until_online("n1", 3)
         crash(cluster, "n1")
     assert daemon.wait(60) == faults.EXIT_BUG
     assert json.loads((state / faults.FILE).read_text())[-1]["final"]

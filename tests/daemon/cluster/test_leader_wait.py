@@ -14,16 +14,20 @@ from pcsx.values import Now
 HAS = Quorum(True, 3, 3, 2, "all votes present")
 UNLED = Quorum(False, 3, 3, 2, "no leader has been confirmed")
 ALONE = Quorum(False, 1, 3, 2, "1 of 2 votes needed")
+DOWN_MS = 3000
 
 
 def now(ms: int) -> Now:
     return Now(ms, datetime(2030, 1, 1, tzinfo=UTC))
 
 
-def after(*changes: Quorum, fencing: bool = True) -> tuple[LeaderWait, SimpleNamespace]:
-    state = SimpleNamespace(quorum=HAS, fencing=fencing, awaits_leader=False)
+def after(
+    *changes: Quorum, fencing: bool = True, first: Quorum = HAS
+) -> tuple[LeaderWait, SimpleNamespace]:
+    config = SimpleNamespace(timers=SimpleNamespace(down_ms=DOWN_MS))
+    state = SimpleNamespace(quorum=ALONE, fencing=fencing, awaits_leader=False, config=config)
     wait = LeaderWait(state)
-    for quorum in changes:
+    for quorum in (first, *changes):
         before, state.quorum = state.quorum, quorum
         wait.quorum_changed(before, now(0))
     return wait, state
@@ -52,3 +56,9 @@ def test_the_wait_ends_once():
     assert not wait.is_over(now(LEADER_WAIT_MS - 1)) and state.awaits_leader
     assert wait.is_over(now(LEADER_WAIT_MS)) and not state.awaits_leader
     assert not wait.is_over(now(2 * LEADER_WAIT_MS))
+
+
+def test_a_boot_that_is_alone_at_first_waits_one_down_and_only_with_fencing():
+    wait, state = after(first=ALONE)
+    assert state.awaits_leader and wait.deadline_ms == DOWN_MS
+    assert not after(first=ALONE, fencing=False)[1].awaits_leader
