@@ -158,9 +158,10 @@ WHOLE = [
     # Since 13, the module takes another node for online unless its state is unclean.
     Call("online", CLUSTER, {"state": "online", "name": "n3"}, NEW, since_13=SAME),
     Call("online there", CLUSTER, {"state": "online", "name": "n3"}, SAME, "n3", NEW),
+    # The module compares the status, which names the DC. n3 has just returned, and is not the DC.
+    Call("restart", CLUSTER, {"state": "restart", "name": "n3"}, SAME),
     Call("offline itself", CLUSTER, {"state": "offline", "name": "n2"}, NEW, "n2"),
     Call("online itself", CLUSTER, {"state": "online", "name": "n2"}, NEW, "n2"),
-    Call("restart", CLUSTER, {"state": "restart", "name": "n3"}, SAME),
     Call("all offline", CLUSTER, {"state": "offline"}, NEW),
     Call("all online", CLUSTER, {"state": "online"}, NEW),
 ]  # fmt: skip

@@ -50,6 +50,9 @@ def test_a_panic_is_out_of_the_view_at_once_and_fenced_without_waiting(
         made.form()
         made.fencing()
         made.web()
+        if made.holder() is made.dc():  # its voters would first keep their promise
+            other = next(each for each in lab.machines if each is not made.dc())
+            made.pcsx(f"resource move web {other.name} --wait=30")
         made.settle()
         victim = made.holder()
         others = [machine for machine in lab.machines if machine is not victim]
