@@ -17,6 +17,7 @@ from functools import cache
 from typing import Any, ClassVar, Final, TypeVar, cast
 
 from pcsx.errors import Failed
+from pcsx.json_input import is_text
 from pcsx.lean import dataclass
 
 MAX_MESSAGE: Final = 80 << 20
@@ -898,16 +899,6 @@ def _frozen(value: Any) -> Any:
     return value
 
 
-def _is_text(value: object) -> bool:
-    """Return whether *value* is a valid text: JSON may contain half of a surrogate pair."""
-    if not isinstance(value, str):
-        return False
-    try:
-        return value.isascii() or bool(value.encode())
-    except UnicodeEncodeError:
-        return False
-
-
 def _is_number(value: object) -> bool:
     return type(value) is int and -(1 << 63) <= value < 1 << 63
 
@@ -917,18 +908,18 @@ def _all(fits: Callable[[object], bool]) -> Callable[[object], bool]:
 
 
 def _is_pair(value: object) -> bool:
-    return _all(_is_text)(value) and len(cast(tuple[str, ...], value)) == 2
+    return _all(is_text)(value) and len(cast(tuple[str, ...], value)) == 2
 
 
 def _is_setup_node(value: object) -> bool:
-    return isinstance(value, SetupNode) and _is_text(value.name) and _all(_is_text)(value.addresses)
+    return isinstance(value, SetupNode) and is_text(value.name) and _all(is_text)(value.addresses)
 
 
 FITS: Final[Mapping[str, Callable[[object], bool]]] = {
-    "str": _is_text,
+    "str": is_text,
     "int": _is_number,
     "bool": lambda value: isinstance(value, bool),
-    "tuple[str, ...]": _all(_is_text),
+    "tuple[str, ...]": _all(is_text),
     "tuple[tuple[str, str], ...]": _all(_is_pair),
     "tuple[int, int, int]": lambda value: _all(_is_number)(value) and len(cast(Any, value)) == 3,
     "tuple[SetupNode, ...]": _all(_is_setup_node),

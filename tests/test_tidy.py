@@ -214,6 +214,11 @@ def test_only_main_opens_the_windows():
         assert not wrong, f"{module} imports {wrong}"
 
 
+def test_storm_knows_only_the_client():
+    for file in (ROOT / "tests/storm").rglob("*.py"):
+        assert set(ours(file)) <= {"pcsx.client"}, file.name
+
+
 def test_imports_form_no_cycle():
     graph = {name_of(file): ours(file, late=False) for file in FILES}
     done: set[str] = set()

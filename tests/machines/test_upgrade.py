@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 import pcsx
+from pcsx.ring.feature_levels import FEATURES
 from tests.machines.cluster import WEB, Cluster, package
 from tests.machines.rig import Machines, until
 from tests.machines.scenario import PATIENCE_S, Took, move_by
@@ -60,7 +61,8 @@ def upgrade(cluster: Cluster, deb: Path, took: Took) -> None:
             until(lambda: cluster.online() == machines.nodes, PATIENCE_S, f"{node} is back")
             assert f'"version": "{pcsx.__version__}"' in cluster.run("pcsx status --json", node)
             took("upgrade", f"{node} is upgraded and online", time.monotonic() - began)
-        until(lambda: cluster.place("web"), PATIENCE_S, "the web service runs")
+        level = f"Feature level: {FEATURES[1]},"
+        until(lambda: level in cluster.run("pcsx ring status"), PATIENCE_S, "the new level starts")
         ended = time.monotonic()
         until(lambda: client.last > ended, 60, "the web service answers")
     took("upgrade", "longest time without an answer", client.longest_s)
