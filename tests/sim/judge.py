@@ -153,7 +153,8 @@ class Judge:
             epoch = (cluster_state.view.id.epoch, cluster_state.view.id.coordinator)
             if epoch < self._epochs.get(machine.id, (0, 0)):
                 self.fail("E5 view ids rise", f"{machine.name}: {epoch}")
-            self._epochs[machine.id] = epoch
+            if not member.machine.log.out.failed:  # a hung disk that was given up stores no view
+                self._epochs[machine.id] = epoch
 
     def forgotten(self, machine: Machine) -> None:
         """Take notice that *machine* is a node of the cluster no more."""
