@@ -20,7 +20,7 @@ from tests.bench.figures import Row, compared
 from tests.bench.peers import absent
 from tests.live.cluster import SERVICE, Cluster
 from tests.live.lab import Lab, until
-from tests.peers import bench
+from tests.peers import bench, pacemaker
 
 AGENT: Final = Path(__file__).with_name("fence_bmc.py")
 WELL_S: Final = 60
@@ -102,14 +102,12 @@ def _ours(case: Case) -> float:
 
 
 def _theirs(case: Case) -> float:
-    import peer_pacemaker  # type: ignore[import-not-found]  # beside the bench
-
-    boot = peer_pacemaker.BOOT
+    boot = pacemaker.BOOT
     lab = bench.Lab(3, bench.LAB_NAME).__enter__()
     try:
         agents = _directory(Path(lab.dir) / "agents")
         shutil.copy(AGENT, agents / "fence_bmc")
-        peer_pacemaker.BOOT = boot.replace("lowerdir=", f"lowerdir={agents}:")
+        pacemaker.BOOT = boot.replace("lowerdir=", f"lowerdir={agents}:")
         peer = bench.Peer(lab)
         peer.power_on()
         peer.start()
@@ -134,7 +132,7 @@ def _theirs(case: Case) -> float:
         print(f"  Pacemaker: {case.text}: {took_s:.2f} s", flush=True)
         return took_s
     finally:
-        peer_pacemaker.BOOT = boot
+        pacemaker.BOOT = boot
         lab.__exit__()
 
 
