@@ -7,20 +7,21 @@ STAMP := $(VENV)/.installed
 JOBS ?= 3
 # Files of live tests at the same time: their machines mostly wait for each other.
 LABS ?= 2
-# `make test LEVEL=all` adds the slow tests; `make test-live LEVEL=gate` runs only the gate's.
+# `make test LEVEL=all` runs all tests without root; `make test-live LEVEL=gate` runs only the gate's.
 LEVEL ?=
 STORM ?= --nodes 3 --seed 1 --minutes $(if $(filter gate,$(LEVEL)),1,10)
 PYTEST := $(BIN)/python -m tests.twice --durations=10
-PURE := not live$(if $(filter all,$(LEVEL)),, and not slow)
+PURE := not live$(if $(filter all,$(LEVEL)),, and not slow and not gate)
 LIVE := live$(if $(filter gate,$(LEVEL)), and gate)
 
 PREFIX ?= /opt/pcsx
 
-.PHONY: help setup compiled demo test lint tests test-live test-machines storm bench generated deb install uninstall onefile clean
+.PHONY: help setup compiled demo test lint tests test-longer test-live test-machines storm bench generated deb install uninstall onefile clean
 
 help:
 	@echo "make demo       a cluster of three daemons on loopback survives the loss of a node"
 	@echo "make test       style, types and tests, without root, in at most six minutes"
+	@echo "make test-longer  the gate's other tests without root: real daemons, seeds of the simulator"
 	@echo "make test-live  real nodes in network namespaces (root; installs what it needs)"
 	@echo "make test-machines  Debian machines, installed from our package, lose power and cables"
 	@echo "make storm      real daemons under random faults, checked from outside (root)"
@@ -56,6 +57,10 @@ test: setup
 
 tests: compiled
 	$(PYTEST) -n $(JOBS) --dist worksteal -m "$(PURE)"
+
+test-longer: compiled
+	$(PYTEST) -n $(JOBS) --dist worksteal -m "gate and not live and not slow" \
+		$$(grep -rl --include='test_*.py' 'mark.gate' tests | sort)
 
 test-live: compiled
 	./.ci/install-live

@@ -11,6 +11,8 @@ import pytest
 
 from tests.ansible.collection import Collection
 
+pytestmark = pytest.mark.gate
+
 SERVICE = "primitive a ocf:pacemaker:Dummy\nprimitive b ocf:pacemaker:Dummy\n"
 
 

@@ -13,6 +13,8 @@ import pytest
 from pcsx import cli
 from tests.loopback.conftest import Town
 
+pytestmark = pytest.mark.gate
+
 
 @pytest.mark.slow
 def test_a_trial_outlives_its_leader_and_is_taken_back_by_the_next(cluster: Town):
@@ -54,7 +56,6 @@ def _as_user(name: str) -> Iterator[None]:
 
 
 @pytest.mark.live
-@pytest.mark.gate
 def test_access_lists_hold_for_whoever_asks_at_the_socket(
     cluster: Town, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ):

@@ -15,6 +15,8 @@ import pytest
 
 from tests.loopback.conftest import Town
 
+pytestmark = pytest.mark.gate
+
 
 class Terminal:
     """A terminal in which a person runs one pcsx command."""

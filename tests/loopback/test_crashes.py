@@ -15,6 +15,8 @@ from pcsx.daemon.io import faults
 from tests import waiting
 from tests.loopback.conftest import Town
 
+pytestmark = pytest.mark.gate
+
 FAULTY = """
 import sys
 

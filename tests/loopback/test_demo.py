@@ -13,6 +13,8 @@ from pathlib import Path
 
 import pytest
 
+pytestmark = pytest.mark.gate
+
 DEMO = [sys.executable, "-m", "pcsx", "demo", "--json", "--profile", "fast"]
 
 

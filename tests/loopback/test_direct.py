@@ -4,10 +4,14 @@ from __future__ import annotations
 
 import time
 
+import pytest
+
 from pcsx.client import Client, Group
 from pcsx.protocol import RingStats
 from tests.loopback.conftest import Town
 from tests.waiting import in_time, until
+
+pytestmark = pytest.mark.gate
 
 
 def do(cluster: Town, at: str, *words: str) -> None:

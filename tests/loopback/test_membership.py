@@ -12,6 +12,8 @@ import pytest
 
 from tests.loopback.conftest import Town
 
+pytestmark = pytest.mark.gate
+
 
 def done(town: Town, at: str, *words: str) -> str:
     """Run `pcsx WORDS` at *at*, which must succeed; return what it printed."""

@@ -2,7 +2,11 @@
 
 from __future__ import annotations
 
+import pytest
+
 from tests.loopback.conftest import Town
+
+pytestmark = pytest.mark.gate
 
 
 def test_a_machine_serves_as_a_remote_node_without_new_processes(town: Town):

@@ -9,6 +9,8 @@ import pytest
 
 from tests.loopback.conftest import Town
 
+pytestmark = pytest.mark.gate
+
 
 def told(town: Town, at: str, pattern: str, tries: int = 300) -> None:
     """Wait until the daemon *at* has said what *pattern* finds."""

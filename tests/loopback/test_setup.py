@@ -2,7 +2,11 @@
 
 from __future__ import annotations
 
+import pytest
+
 from tests.loopback.conftest import Town
+
+pytestmark = pytest.mark.gate
 
 
 def refused(town: Town, *words: str, status: int = 1) -> str:

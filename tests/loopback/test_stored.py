@@ -8,6 +8,8 @@ from pathlib import Path
 
 import pytest
 
+pytestmark = pytest.mark.gate
+
 STORED = Path(__file__).parents[1] / "stored"
 FORMATS = sorted(file.name.split(".")[0] for file in STORED.glob("format-*.tar.xz"))
 

@@ -19,7 +19,7 @@ from tests.loopback.conftest import Town
 from tests.loopback.test_witness import Stand
 from tests.released.tree import unpack_released
 
-pytestmark = pytest.mark.slow
+pytestmark = pytest.mark.gate
 
 HERE = Path(pcsx.__file__).parents[1]
 

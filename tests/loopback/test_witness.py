@@ -13,6 +13,8 @@ import pytest
 
 from tests.loopback.conftest import Town
 
+pytestmark = pytest.mark.gate
+
 
 class Stand:
     """A witness's daemon at an address of the town's net."""

@@ -11,6 +11,8 @@ from lxml import etree
 from tests.loopback.conftest import Town
 from tests.loopback.test_crashes import until
 
+pytestmark = pytest.mark.gate
+
 
 @pytest.mark.slow
 def test_a_ticket_lets_run_what_needs_it_and_outlives_a_restart_of_the_node(cluster: Town):

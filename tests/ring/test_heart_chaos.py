@@ -11,6 +11,8 @@ from pcsx.ring.transport.frames import Boot, Farewell, PeerState, Reach, Transmi
 from pcsx.ring.transport.heart_port import SendDatagram
 from tests.ring.network import Network, ring_of
 
+pytestmark = pytest.mark.gate
+
 
 class Chaos:
     """A network, a seed, and a few seconds of everything at once."""

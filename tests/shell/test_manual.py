@@ -21,6 +21,8 @@ from tests.shell.demo_cluster import DemoCluster, demo
 from tests.shell.support import Shell, shell
 from tests.shell.test_advised_commands import ROOT, texts, wrong_with
 
+pytestmark = pytest.mark.gate
+
 __all__ = ["demo", "shell"]
 
 DOCS = Path(__file__).parents[2] / "docs"

@@ -18,6 +18,8 @@ from tests.sim.faults import Faults
 from tests.sim.judge import Violation
 from tests.sim.trouble import Scene
 
+pytestmark = pytest.mark.gate
+
 SEEDS = 24
 BATCH = 4
 

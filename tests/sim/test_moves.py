@@ -8,6 +8,8 @@ from tests.sim.cluster import Cluster
 from tests.sim.faults import Faults
 from tests.sim.trouble import set_standby
 
+pytestmark = pytest.mark.gate
+
 DB = """
 <primitive id="db" class="ocf" provider="pcsx" type="dummy">
   <meta_attributes id="m"><nvpair id="m-m" name="allow-migrate" value="true"/></meta_attributes>

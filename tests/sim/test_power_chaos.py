@@ -14,6 +14,8 @@ from tests.sim.cluster import Cluster
 from tests.sim.faults import Faults
 from tests.sim.switch import HABITS
 
+pytestmark = pytest.mark.gate
+
 
 def trouble(seed: int) -> Cluster:
     """Return a cluster after one to three losses within some seconds of each other."""

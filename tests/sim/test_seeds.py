@@ -18,6 +18,8 @@ import pytest
 from tests.sim.chaos import RARE_FROM, SWARM_FROM, Chaos
 from tests.sim.shrink import Case, shrunk
 
+pytestmark = pytest.mark.gate
+
 SEEDS = int(os.environ.get("PCSX_SEEDS", "500"))
 BATCH = 10
 NEW_FROM = 100_000_000

@@ -7,6 +7,8 @@ import pytest
 from pcsx.pe.run import TransitionRun
 from tests.sim.chaos import Chaos
 
+pytestmark = pytest.mark.gate
+
 FIRST = 7_910_000
 
 

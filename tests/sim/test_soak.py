@@ -7,6 +7,8 @@ import pytest
 from tests.sim.judge import Violation
 from tests.sim.soak import soaked
 
+pytestmark = pytest.mark.gate
+
 
 @pytest.mark.parametrize("count", [2, 3])
 def test_loss_and_short_stalls_cost_nobody_their_place(count: int):

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import resource
 
@@ -46,6 +47,8 @@ def test_without_rights_each_refusal_is_told_and_the_process_goes_on() -> None:
     assert all(text.startswith(begun) for text, begun in zip(refused, beginnings, strict=True))
 
 
+@pytest.mark.live
+@pytest.mark.gate
 def test_with_rights_it_is_in_real_time_in_memory_and_the_last_to_be_chosen() -> None:
     reads, writes = os.pipe()
     child = os.fork()
@@ -57,14 +60,18 @@ def test_with_rights_it_is_in_real_time_in_memory_and_the_last_to_be_chosen() ->
             with open("/proc/self/oom_score_adj") as file:
                 score = file.read().strip()
             priority = os.sched_getparam(0).sched_priority
-            told = (len(refused), granted(), priority, locked != "0", score)
-            os.write(writes, repr(told).encode())
+            has = {
+                "memory is not locked": locked != "0",
+                "no real-time priority": granted() and priority == 1,
+                "the oom killer may choose this process": score == "-1000",
+            }
+            os.write(writes, json.dumps([refused, has]).encode())
         finally:
             os._exit(0)
     os.close(writes)
     with os.fdopen(reads) as pipe:
-        told = pipe.read()
+        refused, has = json.load(pipe)
     os.waitpid(child, 0)
-    if not told.startswith("(0, "):
-        pytest.skip("this place refuses some of it")
-    assert told == "(0, True, 1, True, '-1000')"
+    # In a container root may lack a capability: exactly what is missing must be reported.
+    assert [text.partition(":")[0] for text in refused] == [name for name in has if not has[name]]
+    assert any(has.values())

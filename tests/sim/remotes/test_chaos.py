@@ -6,6 +6,8 @@ import pytest
 
 from tests.sim.remotes.chaos import BundleChaos, NestedChaos, RemoteChaos
 
+pytestmark = pytest.mark.gate
+
 FAILED = (4, 11, 39, 43, 157)
 
 
