@@ -1,4 +1,4 @@
-"""What is secret, and texts and command lines without it.
+"""The definition of a secret, and texts and command lines without secrets.
 
 A secret is the value of a parameter whose name `is_secret`, or that its agent declares private
 (*also*). In any other value, it is the password of a URL, or the value of a `name=value` with such

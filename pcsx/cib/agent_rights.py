@@ -1,4 +1,4 @@
-"""What the agents in a container or on a remote node may do without any role.
+"""The rights that agents in a container or on a remote node have without any role.
 
 They read the status, and the configuration except access lists, alerts and the parameters of other
 resources. They write node attributes, properties that are not cluster options, some values of their

@@ -68,7 +68,7 @@ Take = Callable[[Machine, Any], None]
 OLD: Final[Range] = (1, 1)
 RELEASED: Final[Range] = (1, 2)
 NEW: Final[Range] = (1, 3)
-"""What the programs of the releases 0.1, 0.2 and 0.3 speak."""
+"""The feature levels of the releases 0.1, 0.2 and 0.3."""
 HOST: Final = Host(ocf_root="/nowhere", python="python3")
 
 

@@ -56,7 +56,7 @@ class Member:
 
 @dataclass
 class Records:
-    """What all clients have seen."""
+    """The observations of all clients."""
 
     accesses: list[Access] = field(default_factory=list)
     holds: list[Hold] = field(default_factory=list)

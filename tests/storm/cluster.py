@@ -14,7 +14,7 @@ WATCHED = ("plain", "g1", "g2", "g3", "app", "vm", "first", "second", "temp")
 """Services that run once and have a monitor."""
 ORDERS = (("g1", "g2", True), ("g2", "g3", True), ("db.promoted", "app", True),
           ("first", "second", False))  # fmt: skip
-"""What runs before what, and whether on the same node."""
+"""The orders of services, and whether each pair shares a node."""
 TIMEOUT_S = 15
 
 

@@ -16,7 +16,7 @@ _KEYS: Final = b"pcsx ring keys"
 
 
 class Parties(NamedTuple):
-    """What one end knows before a call: all static keys, and a source of random bytes."""
+    """The static keys and the source of random bytes that one end has before a call."""
 
     calls: bool
     cluster: bytes

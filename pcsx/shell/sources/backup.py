@@ -43,7 +43,7 @@ _DAMAGED: Final = (
     tarfile.TarError, lzma.LZMAError, zlib.error, OSError, EOFError, ValueError, OverflowError,
     IndexError, RecursionError,
 )  # fmt: skip
-"""What the libraries raise for an archive that is invalid."""
+"""The exceptions that the libraries raise for an invalid archive."""
 
 
 def packed(run: Run) -> bytes:
