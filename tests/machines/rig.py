@@ -139,11 +139,8 @@ class Ran:
 class Machines:
     """See the module's paragraph."""
 
-    def __init__(
-        self, count: int, name: str, *, bare: bool = False, light: bool = False, memory: str = ""
-    ) -> None:
+    def __init__(self, count: int, name: str, *, bare: bool = False, light: bool = False) -> None:
         self.bare = bare
-        self._memory = ("--mem", memory) if memory else ()
         self._program = LIGHT_RIG if light else RIG
         self.nodes = [f"n{number}" for number in range(1, count + 1)]
         self.place = Path(f"/var/tmp/machines-{name}")
@@ -159,7 +156,7 @@ class Machines:
         words = ("--disk", "256M") if self.bare else ("--image", str(image()), "--disk", "0")
         self._rig("down")
         try:
-            self._boot((*words, *self._memory))
+            self._boot(words)
             self._start_bmcs()
         except BaseException:
             self._rig("down")
