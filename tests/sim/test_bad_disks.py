@@ -111,6 +111,20 @@ def test_a_pair_goes_on_while_one_disk_hangs_and_is_whole_again_afterwards(role:
     assert not shown(made, sound, sick)
 
 
+@pytest.mark.parametrize("count", [2, 3])
+def test_a_node_with_a_failed_disk_takes_part_in_one_view_after_another(count: int):
+    made = started(count)
+    made.machines[2].disk.failing = "Input/output error"
+    change(made, 1, 1)
+    made.run(500)
+    for _ in range(2):
+        made.kill(1)
+        made.boot(1)
+        made.run(1000)
+        made.until(made.at_rest, 3000)
+    assert not made.judge.fencings
+
+
 def test_disks_that_hang_together_cost_no_vote():
     made = started(2)
     made.hang_disk(1, 10_000)

@@ -405,7 +405,7 @@ class Views:
         state.sent_ms = now.ms
         state.join_due_ms = now.ms + (self._timers.beat_ms << min(state.repeats, JOIN_BACKOFFS))
         state.repeats += 1
-        if self._out.hard.view_epoch <= self._epoch_durable:
+        if self._out.hard.view_epoch <= self._usable_epoch:
             self._send(self.peers.reachable(), self._join())
 
     def _join(self) -> Join:
@@ -413,7 +413,7 @@ class Views:
         return Join(
             self._number,
             self.view.id if self.view else NO_VIEW,
-            self._epoch_durable,
+            self._usable_epoch,
             self.proposed,
             tuple(sorted(self.peers.silent | self.peers.held.keys())),
             tuple(self.peers.rows[node] for node in sorted(self.peers.rows)),
@@ -743,8 +743,13 @@ class Views:
     def _members_of(view: View) -> dict[int, Boot]:
         return {member.node: member.boot for member in view.members}
 
+    @property
+    def _usable_epoch(self) -> int:
+        """Return the highest epoch that may be sent: it is on disk, unless the disk has failed."""
+        return self._out.hard.view_epoch if self._out.failed else self._epoch_durable
+
     def _is_durable(self, view: View) -> bool:
-        return self._epoch_durable >= view.id.epoch or self._out.failed
+        return self._usable_epoch >= view.id.epoch
 
     def _send(self, nodes: Iterable[int], message: Message) -> None:
         self._out.send(nodes, message)
