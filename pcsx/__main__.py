@@ -39,8 +39,8 @@ def chosen() -> int:
     if name in ("pcs", "pcsd") and "--version" in sys.argv:
         from pcsx.shell.foreign.pcs_version import pcs_version
 
-        if (told := pcs_version(sys.argv[1:])) is not None:
-            print(told)
+        if (version := pcs_version(sys.argv[1:])) is not None:
+            print(version)
             return 0
     ours = name in ("pcsx", "pcs", "__main__.py")
     if ours and sys.argv[1:] in (["--version"], ["-V"]):

@@ -65,7 +65,7 @@ class RootCommand(click.Group):
         if run.flag("version") and not ctx.args:
             from pcsx import __version__
 
-            run.say(f"pcsx {__version__}")
+            run.print(f"pcsx {__version__}")
             return None
         if not ctx.args and run.given.keys() & {"f", "shadow"} and _is_terminal():
             ctx.args = ["shell"]
@@ -73,7 +73,7 @@ class RootCommand(click.Group):
             ctx.args = ["explain", *words] if _is_code(words) else [*words, "--help"]
         if not ctx.args or ctx.args[0] == "help":
             everything = run.flag("all") or "--all" in ctx.args
-            run.say(self.get_help(ctx) if everything else "\n".join(first_screen()))
+            run.print(self.get_help(ctx) if everything else "\n".join(first_screen()))
             return None
         word, rest = ctx.args[0], ctx.args[1:]
         command = self.get_command(ctx, word)

@@ -475,13 +475,13 @@ class Instance:
 
     def healthy(self) -> None:
         """Report that this instance is healthy; `--health` sets how often that is required."""
-        self._say("healthy")
+        self._write_line("healthy")
 
     def keep(self, data: bytes) -> None:
         """Store *data* (up to 64 kB) for the next instance."""
-        self._say(f"keep {data.hex()}")
+        self._write_line(f"keep {data.hex()}")
 
-    def _say(self, line: str) -> None:
+    def _write_line(self, line: str) -> None:
         if self._descriptor >= 0:
             with contextlib.suppress(BrokenPipeError):
                 os.write(self._descriptor, f"{line}\n".encode())

@@ -15,17 +15,17 @@ from typing import Any, ClassVar, Final
 
 from pcsx.lean import dataclass
 
-TOLD_MAX: Final = 1000
+TEXT_SHOWN_MAX: Final = 1000
 
 
 def clipped(text: str) -> str:
     """Return *text* with the middle of very long lines left out, as input may contain them."""
     lines = text.split("\n")
-    if all(len(line) <= TOLD_MAX for line in lines):
+    if all(len(line) <= TEXT_SHOWN_MAX for line in lines):
         return text
-    half = TOLD_MAX // 2
+    half = TEXT_SHOWN_MAX // 2
     return "\n".join(
-        line if len(line) <= TOLD_MAX else f"{line[:half]} … {line[-half:]}" for line in lines
+        line if len(line) <= TEXT_SHOWN_MAX else f"{line[:half]} … {line[-half:]}" for line in lines
     )
 
 

@@ -145,8 +145,8 @@ def _ordering(names: tuple[str, ...]) -> dict[str, Callable[..., Any]]:
 
 
 def _repr(self: Any) -> str:
-    said = (f"{f.name}={getattr(self, f.name)!r}" for f in dataclasses.fields(self) if f.repr)
-    return f"{type(self).__qualname__}({', '.join(said)})"
+    shown = (f"{f.name}={getattr(self, f.name)!r}" for f in dataclasses.fields(self) if f.repr)
+    return f"{type(self).__qualname__}({', '.join(shown)})"
 
 
 def _travelling(names: tuple[str, ...]) -> tuple[Callable[..., Any], Callable[..., None]]:

@@ -177,13 +177,13 @@ class InstalledAgents:
         return (str(path), found.st_mtime_ns, found.st_size) if found else None
 
 
-def _actions(*said: tuple[str, int, int]) -> tuple[AdvisedAction, ...]:
+def _actions(*declared: tuple[str, int, int]) -> tuple[AdvisedAction, ...]:
     return tuple(
         AdvisedAction(
             name, seconds * 1000, every * 1000 or None,
             timeout=f"{seconds}s", interval=f"{every}s" if every else "",
         )
-        for name, seconds, every in said
+        for name, seconds, every in declared
     )  # fmt: skip
 
 

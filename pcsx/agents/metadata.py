@@ -83,7 +83,7 @@ class AgentDescription:
         return next((known for known in self.actions if known.name == name), None)
 
     @property
-    def tells_promotability(self) -> bool:
+    def declares_promotability(self) -> bool:
         """Return whether a missing action `promote` means that the agent cannot promote (OCF 1.1).
 
         If the version is missing, the action `reload-agent`, which is new in 1.1, indicates it.
@@ -229,16 +229,16 @@ def metadata_from_json(name: str, value: Mapping[str, Any]) -> AgentDescription:
     """
     root = etree.Element("resource-agent", name=name)
     parameters = etree.SubElement(root, "parameters")
-    for parameter, said in dict(value.get("parameters") or {}).items():
-        words = {str(word): str(text) for word, text in dict(said).items()}
+    for parameter, described in dict(value.get("parameters") or {}).items():
+        words = {str(word): str(text) for word, text in dict(described).items()}
         content: dict[str, str] = {}
         content.update((word, words.pop(word)) for word in ("type", "default") if word in words)
         element = etree.SubElement(parameters, "parameter", {"name": str(parameter), **words})
         etree.SubElement(element, "content", content)
     actions = etree.SubElement(root, "actions")
-    for said in value.get("actions") or ():
+    for described in value.get("actions") or ():
         etree.SubElement(
-            actions, "action", {str(word): str(text) for word, text in dict(said).items()}
+            actions, "action", {str(word): str(text) for word, text in dict(described).items()}
         )
     return parse_metadata(etree.tostring(root))
 

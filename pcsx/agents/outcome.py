@@ -103,8 +103,10 @@ def _not_begun(number: int) -> Outcome:
 def _fence_outcome(exit: Exit) -> Outcome:
     if exit.code == 0:
         return Outcome(OK, OperationStatus.DONE)
-    told = replace(exit, stderr=_FENCE_NOISE.sub(b"", exit.stderr))
-    return Outcome(GENERIC, OperationStatus.ERROR, last_words(told) or f"exit status {exit.code}")
+    cleaned = replace(exit, stderr=_FENCE_NOISE.sub(b"", exit.stderr))
+    return Outcome(
+        GENERIC, OperationStatus.ERROR, last_words(cleaned) or f"exit status {exit.code}"
+    )
 
 
 _FENCE_NOISE: Final = re.compile(

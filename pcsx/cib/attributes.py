@@ -220,16 +220,16 @@ def resource_xml(cib: Cib, id: str) -> str:
     return "" if element is None else _text(element)
 
 
-def is_told_apart(cib: Cib, id: str) -> bool:
+def is_unique_instance(cib: Cib, id: str) -> bool:
     """Return whether *id* is in a clone with `globally-unique`."""
     clone = _clone_of(cib, id)
-    return clone is not None and _says(clone, "globally-unique")
+    return clone is not None and _is_set(clone, "globally-unique")
 
 
 def is_promotable(cib: Cib, id: str) -> bool:
     """Return whether *id* is in a promotable clone."""
     clone = _clone_of(cib, id)
-    return clone is not None and (clone.tag == "master" or _says(clone, "promotable"))
+    return clone is not None and (clone.tag == "master" or _is_set(clone, "promotable"))
 
 
 def outermost(cib: Cib, id: str) -> str:
@@ -247,7 +247,7 @@ def _clone_of(cib: Cib, id: str) -> etree._Element | None:
     return None
 
 
-def _says(clone: etree._Element, name: str) -> bool:
+def _is_set(clone: etree._Element, name: str) -> bool:
     return any(
         pair.get("name") == name and parse_bool(pair.get("value") or "") is True
         for pair in clone.iterfind("meta_attributes/nvpair")

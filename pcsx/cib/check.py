@@ -636,8 +636,8 @@ def _asks_promoted(constraint: etree._Element, attribute: str) -> bool:
     role = {"rsc": "rsc-role", "with-rsc": "with-rsc-role"}.get(attribute, "")
     if constraint.tag == "rsc_location":
         role = "role"
-    said = constraint.get(role) if role else None
-    return said is not None and parse_role(said) is RoleName.PROMOTED
+    named = constraint.get(role) if role else None
+    return named is not None and parse_role(named) is RoleName.PROMOTED
 
 
 def _check_whole(constraint: etree._Element, name: str) -> Iterator[Finding]:

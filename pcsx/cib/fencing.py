@@ -235,14 +235,18 @@ class _Reader:
         return sorted(found - {""})
 
     def levels(self) -> Iterator[DeviceLevel]:
-        for said in self._document.fencing_levels:
-            devices = tuple((said.devices or "").replace(",", " ").split())
-            index = said.index or ""
+        for configured in self._document.fencing_levels:
+            devices = tuple((configured.devices or "").replace(",", " ").split())
+            index = configured.index or ""
             if not devices or not parse_count(index):
                 continue
-            attribute = (said.target_attribute or "", said.target_value or "")
+            attribute = (configured.target_attribute or "", configured.target_value or "")
             yield DeviceLevel(
-                int(index), devices, said.target or "", said.target_pattern or "", attribute
+                int(index),
+                devices,
+                configured.target or "",
+                configured.target_pattern or "",
+                attribute,
             )
 
     def nodes(self) -> Iterator[tuple[str, Pairs]]:

@@ -67,10 +67,10 @@ def _changes(
         listed = etree.SubElement(change, "change-list")
         for name in map(str, differing):
             value = new.get(name)
-            told = {"name": name, "operation": "unset"}
+            change_attributes = {"name": name, "operation": "unset"}
             if value is not None:
-                told = {"name": name, "operation": "set", "value": value}
-            etree.SubElement(listed, "change-attr", told)
+                change_attributes = {"name": name, "operation": "set", "value": value}
+            etree.SubElement(listed, "change-attr", change_attributes)
         result = etree.SubElement(change, "change-result")
         etree.SubElement(result, str(new.tag), {str(n): str(v) for n, v in new.attrib.items()})
         yield change

@@ -147,7 +147,7 @@ class Patch:
         Secrets are hidden. A patch contains only the id of an `nvpair`, not the name of the option.
         *names* has the names by id. The values of options that are not in it are hidden.
         """
-        return tuple(_tell(self.root, "", names)) if self.root else ()
+        return tuple(_describe_edit(self.root, "", names)) if self.root else ()
 
     def deleted(self, section: str, attribute: str) -> Iterator[tuple[str, str]]:
         """Yield the id and an attribute of each element deleted from a section."""
@@ -452,10 +452,10 @@ class _Hand:
             self.bent |= present != attribute.old
             return
         if present != attribute.old:
-            told = f"is {present!r}, and was {attribute.old!r}"
+            difference = f"is {present!r}, and was {attribute.old!r}"
             may_be_secret = attribute.name in _FREE_TEXT
             raise self.conflict(
-                f"{path}/@{attribute.name}", "was changed" if may_be_secret else told
+                f"{path}/@{attribute.name}", "was changed" if may_be_secret else difference
             )
         if attribute.new is None:
             del element.attrib[attribute.name]
@@ -569,7 +569,7 @@ def _name(key: Key) -> str:
     return f"{text}[{number + 1}]" if number else text
 
 
-def _tell(edit: Edit, path: str, names: Mapping[str, str] | None) -> Iterator[str]:
+def _describe_edit(edit: Edit, path: str, names: Mapping[str, str] | None) -> Iterator[str]:
     path = f"{path}/{_name(edit.key)}"
     hides = _hides_value(edit.key, names)
     for attribute in edit.attributes:
@@ -584,7 +584,7 @@ def _tell(edit: Edit, path: str, names: Mapping[str, str] | None) -> Iterator[st
     for placed in edit.come:
         yield f"{'>' if placed.xml is None else '+'} {path}/{_name(placed.key)}"
     for child in edit.inside:
-        yield from _tell(child, path, names)
+        yield from _describe_edit(child, path, names)
 
 
 def _hides_value(key: Key, names: Mapping[str, str] | None) -> bool:

@@ -62,10 +62,10 @@ def _constraint(constraint: etree._Element, id: str) -> Iterator[Relation]:
         return
     kind = WORDS[str(constraint.tag)]
     others = tuple(dict.fromkeys(name for name in names if name and name != id))
-    yield Relation(kind, constraint.get("id", ""), _told(constraint, kind, id), others)
+    yield Relation(kind, constraint.get("id", ""), _described(constraint, kind, id), others)
 
 
-def _told(constraint: etree._Element, kind: str, id: str) -> str:
+def _described(constraint: etree._Element, kind: str, id: str) -> str:
     get = constraint.get
     if constraint.find("resource_set") is not None:
         sets = [

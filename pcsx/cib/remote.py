@@ -192,7 +192,7 @@ def local_part(cib: Cib, members: Collection[str], remotes: Collection[str] = ()
     nothing changes, return *cib* itself.
     """
 
-    def lives(node: etree._Element) -> bool:
+    def is_local(node: etree._Element) -> bool:
         if node.get("type") == "remote":
             return (node.get("uname") or node.get("id")) in remotes
         return node.get("id") in members
@@ -202,12 +202,12 @@ def local_part(cib: Cib, members: Collection[str], remotes: Collection[str] = ()
 
     nodes = cib.tree.findall("configuration/nodes/node")
     parts = _parts(cib.tree) if _may_imply(cib) else ()
-    if all(stays(part) for part in parts) and all(lives(node) for node in nodes):
+    if all(stays(part) for part in parts) and all(is_local(node) for node in nodes):
         return cib
 
     def change(tree: etree._Element) -> None:
         for node in tree.findall("configuration/nodes/node"):
-            if not lives(node):
+            if not is_local(node):
                 _remove(node)
         for part in [each for each in _parts(tree) if not stays(each)]:
             if part.tag == "bundle":

@@ -27,11 +27,11 @@ def promotables(root: etree._Element) -> Iterator[str]:
     for clone in root.iter("clone", "master", "bundle"):
         engine = clone.find("docker") if clone.tag == "bundle" else None
         engine = clone.find("podman") if clone.tag == "bundle" and engine is None else engine
-        said = None if engine is None else engine.get("promoted-max") or engine.get("masters")
+        maximum = None if engine is None else engine.get("promoted-max") or engine.get("masters")
         if (
             clone.tag == "master"
             or parse_bool(_meta(clone, "promotable") or "") is True
-            or said not in (None, "", "0")
+            or maximum not in (None, "", "0")
         ):
             yield from (str(each.get("id")) for each in clone.iter(*RESOURCES))
 

@@ -72,11 +72,11 @@ def _section_of(text: bytes, scope: str) -> Element:
     if root.tag == "cib":
         root = read_document(text).tree  # it names its schema
     if root.tag not in ("cib", "configuration"):
-        said = f"this is a <{root.tag}>, not a <{scope}>"
-        raise Refused([Finding.error("wrong-section", scope, said)])
+        fault = f"this is a <{root.tag}>, not a <{scope}>"
+        raise Refused([Finding.error("wrong-section", scope, fault)])
     conf = root if root.tag == "configuration" else root.find("configuration")
     found = conf if scope == "configuration" or conf is None else conf.find(scope)
     if found is None:
-        said = f"unable to push cib, scope '{scope}' not present in new cib"
-        raise Refused([Finding.error("no-such-section", scope, said)])
+        fault = f"unable to push cib, scope '{scope}' not present in new cib"
+        raise Refused([Finding.error("no-such-section", scope, fault)])
     return found

@@ -75,10 +75,10 @@ def _kept(cib: Cib) -> Iterator[TakeoverRow]:
         counts = Counter(str(child.tag) for child in section)
         if not counts:
             continue
-        told = ", ".join(f"{count} {tag}" for tag, count in sorted(counts.items()))
+        listed = ", ".join(f"{count} {tag}" for tag, count in sorted(counts.items()))
         known = section.tag in SECTIONS
         yield TakeoverRow(
-            str(section.tag), KEPT if known else IDLE, told if known else "an unknown section"
+            str(section.tag), KEPT if known else IDLE, listed if known else "an unknown section"
         )
 
 

@@ -144,7 +144,7 @@ def tickets_element(states: Iterable[tuple[str, State | Pairs]]) -> etree._Eleme
     return made if len(made) else None
 
 
-def told_of(cib: Cib) -> list[dict[str, Any]]:
+def plain_values(cib: Cib) -> list[dict[str, Any]]:
     """Return the tickets that have a state or are in a constraint, as plain values."""
     states, bound = states_of(cib), dependents_of(cib)
     return [

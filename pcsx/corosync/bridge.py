@@ -281,7 +281,7 @@ class Bridge:
         except PcsxError:
             self._disconnect()
             return
-        self._tell_facts()
+        self._report_quorum()
 
     def _read_members(self) -> None:
         members, send = self._members, self._servers["cpg"].event
@@ -315,7 +315,7 @@ class Bridge:
                     self._cpg.learn_route(body, effect)
                 self._cpg.deliver(effect, self._servers["cpg"].event)
             else:
-                self._told([effect])
+                self._carry_out([effect])
 
     def _take(self, line: dict[str, Any]) -> None:
         if "view" in line:
@@ -326,11 +326,11 @@ class Bridge:
             self._left |= before - together
             self._joined |= set(self._view[2]) - together
             self._bridges = frozenset(b for b in self._bridges if b[0] in self._view[2])
-            self._told(self._groups.configure(self._configuration, together))
+            self._carry_out(self._groups.configure(self._configuration, together))
             return
         people = line["members"]
         self._bridges = frozenset((self._ids[each["node"]], int(each["key"])) for each in people)
-        self._told(self._groups.configure(self._configuration))
+        self._carry_out(self._groups.configure(self._configuration))
 
     @property
     def _configuration(self) -> Configuration:
@@ -338,7 +338,7 @@ class Bridge:
 
     # --- effects ----------------------------------------------------------------------------------
 
-    def _told(self, effects: Iterable[ProcessEffect]) -> None:
+    def _carry_out(self, effects: Iterable[ProcessEffect]) -> None:
         """Carry out the effects of the process groups, and send events to programs."""
         for effect in effects:
             match effect:
@@ -348,9 +348,9 @@ class Bridge:
                     print(f"corosync: this node must leave the cluster: {reason}", file=sys.stderr)
                     raise Ended(EXIT_KILLED)
                 case _:
-                    self._perform("cpg", self._cpg.told(effect))
+                    self._perform("cpg", self._cpg.events_of(effect))
                     if isinstance(effect, Activated):
-                        self._tell_facts()
+                        self._report_quorum()
 
     def _send_on(self) -> None:
         """Send waiting messages while the ring has room; pause the programs if too many wait."""
@@ -376,7 +376,7 @@ class Bridge:
                 case CallDaemon():
                     self._call(effect)
                 case _:
-                    self._told([effect])
+                    self._carry_out([effect])
 
     def _call(self, call: CallDaemon) -> None:
         """Request a change from the daemon for a program."""
@@ -393,7 +393,7 @@ class Bridge:
         except PcsxError as error:
             print(f"corosync: {call.what}: {error}", file=sys.stderr)
 
-    def _tell_facts(self) -> None:
+    def _report_quorum(self) -> None:
         """Report the quorum state to programs, once quorum and groups belong to the same view."""
         facts, active = self._facts, self._groups.active
         if facts is None or active is None or self._line.get("view") != list(self._view[:2]):
@@ -418,9 +418,9 @@ class Bridge:
                 if node.id in joined:
                     own = [int(case["case"]) for case in cases if case["target"] == node.name]
                     self._fenced[node.id] = max(own, default=0)
-        told = state_file.BridgeState(os.getpid(), tuple(sorted(self._fenced.items())))
+        stored = state_file.BridgeState(os.getpid(), tuple(sorted(self._fenced.items())))
         with contextlib.suppress(OSError):  # a full disk must not end this process
-            state_file.write(told)
+            state_file.write(stored)
 
 
 def _ids_of(names: Iterable[str]) -> tuple[frozenset[int], frozenset[int]]:

@@ -189,7 +189,7 @@ class CpgService:
 
     # --- events of the groups ---------------------------------------------------------------------
 
-    def told(self, effect: ProcessEffect) -> list[ServiceEffect]:
+    def events_of(self, effect: ProcessEffect) -> list[ServiceEffect]:
         """Return the events that *effect* causes for the programs of this node."""
         match effect:
             case MembersChanged(group, members, joined, left, reason):

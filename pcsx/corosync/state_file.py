@@ -43,7 +43,7 @@ def write(state: BridgeState) -> None:
 def read() -> BridgeState:
     """Return the state of the running bridge, or an empty one."""
     with contextlib.suppress(OSError, ValueError, KeyError):
-        told = json.loads(path().read_text())
-        os.kill(told["pid"], 0)
-        return BridgeState(told["pid"], tuple((node, case) for node, case in told["fenced"]))
+        stored = json.loads(path().read_text())
+        os.kill(stored["pid"], 0)
+        return BridgeState(stored["pid"], tuple((node, case) for node, case in stored["fenced"]))
     return BridgeState()

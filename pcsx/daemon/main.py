@@ -141,7 +141,7 @@ def main(arguments: list[str]) -> int:
     )
 
 
-def say_panic(path: str | None, config: str | None, *, force: bool) -> tuple[int, int]:
+def report_panic(path: str | None, config: str | None, *, force: bool) -> tuple[int, int]:
     """Report a kernel panic of this machine to the other nodes; return (packets sent, all packets).
 
     Raise `Failed` outside of a crash kernel, unless *force*, and if no packets were stored.

@@ -99,13 +99,13 @@ def limits_object(work: WorkingSet, cib: Cib) -> dict[str, list[dict[str, str]]]
 
 
 def limit_problems(
-    limits: Mapping[str, list[dict[str, str]]], told: Collection[str]
+    limits: Mapping[str, list[dict[str, str]]], reported: Collection[str]
 ) -> Iterator[tuple[str, str, str]]:
-    """Yield severity, text and next command for *limits*, unless a sentence of *told* has that."""
+    """Yield severity, text and next command for *limits*, unless *reported* has that."""
     for each in limits.get("kept_off", ()):
         id = each["resource"]
         text = f"{id} is kept off, because {each['cause']}."
-        if not any(sentence.startswith(text) for sentence in told):
+        if not any(sentence.startswith(text) for sentence in reported):
             text += " It is not started, and no node is fenced for it, until you clean it up."
             yield "warning", text, f"pcsx resource cleanup {id}"
     for each in limits.get("postponed", ()):

@@ -51,10 +51,10 @@ def _cannot_run(one: Primitive) -> bool:
 
 
 def _first(explainer: Explainer, one: Primitive) -> str:
-    told: Explanation = explainer.explain(one)
-    if told.texts:
-        named = (text for text in told.texts if text.startswith("It waits for "))
-        return next(named, told.texts[0]).removesuffix(".")
-    against = [f"{on.node}: {on.texts[0]}" for on in told.nodes if on.texts]
+    explanation: Explanation = explainer.explain(one)
+    if explanation.texts:
+        named = (text for text in explanation.texts if text.startswith("It waits for "))
+        return next(named, explanation.texts[0]).removesuffix(".")
+    against = [f"{on.node}: {on.texts[0]}" for on in explanation.nodes if on.texts]
     more = ", …" if len(against) > _NODES_MAX else ""
     return "; ".join(against[:_NODES_MAX]) + more

@@ -654,6 +654,7 @@ class Action:
         "after",
         "before",
         "cancels",
+        "explanation",
         "extra",
         "flags",
         "id",
@@ -670,7 +671,6 @@ class Action:
         "rsc",
         "runnable_before",
         "task",
-        "told",
     )  # fmt: skip
 
     def __init__(
@@ -684,7 +684,7 @@ class Action:
         self.interval_ms = 0
         self.flags = 0
         self.reason: str | None = None
-        self.told = ""
+        self.explanation = ""
         """The reason as a text for people, if it differs from `reason`."""
         self.priority = 0
         self.requires = Requires.NOTHING
@@ -771,7 +771,7 @@ class FollowedPaths:
     """Remaining revisits for all later turns."""
     scans_later: int = 480_000
     """Remaining scans for all later turns."""
-    told: bool = False
+    recorded: bool = False
     """The user was notified that not all preferences are counted."""
 
 
@@ -788,7 +788,7 @@ class FailedOperation:
     """A probe that only found that the agent or its setup is missing on this node."""
 
     @property
-    def says_missing(self) -> bool:
+    def found_missing(self) -> bool:
         """Whether a probe found that the agent or its setup is missing on this node."""
         return (
             self.operation.task == "monitor"
@@ -855,9 +855,9 @@ class WorkingSet:
     has_guests: bool | None = None
     """Whether a node is a guest or a container. None: not yet determined."""
     paths: FollowedPaths = field(default_factory=FollowedPaths)
-    tell_scores: bool = False
+    show_scores: bool = False
     """Collect score lines. This takes time."""
-    tell_utilization: bool = False
+    show_utilization: bool = False
     score_lines: list[str] = field(default_factory=list)
     """Lines about scores and capacities, in the order of the decisions."""
     notes: list[Note] = field(default_factory=list)

@@ -176,7 +176,7 @@ def _next_sheet(
         histories = []
         for history in state.histories:
             last = before.get(history.id) if before is not None else None
-            if last is None or not last.says_as(history):
+            if last is None or not last.has_same_text(history):
                 touched.add((uname, history.id))
             elif same_tree:
                 history = last

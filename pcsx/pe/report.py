@@ -43,28 +43,28 @@ class StatusReport:
         for failure in work.failures:
             entry = failure.operation
             name = (entry.get("operation_key") or entry.id).rpartition("_monitor_")[0]
-            if failure.says_missing and name and (on_node := entry.get("on_node")):
+            if failure.found_missing and name and (on_node := entry.get("on_node")):
                 text = _PROBE_RESULTS.get(failure.exit_code, "Not installed")
                 self.failed_probes.setdefault(name, {}).setdefault(on_node.lower(), text)
 
-    def say(self, depth: int, text: str) -> None:
+    def add_item(self, depth: int, text: str) -> None:
         """Add a list item at this depth."""
         self.lines.append(f"{'  ' * depth}* {text}")
 
     def whole(self) -> list[str]:
         """Return all lines: the nodes, an empty line, the resources."""
         if self.work.nodes:
-            self.say(1, "Node List:")
+            self.add_item(1, "Node List:")
             self.nodes()
             self.lines.append("")
-        self.say(1, "Full List of Resources:")
+        self.add_item(1, "Full List of Resources:")
         before = len(self.lines)
         for rsc in self.work.resources:
             if rsc.removed and not is_active(rsc, partly=True):
                 continue
             self.resource(rsc, 2)
         if len(self.lines) == before:
-            self.say(2, "No resources")
+            self.add_item(2, "No resources")
         return self.lines
 
     # --- Nodes ------------------------------------------------------------------------------
@@ -81,7 +81,7 @@ class StatusReport:
                 if not node.is_pcmk_remote:
                     kind = "Node"
                 note = f" (health is {health})" if health else ""
-                self.say(2, f"{kind} {node.name}: {node_status(node)}{note}")
+                self.add_item(2, f"{kind} {node.name}: {node_status(node)}{note}")
             elif node.is_guest:
                 if node.online:
                     together["GuestOnline"].append(node.name)
@@ -91,7 +91,7 @@ class StatusReport:
                 together[prefix + state].append(node.name)
         for title, names in together.items():
             if names:
-                self.say(2, f"{title}: [ {' '.join(names)} ]")
+                self.add_item(2, f"{title}: [ {' '.join(names)} ]")
 
     # --- Resources --------------------------------------------------------------------------
 
@@ -100,7 +100,7 @@ class StatusReport:
         match rsc:
             case Primitive():
                 if not (rsc.internal and rsc.parent is None):
-                    self.say(depth, self.primitive_text(rsc))
+                    self.add_item(depth, self.primitive_text(rsc))
             case ResourceGroup():
                 self.group(rsc, depth)
             case Clone():
@@ -114,7 +114,7 @@ class StatusReport:
         if is_disabled(group):
             words.append("disabled")
         words += _care_words(group)
-        self.say(depth, f"Resource Group: {group.id}{_in_parentheses(words)}:")
+        self.add_item(depth, f"Resource Group: {group.id}{_in_parentheses(words)}:")
         for member in group.children:
             self.resource(member, depth + 1)
 
@@ -129,7 +129,7 @@ class StatusReport:
             words.append("disabled")
         words += _care_words(clone)
         inner = clone.inner.id if clone.inner is not None else ""
-        self.say(depth, f"Clone Set: {clone.id} [{inner}]{_in_parentheses(words)}:")
+        self.add_item(depth, f"Clone Set: {clone.id} [{inner}]{_in_parentheses(words)}:")
         if clone.globally_unique:
             for instance in clone.children:
                 if not (instance.removed and not is_active(instance, partly=True)):
@@ -207,14 +207,16 @@ class StatusReport:
         """Write the names of *nodes* after *title*, if there are any."""
         if nodes:
             names = " ".join(node.name for node in sorted(nodes, key=lambda node: node.index))
-            self.say(depth, f"{title}: [ {names} ]")
+            self.add_item(depth, f"{title}: [ {names} ]")
 
     def bundle(self, bundle: Bundle, depth: int) -> None:
         """Write a bundle, one line for each replica."""
         several = " set" if len(bundle.replicas) > 1 else ""
         unique = " (unique)" if bundle.globally_unique else ""
         care = _in_parentheses(_care_words(bundle))
-        self.say(depth, f"Container bundle{several}: {bundle.id} [{bundle.image}]{unique}{care}:")
+        self.add_item(
+            depth, f"Container bundle{several}: {bundle.id} [{bundle.image}]{unique}{care}:"
+        )
         for replica in bundle.replicas:
             self.replica(replica, depth + 1)
 
@@ -224,7 +226,7 @@ class StatusReport:
         name = (replica.connection or replica.container).id
         address = f" ({replica.address})" if replica.ip is not None else ""
         node = current_node(replica.container)
-        self.say(depth, self.primitive_text(shown, name=name + address, at=node, fixed=True))
+        self.add_item(depth, self.primitive_text(shown, name=name + address, at=node, fixed=True))
 
     def primitive_text(
         self,

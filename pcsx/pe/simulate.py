@@ -128,22 +128,22 @@ class _Play:
         """Write the line of *action* and apply its effect. Return whether it succeeded."""
         if action.kind is ActionKind.PSEUDO:
             where = f" on {action.node}" if action.node else ""
-            self.tell(f"Pseudo action:   {action.key}{where}")
+            self.write(f"Pseudo action:   {action.key}{where}")
         elif action.task == "stonith":
             self.fence(action)
         elif action.kind is ActionKind.CRM:
             what = f" for {action.resource}" if action.resource else ""
-            self.tell(f"Cluster action:  {action.task}{what} on {action.node}")
+            self.write(f"Cluster action:  {action.task}{what} on {action.node}")
         else:
             return self.perform_resource_action(action)
         return True
 
-    def tell(self, text: str) -> None:
+    def write(self, text: str) -> None:
         self.lines.append(StoryLine(text))
 
     def fence(self, action: GraphAction) -> None:
         operation = action.meta_value("stonith_action")
-        self.tell(f"Fencing {action.node} ({operation})")
+        self.write(f"Fencing {action.node} ({operation})")
         if operation != "on" and action.node:
             self.updates += 1
             state = self.state_of(action)
@@ -164,8 +164,8 @@ class _Play:
 
     def perform_resource_action(self, action: GraphAction) -> bool:
         name = self.name_of(action)
-        every = f"={action.interval_ms}" if _told_interval(action) else ""
-        self.tell(f"Resource action: {name:<15} {action.task}{every} on {action.node}")
+        every = f"={action.interval_ms}" if _shows_interval(action) else ""
+        self.write(f"Resource action: {name:<15} {action.task}{every} on {action.node}")
         if action.task in _NO_HISTORY:
             return True
         expected = action.target_rc or 0
@@ -215,7 +215,7 @@ _DOWN: Final = (
 )  # fmt: skip
 
 
-def _told_interval(action: GraphAction) -> bool:
+def _shows_interval(action: GraphAction) -> bool:
     return action.interval_ms > 0 and action.task not in _NO_HISTORY
 
 

@@ -12,7 +12,7 @@ from datetime import UTC, datetime
 from typing import Any, Final
 
 from pcsx.cib.document import Cib
-from pcsx.cib.tickets import told_of
+from pcsx.cib.tickets import plain_values
 from pcsx.pe.fence_limits import limit_problems, limits_object
 from pcsx.pe.model import Bundle, Clone, Collective, Node, Primitive, Resource, WorkingSet
 from pcsx.pe.report import (
@@ -43,11 +43,11 @@ TWO_WAYS_OUT: Final = (
 _NOT_RUNNING: Final = 7
 """The exit code of a monitor operation that finds its resource stopped."""
 
-Told = Mapping[str, Any]
+Json = Mapping[str, Any]
 
 
 def state_of(
-    cib: Cib, live: Told | None, wall: datetime, *, hide_inactive: bool = False
+    cib: Cib, live: Json | None, wall: datetime, *, hide_inactive: bool = False
 ) -> dict[str, Any]:
     """Return `state`, the plain value, and `resources`, the status lines."""
     value, work = status_object(cib, live, wall)
@@ -71,7 +71,7 @@ def resource_lines(work: WorkingSet, chosen: Sequence[Resource], *, depth: int =
     return status.lines
 
 
-def status_object(cib: Cib, live: Told | None, wall: datetime) -> tuple[dict[str, Any], WorkingSet]:
+def status_object(cib: Cib, live: Json | None, wall: datetime) -> tuple[dict[str, Any], WorkingSet]:
     """Return the state at the time *wall* (UTC) as a plain value, and the working set.
 
     *live* is the daemon's data about the `cluster` and the `nodes`; None for a CIB from a file.
@@ -92,7 +92,7 @@ def status_object(cib: Cib, live: Told | None, wall: datetime) -> tuple[dict[str
             for one in work.resources
             if not (one.removed and not is_active(one, partly=True))
         ],
-        "tickets": told_of(cib),
+        "tickets": plain_values(cib),
         "counts": {
             "nodes": len(nodes),
             "nodes_online": sum(node["online"] for node in nodes),
@@ -107,7 +107,7 @@ def status_object(cib: Cib, live: Told | None, wall: datetime) -> tuple[dict[str
     return value, work
 
 
-def _cluster_object(work: WorkingSet, live: Told | None) -> dict[str, Any]:
+def _cluster_object(work: WorkingSet, live: Json | None) -> dict[str, Any]:
     options = work.options
     known = dict(live["cluster"]) if live is not None else {}
     dc = work.nodes_by_id.get(work.dc_id)
@@ -140,9 +140,9 @@ def _device_count(work: WorkingSet) -> int:
     )
 
 
-def _node_object(work: WorkingSet, node: Node, live: Told | None) -> dict[str, Any]:
+def _node_object(work: WorkingSet, node: Node, live: Json | None) -> dict[str, Any]:
     kind = "guest" if node.is_guest else "remote" if node.is_pcmk_remote else "member"
-    known: Told = next(
+    known: Json = next(
         (one for one in (live or {}).get("nodes", ()) if one["name"] == node.name), {}
     )
     return {
@@ -223,7 +223,7 @@ def _failure_object(failure: Any) -> dict[str, Any]:
 # --- problems and their next commands
 
 
-def problems(value: Told) -> Iterator[dict[str, str]]:
+def problems(value: Json) -> Iterator[dict[str, str]]:
     """Return the problems in *value*: severity (critical, warning), text, and next command."""
     cluster = value["cluster"]
     if value["source"] == "cluster" and not cluster["quorate"]:
@@ -256,7 +256,7 @@ def problems(value: Told) -> Iterator[dict[str, str]]:
     yield from _failure_problems(value)
 
 
-def _fencing_problems(value: Told) -> Iterator[dict[str, str]]:
+def _fencing_problems(value: Json) -> Iterator[dict[str, str]]:
     fencing = value["cluster"]["fencing"]
     armed = [node for node in value["nodes"] if node.get("watchdog_ms")]
     relied = fencing.get("watchdog_timeout_ms", 0)
@@ -294,7 +294,7 @@ def _fencing_problems(value: Told) -> Iterator[dict[str, str]]:
             yield _problem("warning", _unwatched(node, relied), "pcsx cluster check")
 
 
-def _unwatched(node: Told, relied_ms: int) -> str:
+def _unwatched(node: Json, relied_ms: int) -> str:
     """Return why the watchdog cannot fence the node, although fencing relies on watchdogs."""
     lead = f"Node {node['name']} cannot be fenced by its watchdog"
     if not (own_ms := node.get("watchdog_ms")):
@@ -311,7 +311,7 @@ def _problem(severity: str, text: str, command: str) -> dict[str, str]:
     return {"severity": severity, "text": text, "next": command}
 
 
-def fencing_words(fencing: Told, name: str) -> str:
+def fencing_words(fencing: Json, name: str) -> str:
     """Return the state of the fencing of the node *name* as text; empty if there is none.
 
     *fencing* has the cluster's open fencings, and failed ones that were not solved since.
@@ -326,7 +326,7 @@ def fencing_words(fencing: Told, name: str) -> str:
     return f"Its fencing failed {times}: {reason}.{again}"
 
 
-def _waiting_locks(value: Told) -> Iterator[dict[str, str]]:
+def _waiting_locks(value: Json) -> Iterator[dict[str, str]]:
     """Report that cluster file systems are blocked because a lost node is not fenced yet."""
     lost = [
         node["name"]
@@ -347,7 +347,7 @@ def _waiting_locks(value: Told) -> Iterator[dict[str, str]]:
     yield _problem("critical", text, f"pcsx stonith confirm {lost[0]}")
 
 
-def _uncovered(value: Told) -> Iterator[dict[str, str]]:
+def _uncovered(value: Json) -> Iterator[dict[str, str]]:
     """Report nodes that no fence device covers, if there are devices."""
     names = [node["name"] for node in value["nodes"] if node.get("uncovered")]
     if names:
@@ -360,7 +360,7 @@ def _uncovered(value: Told) -> Iterator[dict[str, str]]:
         )
 
 
-def _lost_problem(node: Told, at: str) -> dict[str, str]:
+def _lost_problem(node: Json, at: str) -> dict[str, str]:
     """Report when the services of a lost node start elsewhere, or what they wait for."""
     name, wait_s = node["name"], node.get("takeover_s")
     if runs := node.get("left_running"):
@@ -385,7 +385,7 @@ def _lost_problem(node: Told, at: str) -> dict[str, str]:
     return _problem("warning", text, "pcsx status --watch")
 
 
-def _node_problems(node: Told, fencing: Told, at: str) -> Iterator[dict[str, str]]:
+def _node_problems(node: Json, fencing: Json, at: str) -> Iterator[dict[str, str]]:
     name = node["name"]
     if node.get("log"):
         yield _problem("warning", f"Node {name} {node['log']}.", "pcsx ring status")
@@ -432,9 +432,9 @@ def _node_problems(node: Told, fencing: Told, at: str) -> Iterator[dict[str, str
         )
 
 
-def _failure_problems(value: Told) -> Iterator[dict[str, str]]:
+def _failure_problems(value: Json) -> Iterator[dict[str, str]]:
     """Report the failed operations of each resource once, with their consequence."""
-    failures: dict[str, list[Told]] = {}
+    failures: dict[str, list[Json]] = {}
     for failure in value["failures"]:
         failures.setdefault(failure["resource"], []).append(failure)
     for id, failed in failures.items():
@@ -449,11 +449,11 @@ def _failure_problems(value: Told) -> Iterator[dict[str, str]]:
             yield _problem("warning", f"{_what_failed(id, failed)}.", f"pcsx why {id}\n{cleanup}")
 
 
-def _instances(value: Told, id: str) -> list[Told]:
+def _instances(value: Json, id: str) -> list[Json]:
     return [one for one in leaves(value["resources"]) if one["id"].partition(":")[0] == id]
 
 
-def _what_failed(id: str, failed: Sequence[Told]) -> str:
+def _what_failed(id: str, failed: Sequence[Json]) -> str:
     """Return what failed, where and when, and the reason from the agent."""
     last = max(failed, key=lambda one: str(one["at"]))
     nodes = ", ".join(dict.fromkeys(one["node"] for one in failed))
@@ -465,13 +465,13 @@ def _what_failed(id: str, failed: Sequence[Told]) -> str:
     return f"{id}: {what} failed on {nodes}{at}{reason}"
 
 
-def _what_followed(failed: Sequence[Told], where: Sequence[str]) -> str:
+def _what_followed(failed: Sequence[Json], where: Sequence[str]) -> str:
     if {one["node"] for one in failed} <= {*where}:
         return "was restarted there." if failed[-1]["task"] == "monitor" else "runs there now."
     return f"runs on {', '.join(where)} now."
 
 
-def leaves(resources: Sequence[Told]) -> Iterator[Told]:
+def leaves(resources: Sequence[Json]) -> Iterator[Json]:
     """Return every primitive and instance in *resources*, at any depth."""
     for one in resources:
         if "children" in one:
@@ -480,7 +480,7 @@ def leaves(resources: Sequence[Told]) -> Iterator[Told]:
             yield one
 
 
-def _idle_problems(value: Told) -> Iterator[dict[str, str]]:
+def _idle_problems(value: Json) -> Iterator[dict[str, str]]:
     """Report resources that should run and do not, grouped by cause."""
     idle: dict[str, list[str]] = {}
     for resource in leaves(value["resources"]):
@@ -493,7 +493,7 @@ def _idle_problems(value: Told) -> Iterator[dict[str, str]]:
         yield _problem("warning", f"{lead}: {text}.", f"pcsx why {names[0]}")
 
 
-def _resource_problems(resource: Told) -> Iterator[dict[str, str]]:
+def _resource_problems(resource: Json) -> Iterator[dict[str, str]]:
     id = resource["name"]
     if resource["blocked"]:
         yield _problem(

@@ -39,11 +39,11 @@ def attribute_lines(work: WorkingSet) -> list[str]:
     """Return lines with the attributes of online nodes (`shown_attributes`)."""
     lines: list[str] = []
     for node in work.nodes:
-        told = [
+        details = [
             f"      * {name:<32}\t: {value:<10}" for name, value in shown_attributes(node).items()
         ]
-        if node.online and told:
-            lines += [f"    * Node: {node.name}:", *told]
+        if node.online and details:
+            lines += [f"    * Node: {node.name}:", *details]
     return ["", "  * Node Attributes:", *lines] if lines else []
 
 
@@ -51,9 +51,9 @@ def failure_lines(work: WorkingSet, zone: datetime) -> list[str]:
     """Return lines with the fail counts on each node, and each failure. Times are in *zone*."""
     lines = ["", "  * Migration Summary:"]
     for node in work.nodes:
-        told = list(_counts(work, node, zone))
-        if node.online and told:
-            lines += [f"    * Node: {node.name}:", *told]
+        details = list(_counts(work, node, zone))
+        if node.online and details:
+            lines += [f"    * Node: {node.name}:", *details]
     failed = [
         f"    * {_failure(failure, zone)}"
         for failure in work.failures

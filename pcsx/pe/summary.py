@@ -145,9 +145,9 @@ class _Judge:
         rsc = self.rsc
         migrate = self.first("migrate_from", self.assigned)
         if self.current is not None and migrate is not None and migrate.flags & RUNNABLE:
-            yield self.tell("Migrate", self.current, self.assigned, start, start)
+            yield self.describe("Migrate", self.current, self.assigned, start, start)
         elif rsc.reload:
-            yield self.tell("Reload", self.current, self.assigned, start, start)
+            yield self.describe("Reload", self.current, self.assigned, start, start)
         elif start is None or start.flags & OPTIONAL:
             demote = self.first("demote", self.assigned)
             promote = self.first("promote", self.assigned)
@@ -156,16 +156,16 @@ class _Judge:
                 and promote is not None
                 and not (demote.flags | promote.flags) & OPTIONAL
             ):
-                yield self.tell("Re-promote", self.current, self.assigned, promote, demote)
+                yield self.describe("Re-promote", self.current, self.assigned, promote, demote)
         elif not start.flags & RUNNABLE:
-            yield self.tell("Stop", self.current, None, stop, _with_reason(stop, start))
+            yield self.describe("Stop", self.current, None, stop, _with_reason(stop, start))
         elif self.moves:
             word = "Recover" if rsc.failed else "Move"
-            yield self.tell(word, self.current, self.assigned, stop, stop)
+            yield self.describe(word, self.current, self.assigned, stop, stop)
         elif rsc.failed:
-            yield self.tell("Recover", self.current, None, stop, stop)
+            yield self.describe("Recover", self.current, None, stop, stop)
         else:
-            yield self.tell("Restart", self.current, self.assigned, start, start)
+            yield self.describe("Restart", self.current, self.assigned, start, start)
 
     def other_role(self, start: Action | None, stop: Action | None) -> Iterator[PlannedChange]:
         """Return the changes of a resource that gets another role."""
@@ -174,25 +174,25 @@ class _Judge:
         if stop is not None and (self.next_role == Role.STOPPED or cannot_start):
             for node in rsc.active:
                 here = self.first("stop", node)
-                yield self.tell("Stop", node, None, here, _with_reason(here, start))
+                yield self.describe("Stop", node, None, here, _with_reason(here, start))
         elif stop is not None and rsc.failed and rsc.must_stop:
-            yield self.tell("Recover", self.current, self.assigned, stop, start)
+            yield self.describe("Recover", self.current, self.assigned, stop, start)
         elif self.moves:
-            yield self.tell("Move", self.current, self.assigned, stop, stop)
+            yield self.describe("Move", self.current, self.assigned, stop, stop)
         elif rsc.reload:
-            yield self.tell("Reload", self.current, self.assigned, start, start)
+            yield self.describe("Reload", self.current, self.assigned, start, start)
         elif stop is not None and not stop.flags & OPTIONAL:
-            yield self.tell("Restart", self.current, self.assigned, start, start)
+            yield self.describe("Restart", self.current, self.assigned, start, start)
         elif self.role == Role.PROMOTED:
             demote = self.first("demote", self.assigned)
-            yield self.tell("Demote", self.current, self.assigned, demote, demote)
+            yield self.describe("Demote", self.current, self.assigned, demote, demote)
         elif self.next_role == Role.PROMOTED:
             promote = self.first("promote", self.assigned)
-            yield self.tell("Promote", self.current, self.assigned, promote, promote)
+            yield self.describe("Promote", self.current, self.assigned, promote, promote)
         elif self.role == Role.STOPPED and self.next_role > Role.STOPPED:
-            yield self.tell("Start", None, self.assigned, start, start)
+            yield self.describe("Start", None, self.assigned, start, start)
 
-    def tell(
+    def describe(
         self,
         word: str,
         origin: Node | None,

@@ -50,9 +50,9 @@ class ReplayPlan:
     scores: bool = False
     utilization: bool = False
     quiet: bool = False
-    tell_attributes: bool = False
+    show_attributes: bool = False
     """Print node attributes with every status."""
-    tell_failures: bool = False
+    show_failures: bool = False
     """Print failures and fail counts with every status."""
     sanitized: bool = False
     """Secrets in the CIB may have been replaced, as in files for bug reports."""
@@ -88,7 +88,7 @@ class _Player:
         self.played = Played(errors=list(plan.warnings))
         self.out = self.played.text
 
-    def say(self, *lines: str) -> None:
+    def write(self, *lines: str) -> None:
         """Add lines, except in quiet mode, which prints only scores."""
         if not self.plan.quiet:
             self.out.extend(lines)
@@ -97,70 +97,70 @@ class _Player:
         """Write all sections."""
         plan, played = self.plan, self.played
         work = working_set(cib, plan.wall, sanitized=plan.sanitized)
-        self.tell_time()
-        self.tell_current(work)
+        self.write_time()
+        self.write_current(work)
         if plan.wishes:
             cib = self.modify(cib, work)
             work = working_set(cib, plan.wall, sanitized=plan.sanitized)
         played.modified = cib
         if not plan.schedule:
             return played
-        work.tell_scores = plan.scores
-        work.tell_utilization = plan.utilization
+        work.show_scores = plan.scores
+        work.show_utilization = plan.utilization
         played.transition, played.work = decide(work), work
-        self.tell_scores(work)
-        self.say("", "Transition Summary:")
+        self.write_scores(work)
+        self.write("", "Transition Summary:")
         if not plan.quiet:
-            self.say(*summary_lines(work))
+            self.write(*summary_lines(work))
         if plan.carry_out:
             self.carry_out(cib, work)
         return played
 
-    def tell_time(self) -> None:
+    def write_time(self) -> None:
         """Write the time of the simulation, if it is not the present one."""
         if self.plan.time_line:
-            self.say(self.plan.time_line)
+            self.write(self.plan.time_line)
 
-    def tell_current(self, work: WorkingSet) -> None:
+    def write_current(self, work: WorkingSet) -> None:
         """Write the present status."""
         if self.plan.quiet:
             return
-        told = work.options.maintenance_mode
-        if told:
-            self.say(*_BANNER)
+        in_maintenance = work.options.maintenance_mode
+        if in_maintenance:
+            self.write(*_BANNER)
         total, disabled, blocked = instance_counts(work)
         if disabled or blocked:
-            if told:
-                self.say("")
-            told = True
-            self.say(
+            if in_maintenance:
+                self.write("")
+            in_maintenance = True
+            self.write(
                 f"{disabled} of {total} resource instances DISABLED and {blocked} BLOCKED "
                 "from further action due to failure"
             )
-        if told:
-            self.say("")
-        self.say("Current cluster status:", *StatusReport(work, pending=True).whole())
-        self.tell_details(work)
+        if in_maintenance:
+            self.write("")
+        self.write("Current cluster status:", *StatusReport(work, pending=True).whole())
+        self.write_details(work)
 
-    def tell_details(self, work: WorkingSet) -> None:
+    def write_details(self, work: WorkingSet) -> None:
         """Write attributes and failures if requested."""
-        if not (self.plan.tell_attributes or self.plan.tell_failures):
+        if not (self.plan.show_attributes or self.plan.show_failures):
             return
         from pcsx.pe.status_details import (  # most runs do not need it
             attribute_lines,
             failure_lines,
         )
 
-        if self.plan.tell_attributes:
-            self.say(*attribute_lines(work))
-        if self.plan.tell_failures:
-            self.say(*failure_lines(work, self.plan.real))
+        if self.plan.show_attributes:
+            self.write(*attribute_lines(work))
+        if self.plan.show_failures:
+            self.write(*failure_lines(work, self.plan.real))
 
     def modify(self, cib: Cib, work: WorkingSet) -> Cib:
         """Apply the requested changes and write them."""
         from pcsx.pe.whatif import with_wishes  # most runs do not need it
 
-        self.say("", "Performing Requested Modifications:")
+        self.write("", "Performing Requested Modifications:")
         changed = with_wishes(
             cib,
             self.plan.wishes,
@@ -168,12 +168,12 @@ class _Player:
             start_is_fatal=work.options.start_failure_is_fatal,
             compared=partial(_compared, work),
         )
-        self.tell_lines(changed.lines)
+        self.write_lines(changed.lines)
         self.played.errors += changed.errors
-        self.tell_time()
+        self.write_time()
         return changed.cib
 
-    def tell_scores(self, work: WorkingSet) -> None:
+    def write_scores(self, work: WorkingSet) -> None:
         """Write scores and capacities if requested."""
         plan = self.plan
         titles = {
@@ -184,7 +184,7 @@ class _Player:
         title = titles.get((plan.scores, plan.utilization))
         if title is None:
             return
-        self.say("", title)
+        self.write("", title)
         lead = "" if plan.quiet else "  * "
         self.out.extend(lead + line for line in work.score_lines)
 
@@ -194,7 +194,7 @@ class _Player:
 
         plan, played = self.plan, self.played
         assert played.transition is not None
-        self.say("", "Executing Cluster Transition:")
+        self.write("", "Executing Cluster Transition:")
         known = frozenset(
             name
             for name, found in work.by_history_name.items()
@@ -204,7 +204,7 @@ class _Player:
             cib, played.transition, wall=plan.real, failures=plan.failures,
             known=known.union(work.by_id),
         )  # fmt: skip
-        self.tell_lines(done.lines)
+        self.write_lines(done.lines)
         played.errors += done.errors
         played.after = done.cib
         if not done.complete:
@@ -212,15 +212,15 @@ class _Player:
             played.errors += ["Transition failed: terminated", "An invalid transition was produced"]
         if plan.quiet:
             return
-        self.tell_time()
-        self.say("", "Revised Cluster Status:")
+        self.write_time()
+        self.write("", "Revised Cluster Status:")
         revised = working_set(done.cib, plan.wall, sanitized=plan.sanitized)
-        self.say(*StatusReport(revised, pending=False).whole())
-        self.tell_details(revised)
+        self.write(*StatusReport(revised, pending=False).whole())
+        self.write_details(revised)
 
-    def tell_lines(self, lines: list[StoryLine] | tuple[StoryLine, ...]) -> None:
+    def write_lines(self, lines: list[StoryLine] | tuple[StoryLine, ...]) -> None:
         """Write lines of a simulation."""
-        self.say(*(f"  * {line.text}" if line.listed else line.text for line in lines))
+        self.write(*(f"  * {line.text}" if line.listed else line.text for line in lines))
 
 
 def _compared(work: WorkingSet, operation: InjectedOperation) -> Mapping[str, str]:

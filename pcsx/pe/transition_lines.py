@@ -11,7 +11,7 @@ from pcsx.pe.transition import ActionKind, GraphAction, Transition
 
 LINES_MAX: Final = 100
 """Maximum number of lines for one transition. The last line counts the others."""
-_TOLD: Final = ("stop", "start", "demote", "promote")
+_SHOWN_TASKS: Final = ("stop", "start", "demote", "promote")
 _OF_FENCING: Final = (Why.FENCED, Why.CANNOT_FENCE)
 
 
@@ -21,7 +21,7 @@ def brief(transition: Transition) -> Transition:
     return replace(transition, reasons=reasons)
 
 
-def told(transition: Transition, active: Mapping[str, Collection[str]]) -> list[str]:
+def lines_of(transition: Transition, active: Mapping[str, Collection[str]]) -> list[str]:
     """Return the lines of *transition*; *active* has the resources that run on each node."""
     active = {node: frozenset(names) for node, names in active.items()}
     lines = [*_fencings(transition), *_changes(transition, active)]
@@ -60,7 +60,7 @@ def _changes(transition: Transition, active: Mapping[str, Collection[str]]) -> I
             elif stopped is None and before == [nodes["start"]]:
                 before = []  # a start that was under way, and whose end is not known
             yield _of_start(name, before, nodes.pop("start"))
-        yield from (f"{task} {name} on {nodes[task]}" for task in _TOLD if task in nodes)
+        yield from (f"{task} {name} on {nodes[task]}" for task in _SHOWN_TASKS if task in nodes)
 
 
 def _of_start(name: str, before: list[str], node: str) -> str:

@@ -106,30 +106,30 @@ class _Editor:
         self.updates = 0
         """Number of changes to the status section."""
 
-    def say(self, text: str) -> None:
+    def write(self, text: str) -> None:
         self.changed.lines.append(StoryLine(text))
 
     def apply(self, wishes: Wishes) -> None:
         """Apply all changes in Pacemaker's order."""
         if wishes.quorum is not None:
-            self.say(f"Setting quorum: {wishes.quorum}")
+            self.write(f"Setting quorum: {wishes.quorum}")
             self.tree.set("have-quorum", wishes.quorum)
         if wishes.watchdog is not None:
-            self.say(f"Setting watchdog: {wishes.watchdog}")
+            self.write(f"Setting watchdog: {wishes.watchdog}")
             self.set_option("have-watchdog", wishes.watchdog)
         for name in wishes.nodes_up:
-            self.say(f"Bringing node {name} online")
+            self.write(f"Bringing node {name} online")
             self.add_node(name)
             self.set_state(name, _UP)
         for name in wishes.nodes_down:
-            self.say(f"Taking node {name} offline")
+            self.write(f"Taking node {name} offline")
             state = self.set_state(name, _DOWN)
             for tag in ("lrm", "transient_attributes"):
                 for old in state.findall(tag):
                     state.remove(old)
                     self.updates += 1
         for name in wishes.nodes_failed:
-            self.say(f"Failing node {name}")
+            self.write(f"Failing node {name}")
             self.set_state(name, (*_UP, ("in_ccm", "false")))
         for names, word, attribute, value in (
             (wishes.tickets_granted, "Granting ticket {}", "granted", "true"),
@@ -138,7 +138,7 @@ class _Editor:
             (wishes.tickets_activated, "Activating ticket {}", "standby", "false"),
         ):
             for name in names:
-                self.say(word.format(name))
+                self.write(word.format(name))
                 child(child(self.status, "tickets"), "ticket_state", id=name).set(attribute, value)
                 self.updates += 1
         for text in wishes.attributes:
@@ -146,7 +146,7 @@ class _Editor:
         for text in wishes.cleaned:
             self.forget_failures(text)
         for text in wishes.operations:
-            self.say(f"Injecting {text} into the configuration")
+            self.write(f"Injecting {text} into the configuration")
             self.inject(text)
 
     def set_option(self, name: str, value: str) -> None:
@@ -193,7 +193,7 @@ class _Editor:
         if not (name and is_pair and node):
             self.changed.errors.append(f"Invalid attribute: {text} (NAME=VALUE@NODE)")
             return
-        self.say(f"Setting attribute {name}={value} on {node}")
+        self.write(f"Setting attribute {name}={value} on {node}")
         state = self.state_of(node)
         node_id = state.get("id", "")
         block = child(
@@ -209,7 +209,7 @@ class _Editor:
     def forget_failures(self, text: str) -> None:
         """Clear the failures of a resource, given as `RESOURCE` or `RESOURCE@NODE`."""
         name, _, node = text.partition("@")
-        self.say(f"Forgetting the failures of {name}" + (f" on {node}" if node else ""))
+        self.write(f"Forgetting the failures of {name}" + (f" on {node}" if node else ""))
         for state in self.status.iterfind("node_state"):
             if node in ("", state.get("uname"), state.get("id")):
                 _forget_failures(state, name)

@@ -245,9 +245,9 @@ class Explainer:
             key=lambda pair: (-pair[0], pair[1]),
         )  # fmt: skip
         if others:
-            told = ", ".join(f"{name} {score_text(score)}" for score, name in others[:3])
+            listed = ", ".join(f"{name} {score_text(score)}" for score, name in others[:3])
             equal = "; the scores are equal" if others[0][0] == mine else ""
-            yield f"Its score is {score_text(mine)} on {node.name}, and elsewhere {told}{equal}."
+            yield f"Its score is {score_text(mine)} on {node.name}, and elsewhere {listed}{equal}."
         else:
             yield f"{node.name} is the only node that can run it."
 
@@ -327,10 +327,10 @@ class Explainer:
     def _texts_on(self, rsc: Primitive, node: Node, verdict: str) -> Iterator[str]:
         if not node.available and (state := state_of(node)):
             yield state
-        told = list(self._for_and_against(rsc, node))
+        texts = list(self._for_and_against(rsc, node))
         against = verdict == "no"
-        yield from (text for text, score in told if (score < 0) is against or not score)
-        if against and node.available and not any(score < 0 or not score for _, score in told):
+        yield from (text for text, score in texts if (score < 0) is against or not score)
+        if against and node.available and not any(score < 0 or not score for _, score in texts):
             tied = next(
                 (r for r in self._about(rsc) if r.why in _TIED and self._holds(rsc, r)), None
             )
@@ -474,21 +474,21 @@ class Explainer:
                 count, threshold = reason.facts
                 text = f"failed {count} times" if str(count) != "1000000" else "failed fatally"
                 limit = f" (threshold {threshold})" if str(threshold) != "1000000" else ""
-                yield f"{text}{self._told(last)}{limit}", -1
+                yield f"{text}{self._failure_text(last)}{limit}", -1
                 return
             if reason.why in (Why.FAILED_HERE, Why.FAILED_STOP, Why.FAILED_EVERYWHERE):
-                told = f": {reason.facts[-1]}" if reason.facts else " to stop"
-                yield f"failed{self._told(last) or told}", -1
+                detail = f": {reason.facts[-1]}" if reason.facts else " to stop"
+                yield f"failed{self._failure_text(last) or detail}", -1
                 return
         if last is not None and not last.hidden_probe:
-            yield f"failed{self._told(last)}", 0
+            yield f"failed{self._failure_text(last)}", 0
 
     def last_failure(self, rsc: Primitive, node: Node) -> FailedOperation | None:
         """Return the latest failure of *rsc*, or of another instance, on *node*."""
         mine = [f for f in self.work.failures if f.node is node and f.rsc.base_id == rsc.base_id]
         return max(mine, key=lambda f: f.operation.changed_s, default=None)
 
-    def _told(self, failure: FailedOperation | None) -> str:
+    def _failure_text(self, failure: FailedOperation | None) -> str:
         if failure is None:
             return ""
         operation = failure.operation
@@ -605,7 +605,7 @@ def state_of(node: Node) -> str:
     return ""
 
 
-def told(explanations: Iterable[Explanation], *, nodes: bool = True) -> list[str]:
+def as_lines(explanations: Iterable[Explanation], *, nodes: bool = True) -> list[str]:
     """Return *explanations* as lines of text."""
     lines: list[str] = []
     for each in explanations:

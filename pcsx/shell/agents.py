@@ -55,18 +55,18 @@ class Agents:
         self.why: dict[str, str] = {}
 
     @cached_property
-    def _told(self) -> Mapping[str, Any] | None:
+    def _given(self) -> Mapping[str, Any] | None:
         """Return the content of the file in `PCSX_AGENT_METADATA`, or None if it is not set."""
         path = os.environ.get(ENVIRONMENT)
         if not path:
             return None
         try:
-            told = json.loads(Path(path).read_text("utf-8"))
+            given = json.loads(Path(path).read_text("utf-8"))
         except (OSError, ValueError) as error:
             raise Failed(f"cannot read agents' metadata from {path}: {error}") from error
-        if not isinstance(told, dict):
+        if not isinstance(given, dict):
             raise Failed(f"{path} does not contain a JSON object of agents")
-        return told
+        return given
 
     @cached_property
     def installed(self) -> InstalledAgents:
@@ -78,8 +78,8 @@ class Agents:
 
     def names(self) -> list[AgentName]:
         """Return the names of all agents, sorted."""
-        if self._told is not None:
-            found = (parse_agent(name) for name in self._told)
+        if self._given is not None:
+            found = (parse_agent(name) for name in self._given)
             return sorted(name for name in found if name is not None)
         return self.installed.agents()
 
@@ -129,9 +129,9 @@ class Agents:
         return self._seen[key]
 
     def _ask(self, name: AgentName) -> AgentDescription | None:
-        if self._told is not None:
-            told = self._told.get(str(name))
-            return None if told is None else metadata_from_json(name.type, told)
+        if self._given is not None:
+            given = self._given.get(str(name))
+            return None if given is None else metadata_from_json(name.type, given)
         if self._run.is_live:
             from pcsx.protocol import AgentMetadata as AskMetadata
 
@@ -150,12 +150,14 @@ class Agents:
         if (described := self.installed.described(name)) is not None:
             return described
         mark = self.installed.fingerprint(name)
-        if (said := recall(name, mark)) is not None:
+        if (remembered := recall(name, mark)) is not None:
             with contextlib.suppress(Refused):
-                return parse_metadata(said)
-        return self._have_it_say(name, mark)
+                return parse_metadata(remembered)
+        return self._run_for_metadata(name, mark)
 
-    def _have_it_say(self, name: AgentName, mark: Fingerprint | None) -> AgentDescription | None:
+    def _run_for_metadata(
+        self, name: AgentName, mark: Fingerprint | None
+    ) -> AgentDescription | None:
         from pcsx.agents.invoke import metadata_invocation
         from pcsx.agents.outcome import outcome_of
         from pcsx.agents.types import Invocation

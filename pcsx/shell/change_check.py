@@ -42,11 +42,11 @@ def checked(run: Run, base: Cib, new: Cib, *, shape: bool) -> Cib:
     if starred := starred_names(new):
         new = with_secrets(new, base, private_in(run, new, starred))
     is_checked_there = run.is_live and not run.flag("dry-run")
-    told = {(finding.code, finding.text) for finding in run.findings}
+    reported = {(finding.code, finding.text) for finding in run.findings}
     run.judge(
         finding
         for finding in check_change(base, new, schema=shape and not is_checked_there)
-        if (finding.code, finding.text) not in told
+        if (finding.code, finding.text) not in reported
         and (
             finding.code in _WARNINGS
             if finding.severity is not Severity.ERROR

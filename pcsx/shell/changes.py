@@ -64,7 +64,7 @@ def keep(run: Run, words: list[str]) -> None:
     run.changed = True
     run.give(answer)
     for name in answer["kept"]:
-        run.say(f"Change {name} is kept.")
+        run.print(f"Change {name} is kept.")
 
 
 def option_names(run: Run) -> dict[str, str]:
@@ -102,9 +102,9 @@ def turn(run: Run, words: list[str], *, back: bool) -> None:
     changed = run.change(lambda present: history.turned(present, record, effect), shape=True)
     verb = "Undid" if back else "Repeated"
     if not run.flag("dry-run"):
-        told = f"{verb} {record.name}: {command}"
+        text = f"{verb} {record.name}: {command}"
         run.note(
-            told if changed else f"Nothing changed: the effect of {record.name} is gone already."
+            text if changed else f"Nothing changed: the effect of {record.name} is gone already."
         )
 
 
@@ -137,11 +137,11 @@ def _turn_what_left_nothing(
         move(run, [moved[1], node])
         return
     run.changed = False
-    told = f"Nothing to {'undo' if back else 'repeat'}: '{command}' left no change."
+    text = f"Nothing to {'undo' if back else 'repeat'}: '{command}' left no change."
     with suppress(Failed):
         if back:
-            told += f" The change before it: pcsx undo {history.to_undo(before=record).name}"
-    run.note(told)
+            text += f" The change before it: pcsx undo {history.to_undo(before=record).name}"
+    run.note(text)
 
 
 def line_of(record: Record) -> str:
@@ -180,17 +180,17 @@ def list_changes(run: Run, words: list[str]) -> None:
             names = option_names(run)
             run.give([to_json(record, names) for record in records])
         for record in records:
-            run.say(line_of(record))
+            run.print(line_of(record))
         return
     _show_timeline(run, history, since, word)
 
 
 def _show_change(run: Run, history: ChangeHistory, record: Record) -> None:
     run.give(to_json(record, option_names(run)))
-    run.say(line_of(record))
+    run.print(line_of(record))
     lines = _lines_of(run, history, record)
     if lines:
-        run.say("\n".join(f"  {line}" for line in lines))
+        run.print("\n".join(f"  {line}" for line in lines))
 
 
 def _show_timeline(run: Run, history: ChangeHistory, since: str, about: str) -> None:
@@ -206,7 +206,7 @@ def _show_timeline(run: Run, history: ChangeHistory, since: str, about: str) -> 
     for entry in entries:
         name = entry.id if entry.kind == "change" else entry.kind
         when = f"{entry.at.astimezone():%Y-%m-%d %H:%M:%S}"
-        run.say(f"{name:<8} {when}  {entry.who:<12}  {entry.text}")
+        run.print(f"{name:<8} {when}  {entry.who:<12}  {entry.text}")
     if not entries:
         where = f" about {about}" if about else ""
         run.note(f"Nothing is recorded{where}{' since then' if since else ''}.")
@@ -277,6 +277,6 @@ def compare(run: Run, words: list[str]) -> None:
     found = change.difference(old, new, private_names(run, old, new))
     run.give({**found.to_json(), "differs": bool(found.lines)})
     if found.lines:
-        run.say("\n".join(found.lines))
+        run.print("\n".join(found.lines))
     if found.lines and run.flag("exit-code"):
         run.exit_status = 2

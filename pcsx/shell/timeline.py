@@ -156,7 +156,7 @@ def _decided(run: Run, since: datetime | None) -> Iterator[TimelineEntry]:
         newer = older
         if past.transition is not None:
             active = {node.name: {one.id for one in node.running} for node in work.nodes}
-            lines = transition_lines.told(past.transition, active)
+            lines = transition_lines.lines_of(past.transition, active)
             decisions.append([_action(past.wall, number, line) for line in lines])
     else:
         yield from newer.failures.values()

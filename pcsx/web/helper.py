@@ -30,12 +30,12 @@ def serve(on_paper: OnPaper, asked: IO[str], out: IO[str]) -> None:
     for line in asked:
         question = json.loads(line)
         try:
-            told, cib = on_paper(question["words"])
-            if question["settle"] and cib is not None and told["ok"]:
-                told["after"] = _after(cib)
+            answer, cib = on_paper(question["words"])
+            if question["settle"] and cib is not None and answer["ok"]:
+                answer["after"] = _after(cib)
         except PcsxError as error:
-            told = {"ok": False, "error": error.to_json()}
-        out.write(json.dumps(told) + "\n")
+            answer = {"ok": False, "error": error.to_json()}
+        out.write(json.dumps(answer) + "\n")
         out.flush()
 
 

@@ -97,8 +97,8 @@ class Incident:
         """Return the failure for the page, with a lane for each node of *tracks*."""
         since_ms = self.began_ms - LEAD_MS
         lanes = []
-        for name, told in tracks.items():
-            track = list(told)
+        for name, samples in tracks.items():
+            track = list(samples)
             first = max((n for n, (at_ms, _) in enumerate(track) if at_ms <= since_ms), default=0)
             until_ms = self.ended_ms or track[-1][0]
             phases = [[max(at, since_ms), phase] for at, phase in track[first:] if at <= until_ms]

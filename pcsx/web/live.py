@@ -19,7 +19,7 @@ from pcsx.web.timeline import decision_at, timeline_of
 from pcsx.web.tracker import IncidentTracker
 from pcsx.web.watcher import Watcher
 
-SIGN_OF_LIFE_S: Final = 5.0
+KEEPALIVE_S: Final = 5.0
 """Longest time without a line to a page, in s; beyond it, the page says that it may be outdated."""
 SETTLE_S: Final = 0.2
 """Time from a change until the records are read, in s, as several changes may come together."""
@@ -123,12 +123,12 @@ class LiveCluster:
 
     def _records(self) -> list[dict[str, Any]]:
         with Client(self.path, timeout_s=10, only_asks=True) as client:
-            told = client.call(Changes())
+            answer = client.call(Changes())
             fencings = client.call(FenceHistory())["history"]
-        changes = [Change.from_bytes(text.encode()) for text in told["changes"]]
+        changes = [Change.from_bytes(text.encode()) for text in answer["changes"]]
         # Fencing that is part of a failure's story is not listed again.
-        alone = [case for case in fencings if not _is_told(case, self._recalled)]
-        return timeline_of(changes, told["trials"], alone, self.journal.began_ms)
+        alone = [case for case in fencings if not _has_story(case, self._recalled)]
+        return timeline_of(changes, answer["trials"], alone, self.journal.began_ms)
 
     # --- for pages
 
@@ -143,7 +143,7 @@ class LiveCluster:
             while not self._is_over:
                 yield self._news(sent)
                 try:
-                    await asyncio.wait_for(page.wait(), SIGN_OF_LIFE_S)
+                    await asyncio.wait_for(page.wait(), KEEPALIVE_S)
                 except TimeoutError:
                     continue
                 page.clear()
@@ -180,7 +180,7 @@ class LiveCluster:
         return moment.at_ms, moment.overview
 
 
-def _is_told(case: Mapping[str, Any], stories: Iterable[Mapping[str, Any]]) -> bool:
+def _has_story(case: Mapping[str, Any], stories: Iterable[Mapping[str, Any]]) -> bool:
     """Return whether one of *stories* is about the failure that caused the fencing *case*."""
     return any(
         story["node"] == case["target"] and abs(story["began"] / 1000 - case["began_s"]) <= NEAR_S

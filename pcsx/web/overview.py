@@ -11,7 +11,7 @@ from typing import Any, Final
 
 from pcsx.pe.state import leaves
 
-Told = Mapping[str, Any]
+Json = Mapping[str, Any]
 Overview = dict[str, Any]
 
 UP: Final = ("online", "silent", "heard", "standby", "maintenance")
@@ -24,7 +24,7 @@ LEVELS: Final = {
 PHASE_WORDS: Final = {"heard": "online", "lost": "lost", "fencing": "being fenced"}
 
 
-def overview_of(state: Told) -> Overview:
+def overview_of(state: Json) -> Overview:
     """Return the content of the page for *state*."""
     nodes = [_node(node, state["cluster"]["fencing"]) for node in state["nodes"]]
     up = {node["name"] for node in nodes if node["phase"] in UP}
@@ -39,7 +39,7 @@ def overview_of(state: Told) -> Overview:
     }
 
 
-def _cluster(state: Told) -> Told:
+def _cluster(state: Json) -> Json:
     cluster = state["cluster"]
     return {
         "name": cluster["name"],
@@ -49,7 +49,7 @@ def _cluster(state: Told) -> Told:
     }
 
 
-def _is_settling(nodes: Iterable[Told]) -> bool:
+def _is_settling(nodes: Iterable[Json]) -> bool:
     """Return whether the members are agreeing on a new view, which takes about 0.1 s."""
     return any(node["phase"] == "heard" for node in nodes)
 
@@ -57,7 +57,7 @@ def _is_settling(nodes: Iterable[Told]) -> bool:
 # --- nodes
 
 
-def _node(node: Told, fencing: Told) -> Told:
+def _node(node: Json, fencing: Json) -> Json:
     phase = _phase(node, fencing)
     return {
         "name": node["name"],
@@ -72,7 +72,7 @@ def _node(node: Told, fencing: Told) -> Told:
     }
 
 
-def _phase(node: Told, fencing: Told) -> str:
+def _phase(node: Json, fencing: Json) -> str:
     if node["online"]:
         if node.get("reach") == "suspect":
             return "silent"
@@ -89,7 +89,7 @@ def _phase(node: Told, fencing: Told) -> str:
 # --- services
 
 
-def _row(resource: Told, up: set[str]) -> Told:
+def _row(resource: Json, up: set[str]) -> Json:
     """Return the row of a top-level resource."""
     parts = list(leaves([resource]))
     on: dict[str, list[list[str]]] = {}
@@ -110,7 +110,7 @@ def _row(resource: Told, up: set[str]) -> Told:
     }
 
 
-def _mark(part: Told, node: str, up: set[str]) -> str:
+def _mark(part: Json, node: str, up: set[str]) -> str:
     """Return the state of *part* on *node*, as a word for which the page has a sign."""
     if node not in up:
         return "unknown"
@@ -123,7 +123,7 @@ def _mark(part: Told, node: str, up: set[str]) -> str:
     return "promoted" if part["role"] in ("Promoted", "Master") else "runs"
 
 
-def _level(resource: Told, parts: Sequence[Told], running: Sequence[Told]) -> tuple[str, str]:
+def _level(resource: Json, parts: Sequence[Json], running: Sequence[Json]) -> tuple[str, str]:
     """Return the severity of a row (`good` to `critical`, or `idle`), and a description."""
     if any(part["blocked"] for part in parts):
         return "critical", "blocked"
@@ -147,12 +147,12 @@ def _level(resource: Told, parts: Sequence[Told], running: Sequence[Told]) -> tu
 # --- the headline
 
 
-def _headline(state: Told, nodes: Sequence[Told], rows: Sequence[Told]) -> Told:
+def _headline(state: Json, nodes: Sequence[Json], rows: Sequence[Json]) -> Json:
     level, text = _verdict(state, nodes, rows)
     return {"level": level, "text": text, "facts": [*_progress(nodes, rows), *_facts(state, nodes)]}
 
 
-def _verdict(state: Told, nodes: Sequence[Told], rows: Sequence[Told]) -> tuple[str, str]:
+def _verdict(state: Json, nodes: Sequence[Json], rows: Sequence[Json]) -> tuple[str, str]:
     """Return the headline, which sums up the cluster's state, and its severity."""
     services = [row for row in rows if not row["power"]]
     down = [row["id"] for row in services if row["level"] == "critical"]
@@ -173,13 +173,13 @@ def _verdict(state: Told, nodes: Sequence[Told], rows: Sequence[Told]) -> tuple[
     return "good" if is_calm else "warning", "All services run"
 
 
-def _is_on_its_way(row: Told) -> bool:
+def _is_on_its_way(row: Json) -> bool:
     """Return whether a service is being started or moved, and no part of it has failed."""
     marks = {mark for parts in row["on"].values() for _, mark in parts}
     return bool(marks & {"starting", "stopping"}) and not marks & {"failed", "blocked", "unknown"}
 
 
-def _progress(nodes: Sequence[Told], rows: Sequence[Told]) -> list[str]:
+def _progress(nodes: Sequence[Json], rows: Sequence[Json]) -> list[str]:
     """Return what the cluster is doing about services that are down, if anything."""
     down = [row for row in rows if not row["power"] and row["level"] == "critical"]
     starting = sorted(
@@ -194,7 +194,7 @@ def _progress(nodes: Sequence[Told], rows: Sequence[Told]) -> list[str]:
     return [f"waiting until {_list(cut)} is fenced"] if down and cut else []
 
 
-def _facts(state: Told, nodes: Sequence[Told]) -> list[str]:
+def _facts(state: Json, nodes: Sequence[Json]) -> list[str]:
     """Return the short facts beside the headline."""
     here = sum(node["phase"] in UP for node in nodes)
     cluster = state["cluster"]

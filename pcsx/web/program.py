@@ -25,7 +25,7 @@ PORT: Final = 5480
 LOCAL: Final = "127.0.0.1"
 
 
-class Tell(Protocol):
+class Announce(Protocol):
     """Prints *text*; for programs, prints the name of the *event* with its facts instead."""
 
     def __call__(self, event: str, text: str, **facts: str) -> None: ...
@@ -65,13 +65,13 @@ def _bare(host: str) -> str:
     return host.removeprefix("[").removesuffix("]")
 
 
-def serve_page(options: WebOptions, tell: Tell) -> None:
-    """Serve the page until Ctrl-C; *tell* reports the links and their use."""
+def serve_page(options: WebOptions, report: Announce) -> None:
+    """Serve the page until Ctrl-C; *report* reports the links and their use."""
     with contextlib.suppress(KeyboardInterrupt):
-        asyncio.run(_serve(options, tell))
+        asyncio.run(_serve(options, report))
 
 
-async def _serve(options: WebOptions, tell: Tell) -> None:
+async def _serve(options: WebOptions, report: Announce) -> None:
     address, port = place_of(options.listen)
     host = socket.gethostname().lower()
     tls, fingerprint = None, ""
@@ -82,7 +82,7 @@ async def _serve(options: WebOptions, tell: Tell) -> None:
 
     def entered(whence: str) -> None:
         now = datetime.now().astimezone()
-        tell("entered", f"{now:%H:%M:%S}  The link was used from {whence}.", whence=whence)
+        report("entered", f"{now:%H:%M:%S}  The link was used from {whence}.", whence=whence)
 
     names = frozenset(("localhost", host, host.partition(".")[0]))
     server = PageServer(cluster, keys, helper, entered, options.read_only, names)
@@ -92,11 +92,11 @@ async def _serve(options: WebOptions, tell: Tell) -> None:
 
     def new_link() -> None:
         link = f"{where}#{keys.new_link()}"
-        tell("link", f"  {link}", link=link)
+        report("link", f"  {link}", link=link)
 
     cluster.start()
     try:
-        tell(
+        report(
             "listening",
             "Open this link in a browser. It works once, and gives access with your rights:",
         )
@@ -105,15 +105,15 @@ async def _serve(options: WebOptions, tell: Tell) -> None:
             text = f"Its certificate has this SHA-256 fingerprint, to compare:\n  {fingerprint}"
         else:
             text = f"From another machine, first: ssh -L {port}:{_in_url(address)}:{port} {host}"
-        tell("way", text, fingerprint=fingerprint)
-        await _until_told(new_link, tell)
+        report("way", text, fingerprint=fingerprint)
+        await _until_stopped(new_link, report)
     finally:
         cluster.end()
         helper.close()
         await runner.cleanup()
 
 
-async def _until_told(new_link: Callable[[], None], tell: Tell) -> None:
+async def _until_stopped(new_link: Callable[[], None], report: Announce) -> None:
     """Return at Ctrl-C or SIGTERM; call *new_link* for each line typed in the terminal."""
     ended, loop = asyncio.Event(), asyncio.get_running_loop()
     for number in (signal.SIGTERM, signal.SIGHUP, signal.SIGINT):
@@ -127,9 +127,9 @@ async def _until_told(new_link: Callable[[], None], tell: Tell) -> None:
 
     if sys.stdin.isatty():
         loop.add_reader(sys.stdin.fileno(), typed)
-        tell("ready", "Enter prints another link. Ctrl-C ends the page.")
+        report("ready", "Enter prints another link. Ctrl-C ends the page.")
     else:
-        tell("ready", "Ctrl-C ends the page.")
+        report("ready", "Ctrl-C ends the page.")
     await ended.wait()
 
 

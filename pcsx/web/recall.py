@@ -23,7 +23,7 @@ RECALLED_MAX: Final = 3
 LATER_MAX: Final = 6
 """How many decisions after the fencing are read to find out where the services run."""
 NEAR_S: Final = 10
-Told = Mapping[str, Any]
+Json = Mapping[str, Any]
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,9 +35,9 @@ class PastMoment:
     overview: Overview
 
     @classmethod
-    def of(cls, told: Told) -> PastMoment:
-        """Return the decision in the daemon's answer *told*."""
-        cib, wall = Cib.from_bytes(told["cib"].encode()), datetime.fromisoformat(told["wall"])
+    def of(cls, record: Json) -> PastMoment:
+        """Return the decision in the daemon's answer *record*."""
+        cib, wall = Cib.from_bytes(record["cib"].encode()), datetime.fromisoformat(record["wall"])
         overview = overview_of(status_object(cib, None, wall)[0])
         return cls(int(wall.timestamp() * 1000), cib, overview)
 
@@ -58,7 +58,7 @@ def recall(path: str, before_s: float) -> list[dict[str, Any]]:
 
 
 def recalled(
-    fencings: Iterable[Told], rows: Sequence[Told], read: Callable[[int], PastMoment]
+    fencings: Iterable[Json], rows: Sequence[Json], read: Callable[[int], PastMoment]
 ) -> list[dict[str, Any]]:
     """Return the latest failures that caused *fencings* (newest first), for the page.
 
@@ -84,7 +84,7 @@ def recalled(
     return found
 
 
-def _incident(case: Told, lost: PastMoment, later: Iterable[PastMoment]) -> tuple[Incident, Tracks]:
+def _incident(case: Json, lost: PastMoment, later: Iterable[PastMoment]) -> tuple[Incident, Tracks]:
     """Return the failure that caused the fencing *case*; the decision *lost* saw it first."""
     node = case["target"]
     began_ms = min(lost.at_ms, case["began_s"] * 1000)

@@ -150,8 +150,8 @@ class PageServer:
         words = ["why", resource, *(["--on", node] if node else [])]
         if not resource:
             words = ["why", "--fenced", node]
-        told = await asyncio.to_thread(self.helper.ask, words)
-        return _json({"command": _shown(words), **told})
+        answer = await asyncio.to_thread(self.helper.ask, words)
+        return _json({"command": _shown(words), **answer})
 
     async def plan(self, request: web.Request) -> web.Response:
         """Answer with the effect of a requested action, and with the commands for it."""
@@ -162,8 +162,8 @@ class PageServer:
         if wish["do"] in AT_ONCE:
             return _json({**shown, "ok": True, "text": "This changes no configuration."})
         words = ["--dry-run", *commands[-1]]
-        told = await asyncio.to_thread(self.helper.ask, words, settle=True)
-        return _json({**shown, **told})
+        answer = await asyncio.to_thread(self.helper.ask, words, settle=True)
+        return _json({**shown, **answer})
 
     async def act(self, request: web.Request) -> web.Response:
         """Run the commands of a requested action; answer with their output when they have ended."""

@@ -16,11 +16,11 @@ COMMAND_MS: Final = 600_000
 FOLLOWS_MS: Final = 3000
 """A decision within this time after an event is its consequence, in ms."""
 OUTCOMES: Final = {"done": "fenced", "failed": "not fenced"}
-Told = Mapping[str, Any]
+Json = Mapping[str, Any]
 
 
 def timeline_of(
-    changes: Sequence[Change], trials: Mapping[str, int], fencings: Iterable[Told], since_ms: int
+    changes: Sequence[Change], trials: Mapping[str, int], fencings: Iterable[Json], since_ms: int
 ) -> list[dict[str, Any]]:
     """Return changes and fencings for the page, newest first.
 
@@ -62,16 +62,16 @@ def _of_change(record: Record, trials: Mapping[str, int]) -> dict[str, Any]:
     }
 
 
-def _of_fencing(told: Told) -> dict[str, Any]:
-    done = told["verdict"] == "done"
-    outcome = OUTCOMES.get(told["verdict"], "being fenced")
-    reason = f": {told['reason']}" if told["reason"] and not done else ""
+def _of_fencing(record: Json) -> dict[str, Any]:
+    done = record["verdict"] == "done"
+    outcome = OUTCOMES.get(record["verdict"], "being fenced")
+    reason = f": {record['reason']}" if record["reason"] and not done else ""
     return {
-        "at": told["began_s"] * 1000,
+        "at": record["began_s"] * 1000,
         "kind": "fencing",
-        "id": f"fence-{told['case']}",
-        "who": told["origin"],
-        "text": f"{told['target']} was {outcome}{reason}",
+        "id": f"fence-{record['case']}",
+        "who": record["origin"],
+        "text": f"{record['target']} was {outcome}{reason}",
         "trial_until": 0,
         "can_undo": False,
     }
@@ -84,7 +84,7 @@ def _ms(wall: str) -> int:
         return 0
 
 
-def decision_at(rows: Iterable[Told], moment_ms: int) -> int:
+def decision_at(rows: Iterable[Json], moment_ms: int) -> int:
     """Return the number of the decision that shows the cluster at *moment_ms*, or 0.
 
     That is the decision directly after it, which was based on the event, or else the last one

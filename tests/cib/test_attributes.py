@@ -9,7 +9,7 @@ from pcsx.cib import Cib
 from pcsx.cib.attributes import (
     found_by,
     has_resource,
-    is_told_apart,
+    is_unique_instance,
     lasting_attributes,
     property_of,
     with_attribute,
@@ -69,4 +69,4 @@ def test_a_property_is_set_where_it_is_or_in_the_fields_own_block():
 
 def test_resources_are_known_by_their_ids():
     assert has_resource(CIB, "a") and has_resource(CIB, "c") and not has_resource(CIB, "n1")
-    assert not is_told_apart(CIB, "a")
+    assert not is_unique_instance(CIB, "a")

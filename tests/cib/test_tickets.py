@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from pcsx.cib.document import Cib
-from pcsx.cib.tickets import TicketChange, change_of, changed, states_of, told_of
+from pcsx.cib.tickets import TicketChange, change_of, changed, plain_values, states_of
 from pcsx.errors import Refused
 
 BARE = Cib.from_bytes(
@@ -27,9 +27,9 @@ def test_the_moment_of_a_grant_is_kept_and_is_not_moved_by_a_second_grant():
 def test_standby_leaves_what_is_granted_and_cleanup_leaves_nothing():
     made = changed(BARE, change_of("grant", "T"), 1)
     made = changed(made, change_of("standby", "T"), 2)
-    assert (told_of(made)[0]["granted"], told_of(made)[0]["standby"]) == (True, True)
+    assert (plain_values(made)[0]["granted"], plain_values(made)[0]["standby"]) == (True, True)
     made = changed(made, change_of("activate", "T"), 3)
-    assert told_of(made)[0]["standby"] is False
+    assert plain_values(made)[0]["standby"] is False
     assert states_of(changed(made, change_of("cleanup", "T"), 4)) == {}
 
 
@@ -41,7 +41,7 @@ def test_what_a_ticket_manager_keeps_beside_it_stays_until_it_is_dropped():
 
 
 def test_a_ticket_that_only_a_constraint_names_is_told_as_not_granted():
-    (told,) = told_of(BARE)
+    (told,) = plain_values(BARE)
     assert (told["id"], told["granted"], told["constraints"]) == ("T", False, ["bound"])
 
 

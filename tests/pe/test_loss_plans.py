@@ -25,7 +25,7 @@ def lost(id: str, situation: Situation = RESTING) -> Situation:
     return replace(situation, states=states)
 
 
-class Told:
+class Observer:
     """Plans that are told each situation as the worker is."""
 
     def __init__(self, resting: Situation = RESTING, *, fences: bool = True) -> None:
@@ -44,7 +44,7 @@ class Told:
 
 def test_the_plan_for_the_lost_node_is_ready():
     for id in "123":
-        told = Told()
+        told = Observer()
         told.tell(lost(id))
         assert told.plans.plan(NOON) == f"without n{id}"
 
@@ -59,7 +59,7 @@ def test_the_plan_for_a_loss_serves_after_the_fencing_only_if_it_fences_the_node
         (down, False, None),
         (left, True, None),
     ):
-        told = Told(replace(RESTING, states=(running, *STATES[1:])), fences=fences)
+        told = Observer(replace(RESTING, states=(running, *STATES[1:])), fences=fences)
         told.tell(replace(RESTING, states=(state, *STATES[1:])))
         assert told.plans.plan(NOON) == plan
 
@@ -73,7 +73,7 @@ def test_no_plan_is_ready_if_anything_else_has_changed_too():
         lost("1", replace(RESTING, configuration=small.cluster(small.primitive("a")))),
         lost("1", replace(RESTING, states=(STATES[0], failed, STATES[2]))),
     ):
-        told = Told()
+        told = Observer()
         told.tell(situation)
         assert told.plans.plan(NOON) is None
 
@@ -86,13 +86,13 @@ def test_the_plan_for_a_loss_is_not_used_when_a_node_changes_otherwise():
         replace(here, join="pending", online=False),
         replace(here, expected="down"),
     ):
-        told = Told()
+        told = Observer()
         told.tell(replace(RESTING, states=(STATES[0], changed, STATES[2])))
         assert told.plans.plan(NOON) is None
 
 
 def test_a_plan_is_ready_only_while_it_is_valid():
-    told = Told()
+    told = Observer()
     told.tell(lost("3"))
     assert told.plans.plan(NOON - timedelta(seconds=1)) is None
     assert told.plans.plan(LATER - timedelta(seconds=1)) == "without n3"
@@ -100,7 +100,7 @@ def test_a_plan_is_ready_only_while_it_is_valid():
 
 
 def test_plans_are_made_only_while_the_cluster_is_idle():
-    told = Told()
+    told = Observer()
     told.tell(lost("1"))
     assert told.plans.missing() is None
     told.plans.busy()

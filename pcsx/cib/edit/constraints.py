@@ -282,26 +282,26 @@ def add_rule(
 
 def delete_rule(cib: Cib, id: str) -> tuple[Cib, str]:
     """Return *cib* without the rule *id*, or without its constraint if that was the last rule."""
-    told: list[str] = []
+    notes: list[str] = []
 
     def change(conf: Element) -> None:
         for constraint in list(conf.iterfind("constraints/rsc_location")):
             for rule in constraint.findall("rule"):
                 if rule.get("id") == id:
-                    _drop_rule(constraint, rule, told)
+                    _drop_rule(constraint, rule, notes)
                     return
         raise no_such(conf, "rule", id)
 
-    return edited(cib, change), "".join(told)
+    return edited(cib, change), "".join(notes)
 
 
-def _drop_rule(constraint: Element, rule: Element, told: list[str]) -> None:
+def _drop_rule(constraint: Element, rule: Element, notes: list[str]) -> None:
     constraint.remove(rule)
     if constraint.find("rule") is None:
         remove(constraint)
-        told.append(f"Removing Constraint: {constraint.get('id')}")
+        notes.append(f"Removing Constraint: {constraint.get('id')}")
     else:
-        told.append(f"Removing Rule: {rule.get('id')}")
+        notes.append(f"Removing Rule: {rule.get('id')}")
 
 
 def duplicate(lines: Sequence[str]) -> Refused:

@@ -28,13 +28,13 @@ class Deleted:
     """The CIB without the resources, and a line for each deleted element."""
 
     cib: Cib
-    told: tuple[str, ...]
+    notes: tuple[str, ...]
     primitives: tuple[str, ...]
 
 
 def delete(cib: Cib, id: str) -> Deleted:
     """Return *cib* without the resource *id*."""
-    told: list[str] = []
+    notes: list[str] = []
     gone: list[str] = []
 
     def change(conf: Element) -> None:
@@ -47,11 +47,11 @@ def delete(cib: Cib, id: str) -> Deleted:
         _refuse_tagged(conf, whole, id)
         named = [whole, *whole.iterdescendants(*RESOURCES)]
         for element in named:
-            told.extend(references.drop(conf, str(element.get("id"))))
-        told.extend(f"Deleting Resource - {name}" for name in gone)
+            notes.extend(references.drop(conf, str(element.get("id"))))
+        notes.extend(f"Deleting Resource - {name}" for name in gone)
         remove(whole)
 
-    return Deleted(edited(cib, change), tuple(told), tuple(gone))
+    return Deleted(edited(cib, change), tuple(notes), tuple(gone))
 
 
 def _whole(element: Element) -> Element:

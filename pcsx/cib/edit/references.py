@@ -51,36 +51,36 @@ def point_to(conf: Element, old: str, new: str) -> None:
 
 def drop(conf: Element, id: str) -> list[str]:
     """Remove all references to *id*. Return a line for each removed element."""
-    told: list[str] = []
+    notes: list[str] = []
     for constraint in _constraints(conf):
         if _names(constraint, id):
-            told.append(f"Removing Constraint - {constraint.get('id')}")
+            notes.append(f"Removing Constraint - {constraint.get('id')}")
             remove(constraint)
             continue
         for ref in _set_refs(constraint):
             if ref.get("id") == id:
-                told += _drop_from_set(constraint, ref)
+                notes += _drop_from_set(constraint, ref)
     for tag in list(conf.iterfind("tags/tag")):
         _drop_from_tag(tag, id)
-    told += _drop_from_levels(conf, id)
+    notes += _drop_from_levels(conf, id)
     for permission in list(conf.iterfind("acls/acl_role/acl_permission")):
         if permission.get("reference") == id:
             remove(permission)
-    return told
+    return notes
 
 
 def _drop_from_set(constraint: Element, ref: Element) -> list[str]:
     inside = ref.getparent()
     assert inside is not None
-    told = [f"Removing {ref.get('id')} from set {inside.get('id')}"]
+    notes = [f"Removing {ref.get('id')} from set {inside.get('id')}"]
     inside.remove(ref)
     if not len(inside):
-        told.append(f"Removing set {inside.get('id')}")
+        notes.append(f"Removing set {inside.get('id')}")
         constraint.remove(inside)
     if constraint.find("resource_set") is None:
-        told.append(f"Removing constraint {constraint.get('id')}")
+        notes.append(f"Removing constraint {constraint.get('id')}")
         remove(constraint)
-    return told
+    return notes
 
 
 def _drop_from_tag(tag: Element, id: str) -> None:
@@ -95,7 +95,7 @@ def _drop_from_tag(tag: Element, id: str) -> None:
 
 
 def _drop_from_levels(conf: Element, id: str) -> list[str]:
-    told = []
+    notes = []
     for level in list(conf.iterfind("fencing-topology/fencing-level")):
         devices = level.get("devices", "").split(",")
         if id not in devices:
@@ -104,6 +104,6 @@ def _drop_from_levels(conf: Element, id: str) -> list[str]:
         if left:
             level.set("devices", ",".join(left))
         else:
-            told.append(f"Removing Fencing Level - {level.get('id')}")
+            notes.append(f"Removing Fencing Level - {level.get('id')}")
             remove(level)
-    return told
+    return notes

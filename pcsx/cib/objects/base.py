@@ -147,12 +147,12 @@ class XmlObject(metaclass=ElementType):
         return hash((type(self), self._values()))
 
     def __repr__(self) -> str:
-        said = (
+        shown = (
             f"{name}={getattr(self, name)!r}"
             for name, known in type(self).fields.items()
             if getattr(self, name) != known.default
         )
-        return f"{type(self).__name__}({', '.join(said)})"
+        return f"{type(self).__name__}({', '.join(shown)})"
 
     def __reduce__(self) -> tuple[Any, ...]:
         return _again, (type(self), dict(zip(type(self).fields, self._values(), strict=True)))

@@ -116,7 +116,7 @@ class ResourceOperations:
         """Return the history as a new element."""
         return deepcopy(self._element)
 
-    def says_as(self, other: ResourceOperations) -> bool:
+    def has_same_text(self, other: ResourceOperations) -> bool:
         """Return whether both have the same XML text."""
         if self._element is other._element:
             return True

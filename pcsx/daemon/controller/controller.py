@@ -366,7 +366,7 @@ class Controller:
             }
             effects += [
                 Note("controller", text, _weight(text))
-                for text in transition_lines.told(transition, active)
+                for text in transition_lines.lines_of(transition, active)
             ]
         if self._repeats.told and not told:
             effects.append(Note("controller", self._repeats.told))

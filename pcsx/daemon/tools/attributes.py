@@ -8,7 +8,7 @@ from typing import Final
 from pcsx.cib import Cib
 from pcsx.cib.attributes import (
     DEFAULTS,
-    is_told_apart,
+    is_unique_instance,
     lasting_attributes,
     properties,
     with_attribute,
@@ -126,7 +126,7 @@ def promotion_name(resource: str, cib: Cib) -> str:
     base, colon, number = resource.rpartition(":")
     if not colon or not number.isdigit():
         return f"master-{resource}"
-    return f"master-{resource if is_told_apart(cib, base) else base}"
+    return f"master-{resource if is_unique_instance(cib, base) else base}"
 
 
 def _scope(options: Options) -> str:

@@ -36,11 +36,11 @@ def can_fence(work: WorkingSet, node: Node) -> bool:
 
 
 def request(
-    work: WorkingSet, node: Node, reason: str, *, delayed: bool = False, told: str = ""
+    work: WorkingSet, node: Node, reason: str, *, delayed: bool = False, explanation: str = ""
 ) -> None:
     """Request the fencing of *node*; *delayed* if it left, so that priority-fencing-delay applies.
 
-    *reason* is Pacemaker's text, for summaries. *told* is the text for people.
+    *reason* is Pacemaker's text, for summaries. *explanation* is the text for people.
     """
     connection = node.connection
     if node.is_guest:
@@ -55,17 +55,17 @@ def request(
         if connection is None or connection.managed:
             node.to_be_reset = True
         node.unclean = True
-        _reasoned(fence_action(work, node, reason=reason), reason, told)
+        _reasoned(fence_action(work, node, reason=reason), reason, explanation)
     elif not node.unclean:
         node.unclean = True
         node.fence_delayed = delayed
-        _reasoned(fence_action(work, node, reason=reason), reason, told)
+        _reasoned(fence_action(work, node, reason=reason), reason, explanation)
 
 
-def _reasoned(action: Action, reason: str, told: str) -> None:
+def _reasoned(action: Action, reason: str, explanation: str) -> None:
     """Store the text for people, if *reason* is the first one."""
-    if action.reason == reason and not action.told:
-        action.told = told
+    if action.reason == reason and not action.explanation:
+        action.explanation = explanation
 
 
 def fence_action(

@@ -36,9 +36,15 @@ def fence_and_shut_down(work: WorkingSet) -> None:
                 _fence_guest(work, node)
         elif node.unclean and manages and can_fence(work, node):
             fence = fence_action(work, node, required=True, reason="node is unclean")
-            told = fence.told or fence.reason or ""
+            explanation = fence.explanation or fence.reason or ""
             note(
-                work, Why.FENCED, None, node, work.options.fencing_action, told, *causes(work, node)
+                work,
+                Why.FENCED,
+                None,
+                node,
+                work.options.fencing_action,
+                explanation,
+                *causes(work, node),
             )
             _order_resources(work, node, fence)
             if node.is_dc:
@@ -118,7 +124,7 @@ def _order_downs(work: WorkingSet, rsc: Primitive, node: Node, fence: Action) ->
                 new_link(fence, stop, GUESTOK)
             if top_stop is not None:
                 new_link(fence, top_stop, GUESTOK)
-        if rsc.notify or (isinstance(rsc.parent, Bundle) and _tells(rsc.parent)):
+        if rsc.notify or (isinstance(rsc.parent, Bundle) and _is_notified(rsc.parent)):
             notify_of_fencing(work, rsc.top, rsc, fence)
     for demote in exactly(rsc, key_of(rsc, "demote"), node):
         if node.online and not node.unclean and not rsc.failed:
@@ -128,7 +134,7 @@ def _order_downs(work: WorkingSet, rsc: Primitive, node: Node, fence: Action) ->
             new_link(fence, demote, ORD | GUESTOK)
 
 
-def _tells(bundle: Bundle) -> bool:
+def _is_notified(bundle: Bundle) -> bool:
     """Return whether the service in *bundle* receives clone notifications."""
     return bundle.inner is not None and bundle.inner.notify
 

@@ -115,7 +115,7 @@ def _complete_task(work: WorkingSet, clone: Clone, points: Points) -> None:
     if events.of(points.task):
         for point in (points.pre, points.pre_done, points.post, points.post_done):
             point.flags &= ~OPTIONAL
-    told = events.environment(work)
+    variables = events.environment(work)
     for rsc in clone.primitives():
         for action in rsc.actions:
             if (
@@ -124,14 +124,14 @@ def _complete_task(work: WorkingSet, clone: Clone, points: Points) -> None:
                 and action.node is not None
                 and not action.flags & OPTIONAL
             ):
-                action.meta.update(told)
+                action.meta.update(variables)
     if points.task != "stop" and not events.of(points.task):
         return
     for rsc in clone.primitives():
         if points.task in ("stop", "demote"):
-            _tell_leaver(work, rsc, points, told)
+            _notify_leaving(work, rsc, points, variables)
         else:
-            _tell_comer(work, rsc, points, told)
+            _notify_coming(work, rsc, points, variables)
 
 
 class _Events:
@@ -160,9 +160,9 @@ class _Events:
 
     def environment(self, work: WorkingSet) -> dict[str, str]:
         """Return the variables that each notification contains."""
-        told: dict[str, str] = {}
+        variables: dict[str, str] = {}
         for task in TASKS:
-            _put(told, task, self.acting[task])
+            _put(variables, task, self.acting[task])
         roles: dict[str, list[tuple[str, Node]]] = {
             "active": [], "unpromoted": [], "promoted": [],
         }  # fmt: skip
@@ -175,17 +175,17 @@ class _Events:
             roles["active"].append(entry)
             if rsc.role in (Role.UNPROMOTED, Role.PROMOTED):
                 roles[rsc.role.label.lower()].append(entry)
-        _put(told, "active", roles["active"])
+        _put(variables, "active", roles["active"])
         for name, old_name in (("unpromoted", "slave"), ("promoted", "master")):
-            _put(told, name, roles[name])
-            _put(told, old_name, roles[name])
-        told["notify_inactive_resource"] = _joined(sorted(dict.fromkeys(inactive)))
+            _put(variables, name, roles[name])
+            _put(variables, old_name, roles[name])
+        variables["notify_inactive_resource"] = _joined(sorted(dict.fromkeys(inactive)))
         allowed = sorted(self.clone.allowed, key=lambda node: node.index)
-        told["notify_available_uname"] = _joined(node.name for node in allowed)
-        told["notify_all_uname"] = _joined(node.name for node in work.nodes)
+        variables["notify_available_uname"] = _joined(node.name for node in allowed)
+        variables["notify_all_uname"] = _joined(node.name for node in work.nodes)
         if self.clone.container_attribute_target == "host":
-            told["notify_all_hosts"] = _joined(_host_of(node).name for node in work.nodes)
-        return told
+            variables["notify_all_hosts"] = _joined(_host_of(node).name for node in work.nodes)
+        return variables
 
 
 def _host_of(node: Node) -> Node:
@@ -197,19 +197,21 @@ def _host_of(node: Node) -> Node:
     return node
 
 
-def _put(told: dict[str, str], name: str, entries: list[tuple[str, Node]]) -> None:
+def _put(variables: dict[str, str], name: str, entries: list[tuple[str, Node]]) -> None:
     by_id: dict[str, Node] = {}
     for rsc_id, node in sorted(entries, key=lambda entry: (entry[0], entry[1].id)):
         by_id.setdefault(rsc_id, node)
-    told[f"notify_{name}_resource"] = _joined(by_id)
-    told[f"notify_{name}_uname"] = _joined(node.name for node in by_id.values())
+    variables[f"notify_{name}_resource"] = _joined(by_id)
+    variables[f"notify_{name}_uname"] = _joined(node.name for node in by_id.values())
 
 
 def _joined(words: Iterable[str]) -> str:
     return " ".join(words) or _NOTHING
 
 
-def _tell_leaver(work: WorkingSet, rsc: Primitive, points: Points, told: dict[str, str]) -> None:
+def _notify_leaving(
+    work: WorkingSet, rsc: Primitive, points: Points, variables: dict[str, str]
+) -> None:
     """Notify an active instance of stops or demotes, on the nodes where it runs now."""
     if rsc.role <= Role.STOPPED:
         return
@@ -219,12 +221,14 @@ def _tell_leaver(work: WorkingSet, rsc: Primitive, points: Points, told: dict[st
         lost = node.unclean or node.to_be_reset
         if stop is not None and stop.flags & PSEUDO and lost:
             continue
-        _tell(work, rsc, node, points, told, after=False)
+        _notify(work, rsc, node, points, variables, after=False)
         if points.task == "demote" or stop is None or stop.flags & OPTIONAL:
-            _tell(work, rsc, node, points, told, after=True)
+            _notify(work, rsc, node, points, variables, after=True)
 
 
-def _tell_comer(work: WorkingSet, rsc: Primitive, points: Points, told: dict[str, str]) -> None:
+def _notify_coming(
+    work: WorkingSet, rsc: Primitive, points: Points, variables: dict[str, str]
+) -> None:
     """Notify an instance that is or will be active of starts or promotes."""
     node = rsc.assigned
     if rsc.next_role <= Role.STOPPED or node is None or _is_unreachable(rsc, node):
@@ -232,8 +236,8 @@ def _tell_comer(work: WorkingSet, rsc: Primitive, points: Points, told: dict[str
     start = newest(rsc, "start")
     starts = start is not None and not start.flags & OPTIONAL
     if points.task != "start" or not starts:
-        _tell(work, rsc, node, points, told, after=False)
-    _tell(work, rsc, node, points, told, after=True)
+        _notify(work, rsc, node, points, variables, after=False)
+    _notify(work, rsc, node, points, variables, after=True)
 
 
 def _is_unreachable(rsc: Primitive, node: Node) -> bool:
@@ -244,12 +248,12 @@ def _is_unreachable(rsc: Primitive, node: Node) -> bool:
     return start is not None and not start.flags & RUNNABLE and newest(rsc, "start") is not None
 
 
-def _tell(
+def _notify(
     work: WorkingSet,
     rsc: Primitive,
     node: Node,
     points: Points,
-    told: dict[str, str],
+    variables: dict[str, str],
     *,
     after: bool,
 ) -> Action | None:
@@ -261,7 +265,7 @@ def _tell(
     kind = "post" if after else "pre"
     key = f"{rsc.id}_{kind}_notify_{points.task}_0"
     action = ask(work, rsc, "notify", node, required=not point.flags & OPTIONAL, key=key)
-    for name, value in (*point.meta.items(), *told.items()):
+    for name, value in (*point.meta.items(), *variables.items()):
         action.meta.setdefault(name, value)
     new_link(point, action, ORD)
     new_link(action, done, ORD)
@@ -286,8 +290,8 @@ def notify_of_fencing(work: WorkingSet, whole: Resource, rsc: Primitive, fence: 
         point.flags &= ~OPTIONAL
     new_link(fence, post, FWD)
     new_link(post, post_done, FWD)
-    told: dict[str, str] = {}
-    _put(told, "stop", [(rsc.id, fence.node)])
+    variables: dict[str, str] = {}
+    _put(variables, "stop", [(rsc.id, fence.node)])
     points = Points("stop", None, None, post, post_done)
     for other in whole.primitives():
-        _tell_leaver(work, other, points, told)
+        _notify_leaving(work, other, points, variables)

@@ -31,7 +31,7 @@ def assign_bundle(
     if rsc.being_assigned:
         return None
     rsc.being_assigned = True
-    if work.tell_scores:
+    if work.show_scores:
         work.score_lines += score_lines("pcmk__bundle_assign", rsc)
     containers: list[Resource] = [replica.container for replica in rsc.replicas]
     distribute(

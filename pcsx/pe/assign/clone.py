@@ -27,7 +27,7 @@ def assign_clone(
         assign(work, colocation.primary)
     for colocation in with_this(rsc):
         add_dependent(work, colocation, rsc)
-    if work.tell_scores:
+    if work.show_scores:
         work.score_lines += score_lines("pcmk__clone_assign", rsc)
     rsc.children = merge_sorted(rsc.children, compare_instances(work, rsc))
     distribute(work, rsc, rsc.children, most=rsc.clone_max, most_per_node=rsc.clone_node_max)

@@ -134,10 +134,10 @@ def _place(
             }
     if abs(score) >= INFINITY or has_usable(changed):
         dependent.allowed = changed
-        _tell(work, dependent, primary, where, colocation)
+        _record_reason(work, dependent, primary, where, colocation)
 
 
-def _tell(
+def _record_reason(
     work: WorkingSet,
     dependent: Resource,
     primary: Resource,
@@ -250,7 +250,7 @@ def _place_by_role(
                 for other in dependent.allowed:
                     if other in matching:
                         dependent.allowed[other] = add_scores(score, dependent.allowed[other])
-                _tell(work, dependent, instance, node, colocation)
+                _record_reason(work, dependent, instance, node, colocation)
         return
     if colocation.dependent_role == colocation.primary_role == Role.PROMOTED:
         return
@@ -339,9 +339,9 @@ def _restrict(
         if node not in kept:
             dependent.allowed[node] = NEVER
     if not kept:
-        _tell(work, dependent, primary, None, colocation)
+        _record_reason(work, dependent, primary, None, colocation)
     for node in sorted(kept, key=lambda node: node.index):
-        _tell(work, dependent, primary, node, colocation)
+        _record_reason(work, dependent, primary, node, colocation)
 
 
 # --- A bundle as primary ------------------------------------------------------------------------

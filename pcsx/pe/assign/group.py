@@ -26,7 +26,7 @@ def assign_group(
             return rsc.assigned
     rsc.being_assigned = True
     rsc.role = rsc.children[0].role
-    if work.tell_scores:
+    if work.show_scores:
         work.score_lines += score_lines("pcmk__group_assign", rsc)
     chosen: Node | None = None
     for member in rsc.children:

@@ -201,14 +201,14 @@ def _try_here(
     tables = [(rsc, dict(rsc.allowed)) for rsc in (instance, *instance.children)]
     stays = False
     for _ in range(tries):
-        told = len(work.notes)
+        notes_before = len(work.notes)
         node = _assign_within_limits(
             work, collective, instance, here, most_per_node, reversible=True
         )
         if node is here:
             stays = True
             break
-        _forget_notes(work, told, instance)
+        _forget_notes(work, notes_before, instance)
         for rsc, table in tables:
             rsc.allowed = dict(table)
         if node is None:

@@ -149,7 +149,7 @@ def give_to(
     rsc.assigned_score = node.base_score if forced else rsc.allowed[node]
     node.assigned_count += 1
     _use(node, rsc, 1)
-    if work.tell_utilization:
+    if work.show_utilization:
         work.score_lines.append(
             f"pcmk__assign_resource: {rsc.id} utilization on {node.name}:"
             + utilization_text(rsc.utilization)
@@ -198,7 +198,7 @@ def utilization_text(utilization: dict[str, int]) -> str:
     return "".join(f" {name}={utilization[name]}" for name in sorted(utilization))
 
 
-def tell_capacities(work: WorkingSet, when: str, nodes: Iterable[Node]) -> None:
+def add_capacities(work: WorkingSet, when: str, nodes: Iterable[Node]) -> None:
     """Add a line with the capacity of each node to the score lines."""
     work.score_lines += [
         f"{when}: {node.name} capacity:{utilization_text(node.utilization)}"

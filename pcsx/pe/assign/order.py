@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from pcsx.pe.assign.dispatch import assign
-from pcsx.pe.assign.nodes import current_node, ranked, tell_capacities
+from pcsx.pe.assign.nodes import add_capacities, current_node, ranked
 from pcsx.pe.assign.preferences import begin_turn, upward_scores
 from pcsx.pe.model import Node, Resource, Table, WorkingSet
 from pcsx.pe.scores import NEVER
@@ -12,8 +12,8 @@ from pcsx.pe.sorting import merge_sorted
 
 def assign_all(work: WorkingSet) -> None:
     """Assign all resources, connections to remote nodes first because other resources need them."""
-    if work.tell_utilization:
-        tell_capacities(work, "Original", work.nodes)
+    if work.show_utilization:
+        add_capacities(work, "Original", work.nodes)
     resources = work.resources = _in_order(work)
     if any(node.is_pcmk_remote for node in work.nodes):
         begin_turn(work)
@@ -23,8 +23,8 @@ def assign_all(work: WorkingSet) -> None:
     for rsc in resources:
         if not rsc.is_connection:
             _assign_in_turn(work, rsc)
-    if work.tell_utilization:
-        tell_capacities(work, "Remaining", work.nodes)
+    if work.show_utilization:
+        add_capacities(work, "Remaining", work.nodes)
 
 
 def _assign_in_turn(work: WorkingSet, rsc: Resource) -> None:

@@ -111,7 +111,7 @@ def begin_turn(work: WorkingSet) -> None:
     revisits = max(0, paths.revisits) + paths.revisits_later
     scans = max(0, paths.scans) + paths.scans_later
     now, further = min(TURN_MAX, revisits), min(TURN_MAX, scans)
-    work.paths = FollowedPaths(now, further, revisits - now, scans - further, paths.told)
+    work.paths = FollowedPaths(now, further, revisits - now, scans - further, paths.recorded)
 
 
 class _Walk:
@@ -141,7 +141,7 @@ class _Walk:
             return table
         if source in self.seen:
             if self.paths.revisits <= 0:
-                self._tell(source)
+                self._record_reason(source)
                 return table
             self.paths.revisits -= 1
         self.seen.add(source)
@@ -153,9 +153,9 @@ class _Walk:
         finally:
             source.is_consulted = False
 
-    def _tell(self, source: Resource) -> None:
-        if not self.paths.told:
-            self.paths.told = True
+    def _record_reason(self, source: Resource) -> None:
+        if not self.paths.recorded:
+            self.paths.recorded = True
             self.work.notices.append(
                 f"Too many colocations around {source.id}: not all preferences of colocated "
                 "resources are counted. Remove redundant colocations."
@@ -196,7 +196,7 @@ class _Walk:
         if self.paths.revisits <= 0:
             self.paths.scans -= len(onward)
             if onward and self.paths.scans < 0:
-                self._tell(source)
+                self._record_reason(source)
                 return []
         return onward
 

@@ -37,7 +37,7 @@ def assign_primitive(
     rsc.being_assigned = True
     _heed_others(work, rsc)
     _limit_role(work, rsc)
-    if work.tell_scores:
+    if work.show_scores:
         work.score_lines += score_lines("pcmk__primitive_assign", rsc)
     if work.options.fencing_enabled and not work.fencing_available:
         rsc.managed = False
@@ -52,7 +52,7 @@ def assign_primitive(
         _choose(work, rsc, prefer, reversible=reversible)
     rsc.being_assigned = False
     if rsc.is_connection:
-        _tell_node(rsc)
+        _set_node_state(rsc)
     return rsc.assigned
 
 
@@ -105,12 +105,12 @@ def _choose(work: WorkingSet, rsc: Primitive, prefer: Node | None, *, reversible
         assert best is not None
         stays = best is current
         note(work, Why.STAYS if stays else Why.PLACED, rsc, best, table[best])
-        _tell_unavailable(work, rsc, above=table[best])
+        _record_unavailable(work, rsc, above=table[best])
     else:
-        _tell_unavailable(work, rsc, above=-1)
+        _record_unavailable(work, rsc, above=-1)
 
 
-def _tell_unavailable(work: WorkingSet, rsc: Primitive, *, above: int) -> None:
+def _record_unavailable(work: WorkingSet, rsc: Primitive, *, above: int) -> None:
     """Record the nodes that would be better for *rsc* but are not available."""
     for node, score in rsc.allowed.items():
         if score > above and not node.available and not node.is_bundle:
@@ -145,7 +145,7 @@ def _keeps(rsc: Primitive, current: Node, best: Node) -> bool:
     )
 
 
-def _tell_node(connection: Primitive) -> None:
+def _set_node_state(connection: Primitive) -> None:
     """Set the state of the node behind *connection*: online, or shutting down if it will stop."""
     node = connection.connects
     if node is None:

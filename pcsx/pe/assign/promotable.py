@@ -39,8 +39,8 @@ def promotion_score(clone: Clone, instance: Resource, node: Node) -> int | None:
     For a group, it is the sum of its members' scores.
     """
     if instance.children:
-        said = [promotion_score(clone, member, node) for member in instance.children]
-        known = [score for score in said if score is not None]
+        scores = [promotion_score(clone, member, node) for member in instance.children]
+        known = [score for score in scores if score is not None]
         return sum(known) if known else None
     if not _counts_there(clone, instance, node):
         return None
@@ -89,7 +89,7 @@ def choose_roles(work: WorkingSet, clone: Clone) -> None:
     _sort_for_promotion(work, clone)
     promoted = 0
     for instance in clone.children:
-        _tell(work, instance)
+        _record_reason(work, instance)
         why_not = _why_not(work, clone, instance, promoted)
         if why_not:
             _leave_unpromoted(instance)
@@ -127,8 +127,8 @@ def _set_priority(work: WorkingSet, clone: Clone, instance: Resource) -> None:
     elif planned == Role.PROMOTED:
         priority = INFINITY
     else:
-        said = promotion_score(clone, instance, node)
-        priority = -1 if said is None else said
+        score_of_agent = promotion_score(clone, instance, node)
+        priority = -1 if score_of_agent is None else score_of_agent
     for location in (*instance.promoted_locations, *clone.promoted_locations):
         if node in location.scores:
             priority = add_scores(priority, location.scores[node])
@@ -200,8 +200,8 @@ def _final_priority(clone: Clone, instance: Resource) -> int:
     return clone.allowed.get(node, NEVER)
 
 
-def _tell(work: WorkingSet, instance: Resource) -> None:
-    if not work.tell_scores:
+def _record_reason(work: WorkingSet, instance: Resource) -> None:
+    if not work.show_scores:
         return
     node = _single_node(instance)
     where = "(inactive)" if node is None else f"on {node.name}"

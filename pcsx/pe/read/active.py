@@ -32,14 +32,14 @@ def add_active(work: WorkingSet, rsc: Primitive, node: Node, *, failed: bool) ->
     if not rsc.managed:
         give(rsc, node, INFINITY)
         note(work, Why.UNMANAGED, rsc, node, "by configuration or maintenance")
-        _tell_ancestors(rsc, node, once=False)
+        _add_to_ancestors(rsc, node, once=False)
         return
     if len(rsc.active) > 1:
         _judge_multiple(work, rsc)
-    _tell_ancestors(rsc, node, once=True)
+    _add_to_ancestors(rsc, node, once=True)
 
 
-def _tell_ancestors(rsc: Resource, node: Node, *, once: bool) -> None:
+def _add_to_ancestors(rsc: Resource, node: Node, *, once: bool) -> None:
     """Add *node* to the active nodes of the resources that contain *rsc*.
 
     Each unmanaged member adds its node again. So a group may have more active nodes than it should,

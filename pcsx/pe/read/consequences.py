@@ -15,36 +15,36 @@ from pcsx.pe.reasons import Why, note
 from pcsx.pe.scores import ban
 
 
-def remember_recurring(life: HistoryReader, entries: list[HistoryOperation]) -> None:
+def remember_recurring(reader: HistoryReader, entries: list[HistoryOperation]) -> None:
     """Create an optional action for each recurring operation that is already running."""
-    if not life.node.online:
+    if not reader.node.online:
         return
     for entry in since_start(entries):
         if entry.interval_ms and entry.status != PENDING:
             ask(
-                life.work,
-                life.rsc,
+                reader.work,
+                reader.rsc,
                 entry.task,
-                life.node,
+                reader.node,
                 required=False,
                 interval_ms=entry.interval_ms,
             )
 
 
-def settle(life: HistoryReader) -> None:
+def settle(reader: HistoryReader) -> None:
     """Apply the results of one history to the resource and the node."""
-    work, rsc, node = life.work, life.rsc, life.node
+    work, rsc, node = reader.work, reader.rsc, reader.node
     is_active = rsc.role > Role.STOPPED
     if rsc.role != Role.UNKNOWN:
         mark_known(rsc, node)
     if is_active and rsc.managed and not node.online and not node.in_maintenance:
         _fence_lost(work, rsc, node)
-    severity = OnFail.IGNORE if node.unclean else life.severity
+    severity = OnFail.IGNORE if node.unclean else reader.severity
     _CONSEQUENCES[severity](work, rsc, node)
     if rsc.is_connection and rsc.failed and rsc.connects is not None and rsc.connects.unclean:
         rsc.connects.seen = True
     if is_active:
-        add_active(work, rsc, node, failed=life.severity != OnFail.IGNORE)
+        add_active(work, rsc, node, failed=reader.severity != OnFail.IGNORE)
         if severity in (OnFail.DEMOTE, OnFail.BLOCK):
             rsc.failed = True
         elif severity != OnFail.IGNORE:
@@ -158,7 +158,7 @@ def _standby(work: WorkingSet, rsc: Primitive, node: Node) -> None:
 
 
 def _fence(work: WorkingSet, rsc: Primitive, node: Node) -> None:
-    fencing.request(work, node, f"{rsc.id} failed there", told=_failure_of(work, rsc, node))
+    fencing.request(work, node, f"{rsc.id} failed there", explanation=_failure_of(work, rsc, node))
 
 
 def _failure_of(work: WorkingSet, rsc: Primitive, node: Node) -> str:

@@ -259,13 +259,13 @@ class HistoryReader:
                 self.severity = result
             return
         self.fail(entry, code, result)
-        told = (entry.task, _RESULTS.get(code, f"exit code {code}"))
+        facts = (entry.task, _RESULTS.get(code, f"exit code {code}"))
         if status == _HARD:
             ban(self.widest(), self.node)
-            note(work, Why.FAILED_HERE, rsc, self.node, *told)
+            note(work, Why.FAILED_HERE, rsc, self.node, *facts)
         elif status == _FATAL:
             ban_everywhere(self.widest(), work.nodes)
-            note(work, Why.FAILED_EVERYWHERE, rsc, self.node, *told)
+            note(work, Why.FAILED_EVERYWHERE, rsc, self.node, *facts)
 
     def fail(self, entry: HistoryOperation, code: int, result: OnFail) -> None:
         """Process a failure with the reaction *result*."""

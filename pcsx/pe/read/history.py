@@ -155,10 +155,10 @@ def _read_history(
     before = rsc.role
     rsc.role = Role.UNKNOWN
     entries = in_order(history.operations)
-    life = HistoryReader(work, rsc, node, history)
-    life.read(entries)
-    remember_recurring(life, entries)
-    settle(life)
+    reader = HistoryReader(work, rsc, node, history)
+    reader.read(entries)
+    remember_recurring(reader, entries)
+    settle(reader)
     limit = rsc.target_role
     if limit != Role.UNKNOWN and (rsc.next_role == Role.UNKNOWN or rsc.next_role > limit):
         rsc.next_role = limit

@@ -453,7 +453,7 @@ def _link_launchers(work: WorkingSet) -> None:
             launcher = work.by_id.get(container)
             if not isinstance(launcher, Primitive):
                 continue
-            if _lives_in(launcher, primitive):
+            if _runs_in(launcher, primitive):
                 work.notices.append(
                     f"{primitive.id} cannot run in {launcher.id}, which runs in it: the "
                     "container is ignored."
@@ -463,7 +463,7 @@ def _link_launchers(work: WorkingSet) -> None:
                 launcher.launched.append(primitive)
 
 
-def _lives_in(rsc: Primitive, launcher: Primitive) -> bool:
+def _runs_in(rsc: Primitive, launcher: Primitive) -> bool:
     """Return whether *rsc* is *launcher* or runs in it, directly or indirectly."""
     inner: Resource | None = rsc
     while inner is not None and inner is not launcher:

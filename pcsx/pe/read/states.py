@@ -109,8 +109,8 @@ def _judge_membership(work: WorkingSet, node: Node, state: NodeState) -> None:
     node.online = member_s > 0
     terminate = node.attrs.get("terminate")
     if member_s < 0:
-        told = "it was never heard by this cluster"
-        fencing.request(work, node, "peer has not been seen by the cluster", told=told)
+        cause = "it was never heard by this cluster"
+        fencing.request(work, node, "peer has not been seen by the cluster", explanation=cause)
     elif state.join == "banned":
         fencing.request(work, node, "peer failed Pacemaker membership criteria")
     elif truth_of(terminate) or (integer_of(terminate) or 0) > 0:
@@ -122,10 +122,10 @@ def _judge_membership(work: WorkingSet, node: Node, state: NodeState) -> None:
         _judge_joining(work, node, member_s, process_s)
     elif member_s <= 0:
         gone = "peer is no longer part of the cluster"
-        fencing.request(work, node, gone, delayed=True, told=_SILENT)
+        fencing.request(work, node, gone, delayed=True, explanation=_SILENT)
     elif process_s <= 0:
-        told = "its daemon does not answer any more"
-        fencing.request(work, node, "peer process is no longer available", told=told)
+        cause = "its daemon does not answer any more"
+        fencing.request(work, node, "peer process is no longer available", explanation=cause)
     elif state.join in ("pending", "down"):
         node.pending = node.standby = True
     elif state.join != "member":

@@ -210,7 +210,11 @@ class Heart:
         assert all(0 < node.id <= MAX_NODES for node in config.nodes), "ids are 1 to 64"
         local = LocalIdentity.of(frame, config, self._entropy, self._suites, self._features)
         ring = self.ring
-        if ring is None or _life(ring.local) != _life(local) or ring.farewells is not None:
+        if (
+            ring is None
+            or _boot_identity(ring.local) != _boot_identity(local)
+            or ring.farewells is not None
+        ):
             ring = self.ring = self._new_ring(config, local, now_ms)
             out.append(Note("heart", f"node {local.me} of {config.name}, {config.profile}"))
             out.append(Bind(mine.addresses))
@@ -251,6 +255,6 @@ class Heart:
         return json.dumps(stats, separators=(",", ":")).encode()
 
 
-def _life(local: LocalIdentity) -> tuple[int, Boot, bytes, int]:
+def _boot_identity(local: LocalIdentity) -> tuple[int, Boot, bytes, int]:
     """Return the values that identify a boot in its cluster and lineage."""
     return (local.me, local.boot, local.cluster, local.lineage)

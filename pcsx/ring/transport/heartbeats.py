@@ -92,9 +92,9 @@ class Heartbeats:
         detector = self._state.detector
         self.number += 1
         row = detector.row
-        tells = (detector.fresh, row.seq, row.doubtful, self.payload, age_ms > BRAIN_SLOW_MS)
-        if tells != self._news:
-            self._news = tells
+        content = (detector.fresh, row.seq, row.doubtful, self.payload, age_ms > BRAIN_SLOW_MS)
+        if content != self._news:
+            self._news = content
             self._news_beats = NEWS_BEATS
         elif self._news_beats:
             self._news_beats -= 1

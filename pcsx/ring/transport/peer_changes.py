@@ -51,7 +51,7 @@ class PeerChanges:
                 if rekey or peer.association.outdated:
                     peer.association.renew()
         for gone in sorted(set(state.peers) - {node.id for node in config.nodes}):
-            self._remove(state.peers.pop(gone), now_ms, out, told=not behind)
+            self._remove(state.peers.pop(gone), now_ms, out, notified=not behind)
 
     def _update(self, node: RingNode, mine: RingNode) -> Peer:
         """Update *node*; its sessions end only if its key or this node's key has changed."""
@@ -107,10 +107,10 @@ class PeerChanges:
             self._state.control(peer, Refusal("VERSION", text), now_ms, out)
             peer.association.close()
 
-    def _remove(self, peer: Peer, now_ms: int, out: list[HeartEffect], *, told: bool) -> None:
-        """Forget the sessions of a node that is not in the ring; if *told*, tell it why."""
+    def _remove(self, peer: Peer, now_ms: int, out: list[HeartEffect], *, notified: bool) -> None:
+        """Forget the sessions of a node that is not in the ring; if *notified*, tell it why."""
         state = self._state
-        if told:
+        if notified:
             reason = f"node {peer.id} was removed from the cluster"
             state.control(peer, Refusal("REMOVED", reason), now_ms, out)
             peer.association.removed = True

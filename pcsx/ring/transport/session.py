@@ -611,15 +611,15 @@ class Association:
     def _read(self, handshake: _Handshake, head: bytes, message: bytes) -> object:
         """Return the peer's `Hello` or `Welcome`. Programs that speak Noise use nothing else."""
         try:
-            said = WIRE.decode(handshake.read(head, message))
+            payload = WIRE.decode(handshake.read(head, message))
         except BadMessage as error:
             raise Dropped("key" if isinstance(error, VoidKey) else "handshake") from None
         except Malformed:
             raise Dropped("malformed") from None
         is_old = self.local.noise_flag and isinstance(handshake, OldRingHandshake)
-        if is_old and isinstance(said, Hello | Welcome) and said.features[1] >= NOISE:
+        if is_old and isinstance(payload, Hello | Welcome) and payload.features[1] >= NOISE:
             raise Dropped("version")
-        return said
+        return payload
 
     def _channel(
         self, handshake: _Handshake, suite: int, boot: Boot, seq: int, mine: int, theirs: int,

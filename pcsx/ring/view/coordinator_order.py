@@ -155,7 +155,7 @@ class CoordinatorOrder(TotalOrder):
         if sender not in self._acks:
             return
         if message.asks:
-            self._tell_stable((sender,))
+            self._send_stable((sender,))
         if message.upto <= self._acks[sender]:
             return
         self._acks[sender] = min(message.upto, self._batches.sent(sender))
@@ -174,7 +174,7 @@ class CoordinatorOrder(TotalOrder):
         self._stable = stable
         if self._others and wanted:
             self._stable_sent = stable
-            self._tell_stable(self._others)
+            self._send_stable(self._others)
         self._deliver()
         self._forget()
 
@@ -186,7 +186,7 @@ class CoordinatorOrder(TotalOrder):
         items = (self._items[place] for place in places if place in self._items)
         return any(safe for _, _, safe, _ in items)
 
-    def _tell_stable(self, nodes: Iterable[int]) -> None:
+    def _send_stable(self, nodes: Iterable[int]) -> None:
         """Tell *nodes* what is stable, and with it the highest sequence number each was sent."""
         by_sent: dict[int, list[int]] = {}
         for node in nodes:
@@ -201,7 +201,7 @@ class CoordinatorOrder(TotalOrder):
     def _remind_slow(self, now_ms: int) -> None:
         """Send the highest sequence number to the members that are behind."""
         if behind := self._behind():
-            self._tell_stable(behind)
+            self._send_stable(behind)
             self._reminder.back_off(now_ms)
         else:
             self._reminder.stop()

@@ -35,7 +35,7 @@ def config(run: Run, words: list[str]) -> None:
 
     enabled = cluster_options(run.cib()).enable_acl
     run.give(acl_object(run.cib(), enabled=enabled))
-    run.say("\n".join(acl_lines(run.cib(), enabled=enabled)))
+    run.print("\n".join(acl_lines(run.cib(), enabled=enabled)))
 
 
 @command.verb("enable", usage="")
@@ -231,8 +231,8 @@ def can(run: Run, words: list[str]) -> None:
             f"'{path}' selects nothing in this configuration, or is not a valid XPath"
         )
     for place, mode in found:
-        told = [f"may {word}" if word in mode else f"may not {word}" for word in wanted]
-        run.say(f"{place}: {user} {', '.join(told)}")
+        rights = [f"may {word}" if word in mode else f"may not {word}" for word in wanted]
+        run.print(f"{place}: {user} {', '.join(rights)}")
     run.give(
         {
             "user": user,

@@ -35,7 +35,7 @@ def config(run: Run, words: list[str]) -> None:
     from pcsx.shell.secrets import shown_cib
 
     run.give(alert_objects(run.cib()))
-    run.say("\n".join(alert_lines(shown_cib(run))))
+    run.print("\n".join(alert_lines(shown_cib(run))))
 
 
 def _settings(words: Sequence[str], known: Sequence[str]) -> tuple[dict[str, str], AlertSettings]:
@@ -118,16 +118,20 @@ def test(run: Run, words: list[str]) -> None:
     kind = names[1] if len(names) == 2 else "node"
     answer = run.source.call(TestAlert(names[0], kind, options.get("node", "")))
     run.give(answer)
-    for told in answer["told"]:
-        to = f" to {masked('', told['recipient'])}" if told["recipient"] else ""
-        end = "ok" if told["ok"] else told["error"] or f"failed, exit status {told['code']}"
-        if told["timed_out"]:
+    for delivery in answer["told"]:
+        to = f" to {masked('', delivery['recipient'])}" if delivery["recipient"] else ""
+        end = (
+            "ok"
+            if delivery["ok"]
+            else delivery["error"] or f"failed, exit status {delivery['code']}"
+        )
+        if delivery["timed_out"]:
             end = "did not finish in time"
-        run.say(f"{names[0]}{to} on {answer['node']}: {end}, {told['took_ms']} ms")
+        run.print(f"{names[0]}{to} on {answer['node']}: {end}, {delivery['took_ms']} ms")
         for name in ("stdout", "stderr"):
-            if text := str(told[name]).strip():
-                run.say("\n".join(f"  {line}" for line in text.splitlines()))
-        if not told["ok"]:
+            if text := str(delivery[name]).strip():
+                run.print("\n".join(f"  {line}" for line in text.splitlines()))
+        if not delivery["ok"]:
             run.exit_status = 1
 
 

@@ -46,8 +46,8 @@ def apply(run: Run, words: list[str]) -> None:
         if gone:
             if not named:
                 refuse_to_empty(run)
-            for told in session.workspace.delete(gone):
-                run.note(told, code="also-changed")
+            for note in session.workspace.delete(gone):
+                run.note(note, code="also-changed")
     _own(session.workspace, {name for name in named if name not in before or name in owned})
     if not run.flag("dry-run") and session.changed and not _agreed(run, session):
         raise Failed("nothing was changed", "Use --yes to apply without a question.")
@@ -76,9 +76,11 @@ def _keep_held(old: Workspace, new: Workspace, names: Collection[str]) -> None:
         was, now = old.find(name), new.find(name)
         if was is None or now is None or was.tag not in RESOURCES:
             continue
-        said = {pair.get("name") for block in now.all("meta_attributes") for pair in block.children}
+        named = {
+            pair.get("name") for block in now.all("meta_attributes") for pair in block.children
+        }
         for place, block in enumerate(was.children):
-            held = [pair for pair in block.children if pair.get("name") in {*HELD} - said]
+            held = [pair for pair in block.children if pair.get("name") in {*HELD} - named]
             if block.tag != "meta_attributes" or block.find("rule") is not None or not held:
                 continue
             target = next((b for b in now.all("meta_attributes") if b.find("rule") is None), None)

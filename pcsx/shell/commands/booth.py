@@ -138,7 +138,7 @@ def config(run: Run, words: list[str]) -> None:
             "tickets": {name: dict(options) for name, options in found.tickets.items()},
         }
     )
-    run.say(found.text().rstrip("\n"))
+    run.print(found.text().rstrip("\n"))
 
 
 @command.verb("destroy", usage="", options=FILES)
@@ -271,7 +271,7 @@ def delete_resources(run: Run, words: list[str]) -> None:
         for id in services:
             deleted = delete(base, id)
             base = deleted.cib
-            for text in deleted.told:
+            for text in deleted.notes:
                 run.note(text, code="removed", subject=id)
         return base
 

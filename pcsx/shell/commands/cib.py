@@ -103,7 +103,7 @@ def list_(run: Run, words: list[str]) -> None:
         found.append({"name": name, "in_use": name == current, "changed": base != now})
         mark = "*" if name == current else " "
         state = "changed" if base != now else "unchanged"
-        run.say(f"{mark} {name}  {state}, {made:%Y-%m-%d %H:%M}")
+        run.print(f"{mark} {name}  {state}, {made:%Y-%m-%d %H:%M}")
     run.give(found)
 
 
@@ -121,7 +121,7 @@ def diff(run: Run, words: list[str]) -> None:
     found = change.difference(base, now)
     run.give(found.to_json())
     if found.lines:
-        run.say("\n".join(found.lines))
+        run.print("\n".join(found.lines))
 
 
 @command.verb("commit", usage="[NAME]")

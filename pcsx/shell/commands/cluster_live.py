@@ -59,7 +59,7 @@ def found(
     client = _client(run)
     questions = _Questions(run)
 
-    def told(line: dict[str, Any]) -> None:
+    def show_progress(line: dict[str, Any]) -> None:
         if "code" in line:
             questions.ask(line["node"], line["code"])
         else:
@@ -67,7 +67,7 @@ def found(
 
     silent_s = 5 * wait_s if request.terminal else wait_s  # people may be comparing codes
     try:
-        answer = client.call(request, told, timeout_s=silent_s + 30)
+        answer = client.call(request, show_progress, timeout_s=silent_s + 30)
     finally:
         questions.end()
     for warning in answer["warnings"]:
@@ -76,7 +76,7 @@ def found(
     run.give(answer)
     names = " ".join(answer["nodes"])
     seconds = time.monotonic() - began
-    run.say(f"The cluster {answer['cluster']} is ready: {names} ({seconds:.1f} s).")
+    run.print(f"The cluster {answer['cluster']} is ready: {names} ({seconds:.1f} s).")
     return answer
 
 
@@ -121,7 +121,7 @@ def accept(run: Run, words: list[str]) -> None:
         raise args.misused("pcsx cluster accept")
     client = _client(run)
 
-    def told(line: dict[str, Any]) -> None:
+    def show_progress(line: dict[str, Any]) -> None:
         if "code" not in line:
             run.note(line["text"])
             return
@@ -129,8 +129,8 @@ def accept(run: Run, words: list[str]) -> None:
         client.send(AcceptAnswer(line["code"], same))
 
     run.note("Waiting for the setup. Run on the first node: pcsx cluster setup NAME NODE...")
-    client.call(Accept(), told, timeout_s=310)
-    run.say("The code is confirmed. The setup goes on at the first node.")
+    client.call(Accept(), show_progress, timeout_s=310)
+    run.print("The code is confirmed. The setup goes on at the first node.")
 
 
 def start(run: Run, words: list[str]) -> None:
@@ -139,14 +139,14 @@ def start(run: Run, words: list[str]) -> None:
     names = _every_node(client) if run.flag("all") else list(dict.fromkeys(words))
     if not names:
         run.changed = not client.call(NodeStart(force=run.force)).get("already")
-        run.say("Starting Cluster..." if run.changed else "This node has already joined.")
+        run.print("Starting Cluster..." if run.changed else "This node has already joined.")
         if run.wait_s is not None:
             wait_online(run, run.wait_s)
         return
-    run.say("Starting Cluster...")
-    told = client.call(NodeStart(tuple(names), run.force), timeout_s=ASK_S)["nodes"]
-    run.changed = any(not each.get("already") for each in told.values() if "error" not in each)
-    failed = {name: each for name, each in told.items() if "error" in each}
+    run.print("Starting Cluster...")
+    answer = client.call(NodeStart(tuple(names), run.force), timeout_s=ASK_S)["nodes"]
+    run.changed = any(not each.get("already") for each in answer.values() if "error" not in each)
+    failed = {name: each for name, each in answer.items() if "error" in each}
     if failed:
         name, first = next(iter(failed.items()))
         text = "; ".join(str(each["error"]) for each in failed.values())
@@ -179,8 +179,8 @@ def stop(run: Run, words: list[str]) -> None:
     for name in names:
         run.note(f"Stopping Cluster{' on ' + name if words or run.flag('all') else ''}...")
         with _collected(failures):
-            told = client.call(NodeStop("" if name == me else name), timeout_s=limit_s)
-            if not told.get("already"):
+            answer = client.call(NodeStop("" if name == me else name), timeout_s=limit_s)
+            if not answer.get("already"):
                 run.changed = True
                 stopping += [name] if name != me else []
     for name in stopping:
@@ -188,7 +188,7 @@ def stop(run: Run, words: list[str]) -> None:
             _wait_stopped(client, name, limit_s)
     if failures:
         raise Failed("; ".join(map(str, failures)), failures[0].hint)
-    run.say("Stopped.")
+    run.print("Stopped.")
 
 
 @contextmanager
@@ -223,7 +223,7 @@ def destroy(run: Run, words: list[str]) -> None:
     client = _client(run)
     name = str(client.call(LobbyInfo())["cluster"])
     if not name:
-        run.say("This node is not in a cluster.")
+        run.print("This node is not in a cluster.")
         return
     if words and words != [name]:
         text = f"this node is in the cluster {name!r}, not {words[0]!r}"
@@ -238,7 +238,7 @@ def destroy(run: Run, words: list[str]) -> None:
         _destroy_others(run, client, name)
     client.call(Destroy(name), timeout_s=run.wait_s or 3600)
     run.changed = True
-    run.say(f"This node has left the cluster {name} for good.")
+    run.print(f"This node has left the cluster {name} for good.")
 
 
 def _require_quorum_without_me(run: Run, client: Client) -> None:
@@ -266,7 +266,7 @@ def info(run: Run, words: list[str]) -> None:
     answer = _client(run).call(LobbyInfo())
     run.give(answer)
     shown = {**answer, "nodes": " ".join(answer["nodes"])}
-    run.say("\n".join(f"{key}: {value}".rstrip() for key, value in shown.items()))
+    run.print("\n".join(f"{key}: {value}".rstrip() for key, value in shown.items()))
 
 
 def status(run: Run, words: list[str]) -> None:

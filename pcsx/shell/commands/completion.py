@@ -31,11 +31,11 @@ def completion(run: Run, words: list[str]) -> None:
     assert isinstance(root, click.Group)
     if words[:1] == ["reply"]:
         for offer in replies(root, words[1:]):
-            run.say(offer.text)
+            run.print(offer.text)
         return
     if len(words) != 1 or words[0] not in SHELLS:
         raise wrong_words("missing argument: the name of a shell", hint=f"Usage: {run.usage}")
-    run.say(script(root, words[0]).rstrip("\n"))
+    run.print(script(root, words[0]).rstrip("\n"))
 
 
 class _Completion(Command):

@@ -59,7 +59,7 @@ def show(run: Run, words: list[str]) -> None:
     if run.output_format == "cmd":
         from pcsx.shell.crm.formats import commands
 
-        run.say("\n".join(commands(cib)))
+        run.print("\n".join(commands(cib)))
         return
     document = Document(cib)
     everything = [one for one in document.resources if not isinstance(one, Template)]
@@ -80,7 +80,7 @@ def show(run: Run, words: list[str]) -> None:
     }
     run.give(whole)
     if run.output_format == "json":
-        run.say(json.dumps(whole, ensure_ascii=False))
+        run.print(json.dumps(whole, ensure_ascii=False))
         return
     lines = [f"Cluster Name: {options.get('cluster-name', '')}".rstrip()]
     lines += ["Pacemaker Nodes:", f" {' '.join(read.node_names(cib))}", "", "Resources:"]
@@ -97,7 +97,7 @@ def show(run: Run, words: list[str]) -> None:
     lines += ["", "Cluster Properties:"]
     lines += [f" {name}: {value}" for name, value in sorted(options.items())]
     lines += ["", "Tags:", *(indented(tag_lines(cib), 1) or [" No tags defined"])]
-    run.say("\n".join(lines))
+    run.print("\n".join(lines))
 
 
 def _defaults(lines: list[Any]) -> list[str]:
@@ -128,7 +128,7 @@ def save(run: Run, words: list[str]) -> None:
         if form != "crm":
             raise args.misused("pcsx config save FILE ID... writes crm's language alone")
         wanted = Session(run).wanted(words[1:])
-    _tell_unsaid(run, run.cib(), form)
+    _warn_left_out(run, run.cib(), form)
     _put(run, words[0], write(run.cib(), form, wanted=wanted))
 
 
@@ -139,10 +139,10 @@ def _format_to_write(run: Run, path: str) -> str:
     return format_of("", run.option("format") or (ending if ending in ("xml", "json") else "crm"))
 
 
-def _tell_unsaid(run: Run, cib: Cib, form: str) -> None:
-    from pcsx.shell.crm.formats import unsaid
+def _warn_left_out(run: Run, cib: Cib, form: str) -> None:
+    from pcsx.shell.crm.formats import left_out_of
 
-    for section in unsaid(cib, form):
+    for section in left_out_of(cib, form):
         run.warn(
             f"left out: {section}, because this format has no commands for them", code="left-out"
         )
@@ -150,7 +150,7 @@ def _tell_unsaid(run: Run, cib: Cib, form: str) -> None:
 
 def _put(run: Run, path: str, text: str) -> None:
     if path == "-":
-        run.say(text.rstrip("\n"))
+        run.print(text.rstrip("\n"))
         return
     run.write_file(path, text)
 
@@ -217,8 +217,8 @@ def convert(run: Run, words: list[str]) -> None:
     source = formats.format_of(text)
     wanted = formats.format_of(text, run.option("format") or ("crm" if source == "xml" else "xml"))
     cib = formats.read(run, text, source)
-    _tell_unsaid(run, cib, wanted)
-    run.say(formats.write(cib, wanted).rstrip("\n"))
+    _warn_left_out(run, cib, wanted)
+    run.print(formats.write(cib, wanted).rstrip("\n"))
 
 
 @command.verb("graph", usage="[FILE.svg | FILE.dot]")
@@ -351,7 +351,7 @@ def view_checkpoint(run: Run, words: list[str]) -> None:
     from pcsx.shell.secrets import shown_cib
 
     cib, form = state_of(run, words[0]), _format_to_write(run, "")
-    run.say(write(shown_cib(run, cib) if form == "crm" else cib, form).rstrip("\n"))
+    run.print(write(shown_cib(run, cib) if form == "crm" else cib, form).rstrip("\n"))
 
 
 @checkpoint.verb("diff", usage="ID [ID | live]")

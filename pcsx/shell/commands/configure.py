@@ -100,10 +100,10 @@ class ConfigureCommand(click.Group):
         run: Run = ctx.obj
         word = self.get_command(ctx, words[0]) if words else None
         if word is None:
-            run.say(self.get_help(ctx))
+            run.print(self.get_help(ctx))
             return
         with word.make_context(words[0], [], parent=ctx) as sub:
-            run.say(word.get_help(sub))
+            run.print(word.get_help(sub))
 
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command | None:
         """Return the subcommand *cmd_name*, in any case, with dashes or underscores."""
@@ -211,10 +211,10 @@ class ConfigureLevel:
         names = words[1:] if is_xml else words
         wanted = self.session.wanted(names) if names else None
         if is_xml and is_called("crm"):  # crm prints a CIB without status that has these alone
-            self.run.say(self.session.xml(wanted, status=False).rstrip("\n"))
+            self.run.print(self.session.xml(wanted, status=False).rstrip("\n"))
             return
         if is_xml and not names:
-            self.run.say(self.session.xml().rstrip("\n"))
+            self.run.print(self.session.xml().rstrip("\n"))
             return
         if is_xml:
             from pcsx.cib.editable import to_xml
@@ -223,13 +223,13 @@ class ConfigureLevel:
             elements = [self.session.workspace.find(n) for n in self.session.workspace.names()]
             for element in elements:
                 if element is not None and wanted(element):
-                    self.run.say(to_xml(element))
+                    self.run.print(to_xml(element))
             return
         as_crm = is_called("crm")  # crm shows neither these ids nor passwords
         masked = as_crm or sys.stdout.isatty()
         text = self.session.text(wanted, masked=masked, brief=as_crm).rstrip("\n")
         if text:
-            self.run.say(text)
+            self.run.print(text)
 
     def schema(self, words: list[str]) -> None:
         """Print the schema that the configuration is checked against."""
@@ -238,7 +238,7 @@ class ConfigureLevel:
                 "pcsx reads the schemas of Pacemaker 1 to 3 and writes one of them",
                 "To change an old one to the newest: pcsx cluster cib-upgrade",
             )
-        self.run.say(self.session.document().tree.get("validate-with", ""))
+        self.run.print(self.session.document().tree.get("validate-with", ""))
 
     def load(self, words: list[str]) -> None:
         """Load a file (- is standard input) as changes; replace and push replace everything."""
@@ -366,7 +366,7 @@ class ConfigureLevel:
             value = property_of(cib, name)
             if value is None and name not in CLUSTER:
                 raise Refused([Finding.no_such("unknown", "property", name, CLUSTER)])
-            self.run.say(CLUSTER[name].default if value is None else value)
+            self.run.print(CLUSTER[name].default if value is None else value)
 
     def verify(self, _: list[str]) -> None:
         """Check the configuration and print all findings. The status is 1 if one is an error."""
@@ -383,7 +383,7 @@ class ConfigureLevel:
     def diff(self, _: list[str]) -> None:
         """Print the changes that are not committed yet."""
         if text := self.session.difference():
-            self.run.say(text)
+            self.run.print(text)
 
     def graph(self, words: list[str]) -> None:
         """Draw resources, orders and colocations into a file; without one, print them in dot."""
@@ -484,9 +484,9 @@ _SHELL_WORDS: Final = ("quit", "upgrade")
 def _words() -> list[click.Command]:
     """Return all words as click commands, for help and completion."""
     made: list[click.Command] = []
-    for name, said in DEFINITIONS.items():
-        example = f"{said.text}\n\n\b\nExample:\n    pcsx configure {said.example}"
-        made.append(Word(name, said.usage, example, hidden=said.older))
+    for name, definition in DEFINITIONS.items():
+        example = f"{definition.text}\n\n\b\nExample:\n    pcsx configure {definition.example}"
+        made.append(Word(name, definition.usage, example, hidden=definition.older))
     for name, (body, usage, example, _) in _TABLE.items():
         text = f"{body.__doc__}\n\n\b\nExample:\n"
         hidden = name in _SHELL_WORDS

@@ -122,7 +122,7 @@ def _refuse_second() -> None:
 
 def _linger(play: Play) -> None:
     """Keep the cluster and its page until Ctrl-C."""
-    play.story.tell("yours", "the cluster is yours now: try the page. Ctrl-C ends both.")
+    play.story.print("yours", "the cluster is yours now: try the page. Ctrl-C ends both.")
     with contextlib.suppress(KeyboardInterrupt):
         while True:
             play.nodes.revive()

@@ -61,13 +61,13 @@ def config(run: Run, words: list[str]) -> None:
     """
     found = _read(run)
     run.give(found)
-    run.say("Local site:")
-    run.say(f"  Role: {found['local'].capitalize()}")
-    run.say("Remote site:")
-    run.say(f"  Role: {found['remote'].capitalize()}")
-    run.say("  Nodes:")
+    run.print("Local site:")
+    run.print(f"  Role: {found['local'].capitalize()}")
+    run.print("Remote site:")
+    run.print(f"  Role: {found['remote'].capitalize()}")
+    run.print("  Nodes:")
     for node in found["nodes"]:
-        run.say(f"    {node}")
+        run.print(f"    {node}")
 
 
 @command.verb(
@@ -120,7 +120,7 @@ def status(run: Run, words: list[str]) -> None:
     from pcsx.shell.commands.status import status as of_cluster
 
     found = _read(run)
-    run.say("--- Local cluster - Primary site ---" if not run.as_json else "")
+    run.print("--- Local cluster - Primary site ---" if not run.as_json else "")
     of_cluster(run, [])
     run.warn(
         "The state of the recovery site is not shown, because it is another cluster",

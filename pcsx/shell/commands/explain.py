@@ -47,7 +47,7 @@ def explain(run: Run, words: list[str]) -> None:
     if terms:
         run.give({word: TERMS[word.lower()] for word in terms})
         for word in terms:
-            run.say(f"{word}: {TERMS[word.lower()]}")
+            run.print(f"{word}: {TERMS[word.lower()]}")
         return
     unknown = [word for word in words if word not in MEANINGS]
     if unknown:
@@ -58,7 +58,7 @@ def explain(run: Run, words: list[str]) -> None:
     wanted = words or list(MEANINGS)
     run.give({word: MEANINGS[word] for word in wanted})
     for word in wanted:
-        run.say(f"{word}: {MEANINGS[word]}")
+        run.print(f"{word}: {MEANINGS[word]}")
 
 
 command = changes_command(

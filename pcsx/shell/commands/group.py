@@ -40,7 +40,7 @@ def show(run: Run, words: list[str]) -> None:
     groups = run.source.call(GroupList())["groups"]
     run.give(groups)
     for name, members in groups.items():
-        run.say(f"{name}: {people(members)}")
+        run.print(f"{name}: {people(members)}")
 
 
 @command.verb(
@@ -68,7 +68,7 @@ def send(run: Run, words: list[str]) -> None:
             if "message" in line and payload_of(line) == text:
                 break
     run.changed = True
-    run.say(f"Sent to {words[0]}.")
+    run.print(f"Sent to {words[0]}.")
 
 
 @command.verb("watch", usage="GROUP")

@@ -43,7 +43,7 @@ def auth(run: Run, words: list[str]) -> None:
     run.changed = False
     run.give(dict.fromkeys(asked, "trusted"))
     for name in asked:
-        run.say(f"{name}: Already authorized by the cluster's keys")
+        run.print(f"{name}: Already authorized by the cluster's keys")
 
 
 @command.verb("deauth", usage="[NODE]...")

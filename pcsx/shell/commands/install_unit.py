@@ -70,11 +70,11 @@ def command(run: Run, remove: bool, root: str, restart: bool) -> None:
     run.give({"removed" if remove else "installed": [str(path) for path in paths]})
     for path in paths:
         if path.suffix not in (".5", ".7", ".8"):
-            run.say(f"{'removed' if remove else 'installed'} {path}")
+            run.print(f"{'removed' if remove else 'installed'} {path}")
     if remove:
         return
     if not here or not _restart(run):
-        run.say("Start the daemon here and at each boot: systemctl enable --now pcsx")
+        run.print("Start the daemon here and at each boot: systemctl enable --now pcsx")
 
 
 def _add_accounts() -> None:
@@ -107,8 +107,8 @@ def _restart(run: Run) -> bool:
             return None
         if done.returncode:
             raise Failed(f"cannot restart the daemon: {done.stderr.decode().strip()}")
-        told: restarting.Status = json.loads(done.stdout)["data"]
-        return told
+        data: restarting.Status = json.loads(done.stdout)["data"]
+        return data
 
     def maintain(node: str, on: bool) -> None:
         word = "maintenance" if on else "unmaintenance"
@@ -124,5 +124,5 @@ def _restart(run: Run) -> bool:
 
     is_kept = restarting.restart(status, maintain, restart_daemon, holds_locks=holds_locks())
     fate = "kept running" if is_kept else "were moved away first, because it is a remote node"
-    run.say(f"The daemon was restarted. Its resources {fate}.")
+    run.print(f"The daemon was restarted. Its resources {fate}.")
     return True

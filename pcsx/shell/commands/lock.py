@@ -45,7 +45,7 @@ def show(run: Run, words: list[str]) -> None:
         holder = lock["holder"]
         text = f"{holder['node']}:{holder['pid']}" if holder else "free"
         token = ".".join(map(str, lock["token"]))
-        run.say(f"{lock['name']}: {text}, token {token}, {len(lock['waiting'])} waiting")
+        run.print(f"{lock['name']}: {text}, token {token}, {len(lock['waiting'])} waiting")
 
 
 @command.verb("acquire", usage="NAME")

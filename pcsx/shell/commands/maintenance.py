@@ -95,7 +95,7 @@ def status(run: Run, words: list[str]) -> None:
     """
     found = in_maintenance(run.cib())
     run.give(found)
-    run.say(f"In maintenance: {', '.join(found)}" if found else "Nothing is in maintenance.")
+    run.print(f"In maintenance: {', '.join(found)}" if found else "Nothing is in maintenance.")
 
 
 def in_maintenance(cib: Cib) -> list[str]:

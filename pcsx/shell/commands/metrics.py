@@ -36,13 +36,13 @@ def metrics(run: Run, words: list[str]) -> None:
         from pcsx.shell.monitor.metrics_server import serve
 
         run.live_only("--listen watches the cluster")
-        serve(listen, lambda failovers: text_of(run, failovers), run.say)
+        serve(listen, lambda failovers: text_of(run, failovers), run.print)
         return
     text = text_of(run)
     if path := run.option("output"):
         _write(Path(path), text)
     else:
-        run.say(text.rstrip("\n"))
+        run.print(text.rstrip("\n"))
 
 
 def _write(path: Path, text: str) -> None:

@@ -53,9 +53,9 @@ def attribute(run: Run, words: list[str]) -> None:
         if form == "text":
             from pcsx.shell.secrets import shown_cib
 
-            _tell(run, words, nodes.attributes(shown_cib(run)), "Node Attributes")
+            _print(run, words, nodes.attributes(shown_cib(run)), "Node Attributes")
         else:
-            _tell_as(run, words, form)
+            _print_as(run, words, form)
         return
     values = args.pairs(words[1:])
     there = nodes.attributes(run.cib()).get(words[0], {})
@@ -76,7 +76,7 @@ def utilization(run: Run, words: list[str]) -> None:
         pcsx node utilization n1 cpu=16 memory=65536
     """
     if len(words) < 2:
-        _tell(run, words, nodes.utilization(run.cib()), "Node Utilization")
+        _print(run, words, nodes.utilization(run.cib()), "Node Utilization")
         return
     values = args.pairs(words[1:])
     require_numbers(values)
@@ -85,7 +85,7 @@ def utilization(run: Run, words: list[str]) -> None:
     run.change(lambda base: nodes.set_utilization(base, words[0], values))
 
 
-def _tell_as(run: Run, words: list[str], form: str) -> None:
+def _print_as(run: Run, words: list[str], form: str) -> None:
     """Print the nodes as the JSON of pcs, or as the commands that set their attributes."""
     from pcsx.shell.output.nodes import attribute_commands, nodes_object
 
@@ -97,10 +97,10 @@ def _tell_as(run: Run, words: list[str], form: str) -> None:
     run.give(value)
     name = run.option("name")
     commands = attribute_commands(chosen, name)
-    run.say(json.dumps(value) if form == "json" else ";\n".join(commands))
+    run.print(json.dumps(value) if form == "json" else ";\n".join(commands))
 
 
-def _tell(run: Run, words: list[str], found: Mapping[str, Mapping[str, str]], title: str) -> None:
+def _print(run: Run, words: list[str], found: Mapping[str, Mapping[str, str]], title: str) -> None:
     name = run.option("name")
     if words and words[0] not in found:
         raise Failed(f"Unable to find a node: {words[0]}")
@@ -112,7 +112,7 @@ def _tell(run: Run, words: list[str], found: Mapping[str, Mapping[str, str]], ti
         if kept:
             shown[node] = kept
     run.give(shown)
-    run.say(utilization_text(title, shown))
+    run.print(utilization_text(title, shown))
 
 
 def _states(name: str, *, on: bool) -> Callable[[Run, list[str]], None]:
@@ -179,7 +179,7 @@ def drain(run: Run, words: list[str]) -> None:
     left = _left_on(run.cib(), words)
     if left:
         raise Failed(f"still running: {', '.join(left)}", "See the reason: pcsx why RESOURCE")
-    run.say(f"Nothing runs on {', '.join(words)}.")
+    run.print(f"Nothing runs on {', '.join(words)}.")
 
 
 def _left_on(cib: Cib, names: list[str]) -> list[str]:

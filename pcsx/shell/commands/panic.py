@@ -33,9 +33,9 @@ def command(run: Run, path: str | None, config: str | None, force: bool) -> None
     """
     if not run.acts("tell the other nodes that this kernel has panicked"):
         return
-    say = import_module("pcsx.daemon.main").say_panic
-    told, all = say(path, config, force=force or run.flag("force"))
-    run.give({"told": told, "addresses": all})
-    run.say(f"Sent the message to {told} of {all} addresses.")
-    if not told:
+    send = import_module("pcsx.daemon.main").report_panic
+    sent, all = send(path, config, force=force or run.flag("force"))
+    run.give({"told": sent, "addresses": all})
+    run.print(f"Sent the message to {sent} of {all} addresses.")
+    if not sent:
         run.exit_status = 1

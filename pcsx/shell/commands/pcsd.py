@@ -41,12 +41,12 @@ def status(run: Run, words: list[str]) -> None:
     """
     run.live_only("it is about the running cluster")
     try:
-        told = run.source.call(GetStatus())["nodes"]
+        nodes = run.source.call(GetStatus())["nodes"]
     except NoCluster:
         if not words:
             raise
-        told = []
-    online = {str(node["name"]): bool(node["online"]) for node in told}
+        nodes = []
+    online = {str(node["name"]): bool(node["online"]) for node in nodes}
     if not (words or online):
         raise Failed("no nodes are known")
     shown = {
@@ -59,6 +59,6 @@ def status(run: Run, words: list[str]) -> None:
     }
     run.give(shown)
     for name, state in shown.items():
-        run.say(f"  {name}: {state}")
+        run.print(f"  {name}: {state}")
     if set(shown.values()) != {"Online"}:
         run.exit_status = NOT_ALL

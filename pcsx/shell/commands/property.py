@@ -67,10 +67,10 @@ def config(run: Run, words: list[str]) -> None:
     if run.option("output-format") == "json":
         from pcsx.shell.output.properties import properties_json
 
-        run.say(properties_json(run.cib()))
+        run.print(properties_json(run.cib()))
         return
     lines = [f" {name}: {value}" for name, value in sorted(values.items())]
-    run.say("\n".join(["Cluster Properties:", *lines]))
+    run.print("\n".join(["Cluster Properties:", *lines]))
 
 
 @command.verb("defaults", usage="[NAME]...", options={"full": "Show advanced properties too."})
@@ -91,7 +91,7 @@ def defaults(run: Run, words: list[str]) -> None:
     found = {name: known[name].default for name in sorted(names)}
     run.give(found)
     for name, value in found.items():
-        run.say(f"{name}={value}")
+        run.print(f"{name}={value}")
 
 
 @command.verb("set", usage="NAME=[VALUE]...")
@@ -138,15 +138,18 @@ def describe(run: Run, words: list[str]) -> None:
         for name in words
         if name not in known
     )
-    told = [known[name] for name in words or sorted(known)]
-    told = [option for option in told if words or run.flag("full") or not option.advanced]
+    described = [known[name] for name in words or sorted(known)]
+    described = [option for option in described if words or run.flag("full") or not option.advanced]
     run.give(
-        [{"name": o.name, "type": str(o.kind), "default": o.default, "text": o.text} for o in told]
+        [
+            {"name": o.name, "type": str(o.kind), "default": o.default, "text": o.text}
+            for o in described
+        ]
     )
-    for option in told:
-        run.say(f"{option.name}")
-        run.say(f"  {option.text}")
-        run.say(f"  It must be {option.expected}; default: {option.default or '(none)'}")
+    for option in described:
+        run.print(f"{option.name}")
+        run.print(f"  {option.text}")
+        run.print(f"  It must be {option.expected}; default: {option.default or '(none)'}")
 
 
 def _is_watched(value: str, cib: Cib) -> bool:

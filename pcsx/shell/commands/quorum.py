@@ -25,7 +25,7 @@ command = CommandGroup(
 )
 
 
-def _told(run: Run, *lost: str) -> dict[str, Any]:
+def _quorum_info(run: Run, *lost: str) -> dict[str, Any]:
     from pcsx.protocol import QuorumInfo
 
     run.live_only("it asks the cluster")
@@ -40,40 +40,40 @@ def status(run: Run, words: list[str]) -> None:
     Example:
         pcsx quorum status
     """
-    told = _told(run)
-    run.give({name: value for name, value in told.items() if name != "sentences"})
+    info = _quorum_info(run)
+    run.give({name: value for name, value in info.items() if name != "sentences"})
     if is_called("pcs"):
         from pcsx.corosync.tools import state_now
 
-        run.say(state_now("parsable"))
+        run.print(state_now("parsable"))
         return
-    run.say(f"Quorate: {'yes' if told['quorate'] else 'no'}")
-    run.say(f"Votes: {told['votes']} of {told['expected_votes']}")
-    run.say(f"Needed: {told['needed_votes']}")
-    if told["reason"]:
-        run.say(f"Because: {told['reason']}")
-    if told["flags"]:
-        run.say(f"Flags: {' '.join(told['flags'])}")
-    if told["two_node"]:
-        run.say("Two nodes: one may go on alone after the other is fenced for certain")
-    if told["changing"]:
-        run.say("Voters are changing: a quorum of both the old and the new voters is needed")
-    if told["left_out"]:
-        run.say(f"Left out: other nodes form a view without this one: {told['left_out']}")
-    if told["blocked"]:
-        run.say("Blocked: this node waits until all voters were online once (wait_for_all)")
-    if told["newer_elsewhere"]:
-        run.say(f"Configuration: {told['newer_elsewhere']}")
-    if told["solo"]:
-        run.say(f"Alone: {told['solo']}")
-    for wait in told["waits"]:
-        run.say(_waiting(wait))
-    for name, value in sorted(told["options"].items()):
-        run.say(f"Option: {name}={value}")
-    for node in told["nodes"]:
-        run.say(_node(node))
-    if told["witness"]:
-        run.say("  " + _witness(told["witness"]))
+    run.print(f"Quorate: {'yes' if info['quorate'] else 'no'}")
+    run.print(f"Votes: {info['votes']} of {info['expected_votes']}")
+    run.print(f"Needed: {info['needed_votes']}")
+    if info["reason"]:
+        run.print(f"Because: {info['reason']}")
+    if info["flags"]:
+        run.print(f"Flags: {' '.join(info['flags'])}")
+    if info["two_node"]:
+        run.print("Two nodes: one may go on alone after the other is fenced for certain")
+    if info["changing"]:
+        run.print("Voters are changing: a quorum of both the old and the new voters is needed")
+    if info["left_out"]:
+        run.print(f"Left out: other nodes form a view without this one: {info['left_out']}")
+    if info["blocked"]:
+        run.print("Blocked: this node waits until all voters were online once (wait_for_all)")
+    if info["newer_elsewhere"]:
+        run.print(f"Configuration: {info['newer_elsewhere']}")
+    if info["solo"]:
+        run.print(f"Alone: {info['solo']}")
+    for wait in info["waits"]:
+        run.print(_waiting(wait))
+    for name, value in sorted(info["options"].items()):
+        run.print(f"Option: {name}={value}")
+    for node in info["nodes"]:
+        run.print(_node(node))
+    if info["witness"]:
+        run.print("  " + _witness(info["witness"]))
 
 
 def _waiting(wait: dict[str, Any]) -> str:
@@ -104,12 +104,12 @@ def explain(run: Run, words: list[str]) -> None:
     Example:
         pcsx quorum explain
     """
-    told = _told(run)
-    run.give(told)
-    for sentence in told["sentences"]:
-        run.say(sentence)
-    for wait in told["waits"]:
-        run.say(_waiting(wait) + ".")
+    info = _quorum_info(run)
+    run.give(info)
+    for sentence in info["sentences"]:
+        run.print(sentence)
+    for wait in info["waits"]:
+        run.print(_waiting(wait) + ".")
 
 
 @command.verb("simulate", usage="NODE...")
@@ -120,11 +120,11 @@ def simulate(run: Run, words: list[str]) -> None:
     Example:
         pcsx quorum simulate n2 n3
     """
-    foreseen = _told(run, *words)["foreseen"]
+    foreseen = _quorum_info(run, *words)["foreseen"]
     run.give(foreseen)
-    run.say(foreseen["sentence"])
+    run.print(foreseen["sentence"])
     for step in foreseen["then"]:
-        run.say(f"Then {step}.")
+        run.print(f"Then {step}.")
 
 
 @command.verb("update", usage="NAME=VALUE...")
@@ -146,7 +146,7 @@ def update(run: Run, words: list[str]) -> None:
     run.give(answer)
     run.changed = bool(answer["changed"])
     names = ", ".join(name for name, _ in pairs)
-    run.say(f"Changed: {names}" if answer["changed"] else "Nothing to change")
+    run.print(f"Changed: {names}" if answer["changed"] else "Nothing to change")
 
 
 @command.verb("expected-votes", usage="VOTES")
@@ -167,7 +167,7 @@ def expected_votes(run: Run, words: list[str]) -> None:
     answer = run.source.call(QuorumExpect(int(words[0])))
     run.give(answer)
     run.changed = bool(answer["changed"])
-    run.say(f"Expected votes: {words[0]}")
+    run.print(f"Expected votes: {words[0]}")
 
 
 @command.verb("unblock", usage="")
@@ -199,7 +199,7 @@ def unblock(run: Run, words: list[str]) -> None:
     answer = run.source.call(QuorumUnblock())
     run.give(answer)
     run.changed = bool(answer["unblocked"])
-    run.say("Unblocked" if answer["unblocked"] else "This node does not wait for other nodes")
+    run.print("Unblocked" if answer["unblocked"] else "This node does not wait for other nodes")
 
 
 WITNESS = CommandGroup(
@@ -228,7 +228,7 @@ def witness_add(run: Run, words: list[str]) -> None:
     answer = run.source.call(WitnessAdd(words[0]))
     run.give(answer)
     run.changed = bool(answer["changed"])
-    run.say(f"The witness at {answer['witness']} votes in this cluster.")
+    run.print(f"The witness at {answer['witness']} votes in this cluster.")
 
 
 @WITNESS.verb("remove", "delete", usage="")
@@ -245,7 +245,7 @@ def witness_remove(run: Run, words: list[str]) -> None:
     answer = run.source.call(WitnessSet())
     run.give(answer)
     run.changed = bool(answer["changed"])
-    run.say("No witness votes in this cluster.")
+    run.print("No witness votes in this cluster.")
 
 
 @WITNESS.verb("status", usage="")
@@ -256,15 +256,15 @@ def witness_status(run: Run, words: list[str]) -> None:
     Example:
         pcsx quorum witness status
     """
-    told = _told(run)["witness"]
-    run.give({"witness": told})
-    run.say(_witness(told) if told else "No witness votes in this cluster.")
+    info = _quorum_info(run)["witness"]
+    run.give({"witness": info})
+    run.print(_witness(info) if info else "No witness votes in this cluster.")
 
 
-def _witness(told: dict[str, Any]) -> str:
-    state = "answers" if told["here"] else f"does not answer this node: {told['fault']}"
-    votes = "1 vote" if told["votes"] == 1 else f"{told['votes']} votes"
-    return f"Witness: {' '.join(told['addresses'])}, {votes}, {state}"
+def _witness(info: dict[str, Any]) -> str:
+    state = "answers" if info["here"] else f"does not answer this node: {info['fault']}"
+    votes = "1 vote" if info["votes"] == 1 else f"{info['votes']} votes"
+    return f"Witness: {' '.join(info['addresses'])}, {votes}, {state}"
 
 
 @command.verb("config", usage="")
@@ -275,15 +275,15 @@ def config(run: Run, words: list[str]) -> None:
     Example:
         pcsx quorum config
     """
-    told = _told(run)
-    votes = {node["name"]: node["votes"] for node in told["nodes"]}
-    run.give({"options": told["options"], "votes": votes, "witness": told["witness"]})
-    run.say("Options:")
-    for name, value in sorted(told["options"].items()):
-        run.say(f"  {name}: {value}")
+    info = _quorum_info(run)
+    votes = {node["name"]: node["votes"] for node in info["nodes"]}
+    run.give({"options": info["options"], "votes": votes, "witness": info["witness"]})
+    run.print("Options:")
+    for name, value in sorted(info["options"].items()):
+        run.print(f"  {name}: {value}")
     for name, count in votes.items():
-        run.say(f"  votes.{name}: {count}")
-    run.say(_witness(told["witness"]) if told["witness"] else "No witness votes in this cluster.")
+        run.print(f"  votes.{name}: {count}")
+    run.print(_witness(info["witness"]) if info["witness"] else "No witness votes in this cluster.")
 
 
 command.add_command(WITNESS)

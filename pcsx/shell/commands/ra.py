@@ -35,7 +35,7 @@ def classes(run: Run, words: list[str]) -> None:
     providers = " ".join(sorted({name.provider for name in names if name.provider}))
     standards = {name.standard for name in names} | {"service"}
     lines = (f"ocf / {providers}" if each == "ocf" else each for each in sorted(standards))
-    run.say("\n".join(lines))
+    run.print("\n".join(lines))
 
 
 @command.verb("providers", usage="[AGENT]")
@@ -71,7 +71,7 @@ def info(run: Run, words: list[str]) -> None:
     known = Agents(run)
     preferred = AgentName("ocf", "heartbeat", words[0])  # what crm takes for a type alone
     is_preferred = ":" not in words[0] and preferred in known.names()
-    agents.tell_agent(run, known, preferred if is_preferred else known.resolve(words[0]))
+    agents.print_agent(run, known, preferred if is_preferred else known.resolve(words[0]))
 
 
 @command.verb("validate", usage="AGENT [NAME=VALUE]... [node=NODE]")

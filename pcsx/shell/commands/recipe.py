@@ -34,7 +34,7 @@ def list_recipes(run: Run, words: list[str]) -> None:
     run.give({name: recipe.summary for name, recipe in RECIPES.items()})
     width = max(map(len, RECIPES))
     for name, recipe in RECIPES.items():
-        run.say(f"{name:<{width}}  {recipe.summary}.")
+        run.print(f"{name:<{width}}  {recipe.summary}.")
 
 
 @command.verb("show", usage="NAME [VALUE=...]...")
@@ -49,7 +49,7 @@ def show(run: Run, words: list[str]) -> None:
     if words[1:]:
         text = recipe.made(args.pairs(words[1:]))
         run.give({"name": recipe.name, "text": text})
-        run.say(text.rstrip("\n"))
+        run.print(text.rstrip("\n"))
         return
     run.give(
         {
@@ -62,12 +62,12 @@ def show(run: Run, words: list[str]) -> None:
             "text": recipe.text,
         }
     )
-    run.say(f"{recipe.summary}.")
+    run.print(f"{recipe.summary}.")
     for one in recipe.values:
         default = "" if one.default is None else f" ({one.default or 'may be left out'})"
-        run.say(f"  {one.name:<12} {one.text}{default}")
+        run.print(f"  {one.name:<12} {one.text}{default}")
     if recipe.text:
-        run.say(recipe.text.rstrip("\n"))
+        run.print(recipe.text.rstrip("\n"))
 
 
 @command.verb(

@@ -74,7 +74,7 @@ def write(run: Run, words: list[str]) -> None:
     for text in missing:
         run.warn(f"not in the report: {text}", code="left-out")
     if written:
-        run.say(
+        run.print(
             f"Written: {path} ({len(parts)} files; secrets are hidden). Read it before you send it."
         )
 
@@ -124,8 +124,8 @@ def _changes(run: Run) -> str:
 
 
 def _cluster(run: Run) -> str:
-    told = run.source.call(GetStatus())
-    return _json({name: value for name, value in told.items() if name != "cib"})
+    status = run.source.call(GetStatus())
+    return _json({name: value for name, value in status.items() if name != "cib"})
 
 
 def _json(value: Any) -> str:

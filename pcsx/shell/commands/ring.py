@@ -58,28 +58,30 @@ def status(run: Run, words: list[str]) -> None:
         }
     )  # fmt: skip
     view = cluster["view"]
-    run.say(f"View: {f'{view[0]}.{view[1]}' if view else 'none yet'}, profile {cluster['profile']}")
-    run.say(f"Quorate: {'yes' if cluster['quorate'] else 'no'} ({cluster['quorum_reason']})")
+    run.print(
+        f"View: {f'{view[0]}.{view[1]}' if view else 'none yet'}, profile {cluster['profile']}"
+    )
+    run.print(f"Quorate: {'yes' if cluster['quorate'] else 'no'} ({cluster['quorum_reason']})")
     leader = names.get(str(log["leader"]), "nobody")
-    run.say(f"Log: {log['role']}, term {log['term']}, leader {leader}, index {log['commit']}")
-    run.say(f"rt: {'yes' if stats['rt'] else 'no'}, doubt {stats.get('doubt', 0)} of 7, "
+    run.print(f"Log: {log['role']}, term {log['term']}, leader {leader}, index {log['commit']}")
+    run.print(f"rt: {'yes' if stats['rt'] else 'no'}, doubt {stats.get('doubt', 0)} of 7, "
             f"{stats['schedmiss']['count']} missed schedules")  # fmt: skip
     feature = ring["feature"]
     level, (lowest, highest) = feature["level"], feature["speaks"]
     spoken = str(highest) if lowest == highest else f"{lowest} to {highest}"
-    run.say(f"Feature level: {level}, and this pcsx speaks {spoken}")
+    run.print(f"Feature level: {level}, and this pcsx speaks {spoken}")
     for name, text in feature["held_back"].items():
-        run.say(f"  {name} keeps the cluster from a higher level: it {text}")
+        run.print(f"  {name} keeps the cluster from a higher level: it {text}")
     for name, text in ring["held_out"].items():
-        run.say(f"  {name} is {text}")
+        run.print(f"  {name} is {text}")
     for name, peer in sorted(peers.items()):
         silent = "never heard" if peer["silent_ms"] is None else f"heard {peer['silent_ms']} ms ago"
         age = peer["brain_age_ms"]
         slow = f", its brain silent for {age / 1000:.1f} s: not manageable" if age > 5000 else ""
-        run.say(f"  {name}: {peer['reach'].lower()} ({peer['why'].lower()}), {silent}{slow}")
+        run.print(f"  {name}: {peer['reach'].lower()} ({peer['why'].lower()}), {silent}{slow}")
         for link in peer["links"]:
             sent, received = _size(link["sent_bytes"]), _size(link["received_bytes"])
-            run.say(f"    link {link['link']}: sent {sent}, received {received}")
+            run.print(f"    link {link['link']}: sent {sent}, received {received}")
 
 
 def _traffic(links: list[dict[str, Any]]) -> list[dict[str, int]]:
@@ -120,7 +122,7 @@ def links(run: Run, words: list[str]) -> None:
         rtt = "-" if row["rtt_ms"] is None else f"{row['rtt_ms']:.1f} ms"
         host, _, port = row["address"].partition(" ")
         address = f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
-        run.say(
+        run.print(
             f"{row['node']} link {row['link']} ({address}): {works}, {way}, "
             f"round trip {rtt}, loss {row['loss_percent']} %, packets up to {row['size']}"
         )
@@ -137,10 +139,10 @@ def stats(run: Run, words: list[str]) -> None:
     counted, _ = _stats(run)
     run.give(counted)
     for name in ("received", "sent", "handshakes"):
-        run.say(f"{name}: {counted[name]}")
+        run.print(f"{name}: {counted[name]}")
     for reason, count in counted["drop"].items():
-        run.say(f"drop.{reason}: {count}")
-    run.say(f"not_taken: {counted['ring']['not_taken']}")
-    run.say(f"schedmiss: {counted['schedmiss']['count']}")
+        run.print(f"drop.{reason}: {count}")
+    run.print(f"not_taken: {counted['ring']['not_taken']}")
+    run.print(f"schedmiss: {counted['schedmiss']['count']}")
     for miss in counted["schedmiss"]["last"]:
-        run.say(f"  at {miss['timestamp']} ms: {miss['delay']} ms late")
+        run.print(f"  at {miss['timestamp']} ms: {miss['delay']} ms late")

@@ -100,7 +100,7 @@ def check(run: Run, words: list[str]) -> None:
         holds = passes(rule, where, document)
         found.append({"node": node, "holds": holds})
         lead = f"{node}: " if node else ""
-        run.say(f"{lead}{'holds' if holds else 'does not hold'}")
+        run.print(f"{lead}{'holds' if holds else 'does not hold'}")
     run.give(found)
     if not any(each["holds"] for each in found):
         run.exit_status = 2
@@ -129,5 +129,5 @@ def next_(run: Run, words: list[str]) -> None:
         lead = f"{node}: " if node else ""
         state = "holds" if holds else "does not hold"
         then = f"until {turn:%Y-%m-%d %H:%M:%S %z}" if turn is not None else "and never turns"
-        run.say(f"{lead}{state} {then}")
+        run.print(f"{lead}{state} {then}")
     run.give(found)

@@ -187,8 +187,8 @@ def plan_of(cib: Cib, given: dict[str, Any], *, is_file: bool) -> ReplayPlan:
         scores=given["show_scores"],
         utilization=given["show_utilization"],
         quiet=given["quiet"],
-        tell_attributes=given["show_attrs"],
-        tell_failures=given["show_failcounts"],
+        show_attributes=given["show_attrs"],
+        show_failures=given["show_failcounts"],
         warnings=warnings,
         sanitized=is_file and not given["live_check"],
     )

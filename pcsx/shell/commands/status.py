@@ -68,7 +68,7 @@ def status(run: Run, words: list[str]) -> None:
     except NoCluster as error:
         if run.flag("check"):
             if not run.flag("quiet"):
-                run.say(f"UNKNOWN: {error}")
+                run.print(f"UNKNOWN: {error}")
             run.exit_status = UNKNOWN
             return
         raise
@@ -78,7 +78,7 @@ def status(run: Run, words: list[str]) -> None:
     elif run.flag("watch") and not run.as_json:
         _watch(run)
     else:
-        run.say(_screen(run, value, work))
+        run.print(_screen(run, value, work))
 
 
 def _screen(run: Run, value: dict[str, Any], work: Any) -> str:
@@ -118,7 +118,7 @@ def _check(run: Run, value: dict[str, Any]) -> None:
     texts = [problem["text"] for problem in value["problems"]]
     counts = value["counts"]
     running = f"{counts['nodes_online']} of {counts['nodes']} nodes online"
-    run.say(f"{word}: {' '.join(texts) or running}")
+    run.print(f"{word}: {' '.join(texts) or running}")
 
 
 @command.verb(
@@ -151,12 +151,12 @@ def nodes(run: Run, words: list[str]) -> None:
     if words in (["corosync"], ["both"]):
         _members(run, value)
     if words == ["config"]:
-        run.say("Pacemaker Nodes:")
-        run.say(f" {' '.join(node['name'] for node in value['nodes'])}".rstrip())
+        run.print("Pacemaker Nodes:")
+        run.print(f" {' '.join(node['name'] for node in value['nodes'])}".rstrip())
     if words and words != ["both"]:
         return
     if is_called("pcs"):
-        run.say("\n".join(_as_pcs(value["nodes"])))
+        run.print("\n".join(_as_pcs(value["nodes"])))
         return
     groups: dict[str, list[str]] = {
         "Online": [], "Standby": [], "Maintenance": [], "Offline": [], "Unclean": [],
@@ -171,9 +171,9 @@ def nodes(run: Run, words: list[str]) -> None:
         else:
             word = "Maintenance" if node["maintenance"] else "Online"
         groups[word].append(node["name"])
-    run.say("Pacemaker Nodes:")
+    run.print("Pacemaker Nodes:")
     for word, names in groups.items():
-        run.say(f" {word}: {' '.join(names)}".rstrip())
+        run.print(f" {word}: {' '.join(names)}".rstrip())
 
 
 def _as_pcs(nodes: list[dict[str, Any]]) -> Iterator[str]:
@@ -199,10 +199,10 @@ def _as_pcs(nodes: list[dict[str, Any]]) -> Iterator[str]:
 def _members(run: Run, value: dict[str, Any]) -> None:
     """Print which nodes are in the ring."""
     members = [node for node in value["nodes"] if node["type"] == "member"]
-    run.say("Corosync Nodes:")
+    run.print("Corosync Nodes:")
     for word, online in (("Online", True), ("Offline", False)):
         names = [node["name"] for node in members if node["online"] is online]
-        run.say(f" {word}: {' '.join(names)}".rstrip())
+        run.print(f" {word}: {' '.join(names)}".rstrip())
 
 
 @command.verb("cluster", usage="", options={"full": IGNORED})
@@ -217,10 +217,10 @@ def cluster(run: Run, words: list[str]) -> None:
 
     value, _ = read_state(run)
     run.give({"cluster": value["cluster"], "nodes": value["nodes"]})
-    run.say("Cluster Status:")
-    run.say(f" {headline(value)}")
+    run.print("Cluster Status:")
+    run.print(f" {headline(value)}")
     if value["cluster"]["maintenance"]:  # roles look for these words of pcs
-        run.say(" *** Resource management is DISABLED ***")
+        run.print(" *** Resource management is DISABLED ***")
 
 
 @command.verb("xml", usage="")
@@ -235,7 +235,7 @@ def as_xml(run: Run, words: list[str]) -> None:
 
     value, work = read_state(run)
     run.give(value)
-    run.say(status_xml(value, work).rstrip("\n"))
+    run.print(status_xml(value, work).rstrip("\n"))
 
 
 def _other(name: str, text: str, path: str, verb: str) -> None:
@@ -268,7 +268,7 @@ def corosync(run: Run, words: list[str]) -> None:
     from pcsx.corosync.tools import state_now
 
     run.live_only("it asks the cluster")
-    return run.say(state_now("list"))
+    return run.print(state_now("list"))
 
 
 _other("quorum", "Show the state of quorum, as pcsx quorum status does.", "quorum", "status")
@@ -324,8 +324,8 @@ def query(run: Run, words: list[str]) -> None:
         raise wrong_words(
             "missing arguments: the resource and the question", hint=f"Usage: {run.usage}"
         )
-    told = answer(run.cib(), words[1], words[2], words[3:])
-    run.give(told.value)
+    result = answer(run.cib(), words[1], words[2], words[3:])
+    run.give(result.value)
     if not run.flag("quiet"):
-        run.say(told.text)
-    run.exit_status = told.exit_status
+        run.print(result.text)
+    run.exit_status = result.exit_status

@@ -40,7 +40,7 @@ def get(run: Run, words: list[str]) -> None:
     if found is None:
         raise Failed(*unknown("key", words[0], hint="To list all keys: pcsx store list"))
     run.give({"key": found[0], "type": found[1], "value": found[2]})
-    run.say(found[2])
+    run.print(found[2])
 
 
 @command.verb("list", usage="[PREFIX]")
@@ -57,7 +57,7 @@ def show(run: Run, words: list[str]) -> None:
     entries = run.source.call(StoreGet(words[0] if words else ""))["entries"]
     run.give([{"key": key, "type": kind, "value": value} for key, kind, value in entries])
     for key, kind, value in entries:
-        run.say(f"{key} ({kind}) = {_one_line(value)}")
+        run.print(f"{key} ({kind}) = {_one_line(value)}")
 
 
 def _one_line(value: str) -> str:

@@ -37,7 +37,7 @@ def config(run: Run, words: list[str]) -> None:
     if not shown:
         run.note(" No tags defined", code="none")
     for id, ids in shown.items():
-        run.say("\n".join([id, *(f"  {name}" for name in ids)]))
+        run.print("\n".join([id, *(f"  {name}" for name in ids)]))
 
 
 @command.verb("create", usage="TAG ID...")

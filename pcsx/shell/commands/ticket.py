@@ -139,14 +139,14 @@ def show(run: Run, words: list[str]) -> None:
     """
     from pcsx.shell.output.status import ticket_line
 
-    found = tickets.told_of(run.cib())
+    found = tickets.plain_values(run.cib())
     if words:
         found = [one for one in found if one["id"] == words[0]]
         if not found:
             text = f"The ticket {words[0]} does not exist, and no constraint names it"
             run.judge([Finding.error("no-such-ticket", words[0], text)])
     run.give(found)
-    run.say("\n".join(map(ticket_line, found)) if found else "There are no tickets.")
+    run.print("\n".join(map(ticket_line, found)) if found else "There are no tickets.")
 
 
 @command.verb("time", usage="TICKET")
@@ -159,4 +159,4 @@ def last_time(run: Run, words: list[str]) -> None:
     """
     at = tickets.states_of(run.cib()).get(words[0], {}).get(tickets.LAST_GRANTED, "")
     run.give({"id": words[0], "last_granted": tickets.moment(at)})
-    run.say(tickets.moment(at) or f"{words[0]} has no record of a grant to this site.")
+    run.print(tickets.moment(at) or f"{words[0]} has no record of a grant to this site.")

@@ -51,9 +51,9 @@ def list_(run: Run, words: list[str]) -> None:
     rows = rows[: int(limit)] if limit else rows
     run.give({"transitions": rows})
     if not rows:
-        run.say("No decision is kept here or on the node in charge.")
+        run.print("No decision is kept here or on the node in charge.")
     for row in rows:
-        run.say(_row(row))
+        run.print(_row(row))
 
 
 def _row(row: dict[str, Any]) -> str:
@@ -82,22 +82,22 @@ def show(run: Run, words: list[str]) -> None:
     transition = past.transition
     if transition is None:
         run.give({"number": past.number, "outcome": past.outcome})
-        run.say(f"The scheduler failed in transition {past.number}: {past.outcome}")
+        run.print(f"The scheduler failed in transition {past.number}: {past.outcome}")
         return
     work = working_set(past.cib, past.wall)
     decide(work)
     lines = list(dict.fromkeys(line.strip() for line in summary_lines(work) if line.strip()))
     done = [action for action in transition.actions if action.kind is not ActionKind.PSEUDO]
     reasons = _reasons(transition, everything=run.flag("full"))
-    run.say(f"Transition {past.number}, {past.wall:%Y-%m-%d %H:%M:%S}: {past.outcome}")
+    run.print(f"Transition {past.number}, {past.wall:%Y-%m-%d %H:%M:%S}: {past.outcome}")
     for title, texts in (
         ("Summary", lines),
         ("Actions", [f"{action.id:>4}  {dot_name(action)}" for action in done]),
         ("Reasons", [reason.sentence for reason in reasons]),
     ):
-        run.say(f"{title}:")
+        run.print(f"{title}:")
         for text in texts or ["nothing"]:
-            run.say(f"  {text}")
+            run.print(f"  {text}")
     run.give(
         {
             "number": past.number,
@@ -161,7 +161,7 @@ def graph(run: Run, words: list[str]) -> None:
         raise Failed(f"unknown picture format '{kind}'", f"Use one of: {', '.join(DRAWN)}")
     text = DRAWN[kind](past.transition)
     if len(words) == 1:
-        run.say(text.rstrip("\n"))
+        run.print(text.rstrip("\n"))
         return
     run.write_file(words[1], text, mode=0o666)
     run.give({"file": words[1], "format": kind})
@@ -181,21 +181,21 @@ def replay(run: Run, words: list[str]) -> None:
     again = decide(working_set(past.cib, past.wall))
     if past.transition is None:
         run.give({"number": past.number, "same": None, "outcome": past.outcome})
-        run.say(
+        run.print(
             f"The scheduler failed then ({past.outcome}). Now it has {len(again.actions)} actions."
         )
         return
     same = again.canonical() == past.transition.canonical()
     run.give({"number": past.number, "same": same, "actions": len(again.actions)})
     if same:
-        run.say(f"Transition {past.number}: the same result, {len(again.actions)} actions.")
+        run.print(f"Transition {past.number}: the same result, {len(again.actions)} actions.")
         return
     before, after = graph_xml(past.transition).splitlines(), graph_xml(again).splitlines()
     import difflib
 
-    run.say(f"Transition {past.number}: the results differ:")
+    run.print(f"Transition {past.number}: the results differ:")
     for line in list(difflib.unified_diff(before, after, "then", "now", "", "", 1, ""))[:40]:
-        run.say(line)
+        run.print(line)
     run.exit_status = 1
 
 

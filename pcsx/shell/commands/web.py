@@ -47,7 +47,7 @@ def command(listen: str, read_only: bool, on_paper: bool) -> None:
         from pcsx.web.helper import serve
 
         out = sys.stdout
-        serve(lambda words: _told(root, words), sys.stdin, out)
+        serve(lambda words: _on_paper(root, words), sys.stdin, out)
         return
     try:
         import aiohttp  # noqa: F401
@@ -65,19 +65,19 @@ def command(listen: str, read_only: bool, on_paper: bool) -> None:
     Client().close()  # if no daemon answers, it fails here and not on the page
     options = WebOptions(socket_path(), directory("web"), listen, read_only, ("web", ON_PAPER))
 
-    def tell(event: str, text: str, **facts: str) -> None:
+    def report(event: str, text: str, **facts: str) -> None:
         print(json.dumps({"event": event, **facts}) if run.as_json else text, flush=True)
 
-    serve_page(options, tell)
+    serve_page(options, report)
 
 
-def _told(root: click.Group, words: list[str]) -> tuple[dict[str, Any], Cib | None]:
+def _on_paper(root: click.Group, words: list[str]) -> tuple[dict[str, Any], Cib | None]:
     """Return the JSON that the command *words* prints, and the configuration that it would make."""
     from pcsx.shell.core.guard import guarded
 
     run = Run(["--json", *words])
-    said = io.StringIO()
-    with contextlib.redirect_stdout(said), contextlib.redirect_stderr(io.StringIO()):
+    printed = io.StringIO()
+    with contextlib.redirect_stdout(printed), contextlib.redirect_stderr(io.StringIO()):
         guarded(run, lambda one: root.main(list(one.argv), "pcsx", standalone_mode=False, obj=one))
-    told: dict[str, Any] = json.loads(said.getvalue().splitlines()[-1])
-    return told, run.cib() if told["ok"] and run.changed else None
+    answer: dict[str, Any] = json.loads(printed.getvalue().splitlines()[-1])
+    return answer, run.cib() if answer["ok"] and run.changed else None

@@ -95,16 +95,16 @@ def command(
         cib = set_properties(cib, {"no-quorum-policy": "freeze"})
     story = CibExplanation(cib, wall, sanitized=not run.is_live)
     if number and not transition:
-        run.say(f"In transition {number}, decided {wall:%Y-%m-%d %H:%M:%S}:")
+        run.print(f"In transition {number}, decided {wall:%Y-%m-%d %H:%M:%S}:")
     if run.is_live and not number and any(node.unclean for node in story.work.nodes):
         from pcsx.protocol import GetStatus
 
         story.fencing = run.source.call(GetStatus())["cluster"].get("fencing", {})
     lines = story.of_node(fenced) if fenced else story.of_resource(asked, on, advise=moved is None)
     for line in lines:
-        run.say(line)
+        run.print(line)
     if alone:
-        run.say(LONE_NODE)
+        run.print(LONE_NODE)
     run.give(story.data | ({"transition": number} if number else {}))
 
 
@@ -156,5 +156,5 @@ def _show_problems(run: Run, node: str) -> None:
         if not state["online"]:
             lines += CibExplanation(run.cib(), moment_of_file(run, None)).of_node(node)
     for line in lines or ["There are no problems."]:
-        run.say(line)
+        run.print(line)
     run.give({"node": node, "problems": problems})

@@ -20,7 +20,7 @@ from pcsx.shell.compat.mon_selection import Ban, Selection, bans, chosen_records
 from pcsx.shell.output.operation_records import TIME, RecordedResource, task_of, time_text
 from pcsx.shell.output.status_xml import status_xml
 
-Told = Mapping[str, Any]
+Json = Mapping[str, Any]
 Options = Mapping[str, str]
 _CHANGED: Final = ("user", "client", "origin")
 _QUORUM_POLICIES: Final = {
@@ -38,7 +38,7 @@ class FencingEvent(NamedTuple):
 
 
 def as_xml(
-    value: Told,
+    value: Json,
     work: WorkingSet,
     cib: Cib,
     options: Options,
@@ -68,7 +68,7 @@ def as_xml(
 
 
 def as_text(
-    value: Told,
+    value: Json,
     work: WorkingSet,
     cib: Cib,
     options: Options,
@@ -136,7 +136,7 @@ def _ban(ban: Ban) -> str:
     return f"  * {ban.id}\tprevents {ban.resource} from running {role}on {ban.node}"
 
 
-def _ticket(one: Told) -> str:
+def _ticket(one: Json) -> str:
     since = f' last-granted="{_time(one["last_granted"])}"' if one["last_granted"] else ""
     state = "granted" if one["granted"] else "revoked"
     return f"  * {one['id']}: {state}{' [standby]' if one['standby'] else ''}{since}"
@@ -151,7 +151,7 @@ def as_html(text: str) -> str:
     )
 
 
-def as_line(value: Told) -> tuple[int, str]:
+def as_line(value: Json) -> tuple[int, str]:
     """Return the exit status for Nagios (0: all nodes are online, 1: warning) and its line."""
     away = [f"offline node: {node['name']}" for node in value["nodes"] if not node["online"]]
     away += [f"standby node: {node['name']}" for node in value["nodes"] if node["standby"]]
@@ -164,7 +164,7 @@ def as_line(value: Told) -> tuple[int, str]:
 
 
 def _summary(
-    value: Told, work: WorkingSet, cib: Cib, version: str, shown: Collection[str]
+    value: Json, work: WorkingSet, cib: Cib, version: str, shown: Collection[str]
 ) -> list[str]:
     cluster, counts, root = value["cluster"], value["counts"], cib.tree
     quorum = "with quorum" if cluster["quorate"] else "WITHOUT quorum"
@@ -201,7 +201,7 @@ def _cluster_options(work: WorkingSet) -> Iterator[str]:
     yield f"No quorum policy: {_QUORUM_POLICIES.get(policy, policy.capitalize())}"
 
 
-def _out_of_work(counts: Told) -> str:
+def _out_of_work(counts: Json) -> str:
     """Return how many instances are disabled or blocked, in brackets."""
     disabled, blocked = counts["instances_disabled"], counts["instances_blocked"]
     words = [f"{disabled} DISABLED"] if disabled else []
@@ -209,7 +209,7 @@ def _out_of_work(counts: Told) -> str:
     return f" ({', '.join(words)})" if words else ""
 
 
-def _nodes(value: Told, chosen: Selection, *, alone: bool) -> list[str]:
+def _nodes(value: Json, chosen: Selection, *, alone: bool) -> list[str]:
     lines, groups = [], {"Online": "", "OFFLINE": "", "RemoteOnline": "", "GuestOnline": ""}
     for node in value["nodes"]:
         state, name = str(node["state"]), node["name"]
@@ -309,7 +309,7 @@ def _count(number: int, what: str) -> str:
     return f"{number} {what}{'' if number == 1 else 's'}"
 
 
-def show(cib: Cib, value: Told, only: str = "") -> Iterator[str]:
+def show(cib: Cib, value: Json, only: str = "") -> Iterator[str]:
     """Yield each node, or the node *only*, with its attributes, as crmsh lists them."""
     away = {node["name"] for node in value["nodes"] if not node["online"] and value["observed"]}
     nodes = cib.tree.iterfind("configuration/nodes/node")

@@ -278,9 +278,9 @@ class LineAdviser:
                     return f"{name}: {text}"
         expected = [item for item in spot.reading.expected if not item.literal or item.is_pair]
         if expected and not expected[0].is_pair:
-            said = place_help(expected[0].place, spot.found.path)
-            if said:
-                return f"{expected[0].text}: {said}"
+            help_text = place_help(expected[0].place, spot.found.path)
+            if help_text:
+                return f"{expected[0].text}: {help_text}"
         return summary(spot.found.command)
 
     def _missing(self, spot: Spot, *, ask: bool) -> Iterator[str]:

@@ -52,9 +52,9 @@ class CompletionFacts:
     def take(self, configuration: Element, states: Mapping[str, str] | None = None) -> None:
         """Read the ids and nodes of *configuration*; *states* has the state of each node."""
         self.things = {thing.id: thing for thing in _things(configuration, "")}
-        told = states or {}
+        known = states or {}
         self.nodes = {
-            thing.id: told.get(thing.id, "node")
+            thing.id: known.get(thing.id, "node")
             for thing in self.things.values()
             if thing.kind == "node"
         }

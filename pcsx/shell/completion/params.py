@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from typing import Any, Final
 
 _TRUE: Final = ("true", "yes", "on", "y", "1")
-_TOLD: Final = "PCSX_AGENT_METADATA"
+_METADATA_VARIABLE: Final = "PCSX_AGENT_METADATA"
 
 
 def main(words: Sequence[str]) -> int | None:
@@ -26,7 +26,11 @@ def main(words: Sequence[str]) -> int | None:
     """
     if words[:1] == ["-f"]:  # agents do not depend on the file
         words = words[2:]
-    if len(words) < 5 or list(words[:2]) != ["resource", "create"] or os.environ.get(_TOLD):
+    if (
+        len(words) < 5
+        or list(words[:2]) != ["resource", "create"]
+        or os.environ.get(_METADATA_VARIABLE)
+    ):
         return None
     agent, given, current = words[3], words[4:-1], words[-1]
     plain = not any(word.startswith("-") for word in words)
@@ -48,8 +52,8 @@ def _metadata(agent: str) -> bytes:
     """Return the agent's metadata from the local daemon; raises `OSError` or `KeyError`."""
     from pcsx.shell.compat.launcher import answered
 
-    told: Any = answered({"do": "metadata", "agent": agent})["ok"]
-    return str(told["xml"]).encode()
+    metadata: Any = answered({"do": "metadata", "agent": agent})["ok"]
+    return str(metadata["xml"]).encode()
 
 
 def _names(text: bytes) -> Iterator[str]:

@@ -195,9 +195,12 @@ def _zsh(found: list[CompletionEntry]) -> str:
         + _LEAD.format("zsh")
         + "\n".join(
             [
-                _case("_pcsx_words", [(e.path, _told(e.words, ":")) for e in found if e.words]),
                 _case(
-                    "_pcsx_options", [(e.path, _told(e.options, ":")) for e in found if e.options]
+                    "_pcsx_words", [(e.path, _described(e.words, ":")) for e in found if e.words]
+                ),
+                _case(
+                    "_pcsx_options",
+                    [(e.path, _described(e.options, ":")) for e in found if e.options],
                 ),
                 _case("_pcsx_kinds", [(e.path, _plain(e.kinds)) for e in found if e.kinds]),
                 _case("_pcsx_is", [(e.path, e.state) for e in found]),
@@ -207,7 +210,7 @@ def _zsh(found: list[CompletionEntry]) -> str:
     )
 
 
-def _told(words: tuple[tuple[str, str], ...], sign: str) -> str:
+def _described(words: tuple[tuple[str, str], ...], sign: str) -> str:
     def one(name: str, text: str) -> str:
         name = name.replace(":", "\\:") if sign == ":" else name
         return f"{name}{sign}{text}" if text else name
@@ -265,9 +268,12 @@ fi
 def _fish(found: list[CompletionEntry]) -> str:
     return _LEAD.format("fish") + "\n".join(
         [
-            _switch("__pcsx_words", [(e.path, _told(e.words, "\t")) for e in found if e.words]),
             _switch(
-                "__pcsx_options", [(e.path, _told(e.options, "\t")) for e in found if e.options]
+                "__pcsx_words", [(e.path, _described(e.words, "\t")) for e in found if e.words]
+            ),
+            _switch(
+                "__pcsx_options",
+                [(e.path, _described(e.options, "\t")) for e in found if e.options],
             ),
             _switch("__pcsx_kinds", [(e.path, _plain(e.kinds)) for e in found if e.kinds]),
             _switch("__pcsx_is", [(e.path, e.state) for e in found]),

@@ -104,7 +104,7 @@ class Run:
         self.described: set[str] = set()
         """The agents whose parameters `private` has."""
         self._text: list[str] = []
-        self._told = ("", "")
+        self._last_finding = ("", "")
         self._line: WaitingLine | None = None
         self._data: Any = None
         self._source: Source | None = source
@@ -366,7 +366,7 @@ class Run:
     def acts(self, what: str) -> bool:
         """Return whether to do *what* now; a dry run only prints that it would be done."""
         if self.flag("dry-run"):
-            self.say(f"Would {what}.")
+            self.print(f"Would {what}.")
             return False
         return True
 
@@ -380,7 +380,7 @@ class Run:
 
     # --- output
 
-    def say(self, text: str) -> None:
+    def print(self, text: str) -> None:
         """Print *text* as a result."""
         self._end_line()
         if self.as_json:
@@ -414,11 +414,11 @@ class Run:
             if finding.severity is Severity.ERROR:
                 errors.append(finding)
             else:
-                self._tell(finding)
+                self._print_finding(finding)
         if errors:
             raise Refused(errors)
 
-    def _tell(self, finding: Finding) -> None:
+    def _print_finding(self, finding: Finding) -> None:
         self.findings.append(finding)
         self._end_line()
         if not self.as_json:
@@ -431,9 +431,11 @@ class Run:
             return
         text = printable(line.get("text") or line.get("action") or "")
         count = f"{line['done']}/{line['of']} " if "done" in line and "of" in line else ""
-        if not (text or count) or (count, text) == self._told:  # print a repeated line only once
+        if (
+            not (text or count) or (count, text) == self._last_finding
+        ):  # print a repeated line only once
             return
-        self._told = (count, text)
+        self._last_finding = (count, text)
         if sys.stderr.isatty():
             if self._line is None:
                 from pcsx.shell.core.progress import WaitingLine
@@ -467,7 +469,7 @@ class Run:
         elif error is None and self.flag("dry-run") and self._before is not None:
             from pcsx.shell.preview import change
 
-            self.say("\n".join(change.told(*self._outlook())))
+            self.print("\n".join(change.outlook_lines(*self._outlook())))
         elif error is not None:
             sys.stdout.flush()
             for line in error_lines(error, self.private):

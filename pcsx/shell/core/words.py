@@ -290,7 +290,7 @@ class Command(WordsCommand):
         """Run the command; refuse options that it does not take."""
         run: Run = ctx.obj
         if run.flag("help"):
-            run.say(self.get_help(ctx))
+            run.print(self.get_help(ctx))
             return
         for name in run.given:
             if name not in EVERYWHERE and name not in self.accepts:
@@ -420,7 +420,7 @@ class CommandGroup(WordsCommand, click.Group):
         words = list(ctx.args)
         wants_help = run.flag("help") or words[:1] == ["help"]
         if (not words and wants_help) or words[:1] == ["help"]:
-            run.say(self.get_help(ctx))
+            run.print(self.get_help(ctx))
             return None
         command = self.get_command(ctx, words[0]) if words else None
         if command is not None:

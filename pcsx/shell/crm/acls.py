@@ -17,8 +17,8 @@ from typing import Final
 from pcsx.cib.editable import Element
 from pcsx.shell.crm.cursor import Cursor
 from pcsx.shell.crm.definition import Definition, FindAgent, MergeMode
+from pcsx.shell.crm.formatter import CrmFormatter, Inexpressible, clauses
 from pcsx.shell.crm.lexer import quote
-from pcsx.shell.crm.say import CrmFormatter, Unsayable, clauses
 
 _KINDS: Final = ("read", "write", "deny")
 _WORD: Final = r"([^'\[\]]+)"
@@ -160,25 +160,25 @@ def read_user(cursor: Cursor, _: FindAgent) -> Definition:
 # --- printing ----------------------------------------------------------------------------------
 
 
-def say_role(say: CrmFormatter, role: Element) -> str:
+def format_role(formatter: CrmFormatter, role: Element) -> str:
     """Return the definition of a role."""
-    say.only(role, ("id", "description"))
+    formatter.only(role, ("id", "description"))
     parts = []
     if "description" in role.attributes:
         parts.append(f"description={quote(role.get('description'))}")
     for child in role.children:
         if child.tag != "acl_permission" or child.get("kind") not in _KINDS or child.children:
-            raise Unsayable
-        parts.append(" ".join([child.get("kind"), *_say_what(say, child)]))
+            raise Inexpressible
+        parts.append(" ".join([child.get("kind"), *_format_what(formatter, child)]))
     return clauses(f"role {role.id}", parts)
 
 
-def _say_what(say: CrmFormatter, permission: Element) -> list[str]:
-    say.only(
+def _format_what(formatter: CrmFormatter, permission: Element) -> list[str]:
+    formatter.only(
         permission,
         ("id", "kind", "xpath", "reference", "object-type", "attribute", "description"),
     )
-    words = [f"$id={quote(permission.id)}"] if say.is_explicit(permission) else []
+    words = [f"$id={quote(permission.id)}"] if formatter.is_explicit(permission) else []
     if "xpath" in permission.attributes:
         path = permission.get("xpath")
         words.append(_shortcut_of(path) or f"xpath:{_in_quotes(path)}")
@@ -198,9 +198,9 @@ def _in_quotes(text: str) -> str:
     return quoted if quoted.startswith('"') else f'"{text}"'
 
 
-def say_subject(say: CrmFormatter, element: Element) -> str:
+def format_subject(formatter: CrmFormatter, element: Element) -> str:
     """Return the definition of a user or group."""
-    say.only(element, ("id",))
+    formatter.only(element, ("id",))
     if not element.children or any(child.tag != "role" for child in element.children):
-        raise Unsayable
+        raise Inexpressible
     return clauses(f"{element.tag} {quote(element.id)}", [child.id for child in element.children])

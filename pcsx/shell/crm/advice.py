@@ -100,10 +100,10 @@ def _switches(cib: Cib) -> Iterator[Finding]:
             at.setdefault((address, port), {})[id] = given.get("pcmk_host_list", "")
     for (address, _), devices in at.items():
         if len({hosts for hosts in devices.values() if hosts}) > 1:
-            told = ", ".join(f"{id} ({hosts or 'any node'})" for id, hosts in devices.items())
+            listed = ", ".join(f"{id} ({hosts or 'any node'})" for id, hosts in devices.items())
             yield Finding.warning(
                 "switch-shared", next(iter(devices)),
-                f"fence devices for different nodes have the address {address}: {told}",
+                f"fence devices for different nodes have the address {address}: {listed}",
                 hint="Set an address for each device, or the plug of each node.",
             )  # fmt: skip
 

@@ -14,9 +14,9 @@ from typing import Final
 from pcsx.cib.editable import Element
 from pcsx.shell.crm.cursor import Cursor, score_of
 from pcsx.shell.crm.definition import Definition, FindAgent, MergeMode
+from pcsx.shell.crm.formatter import CrmFormatter, Inexpressible, clauses
 from pcsx.shell.crm.lexer import pair, quote
-from pcsx.shell.crm.nvsets import WORDS, read_set, say_contents, say_set
-from pcsx.shell.crm.say import CrmFormatter, Unsayable, clauses
+from pcsx.shell.crm.nvsets import WORDS, format_contents, format_set, read_set
 
 _NODE_TYPES: Final = ("member", "remote", "normal", "ping")
 _NODE_STOP: Final = frozenset(("attributes", "utilization", "params"))
@@ -117,12 +117,12 @@ def read_topology(cursor: Cursor, _: FindAgent) -> Definition:
 # --- printing ----------------------------------------------------------------------------------
 
 
-def say_node(say: CrmFormatter, element: Element) -> str:
+def format_node(formatter: CrmFormatter, element: Element) -> str:
     """Return the definition of a node."""
-    say.only(element, ("id", "uname", "type", "description"))
+    formatter.only(element, ("id", "uname", "type", "description"))
     name, kind = element.get("uname"), element.get("type")
     if not name or (name.rpartition(":")[2] in _NODE_TYPES and ":" in name):
-        raise Unsayable
+        raise Inexpressible
     words = ["node"]
     if element.id != name:
         words.append(f"{quote(element.id)}:")
@@ -132,36 +132,36 @@ def say_node(say: CrmFormatter, element: Element) -> str:
         parts.append(pair("description", element.get("description")))
     for child in element.children:
         if child.tag not in ("instance_attributes", "utilization"):
-            raise Unsayable
+            raise Inexpressible
         word = "attributes" if child.tag == "instance_attributes" else "utilization"
-        parts.append(say_set(say, word, child))
+        parts.append(format_set(formatter, word, child))
     return clauses(" ".join(words), parts)
 
 
-def say_options(say: CrmFormatter, word: str, element: Element) -> str:
+def format_options(formatter: CrmFormatter, word: str, element: Element) -> str:
     """Return the definition of a set of options, one on each line."""
     pairs = [each for each in element.children if each.tag == "nvpair"]
     if not element.id or any(not each.attributes.keys() & {"value", "id-ref"} for each in pairs):
-        raise Unsayable
-    return clauses(f"{word} {element.id}:", say_contents(say, element))
+        raise Inexpressible
+    return clauses(f"{word} {element.id}:", format_contents(formatter, element))
 
 
-def say_topology(say: CrmFormatter, topology: Element, nodes: list[str]) -> str:
+def format_topology(formatter: CrmFormatter, topology: Element, nodes: list[str]) -> str:
     """Return the text of all fencing levels; levels that all *nodes* share are written once."""
     parts: list[str] = []
     levels: list[list[str]] = []
     for target, group in groupby(topology.children, key=_target):
         members = list(group)
         for n, level in enumerate(members, 1):
-            say.only(level, ("id", "index", "devices", *dict(target)))
+            formatter.only(level, ("id", "index", "devices", *dict(target)))
             if level.get("index") != str(n) or level.children:
-                raise Unsayable
+                raise Inexpressible
         devices = [
-            " ".join([*say.id_word(level), quote_devices(level.get("devices"))])
+            " ".join([*formatter.id_word(level), quote_devices(level.get("devices"))])
             for level in members
         ]
         levels.append(devices)
-        parts.append(" ".join([_say_target(dict(target)), *devices]))
+        parts.append(" ".join([_format_target(dict(target)), *devices]))
     targets = [part.split(" ")[0] for part in parts]
     if nodes and targets == [f"{node}:" for node in nodes] and all(d == levels[0] for d in levels):
         return " ".join(["fencing_topology", *levels[0]])
@@ -180,7 +180,7 @@ def _target(level: Element) -> tuple[tuple[str, str], ...]:
     return tuple((name, level.get(name)) for name in names if name in level.attributes)
 
 
-def _say_target(target: dict[str, str]) -> str:
+def _format_target(target: dict[str, str]) -> str:
     match target:
         case {"target": node, **rest} if not rest:
             return f"{quote(node)}:"
@@ -196,4 +196,4 @@ def _say_target(target: dict[str, str]) -> str:
                 if not set(name + value) & set(" \"'\t\\")
                 else (quote(f"attr:{name}={value}"))
             )
-    raise Unsayable
+    raise Inexpressible

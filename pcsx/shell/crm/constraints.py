@@ -14,10 +14,10 @@ from typing import Final
 from pcsx.cib.editable import Element
 from pcsx.shell.crm.cursor import Cursor, score_of, short_score
 from pcsx.shell.crm.definition import Definition, FindAgent
+from pcsx.shell.crm.formatter import CrmFormatter, Inexpressible, clauses
 from pcsx.shell.crm.lexer import pair, quote
-from pcsx.shell.crm.rsets import fix_brackets, read_member, read_options, read_sets, say_sets
-from pcsx.shell.crm.rules import read_rule, say_rule
-from pcsx.shell.crm.say import CrmFormatter, Unsayable, clauses
+from pcsx.shell.crm.rsets import fix_brackets, format_sets, read_member, read_options, read_sets
+from pcsx.shell.crm.rules import format_rule, read_rule
 
 _LOCATION_OPTIONS: Final = ("role", "resource-discovery", "$role", "symmetrical", "influence")
 _KINDS: Final = {"mandatory": "Mandatory", "optional": "Optional", "serialize": "Serialize"}
@@ -168,16 +168,18 @@ def _read_ends(cursor: Cursor, element: Element) -> None:
 # --- printing ----------------------------------------------------------------------------------
 
 
-def say_location(say: CrmFormatter, element: Element) -> str:
+def format_location(formatter: CrmFormatter, element: Element) -> str:
     """Return the definition of a location constraint."""
-    say.only(element, ("id", "rsc", "rsc-pattern", "node", "score", "role", "resource-discovery"))
+    formatter.only(
+        element, ("id", "rsc", "rsc-pattern", "node", "score", "role", "resource-discovery")
+    )
     words = ["location", element.id]
     rules = element.all("rule")
     sets = element.all("resource_set")
     if len(rules) + len(sets) != len(element.children):
-        raise Unsayable
+        raise Inexpressible
     if sets:
-        words.append(f"{{ {say_sets(say, sets, 'role')} }}")
+        words.append(f"{{ {format_sets(formatter, sets, 'role')} }}")
     elif pattern := element.get("rsc-pattern"):
         located = f"/{pattern}/"
         words.append(quote(located) if any(c in located for c in " \t\n\"'\\") else located)
@@ -188,31 +190,31 @@ def say_location(say: CrmFormatter, element: Element) -> str:
             words.append(pair(name, element.get(name)))
     if "node" in element.attributes:
         if rules or "score" not in element.attributes:
-            raise Unsayable
+            raise Inexpressible
         words += [f"{short_score(element.get('score'))}:", quote(element.get("node"))]
     elif not rules or "score" in element.attributes:
-        raise Unsayable
-    return clauses(" ".join(words), [say_rule(say, rule) for rule in rules])
+        raise Inexpressible
+    return clauses(" ".join(words), [format_rule(formatter, rule) for rule in rules])
 
 
-def say_linked(say: CrmFormatter, element: Element) -> str:
+def format_linked(formatter: CrmFormatter, element: Element) -> str:
     """Return the definition of a colocation, order or ticket constraint."""
     ends, suffix = _ENDS[element.tag], _SUFFIX[element.tag]
     known = {"id", "score", "score-attribute", "kind", "ticket", *_OPTIONS[element.tag]}
-    say.only(element, known | {name for end in ends for name in end})
-    words = [_HEADS[element.tag], element.id, *_say_weight(element)]
+    formatter.only(element, known | {name for end in ends for name in end})
+    words = [_HEADS[element.tag], element.id, *_format_weight(element)]
     if element.children:
         if any(child.tag != "resource_set" for child in element.children) or any(
             name in element.attributes for end in ends for name in end
         ):
-            raise Unsayable
+            raise Inexpressible
         if len(element.children) == 1 and len(element.children[0].children) <= len(ends):
             words.append(_AS_SETS)
-        words.append(say_sets(say, element.children, suffix))
+        words.append(format_sets(formatter, element.children, suffix))
     else:
         for name, value in ends:
             if not element.get(name):
-                raise Unsayable
+                raise Inexpressible
             tail = f":{element.get(value)}" if element.get(value) else ""
             words.append(f"{quote(element.get(name))}{tail}")
     words += [
@@ -230,13 +232,13 @@ _HEADS: Final = {
 }
 
 
-def _say_weight(element: Element) -> list[str]:
+def _format_weight(element: Element) -> list[str]:
     match element.tag:
         case "rsc_ticket":
             return [f"{quote(element.get('ticket'))}:"]
         case "rsc_order":
             if "score" in element.attributes:
-                raise Unsayable
+                raise Inexpressible
             return [f"{element.get('kind')}:"] if "kind" in element.attributes else []
     if attribute := element.get("score-attribute"):
         return [f"{quote(attribute)}:"]

@@ -14,10 +14,10 @@ from pcsx.cib.editable import Element
 from pcsx.cib.elements import RESOURCES
 from pcsx.shell.crm.cursor import Cursor
 from pcsx.shell.crm.definition import Definition, FindAgent
+from pcsx.shell.crm.formatter import CrmFormatter, Inexpressible, clauses
 from pcsx.shell.crm.lexer import pair
-from pcsx.shell.crm.nvsets import WORDS, read_set, say_set
+from pcsx.shell.crm.nvsets import WORDS, format_set, read_set
 from pcsx.shell.crm.resources import SET_WORD
-from pcsx.shell.crm.say import CrmFormatter, Unsayable, clauses
 
 _STOP: Final = frozenset(("params", "meta", "utilization"))
 _TAGS: Final = {"group": "group", "clone": "clone", "ms": "master", "master": "master"}
@@ -107,40 +107,40 @@ def _read_mappings(cursor: Cursor, element: Element, word: str) -> None:
 # --- printing ----------------------------------------------------------------------------------
 
 
-def say_container(say: CrmFormatter, element: Element) -> str:
+def format_container(formatter: CrmFormatter, element: Element) -> str:
     """Return the definition of a group or clone."""
-    say.only(element, ("id", "description"))
+    formatter.only(element, ("id", "description"))
     members = [child.id for child in element.children if child.tag in RESOURCES]
     if not members or (element.tag != "group" and len(members) > 1):
-        raise Unsayable
+        raise Inexpressible
     head = " ".join([_HEAD[element.tag], element.id, *members])
-    return clauses(head, [*_say_description(element), *_say_sets(say, element)])
+    return clauses(head, [*_format_description(element), *_format_sets(formatter, element)])
 
 
-def _say_description(element: Element) -> list[str]:
+def _format_description(element: Element) -> list[str]:
     if "description" not in element.attributes:
         return []
     return [pair("description", element.get("description"))]
 
 
-def _say_sets(say: CrmFormatter, element: Element) -> list[str]:
+def _format_sets(formatter: CrmFormatter, element: Element) -> list[str]:
     return [
-        say_set(say, SET_WORD[child.tag], child)
+        format_set(formatter, SET_WORD[child.tag], child)
         for child in element.children
         if child.tag in SET_WORD
     ]
 
 
-def say_bundle(say: CrmFormatter, element: Element) -> str:
+def format_bundle(formatter: CrmFormatter, element: Element) -> str:
     """Return the definition of a bundle."""
-    say.only(element, ("id", "description"))
-    parts = _say_description(element)
+    formatter.only(element, ("id", "description"))
+    parts = _format_description(element)
     for child in element.children:
         if child.tag in (*ENGINES, "network", "storage"):
-            words = [child.tag, *(say.value(n, v) for n, v in child.attributes.items())]
+            words = [child.tag, *(formatter.value(n, v) for n, v in child.attributes.items())]
             for mapping in child.children:
                 words += [mapping.tag, *(pair(n, v) for n, v in mapping.attributes.items())]
             parts.append(" ".join(words))
-    parts += _say_sets(say, element)
+    parts += _format_sets(formatter, element)
     parts += [f"primitive {child.id}" for child in element.children if child.tag == "primitive"]
     return clauses(f"bundle {element.id}", parts)

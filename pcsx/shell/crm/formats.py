@@ -27,7 +27,13 @@ if TYPE_CHECKING:
 FORMATS: Final = ("crm", "xml", "json", "cmd")
 SCHEMA: Final = "pcsx-config/1"
 _EMPTY: Final = b'<cib validate-with="pacemaker-3.9"><configuration/></cib>'
-_SAID_BY_COMMANDS: Final = ("resources", "constraints", "rsc_defaults", "op_defaults", "crm_config")
+_COVERED_BY_COMMANDS: Final = (
+    "resources",
+    "constraints",
+    "rsc_defaults",
+    "op_defaults",
+    "crm_config",
+)
 
 Wanted = Callable[[Element], bool]
 
@@ -61,11 +67,11 @@ def read(run: Run, text: str, format: str) -> Cib:
     return session.document()
 
 
-def within(cib: Cib, said: Cib) -> Cib:
-    """Return *cib* with the configuration of *said*; its other parts are kept."""
+def within(cib: Cib, covered: Cib) -> Cib:
+    """Return *cib* with the configuration of *covered*; its other parts are kept."""
 
     def change(tree: etree._Element) -> None:
-        old, new = tree.find("configuration"), said.tree.find("configuration")
+        old, new = tree.find("configuration"), covered.tree.find("configuration")
         assert old is not None and new is not None, "every document has one"
         tree.replace(old, deepcopy(new))
 
@@ -101,12 +107,12 @@ def write(cib: Cib, format: str, *, wanted: Wanted | None = None) -> str:
     return "".join(f"{line}\n" for line in commands(cib))
 
 
-def unsaid(cib: Cib, format: str) -> list[str]:
+def left_out_of(cib: Cib, format: str) -> list[str]:
     """Return the sections of *cib* that *format* cannot express here."""
     if format != "cmd":
         return []
     sections = unseal(cib).children
-    return [s.tag for s in sections if s.children and s.tag not in (*_SAID_BY_COMMANDS, "nodes")]
+    return [s.tag for s in sections if s.children and s.tag not in (*_COVERED_BY_COMMANDS, "nodes")]
 
 
 def commands(cib: Cib) -> list[str]:

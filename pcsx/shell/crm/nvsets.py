@@ -13,9 +13,9 @@ from typing import Final
 
 from pcsx.cib.editable import Element
 from pcsx.shell.crm.cursor import Cursor, score_of, short_score
+from pcsx.shell.crm.formatter import CrmFormatter, Inexpressible
 from pcsx.shell.crm.lexer import pair, quote
-from pcsx.shell.crm.rules import read_rule, say_rule
-from pcsx.shell.crm.say import CrmFormatter, Unsayable
+from pcsx.shell.crm.rules import format_rule, read_rule
 
 WORDS: Final = {
     "params": "instance_attributes",
@@ -77,45 +77,45 @@ def read_pair(cursor: Cursor) -> Element:
     return Element("nvpair", attributes)
 
 
-def say_set(say: CrmFormatter, word: str, element: Element) -> str:
+def format_set(formatter: CrmFormatter, word: str, element: Element) -> str:
     """Return the text of a set; it begins with the keyword *word*, unless that is empty."""
     words = [word] if word else []
     if "id-ref" in element.attributes:
-        say.only(element, ("id-ref",))
+        formatter.only(element, ("id-ref",))
         if element.children:
-            raise Unsayable
+            raise Inexpressible
         return " ".join([*words, pair("$id-ref", element.get("id-ref"))])
-    return " ".join([*words, *say.id_word(element), *say_contents(say, element)])
+    return " ".join([*words, *formatter.id_word(element), *format_contents(formatter, element)])
 
 
-def say_contents(say: CrmFormatter, element: Element) -> list[str]:
+def format_contents(formatter: CrmFormatter, element: Element) -> list[str]:
     """Return the words of a set without its keyword and id: score, rules, pairs."""
-    say.only(element, ("id", "score"))
+    formatter.only(element, ("id", "score"))
     words = []
     if "score" in element.attributes:
         words.append(f"{short_score(element.get('score'))}:")
     for child in element.children:
         if child.tag == "rule":
-            words.append(say_rule(say, child))
+            words.append(format_rule(formatter, child))
         elif child.tag == "nvpair":
-            words.append(say_pair(say, child))
+            words.append(format_pair(formatter, child))
         else:
-            raise Unsayable
+            raise Inexpressible
     return words
 
 
-def say_pair(say: CrmFormatter, element: Element) -> str:
+def format_pair(formatter: CrmFormatter, element: Element) -> str:
     """Return the text of one name and value."""
     name = element.get("name")
     if reference := element.get("id-ref"):
-        say.only(element, ("id-ref", "name"))
+        formatter.only(element, ("id-ref", "name"))
         return f"@{reference}:{name}" if name else f"@{reference}"
-    say.only(element, ("id", "name", "value"))
+    formatter.only(element, ("id", "name", "value"))
     if not name or quote(name).strip('"').replace("#", "") != name.replace("#", "") or "=" in name:
-        raise Unsayable
+        raise Inexpressible
     lead = ""
-    if say.is_explicit(element):
+    if formatter.is_explicit(element):
         lead = "$" if element.id == name else f"${element.id}:"
     if "value" not in element.attributes:
         return f"{lead}{name}"
-    return f"{lead}{say.value(name, element.get('value'))}"
+    return f"{lead}{formatter.value(name, element.get('value'))}"

@@ -16,9 +16,9 @@ from pcsx.cib.elements import NAMED, SECTION_OF
 from pcsx.errors import Refused
 from pcsx.shell.crm.cursor import Cursor
 from pcsx.shell.crm.definition import Definition, FindAgent, MergeMode
+from pcsx.shell.crm.formatter import CrmFormatter, Inexpressible, clauses
 from pcsx.shell.crm.lexer import pair, quote
-from pcsx.shell.crm.nvsets import WORDS, is_bracket, read_set, say_set
-from pcsx.shell.crm.say import CrmFormatter, Unsayable, clauses
+from pcsx.shell.crm.nvsets import WORDS, format_set, is_bracket, read_set
 
 _ALERT_STOP: Final = frozenset(("attributes", "meta", "params", "select", "to"))
 _SELECTED: Final = ("nodes", "fencing", "resources", "attributes")
@@ -127,33 +127,33 @@ def read_raw(cursor: Cursor, _: FindAgent) -> Definition:
 # --- printing ----------------------------------------------------------------------------------
 
 
-def say_tag(say: CrmFormatter, element: Element) -> str:
+def format_tag(formatter: CrmFormatter, element: Element) -> str:
     """Return the definition of a tag."""
-    say.only(element, ("id",))
+    formatter.only(element, ("id",))
     if not element.children:
-        raise Unsayable
+        raise Inexpressible
     return " ".join(["tag", element.id, *(child.id for child in element.children)])
 
 
-def say_alert(say: CrmFormatter, element: Element) -> str:
+def format_alert(formatter: CrmFormatter, element: Element) -> str:
     """Return the definition of an alert."""
-    say.only(element, ("id", "path", "description"))
-    parts = _say_described(element)
+    formatter.only(element, ("id", "path", "description"))
+    parts = _format_described(element)
     for child in element.children:
         match child.tag:
             case "instance_attributes" | "meta_attributes":
-                parts.append(say_set(say, _word_of(child), child))
+                parts.append(format_set(formatter, _word_of(child), child))
             case "select":
-                parts.append(_say_select(say, child))
+                parts.append(_format_select(formatter, child))
             case "recipient":
-                parts.append(_say_recipient(say, child))
+                parts.append(_format_recipient(formatter, child))
             case _:
-                raise Unsayable
+                raise Inexpressible
     path = quote(element.get("path"))
     return clauses(f"alert {element.id} {path}", parts)
 
 
-def _say_described(element: Element) -> list[str]:
+def _format_described(element: Element) -> list[str]:
     if "description" not in element.attributes:
         return []
     return [pair("description", element.get("description"))]
@@ -163,29 +163,29 @@ def _word_of(element: Element) -> str:
     return "attributes" if element.tag == "instance_attributes" else "meta"
 
 
-def _say_select(say: CrmFormatter, select: Element) -> str:
+def _format_select(formatter: CrmFormatter, select: Element) -> str:
     words = ["select"]
     for chosen in select.children:
         words.append(chosen.tag.removeprefix("select_"))
         if chosen.children:
             for attribute in chosen.children:
-                say.must_be_made(attribute)
+                formatter.must_be_made(attribute)
             names = " ".join(quote(attribute.get("name")) for attribute in chosen.children)
             words.append(f"{{ {names} }}")
     return " ".join(words)
 
 
-def _say_recipient(say: CrmFormatter, recipient: Element) -> str:
-    say.only(recipient, ("id", "value", "description"))
-    words = ["to", *say.id_word(recipient), quote(say.text(recipient.get("value")))]
-    words += _say_described(recipient)
+def _format_recipient(formatter: CrmFormatter, recipient: Element) -> str:
+    formatter.only(recipient, ("id", "value", "description"))
+    words = ["to", *formatter.id_word(recipient), quote(formatter.text(recipient.get("value")))]
+    words += _format_described(recipient)
     for child in recipient.children:
         if child.tag not in ("instance_attributes", "meta_attributes"):
-            raise Unsayable
-        words.append(say_set(say, _word_of(child), child))
+            raise Inexpressible
+        words.append(format_set(formatter, _word_of(child), child))
     return " ".join(words)
 
 
-def say_raw(element: Element) -> str:
+def format_raw(element: Element) -> str:
     """Return the element as XML; a backslash joins its lines."""
     return "xml " + " \\\n".join(to_xml(element).splitlines())

@@ -13,36 +13,36 @@ from pcsx.cib.editable import COMMENTS, Element
 from pcsx.cib.elements import REFERENCES, RESOURCES, SECTION_OF
 from pcsx.errors import Refused
 from pcsx.redact import redacted
-from pcsx.shell.crm.acls import say_role, say_subject
-from pcsx.shell.crm.cluster import SECTIONS, say_node, say_options, say_topology
-from pcsx.shell.crm.constraints import say_linked, say_location
-from pcsx.shell.crm.containers import say_bundle, say_container
+from pcsx.shell.crm.acls import format_role, format_subject
+from pcsx.shell.crm.cluster import SECTIONS, format_node, format_options, format_topology
+from pcsx.shell.crm.constraints import format_linked, format_location
+from pcsx.shell.crm.containers import format_bundle, format_container
 from pcsx.shell.crm.definition import Definition
+from pcsx.shell.crm.formatter import CrmFormatter, Inexpressible
 from pcsx.shell.crm.ids import Maker, ids_in
-from pcsx.shell.crm.others import say_alert, say_raw, say_tag
+from pcsx.shell.crm.others import format_alert, format_raw, format_tag
 from pcsx.shell.crm.reading import read
-from pcsx.shell.crm.resources import say_primitive
-from pcsx.shell.crm.say import CrmFormatter, Unsayable
+from pcsx.shell.crm.resources import format_primitive
 
 Sayer = Callable[[CrmFormatter, Element], str]
 
 _SAYERS: Final[dict[str, Sayer]] = {
-    "primitive": say_primitive,
-    "template": say_primitive,
-    "group": say_container,
-    "clone": say_container,
-    "master": say_container,
-    "bundle": say_bundle,
-    "node": say_node,
-    "rsc_location": say_location,
-    "rsc_colocation": say_linked,
-    "rsc_order": say_linked,
-    "rsc_ticket": say_linked,
-    "tag": say_tag,
-    "alert": say_alert,
-    "acl_role": say_role,
-    "acl_target": say_subject,
-    "acl_group": say_subject,
+    "primitive": format_primitive,
+    "template": format_primitive,
+    "group": format_container,
+    "clone": format_container,
+    "master": format_container,
+    "bundle": format_bundle,
+    "node": format_node,
+    "rsc_location": format_location,
+    "rsc_colocation": format_linked,
+    "rsc_order": format_linked,
+    "rsc_ticket": format_linked,
+    "tag": format_tag,
+    "alert": format_alert,
+    "acl_role": format_role,
+    "acl_target": format_subject,
+    "acl_group": format_subject,
 }
 _OPTION_WORDS: Final = {section: word for word, (section, _, _) in SECTIONS.items()}
 _ORDER: Final = (
@@ -94,7 +94,7 @@ def show(
         explicit = {element for element in explicit if element.id in named}
     nodes = [node.get("uname") for node in _section(configuration, "nodes")]
     texts = [
-        _say(piece, explicit, nodes, masked=masked, private=private)
+        _format(piece, explicit, nodes, masked=masked, private=private)
         for piece in pieces
         if wanted is None or wanted(piece.element)
     ]
@@ -113,9 +113,9 @@ def _pieces(configuration: Element) -> Iterator[_Piece]:
     order += [tag for tag in sections if tag not in order]
     for tag in order:
         section = sections[tag]
-        said = section.attributes.keys() - {COMMENTS}
-        if tag not in _ORDER or tag == "fencing-topology" or said:
-            if section.children or said:
+        attributes = section.attributes.keys() - {COMMENTS}
+        if tag not in _ORDER or tag == "fencing-topology" or attributes:
+            if section.children or attributes:
                 yield _Piece(tag, section)
             continue
         for element in section.children:
@@ -173,7 +173,7 @@ def _without_members(element: Element) -> Element:
     return Element(element.tag, element.attributes, kept)
 
 
-def _say(
+def _format(
     piece: _Piece,
     explicit: Collection[Element],
     nodes: list[str],
@@ -190,25 +190,25 @@ def _say(
     try:
         text = _words(piece, CrmFormatter(explicit), nodes)
         if not _comes_back(piece, text, nodes):
-            raise Unsayable
+            raise Inexpressible
         if masked:
             text = _words(piece, CrmFormatter(explicit, masked=True, private=private), nodes)
-    except Unsayable:
-        text = say_raw(_raw(piece))
+    except Inexpressible:
+        text = format_raw(_raw(piece))
         if masked:
             text = redacted(text, private)
     return "\n".join([*comments, text])
 
 
-def _words(piece: _Piece, say: CrmFormatter, nodes: list[str]) -> str:
+def _words(piece: _Piece, formatter: CrmFormatter, nodes: list[str]) -> str:
     if piece.section == "fencing-topology":
-        return say_topology(say, piece.element, nodes)
+        return format_topology(formatter, piece.element, nodes)
     if piece.section in _OPTION_WORDS:
-        return say_options(say, _OPTION_WORDS[piece.section], piece.element)
+        return format_options(formatter, _OPTION_WORDS[piece.section], piece.element)
     sayer = _SAYERS.get(piece.element.tag)
     if sayer is None or SECTION_OF.get(piece.element.tag) != piece.section:
-        raise Unsayable
-    return sayer(say, piece.element)
+        raise Inexpressible
+    return sayer(formatter, piece.element)
 
 
 def _raw(piece: _Piece) -> Element:

@@ -56,15 +56,15 @@ class Recipe:
         for name, text in given.items():
             if name not in known:
                 hint = did_you_mean([name], known) or f"Its values: {', '.join(known)}"
-                told = f"the recipe {self.name} has no value {name}"
-                yield Finding.error("recipe-value", name, told, hint=hint)
+                fault = f"the recipe {self.name} has no value {name}"
+                yield Finding.error("recipe-value", name, fault, hint=hint)
             elif not re.fullmatch(r"[\w./:,@%+-]*", text):
-                told = f"{name}='{text}': blanks, quotes and shell characters are not allowed"
-                yield Finding.error("recipe-value", name, told)
+                fault = f"{name}='{text}': blanks, quotes and shell characters are not allowed"
+                yield Finding.error("recipe-value", name, fault)
         for name, value in known.items():
             if value.default is None and not given.get(name):
-                told = f"the recipe {self.name} needs {name}: {value.text}"
-                yield Finding.error("recipe-value", name, told)
+                fault = f"the recipe {self.name} needs {name}: {value.text}"
+                yield Finding.error("recipe-value", name, fault)
 
 
 _ID: Final = Value("id", "the beginning of all ids")
@@ -87,8 +87,8 @@ def _gfs2(values: Mapping[str, str]) -> Iterator[str]:
     """Yield the lines of the recipe `gfs2`, on a disk or on a shared logical volume."""
     id, device, vg, lv = (values[name] for name in ("id", "device", "vg", "lv"))
     if bool(device) == bool(vg and lv):
-        told = "the recipe gfs2 needs either device, or vg and lv"
-        raise Refused([Finding.error("recipe-value", "gfs2", told)])
+        fault = "the recipe gfs2 needs either device, or vg and lv"
+        raise Refused([Finding.error("recipe-value", "gfs2", fault)])
     yield "property no-quorum-policy=freeze"
     yield (
         f"primitive {id}-dlm ocf:pacemaker:controld op start timeout=90s op stop timeout=100s "

@@ -16,9 +16,9 @@ from pcsx.cib.editable import Element
 from pcsx.cib.options import OPERATION
 from pcsx.shell.crm.cursor import Cursor
 from pcsx.shell.crm.definition import Definition, FindAgent, MergeMode
+from pcsx.shell.crm.formatter import CrmFormatter, Inexpressible, clauses
 from pcsx.shell.crm.lexer import pair, quote
-from pcsx.shell.crm.nvsets import WORDS, read_pair, read_set, say_set
-from pcsx.shell.crm.say import CrmFormatter, Unsayable, clauses
+from pcsx.shell.crm.nvsets import WORDS, format_set, read_pair, read_set
 
 _CLAUSES: Final = ("params", "meta", "utilization", "operations", "op")
 _STOP: Final = frozenset((*_CLAUSES, "op_params", "op_meta"))
@@ -134,30 +134,30 @@ def read_monitor(cursor: Cursor, _agent: FindAgent) -> Definition:
 # --- printing ----------------------------------------------------------------------------------
 
 
-def say_primitive(say: CrmFormatter, element: Element) -> str:
+def format_primitive(formatter: CrmFormatter, element: Element) -> str:
     """Return the definition of a primitive or template."""
-    say.only(element, ("id", "class", "provider", "type", "template", "description"))
+    formatter.only(element, ("id", "class", "provider", "type", "template", "description"))
     parts = []
     if "description" in element.attributes:
         parts.append(pair("description", element.get("description")))
     for child in element.children:
         if child.tag == "operations":
-            parts += _say_operations(say, child)
+            parts += _format_operations(formatter, child)
         elif child.tag in SET_WORD:
-            parts.append(say_set(say, SET_WORD[child.tag], child))
+            parts.append(format_set(formatter, SET_WORD[child.tag], child))
         else:
-            raise Unsayable
-    return clauses(f"{_HEAD[element.tag]} {element.id} {_say_agent(element)}", parts)
+            raise Inexpressible
+    return clauses(f"{_HEAD[element.tag]} {element.id} {_format_agent(element)}", parts)
 
 
-def _say_agent(element: Element) -> str:
+def _format_agent(element: Element) -> str:
     if template := element.get("template"):
         if "class" in element.attributes or "type" in element.attributes:
-            raise Unsayable
+            raise Inexpressible
         return f"@{template}"
     kind, provider, name = (element.get(n) for n in ("class", "provider", "type"))
     if not kind or not name or ":" in (provider or ""):
-        raise Unsayable
+        raise Inexpressible
     if (kind, provider) == ("ocf", "heartbeat") and ":" not in name:
         return quote(name)
     return quote_agent(":".join(word for word in (kind, provider, name) if word))
@@ -169,28 +169,28 @@ def quote_agent(name: str) -> str:
     return name if quote(plain) == plain else quote(name)
 
 
-def _say_operations(say: CrmFormatter, element: Element) -> list[str]:
+def _format_operations(formatter: CrmFormatter, element: Element) -> list[str]:
     if reference := element.get("id-ref"):
-        say.only(element, ("id-ref",))
+        formatter.only(element, ("id-ref",))
         return [f"operations {pair('$id-ref', reference)}"]
-    say.only(element, ("id",))
+    formatter.only(element, ("id",))
     parts = [f"operations {pair('$id', element.id)}"] if element.id else []
     if not element.children and not element.id:
-        raise Unsayable
+        raise Inexpressible
     for op in element.children:
         if op.tag != "op" or "id-ref" in op.attributes:
-            raise Unsayable
+            raise Inexpressible
         words = ["op", quote(op.get("name"))]
-        if say.is_explicit(op):
+        if formatter.is_explicit(op):
             words.append(pair("$id", op.id))
-        say.only(op, _OP_ATTRIBUTES)
+        formatter.only(op, _OP_ATTRIBUTES)
         if "interval" not in op.attributes:
             words.append('interval=""')
         words += [pair(n, v) for n, v in op.attributes.items() if n not in ("id", "name")]
         parts.append(" ".join(words))
         for child in op.children:
             if child.tag not in ("instance_attributes", "meta_attributes"):
-                raise Unsayable
+                raise Inexpressible
             word = "op_params" if child.tag == "instance_attributes" else "op_meta"
-            parts.append(say_set(say, word, child))
+            parts.append(format_set(formatter, word, child))
     return parts

@@ -15,8 +15,8 @@ from typing import Final
 
 from pcsx.cib.editable import Element
 from pcsx.shell.crm.cursor import Cursor
+from pcsx.shell.crm.formatter import CrmFormatter, Inexpressible
 from pcsx.shell.crm.lexer import pair
-from pcsx.shell.crm.say import CrmFormatter, Unsayable
 
 _IMPLIED: Final = {
     "(": {"sequential": "false"},
@@ -143,21 +143,21 @@ ROLES: Final = ("Started", "Stopped", "Promoted", "Unpromoted", "Master", "Slave
 # --- printing ----------------------------------------------------------------------------------
 
 
-def say_sets(say: CrmFormatter, sets: list[Element], suffix: str) -> str:
+def format_sets(formatter: CrmFormatter, sets: list[Element], suffix: str) -> str:
     """Return the text of *sets*."""
-    return " ".join(_say_set(say, element, suffix) for element in sets)
+    return " ".join(_format_set(formatter, element, suffix) for element in sets)
 
 
-def _say_set(say: CrmFormatter, element: Element, suffix: str) -> str:
+def _format_set(formatter: CrmFormatter, element: Element, suffix: str) -> str:
     if "id-ref" in element.attributes or not element.children:
-        raise Unsayable
+        raise Inexpressible
     options = {n: v for n, v in element.attributes.items() if n not in ("id", suffix)}
     value = element.get(suffix)
     tail = f":{value}" if value else ""
     names = [f"{child.id}{tail}" for child in element.children if child.tag == "resource_ref"]
     if len(names) != len(element.children):
-        raise Unsayable
-    if say.is_explicit(element):
+        raise Inexpressible
+    if formatter.is_explicit(element):
         words = [*names, *(pair(n, v) for n, v in options.items()), pair("$id", element.id)]
         return f"{{ {' '.join(words)} }}"
     if not options:

@@ -16,8 +16,8 @@ from typing import Final
 from pcsx.cib.edit.rules import DEPTH_MAX
 from pcsx.cib.editable import Element
 from pcsx.shell.crm.cursor import Cursor, score_of, short_score
+from pcsx.shell.crm.formatter import CrmFormatter, Inexpressible
 from pcsx.shell.crm.lexer import pair, quote
-from pcsx.shell.crm.say import CrmFormatter, Unsayable
 
 COMPARISONS: Final = ("lt", "gt", "lte", "gte", "eq", "ne")
 _TYPES: Final = ("string", "number", "integer", "version")
@@ -164,16 +164,16 @@ def _read_units(cursor: Cursor, element: Element) -> None:
 # --- printing ----------------------------------------------------------------------------------
 
 
-def say_rule(say: CrmFormatter, rule: Element) -> str:
+def format_rule(formatter: CrmFormatter, rule: Element) -> str:
     """Return the text of *rule*, which begins with the keyword `rule`."""
     if reference := rule.get("id-ref"):
         return f"rule {pair('$id-ref', reference)}"
-    words = ["rule", *say.id_word(rule)]
+    words = ["rule", *formatter.id_word(rule)]
     known = {"id", "role", "score", "score-attribute", "boolean-op"}
-    say.only(rule, known)
+    formatter.only(rule, known)
     if role := rule.get("role"):
         words.append(pair("$role", role))
-    expressions = _say_expressions(say, rule)
+    expressions = _format_expressions(formatter, rule)
     operator = rule.get("boolean-op")
     if "boolean-op" in rule.attributes and (operator != "or" or len(rule.children) < 2):
         words.append(pair("$boolean-op", operator))
@@ -186,35 +186,35 @@ def say_rule(say: CrmFormatter, rule: Element) -> str:
     return " ".join([*words, expressions])
 
 
-def _say_expressions(say: CrmFormatter, rule: Element) -> str:
+def _format_expressions(formatter: CrmFormatter, rule: Element) -> str:
     operator = " or " if rule.get("boolean-op") == "or" else " and "
     if not rule.children:
-        raise Unsayable
-    return operator.join(_say_expression(say, child) for child in rule.children)
+        raise Inexpressible
+    return operator.join(_format_expression(formatter, child) for child in rule.children)
 
 
-def _say_expression(say: CrmFormatter, element: Element) -> str:
-    return " ".join([*say.id_word(element), _say_bare_expression(say, element)])
+def _format_expression(formatter: CrmFormatter, element: Element) -> str:
+    return " ".join([*formatter.id_word(element), _format_bare_expression(formatter, element)])
 
 
-def _say_bare_expression(say: CrmFormatter, element: Element) -> str:
+def _format_bare_expression(formatter: CrmFormatter, element: Element) -> str:
     match element.tag:
         case "rule":
-            say.only(element, {"id", "boolean-op"})
-            return f"( {_say_expressions(say, element)} )"
+            formatter.only(element, {"id", "boolean-op"})
+            return f"( {_format_expressions(formatter, element)} )"
         case "expression":
-            return _say_comparison(say, element)
+            return _format_comparison(formatter, element)
         case "date_expression":
-            return _say_date(say, element)
+            return _format_date(formatter, element)
         case tag if tag in _PLAIN_EXPRESSIONS:
             names = _PLAIN_EXPRESSIONS[tag]
-            say.only(element, {"id", *names})
+            formatter.only(element, {"id", *names})
             return " ".join([tag, *(pair(n, element.get(n)) for n in names if element.get(n))])
-    raise Unsayable
+    raise Inexpressible
 
 
-def _say_comparison(say: CrmFormatter, element: Element) -> str:
-    say.only(element, {"id", "attribute", "operation", "type", "value"})
+def _format_comparison(formatter: CrmFormatter, element: Element) -> str:
+    formatter.only(element, {"id", "attribute", "operation", "type", "value"})
     operation, attribute = element.get("operation"), quote_attribute(element.get("attribute"))
     if operation in ("defined", "not_defined"):
         return f"{operation} {attribute}"
@@ -231,8 +231,8 @@ def quote_attribute(name: str) -> str:
     )
 
 
-def _say_date(say: CrmFormatter, element: Element) -> str:
-    say.only(element, {"id", "operation", "start", "end"})
+def _format_date(formatter: CrmFormatter, element: Element) -> str:
+    formatter.only(element, {"id", "operation", "start", "end"})
     start, end = element.get("start"), element.get("end")
     match element.get("operation"), element.children:
         case "lt", []:
@@ -240,16 +240,16 @@ def _say_date(say: CrmFormatter, element: Element) -> str:
         case "gt", []:
             return f"date gt {quote(start)}"
         case "date_spec", [spec] if spec.tag == "date_spec":
-            return f"date spec {_say_units(say, spec)}"
+            return f"date spec {_format_units(formatter, spec)}"
         case "in_range", children:
             words = [
                 pair(name, element.get(name)) for name in ("start", "end") if element.get(name)
             ]
-            words += [_say_units(say, child) for child in children]
+            words += [_format_units(formatter, child) for child in children]
             return f"date in {' '.join(words)}"
-    raise Unsayable
+    raise Inexpressible
 
 
-def _say_units(say: CrmFormatter, element: Element) -> str:
+def _format_units(formatter: CrmFormatter, element: Element) -> str:
     words = [pair(name, value) for name, value in element.attributes.items() if name != "id"]
-    return " ".join([*words, *say.id_word(element)])
+    return " ".join([*words, *formatter.id_word(element)])

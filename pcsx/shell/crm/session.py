@@ -291,8 +291,8 @@ class Session:
         definitions = read(text, self.find_agent)
         if names and not definitions and {*names} >= {*self.workspace.names()}:
             refuse_to_empty(self.run)
-        said = {definition.name for definition in definitions}
-        gone = [name for name in names if name not in said and self.workspace.find(name)]
+        defined = {definition.name for definition in definitions}
+        gone = [name for name in names if name not in defined and self.workspace.find(name)]
         if gone:
             self.workspace.delete(gone)
         self.define(definitions, replace=True, merge_nodes=False)
@@ -405,8 +405,8 @@ class Session:
         except (OSError, subprocess.TimeoutExpired, UnicodeDecodeError) as error:
             raise Failed(f"the filter did not work: {error}") from error
         if done.returncode:
-            said = done.stderr.strip() or f"exit status {done.returncode}"
-            raise Failed(f"the filter did not work: {said}")
+            cause = done.stderr.strip() or f"exit status {done.returncode}"
+            raise Failed(f"the filter did not work: {cause}")
         self.replace_text(names, done.stdout)
 
     # --- selection

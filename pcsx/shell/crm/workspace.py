@@ -111,7 +111,7 @@ class Workspace:
 
     def delete(self, names: Sequence[str]) -> list[str]:
         """Delete the elements *names* and what is useless without them; return other changes."""
-        told: list[str] = []
+        notes: list[str] = []
 
         def work() -> None:
             findings = [self.unknown(name) for name in names if self.find(name) is None]
@@ -122,10 +122,10 @@ class Workspace:
                 if element is not None and element.tag == "acl_role":
                     self._refuse_if_used(name, {*names})
                 if element is not None:
-                    told.extend(Pruner(self).delete(element))
+                    notes.extend(Pruner(self).delete(element))
 
         self._whole(work)
-        return told
+        return notes
 
     def speak_for_members(self, definition: Definition) -> list[str]:
         """Replace members by the container of *definition* in constraints; return the changes."""

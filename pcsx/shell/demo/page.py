@@ -42,11 +42,11 @@ class DemoPage:
                 line = out.readline()
                 if not line:
                     raise Failed("the page's server ended")
-                told: dict[str, Any] = json.loads(line)
-                if "error" in told:
-                    raise Failed(told["error"]["message"], told["error"]["hint"])
-                if told.get("event") == event:
-                    return told
+                message: dict[str, Any] = json.loads(line)
+                if "error" in message:
+                    raise Failed(message["error"]["message"], message["error"]["hint"])
+                if message.get("event") == event:
+                    return message
         return {}
 
     def close(self) -> None:

@@ -82,7 +82,7 @@ class Play:
         began = time.monotonic()
         for node in self.nodes.nodes:
             self.nodes.start(node)
-        self.story.tell("daemons", f"daemons started: {names}, on loopback, in their lobbies")
+        self.story.print("daemons", f"daemons started: {names}, on loopback, in their lobbies")
         founder = self.nodes.nodes[0]
         for node in self.nodes.nodes:
             self._until(lambda node=node: os.path.exists(node.socket), f"{node.name}'s daemon")
@@ -96,10 +96,10 @@ class Play:
             client.call(request, self._setup_line, timeout_s=40)
         self._until(lambda: self._online() == self.wanted.nodes, "all nodes online")
         self._facts["formation_s"] = round(time.monotonic() - began, 2)
-        self.story.tell("formed", f"one quorate view of {names}; all are online")
+        self.story.print("formed", f"one quorate view of {names}; all are online")
 
     def _setup_line(self, line: dict[str, Any]) -> None:
-        self.story.tell("setup", f"  setup: {line.get('text', '')}")
+        self.story.print("setup", f"  setup: {line.get('text', '')}")
 
     def _furnish(self) -> None:
         host, port = self.nodes.service
@@ -110,12 +110,12 @@ class Play:
             "resource create note ocf:pcsx:dummy --group service",
             "resource create sentry ocf:pcsx:dummy op monitor interval=5s clone --wait=30",
         ):
-            self.story.tell("command", f"$ pcsx {words}")
+            self.story.print("command", f"$ pcsx {words}")
             self._pcsx(split(words))
         self.probe.start()
         self._until(lambda: bool(self.probe.answers), "the first answer of the service")
         where = self._where("web")
-        self.story.tell(
+        self.story.print(
             "service",
             f"group service (web, note) runs on {where}, sentry everywhere; "
             f"a client asks http://{host}:{port}/ every 10 ms",
@@ -127,9 +127,9 @@ class Play:
         doomed = self._where("web")
         self.page = DemoPage(next(n.socket for n in self.nodes.nodes if n.name != doomed))
         text = f"open this in a browser, then {doomed} is killed: {self.page.link}"
-        self.story.tell("page", text, link=self.page.link)
+        self.story.print("page", text, link=self.page.link)
         if not self.page.wait_until_opened(PATIENCE_S):
-            self.story.tell("unseen", "the page was not opened; the demonstration continues")
+            self.story.print("unseen", "the page was not opened; the demonstration continues")
 
     def _blow(self) -> None:
         self._pass_time(STEADY_S)
@@ -138,7 +138,7 @@ class Play:
             node.new_lines()
         struck = time.monotonic()
         self.nodes.strike(victim)
-        self.story.tell("kill", f"SIGKILL to every process of {victim.name}", at=struck)
+        self.story.print("kill", f"SIGKILL to every process of {victim.name}", at=struck)
         seen: dict[str, float] = {}
         until = struck + LIMIT_S
         while time.monotonic() < until and not (
@@ -150,7 +150,7 @@ class Play:
         answered = self.probe.first_after(seen.get("started", struck + 0.05) - 0.5)
         if answered is None or "fenced" not in seen:
             raise Failed(f"{victim.name} was not recovered from within {LIMIT_S:.0f} s")
-        self.story.tell("answer", "the client is answered again", at=answered)
+        self.story.print("answer", "the client is answered again", at=answered)
         self._facts |= {
             "detected_s": _after(seen.get("silence"), struck),
             "view_s": _after(seen.get("view"), struck),
@@ -173,7 +173,7 @@ class Play:
                 moment = max(struck, _moment_of(line))
                 seen[stage[0]] = moment
                 text = f"{node.name}: {stage[1]} ({moment - struck:.2f} s after the kill)"
-                self.story.tell(stage[0], text, at=moment)
+                self.story.print(stage[0], text, at=moment)
 
     def _return(self) -> None:
         victim = str(self._facts["victim"])
@@ -182,10 +182,10 @@ class Play:
             if time.monotonic() - began > LIMIT_S:
                 raise TimedOut(f"the power of {victim}", LIMIT_S)
             self._pass_time(0.02)
-        self.story.tell("power", f"{victim} has power again; its daemon starts")
+        self.story.print("power", f"{victim} has power again; its daemon starts")
         self._until(lambda: self._online() == self.wanted.nodes, f"{victim} back in the view")
         self._facts["rejoined_s"] = round(time.monotonic() - began, 2)
-        self.story.tell("rejoined", f"{victim} is back: all {self.wanted.nodes} nodes are online")
+        self.story.print("rejoined", f"{victim} is back: all {self.wanted.nodes} nodes are online")
 
     # --- commands and status ----------------------------------------------------------------------
 

@@ -22,7 +22,7 @@ class Timeline:
         self._alive = not as_json and self._out.isatty()
         self._shown = ""
 
-    def tell(self, event: str, text: str, *, at: float | None = None, **facts: Any) -> None:
+    def print(self, event: str, text: str, *, at: float | None = None, **facts: Any) -> None:
         """Print *event*, which happened now or *at* a time of `time.monotonic`."""
         seconds = (at if at is not None else time.monotonic()) - self.began
         if self._json:

@@ -48,8 +48,8 @@ class BoothConf:
                 continue
             found = _LINE.fullmatch(line)
             if found is None:
-                told = f"{path}, line {number}: expected NAME = VALUE, found '{line.strip()[:60]}'"
-                faults.append(Finding.error("booth-line", path, told))
+                fault = f"{path}, line {number}: expected NAME = VALUE, found '{line.strip()[:60]}'"
+                faults.append(Finding.error("booth-line", path, fault))
                 continue
             name, value = found[1], _bare(found[2])
             if name == "ticket":

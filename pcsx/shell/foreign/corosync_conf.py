@@ -277,13 +277,13 @@ def _node_faults(setup: Setup) -> Iterator[Finding]:
         )  # fmt: skip
     counts = {len(addresses) for _, addresses in setup.nodes}
     if len(counts) > 1:
-        told = "; ".join(
+        joined = "; ".join(
             f"node '{name}' has {len(found)} address{'' if len(found) == 1 else 'es'}"
             for name, found in setup.nodes
         )
         yield Finding.error(
             "node-address", setup.name,
-            f"All nodes must have the same number of addresses; {told}",
+            f"All nodes must have the same number of addresses; {joined}",
         )  # fmt: skip
     yield from _family_faults(setup)
     limit = MAX_LINKS if setup.transport == KNET else 1

@@ -20,15 +20,15 @@ ANY: Final = dict.fromkeys((*FLAGS, *VALUES), IGNORED)
 _Body = Callable[[Run, list[str]], None]
 
 
-def register(level: CommandGroup, told: Mapping[str, tuple[str, str]]) -> None:
+def register(level: CommandGroup, texts: Mapping[str, tuple[str, str]]) -> None:
     """Add commands to *level* that exit with status 1, each with the reason and the alternative."""
-    for word, (reason, advice) in told.items():
+    for word, (reason, advice) in texts.items():
         _add(level, word, _refusing(reason, advice), reason)
 
 
-def register_settled(level: CommandGroup, told: Mapping[str, str]) -> None:
+def register_settled(level: CommandGroup, texts: Mapping[str, str]) -> None:
     """Add commands to *level* for what the cluster does by itself, each with its message."""
-    for word, text in told.items():
+    for word, text in texts.items():
         _add(level, word, _settling(text), text)
 
 
@@ -39,7 +39,7 @@ def settled(run: Run, text: str) -> None:
     run.live_only("it is about the running cluster")
     run.source.call(GetStatus())
     run.changed = False
-    run.say(text)
+    run.print(text)
 
 
 def _add(level: CommandGroup, word: str, body: _Body, reason: str) -> None:

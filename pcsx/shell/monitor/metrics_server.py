@@ -46,7 +46,7 @@ def place_of(listen: str) -> tuple[str, int]:
     return address, int(port)
 
 
-def serve(listen: str, read: Callable[[Failovers], str], say: Callable[[str], None]) -> None:
+def serve(listen: str, read: Callable[[Failovers], str], report: Callable[[str], None]) -> None:
     """Serve the text that *read* returns, until the program is interrupted."""
     address, port = place_of(listen)
     tracker, lock = IncidentTracker(), threading.Lock()
@@ -72,7 +72,7 @@ def serve(listen: str, read: Callable[[Failovers], str], say: Callable[[str], No
     watcher = Watcher(socket_path(), seen, lambda _: None)
     watcher.start()
     shown = f"[{address}]" if ":" in address else address
-    say(f"http://{shown}:{server.server_address[1]}/metrics")
+    report(f"http://{shown}:{server.server_address[1]}/metrics")
     sys.stdout.flush()
     try:
         server.serve_forever()

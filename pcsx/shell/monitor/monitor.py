@@ -106,8 +106,8 @@ class Monitor:
             return before[1] != self.error
         self.error = ""
         now = datetime.now().astimezone()
-        told = [f"{now:%H:%M:%S} {line}" for line in events_between(self.value, value)]
-        self.events = [*self.events, *told][-EVENTS:]
+        events = [f"{now:%H:%M:%S} {line}" for line in events_between(self.value, value)]
+        self.events = [*self.events, *events][-EVENTS:]
         self.value = value
         old = {**before[0], "at": ""} if before[0] is not None else None
         return old != {**value, "at": ""} or bool(before[1])

@@ -14,7 +14,7 @@ from pcsx.lean import dataclass
 from pcsx.pe.state import leaves
 from pcsx.shell.output.status import headline, summary_line
 
-Told = Mapping[str, Any]
+Json = Mapping[str, Any]
 Row = tuple[str, str]
 """A style (empty, `title`, `good`, `warning`, `critical`, `chosen`) and a line of text."""
 
@@ -50,7 +50,7 @@ class ScreenTarget:
     name: str
 
 
-def targets(value: Told, view: ScreenView) -> list[ScreenTarget]:
+def targets(value: Json, view: ScreenView) -> list[ScreenTarget]:
     """Return the nodes and resources that the cursor can reach, from top to bottom."""
     found = []
     if "nodes" in view.panes:
@@ -61,7 +61,7 @@ def targets(value: Told, view: ScreenView) -> list[ScreenTarget]:
 
 
 def rows(
-    value: Told, events: Sequence[str], view: ScreenView, *, height: int, width: int
+    value: Json, events: Sequence[str], view: ScreenView, *, height: int, width: int
 ) -> list[Row]:
     """Return the screen: *height* lines of at most *width* characters."""
     body: list[Row] = []
@@ -73,16 +73,19 @@ def rows(
                 chosen_row, style = len(body), "chosen"
             number += 1
         body.append((style, line))
-    told = ["", *events[-_events_height(height) :]] if "events" in view.panes else []
-    room = max(height - 4 - len(told) - bool(told), 1)
+    event_rows = ["", *events[-_events_height(height) :]] if "events" in view.panes else []
+    room = max(height - 4 - len(event_rows) - bool(event_rows), 1)
     first = max(0, min(chosen_row - room // 2, len(body) - room))
     shown = body[first : first + room]
     filtered = f"  filter: {view.filter}" if view.filter else ""
     head = headline(value) if len(headline(value)) <= width else summary_line(value)
     lines: list[Row] = [(_mood(value), head + filtered), ("", "")]
     lines += shown + [("", "")] * (room - len(shown))
-    if told:
-        lines += [("title", "Events"), *(("", f"  {line}" if line else "") for line in told[1:])]
+    if event_rows:
+        lines += [
+            ("title", "Events"),
+            *(("", f"  {line}" if line else "") for line in event_rows[1:]),
+        ]
     lines = lines[: height - 1]
     lines += [("", "")] * (height - 1 - len(lines))
     return [(style, line[:width]) for style, line in [*lines, ("keys", KEYS)]]
@@ -92,12 +95,12 @@ def _events_height(height: int) -> int:
     return max(height // 4, 1)
 
 
-def _mood(value: Told) -> str:
+def _mood(value: Json) -> str:
     severities = {problem["severity"] for problem in value["problems"]}
     return "critical" if "critical" in severities else "warning" if severities else "good"
 
 
-def _body(value: Told, view: ScreenView) -> Iterator[tuple[str, str, bool]]:
+def _body(value: Json, view: ScreenView) -> Iterator[tuple[str, str, bool]]:
     for problem in value["problems"]:
         yield problem["severity"], _SIGNS[problem["severity"]] + problem["text"], False
     if "nodes" in view.panes:
@@ -113,7 +116,7 @@ def _body(value: Told, view: ScreenView) -> Iterator[tuple[str, str, bool]]:
             yield *_resource_row(depth, one), True
 
 
-def _resource_row(depth: int, one: Told) -> Row:
+def _resource_row(depth: int, one: Json) -> Row:
     marks = [word for word in ("failed", "blocked") if one.get(word)]
     marks += [] if one["managed"] else ["unmanaged"]
     tail = f"  ({', '.join(marks)})" if marks else ""
@@ -125,12 +128,12 @@ def _resource_row(depth: int, one: Told) -> Row:
     return style, f"  {name:<28} {one['role']:<12} {' '.join(one['nodes'])}{tail}"
 
 
-def _nodes(value: Told, view: ScreenView) -> list[Told]:
-    nodes: list[Told] = list(value["nodes"])
+def _nodes(value: Json, view: ScreenView) -> list[Json]:
+    nodes: list[Json] = list(value["nodes"])
     return [node for node in nodes if view.filter in node["name"]]
 
 
-def _resources(value: Told, view: ScreenView) -> Iterator[tuple[int, Told]]:
+def _resources(value: Json, view: ScreenView) -> Iterator[tuple[int, Json]]:
     """Yield the visible resources with their depth; containers only if nothing is filtered out."""
     is_narrow = bool(view.filter) or view.failures_only
     for depth, one in _walk(value["resources"], 0):
@@ -143,25 +146,25 @@ def _resources(value: Told, view: ScreenView) -> Iterator[tuple[int, Told]]:
             yield depth, one
 
 
-def events_between(old: Told | None, new: Told) -> list[str]:
+def events_between(old: Json | None, new: Json) -> list[str]:
     """Return the events between two states as sentences; none if there is no older state."""
     if old is None:
         return []
-    told = []
+    events = []
     nodes = {node["name"]: node["state"] for node in old["nodes"]}
     for node in new["nodes"]:
         if nodes.get(node["name"]) != node["state"]:
-            told.append(f"node {node['name']} is {node['state']}")
+            events.append(f"node {node['name']} is {node['state']}")
     before, after = _places(old), _places(new)
-    told += [f"{name} is {place}" for name, place in after.items() if before.get(name) != place]
-    told += [f"{name} is gone" for name in before if name not in after]
+    events += [f"{name} is {place}" for name, place in after.items() if before.get(name) != place]
+    events += [f"{name} is gone" for name in before if name not in after]
     quorum = old["cluster"]["quorate"], new["cluster"]["quorate"]
     if quorum[0] != quorum[1]:
-        told.append("quorum is back" if quorum[1] else "quorum is lost")
-    return told
+        events.append("quorum is back" if quorum[1] else "quorum is lost")
+    return events
 
 
-def _places(value: Told) -> dict[str, str]:
+def _places(value: Json) -> dict[str, str]:
     """Return the roles and nodes of every resource as text; instances of a clone are combined."""
     roles: dict[str, dict[str, list[str]]] = {}
     for one in leaves(value["resources"]):
@@ -176,7 +179,7 @@ def _places(value: Told) -> dict[str, str]:
     }
 
 
-def _walk(resources: Sequence[Told], depth: int) -> Iterator[tuple[int, Told]]:
+def _walk(resources: Sequence[Json], depth: int) -> Iterator[tuple[int, Json]]:
     for one in resources:
         yield depth, one
         yield from _walk(one.get("children", ()), depth + 1)

@@ -29,13 +29,13 @@ def main(words: Sequence[str]) -> int | None:
     if len(words) - len(flags) != 1 or not set(flags) <= set(_FLAGS) or _works_on_a_copy():
         return None
     try:
-        told = _asked(hide_inactive="--hide-inactive" in flags)
+        answer = _asked(hide_inactive="--hide-inactive" in flags)
     except (OSError, ValueError):
         return None
-    if told is None:
+    if answer is None:
         return None
     try:
-        print(_text(told, flags))
+        print(_text(answer, flags))
         sys.stdout.flush()
     except BrokenPipeError:
         os.dup2(os.open(os.devnull, os.O_WRONLY), 1)
@@ -43,13 +43,13 @@ def main(words: Sequence[str]) -> int | None:
     return 0
 
 
-def _text(told: dict[str, Any], flags: Sequence[str]) -> str:
+def _text(answer: dict[str, Any], flags: Sequence[str]) -> str:
     from pcsx.shell.output.status import is_brief, screen, signs, status_lines
 
-    state = told["state"]
+    state = answer["state"]
     if is_brief() and not flags:
         return "\n".join(screen(state, signs=signs()))
-    lines = status_lines(state, told["resources"], full="--full" in flags, signs=signs())
+    lines = status_lines(state, answer["resources"], full="--full" in flags, signs=signs())
     text = "\n".join(lines)
     if "--json" not in flags:
         return text
@@ -76,5 +76,5 @@ def _asked(*, hide_inactive: bool) -> dict[str, Any] | None:
     """Return the local daemon's answer, or None if it does not know this request."""
     from pcsx.shell.compat.launcher import answered
 
-    told: Any = answered({"do": "state", "hide_inactive": hide_inactive}).get("ok") or {}
-    return told if "state" in told and "resources" in told else None
+    answer: Any = answered({"do": "state", "hide_inactive": hide_inactive}).get("ok") or {}
+    return answer if "state" in answer and "resources" in answer else None

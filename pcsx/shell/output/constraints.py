@@ -41,7 +41,7 @@ def show_constraints(run: Run) -> None:
     lines: list[str] = []
     for kind in TITLES:
         lines += kind_lines(document, kind, ids=run.flag("full"), over=run.flag("all"))
-    run.say("\n".join(lines))
+    run.print("\n".join(lines))
 
 
 def show_kind(run: Run, kind: str) -> None:
@@ -50,7 +50,7 @@ def show_kind(run: Run, kind: str) -> None:
     chosen = [one for one in document.constraints if one.tag == kind]
     run.give(constraints_object(chosen))
     if not _as_json(run, chosen):
-        run.say("\n".join(kind_lines(document, kind, ids=run.flag("full"), over=run.flag("all"))))
+        run.print("\n".join(kind_lines(document, kind, ids=run.flag("full"), over=run.flag("all"))))
 
 
 def show_locations(run: Run, *, by_node: bool, only: Sequence[str]) -> None:
@@ -70,17 +70,17 @@ def show_locations(run: Run, *, by_node: bool, only: Sequence[str]) -> None:
             one for one in locations if not wanted or (one.rsc or one.rsc_pattern or "") in wanted
         ]
         lines = _by_resource(chosen, ids=ids, over=over)
-    run.say("\n".join([f"{TITLES['rsc_location']}:", *indented(lines)]))
+    run.print("\n".join([f"{TITLES['rsc_location']}:", *indented(lines)]))
 
 
 def _as_json(run: Run, constraints: Iterable[Constraint]) -> bool:
     form = run.output_format
     if form == "json":
-        run.say(json.dumps(constraints_object(constraints)))
+        run.print(json.dumps(constraints_object(constraints)))
     elif form == "cmd":
         from pcsx.shell.output.constraint_commands import constraint_commands
 
-        run.say(";\n".join(constraint_commands(list(constraints))))
+        run.print(";\n".join(constraint_commands(list(constraints))))
     return form != "text"
 
 
@@ -177,8 +177,8 @@ def _by_node(
         lines.append(f"Node: {name}")
         for title, chosen in (("Allowed to run:", likes), ("Not allowed to run:", hates)):
             if chosen:
-                told = [f"{_subject(one)} {_location_tail(one, ids=ids)}" for one in chosen]
-                lines += indented([title, *indented(told)])
+                texts = [f"{_subject(one)} {_location_tail(one, ids=ids)}" for one in chosen]
+                lines += indented([title, *indented(texts)])
     for rsc, pattern in sorted({(one.rsc or "", one.rsc_pattern or "") for one in locations}):
         own = [one for one in locations if (one.rsc or "", one.rsc_pattern or "") == (rsc, pattern)]
         inner = _rules_lines(own, ids=ids, over=over)

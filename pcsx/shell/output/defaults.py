@@ -28,9 +28,9 @@ def show_defaults(run: Run, kind: str) -> None:
     run.give(value)
     form = run.output_format
     if form == "json":
-        run.say(json.dumps(value))
+        run.print(json.dumps(value))
     elif form == "cmd":
-        run.say(";\n".join(defaults_commands(blocks, kind)))
+        run.print(";\n".join(defaults_commands(blocks, kind)))
     else:
         lines = defaults_lines(
             blocks,
@@ -38,7 +38,7 @@ def show_defaults(run: Run, kind: str) -> None:
             over=run.flag("all"),
             timed=not run.flag("no-expire-check"),
         )
-        run.say("\n".join(lines) if blocks else "No defaults set")
+        run.print("\n".join(lines) if blocks else "No defaults set")
 
 
 def defaults_lines(

@@ -11,7 +11,7 @@ from pcsx.cib.document import Cib
 from pcsx.cib.editable import Element, unseal
 from pcsx.pe.model import WorkingSet
 from pcsx.pe.read.failures import fail_count
-from pcsx.shell.output.metrics import Sample, Told, family
+from pcsx.shell.output.metrics import Json, Sample, family
 from pcsx.values import is_secret
 
 _PACEMAKER: Final = "ha_cluster_pacemaker_"
@@ -24,7 +24,7 @@ _MOMENT: Final = "%a %b %d %H:%M:%S %Y"
 
 
 def ha_cluster_metrics(
-    value: Told,
+    value: Json,
     work: WorkingSet,
     cib: Cib,
     links: Sequence[Mapping[str, Any]] = (),
@@ -41,7 +41,7 @@ def ha_cluster_metrics(
 
 
 def _lines(
-    value: Told,
+    value: Json,
     work: WorkingSet,
     cib: Cib,
     links: Sequence[Mapping[str, Any]],
@@ -110,11 +110,11 @@ def _is_silent(link: Mapping[str, Any]) -> bool:
     return silent_ms is None or silent_ms > SILENT_MS
 
 
-def _type(node: Told) -> str:
+def _type(node: Json) -> str:
     return "member" if node["type"] == "member" else "remote"
 
 
-def _resources(value: Told) -> Iterator[Sample]:
+def _resources(value: Json) -> Iterator[Sample]:
     """Yield each resource once for each node and status."""
     seen = set()
     for one, group, clone in _parts(value["resources"]):
@@ -135,8 +135,8 @@ def _resources(value: Told) -> Iterator[Sample]:
 
 
 def _parts(
-    resources: Sequence[Told], group: str = "", clone: str = ""
-) -> Iterator[tuple[Told, str, str]]:
+    resources: Sequence[Json], group: str = "", clone: str = ""
+) -> Iterator[tuple[Json, str, str]]:
     """Yield each primitive and instance, with its group and its clone."""
     for one in resources:
         if "children" not in one:

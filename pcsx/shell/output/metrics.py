@@ -12,14 +12,14 @@ from typing import Any, Final
 
 from pcsx.pe.state import leaves
 
-Told = Mapping[str, Any]
+Json = Mapping[str, Any]
 Sample = tuple[dict[str, str], object]
 
 STATES: Final = ("online", "standby", "maintenance", "pending", "unclean")
 
 
 def metrics(
-    value: Told | None, fencings: Sequence[Told] = (), failovers: Sequence[Told] = ()
+    value: Json | None, fencings: Sequence[Json] = (), failovers: Sequence[Json] = ()
 ) -> str:
     """Return the metrics of the state *value* (`pcsx-status/1`); None if no daemon answers.
 
@@ -30,7 +30,7 @@ def metrics(
 
 
 def _lines(
-    value: Told | None, fencings: Sequence[Told], failovers: Sequence[Told]
+    value: Json | None, fencings: Sequence[Json], failovers: Sequence[Json]
 ) -> Iterator[str]:
     up = "Whether the daemon of this node answers."
     yield from family("pcsx_up", up, [({}, value is not None)])
@@ -90,7 +90,7 @@ def _lines(
     yield from _of_failovers(failovers)
 
 
-def _of_resources(parts: Sequence[Told]) -> Iterator[str]:
+def _of_resources(parts: Sequence[Json]) -> Iterator[str]:
     """Yield the metrics of where each resource runs; *parts* are primitives and instances."""
     roles: dict[tuple[str, str], int] = {}
     places: dict[tuple[str, str, str], int] = {}
@@ -120,13 +120,13 @@ def _of_resources(parts: Sequence[Told]) -> Iterator[str]:
         yield from family(
             f"pcsx_resource_{word}",
             f"Whether a resource is {word}.",
-            (({"resource": id}, how(said)) for id, said in by_name.items()),
+            (({"resource": id}, how(resource)) for id, resource in by_name.items()),
         )
 
 
-def _of_fencing(nodes: Sequence[Told], fencings: Sequence[Told]) -> Iterator[str]:
+def _of_fencing(nodes: Sequence[Json], fencings: Sequence[Json]) -> Iterator[str]:
     """Yield how often each node was fenced, and time and duration of the last fencing."""
-    by_node: dict[str, list[Told]] = {node["name"]: [] for node in nodes}
+    by_node: dict[str, list[Json]] = {node["name"]: [] for node in nodes}
     for each in fencings:
         if each.get("verdict") == "done":
             by_node.setdefault(each["target"], []).append(each)
@@ -148,9 +148,9 @@ def _of_fencing(nodes: Sequence[Told], fencings: Sequence[Told]) -> Iterator[str
     )
 
 
-def _of_failovers(failovers: Sequence[Told]) -> Iterator[str]:
+def _of_failovers(failovers: Sequence[Json]) -> Iterator[str]:
     """Yield the last failure of each node and service: the time of each step, and the outages."""
-    newest: dict[str, Told] = {}
+    newest: dict[str, Json] = {}
     for each in failovers:
         newest.setdefault(each["node"] or each["services"][0]["service"], each)
     yield from family(
@@ -169,7 +169,7 @@ def _of_failovers(failovers: Sequence[Told]) -> Iterator[str]:
         "How long after the failure its node entered a phase.",
         (({"subject": name, "step": step}, after) for (name, step), after in steps.items()),
     )
-    services: dict[str, Told] = {}
+    services: dict[str, Json] = {}
     for each in failovers:
         for one in each["services"]:
             services.setdefault(one["service"], one)
@@ -190,8 +190,8 @@ def family(name: str, help: str, samples: Iterable[Sample]) -> Iterator[str]:
     yield f"# HELP {name} {help}"
     yield f"# TYPE {name} gauge"
     for labels, number in samples:
-        told = ",".join(f'{label}="{_escaped(text)}"' for label, text in labels.items())
-        yield f"{name}{{{told}}} {_number(number)}" if told else f"{name} {_number(number)}"
+        listed = ",".join(f'{label}="{_escaped(text)}"' for label, text in labels.items())
+        yield f"{name}{{{listed}}} {_number(number)}" if listed else f"{name} {_number(number)}"
 
 
 def _number(value: object) -> str:

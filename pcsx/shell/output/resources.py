@@ -43,7 +43,7 @@ def show_resources(run: Run, words: Sequence[str], *, stonith: bool) -> None:
     value = resources_object(chosen)
     run.give(value)
     if form == "json":
-        run.say(json.dumps(value))
+        run.print(json.dumps(value))
         return
     if form == "cmd":
         text = ";\n".join(resource_commands(chosen))
@@ -56,7 +56,7 @@ def show_resources(run: Run, words: Sequence[str], *, stonith: bool) -> None:
         if found:
             text += "\n".join(["\n" if text else "", "Fencing Levels:", *indented(found, 1)])
     if text:
-        run.say(text)
+        run.print(text)
 
 
 def _chosen(

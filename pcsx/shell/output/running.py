@@ -117,7 +117,7 @@ def show_running(run: Run, words: Sequence[str], *, stonith: bool) -> None:
         found = level_lines(levels.levels(run.cib()))
         if found:
             lines += ["", "Fencing Levels:", *indented(found, 1)]
-    run.say("\n".join(lines))
+    run.print("\n".join(lines))
 
 
 def _is_stonith(resource: Resource) -> bool:

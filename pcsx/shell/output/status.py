@@ -19,7 +19,7 @@ TYPE_CHECKING = False
 if TYPE_CHECKING:
     from typing import Any, Final
 
-Told = Mapping[str, "Any"]
+Json = Mapping[str, "Any"]
 PROBLEMS_MAX: Final = 10
 """Most problems on the screen; `--full` shows all."""
 
@@ -32,7 +32,7 @@ def is_brief() -> bool:
     return sys.stdout.isatty() and not is_called("pcs", "crm", "crm_mon")
 
 
-def screen(value: Told, *, signs: Mapping[str, str], width: int = 0) -> list[str]:
+def screen(value: Json, *, signs: Mapping[str, str], width: int = 0) -> list[str]:
     """Return the state as few lines; only problems may be wider than *width*."""
     width = width or _terminal_width()
     lines = [summary_line(value)]
@@ -54,7 +54,7 @@ def _terminal_width() -> int:
         return 100
 
 
-def summary_line(value: Told) -> str:
+def summary_line(value: Json) -> str:
     """Return the state in one line: nodes, resources, and how many nodes may still fail."""
     cluster, counts = value["cluster"], value["counts"]
     name = cluster["name"] or "Cluster"
@@ -86,7 +86,7 @@ def _spare(votes: int) -> str:
     return f"{_count(votes, 'node')} may fail" if votes > 0 else "no further node may fail"
 
 
-def _wanted(resources: Sequence[Told]) -> Iterator[Told]:
+def _wanted(resources: Sequence[Json]) -> Iterator[Json]:
     """Yield the resources that should run; for a clone that runs, only its running instances."""
     for one in resources:
         if "children" not in one:
@@ -99,7 +99,7 @@ def _wanted(resources: Sequence[Told]) -> Iterator[Told]:
         yield from inner
 
 
-def _problem_lines(problems: Sequence[Told], signs: Mapping[str, str], width: int) -> Iterator[str]:
+def _problem_lines(problems: Sequence[Json], signs: Mapping[str, str], width: int) -> Iterator[str]:
     """Yield the problems, worst first, each with the first command that helps."""
     ordered = sorted(problems, key=lambda one: one["severity"] != "critical")
     for problem in ordered[:PROBLEMS_MAX]:
@@ -117,7 +117,7 @@ def _problem_lines(problems: Sequence[Told], signs: Mapping[str, str], width: in
         yield f"  {left} more: pcsx status --full"
 
 
-def _placement(value: Told) -> Iterator[tuple[str, list[str]]]:
+def _placement(value: Json) -> Iterator[tuple[str, list[str]]]:
     """Yield each node with its resources, then clones, fence devices, and stopped resources."""
     there: dict[str, list[str]] = {node["name"]: [] for node in value["nodes"]}
     online = [node["name"] for node in value["nodes"] if node["online"]]
@@ -155,7 +155,7 @@ def _placement(value: Told) -> Iterator[tuple[str, list[str]]]:
     yield from ((title, names) for title, names in rest if names)
 
 
-def _leaves(resources: Sequence[Told]) -> Iterator[Told]:
+def _leaves(resources: Sequence[Json]) -> Iterator[Json]:
     for one in resources:
         yield from _leaves(one["children"]) if "children" in one else (one,)
 
@@ -171,7 +171,7 @@ def _fitted(items: Sequence[str], width: int) -> str:
 
 
 def status_lines(
-    value: Told, running: Sequence[str], *, full: bool, signs: Mapping[str, str]
+    value: Json, running: Sequence[str], *, full: bool, signs: Mapping[str, str]
 ) -> list[str]:
     """Return the long form: headline, problems, nodes, and resources (*running*)."""
     lines = [headline(value)]
@@ -188,7 +188,7 @@ def status_lines(
     return lines
 
 
-def ticket_line(one: Told) -> str:
+def ticket_line(one: Json) -> str:
     """Return the line for one ticket."""
     words = [f"{one['id']}: {'granted' if one['granted'] else 'not granted'}"]
     if one["standby"]:
@@ -213,7 +213,7 @@ def signs() -> dict[str, str]:
     return {"critical": cross, "warning": "!"}
 
 
-def headline(value: Told) -> str:
+def headline(value: Json) -> str:
     """Return the line that summarises the cluster's state."""
     cluster, counts = value["cluster"], value["counts"]
     name = f"Cluster {cluster['name']}" if cluster["name"] else "Cluster"
@@ -226,7 +226,7 @@ def headline(value: Told) -> str:
     return f"{name}: {', '.join(words)}"
 
 
-def _fencing_text(fencing: Told) -> str:
+def _fencing_text(fencing: Json) -> str:
     if not fencing.get("required"):
         return "fencing off"
     devices = fencing.get("devices", 0)
@@ -237,7 +237,7 @@ def _fencing_text(fencing: Told) -> str:
     return text
 
 
-def _node_lines(value: Told, *, full: bool) -> list[str]:
+def _node_lines(value: Json, *, full: bool) -> list[str]:
     nodes = value["nodes"]
     width = max((len(node["name"]) for node in nodes), default=0)
     lines = []
@@ -260,7 +260,7 @@ def _node_lines(value: Told, *, full: bool) -> list[str]:
     return lines or ["  none"]
 
 
-def severity_of(value: Told) -> int:
+def severity_of(value: Json) -> int:
     """Return the state for monitoring systems: 0 is good, 1 a warning, 2 critical."""
     found = {problem["severity"] for problem in value["problems"]}
     return 2 if "critical" in found else 1 if "warning" in found else 0

@@ -16,11 +16,11 @@ from pcsx.shell.compat.mon_selection import ALL, Ban, Selection, bans, chosen_re
 from pcsx.shell.output.operation_records import RecordedResource, task_of, time_text
 
 API: Final = "2.38"
-Told = Mapping[str, Any]
+Json = Mapping[str, Any]
 
 
 def status_xml(
-    value: Told,
+    value: Json,
     work: WorkingSet,
     *,
     version: str = "",
@@ -60,8 +60,8 @@ def status_xml(
 
 
 def _tag(name: str, pairs: Mapping[str, object]) -> str:
-    told = "".join(f' {key}="{escaped(_word(value))}"' for key, value in pairs.items())
-    return f"{name}{told}"
+    written = "".join(f' {key}="{escaped(_word(value))}"' for key, value in pairs.items())
+    return f"{name}{written}"
 
 
 def _word(value: object) -> str:
@@ -81,7 +81,7 @@ def _section(name: str, lines: Iterable[str]) -> list[str]:
     return [f"  <{name}>", *inner, f"  </{name}>"] if inner else []
 
 
-def _summary(value: Told, work: WorkingSet, version: str, shown: Collection[str]) -> Iterator[str]:
+def _summary(value: Json, work: WorkingSet, version: str, shown: Collection[str]) -> Iterator[str]:
     cluster, counts = value["cluster"], value["counts"]
     if "stack" in shown:
         yield _leaf("stack", {"type": "corosync"})
@@ -106,7 +106,7 @@ def _summary(value: Told, work: WorkingSet, version: str, shown: Collection[str]
         yield _leaf("cluster_options", _cluster_options(value, work))
 
 
-def _cluster_options(value: Told, work: WorkingSet) -> dict[str, object]:
+def _cluster_options(value: Json, work: WorkingSet) -> dict[str, object]:
     options = work.options
     return {
         "stonith-enabled": bool(value["cluster"]["fencing"].get("required")),
@@ -119,13 +119,13 @@ def _cluster_options(value: Told, work: WorkingSet) -> dict[str, object]:
     }
 
 
-def _nodes(value: Told, work: WorkingSet, chosen: Selection, *, by_node: bool) -> Iterator[str]:
+def _nodes(value: Json, work: WorkingSet, chosen: Selection, *, by_node: bool) -> Iterator[str]:
     read = {node.name: node for node in work.nodes}
-    for told in value["nodes"]:
-        if not chosen.has_node(told["name"]):
+    for node_value in value["nodes"]:
+        if not chosen.has_node(node_value["name"]):
             continue
-        node = read.get(told["name"])
-        line = _node(told, node)
+        node = read.get(node_value["name"])
+        line = _node(node_value, node)
         running = [one for one in node.running if chosen.has(one)] if by_node and node else []
         if running:
             yield f"{line.removesuffix('/>')}>"
@@ -136,7 +136,7 @@ def _nodes(value: Told, work: WorkingSet, chosen: Selection, *, by_node: bool) -
             yield line
 
 
-def _node(node: Told, read: Node | None) -> str:
+def _node(node: Json, read: Node | None) -> str:
     return _leaf(
         "node",
         {
@@ -152,7 +152,7 @@ def _node(node: Told, read: Node | None) -> str:
     )  # fmt: skip
 
 
-def _of(one: Told, work: WorkingSet) -> Iterator[str]:
+def _of(one: Json, work: WorkingSet) -> Iterator[str]:
     """Yield the lines of one resource and everything inside it."""
     if "children" not in one:
         yield from _primitive(one, work)
@@ -174,7 +174,7 @@ def _of(one: Told, work: WorkingSet) -> Iterator[str]:
     yield f"</{name}>"
 
 
-def _primitive(one: Told, work: WorkingSet) -> Iterator[str]:
+def _primitive(one: Json, work: WorkingSet) -> Iterator[str]:
     known = work.by_id.get(one["id"])
     wanted = known.meta.get("target-role") if known is not None else None
     pairs = {
@@ -221,16 +221,18 @@ def _recorded(one: RecordedResource, *, whole: bool) -> Iterator[str]:
         pairs |= {"fail-count": one.fail_count, "last-failure": time_text(one.last_failure_s)}
     yield _open("resource_history", pairs)
     for entry in one.operations if whole else ():
-        told: dict[str, object] = {
+        attributes: dict[str, object] = {
             "call": entry.call_id, "task": task_of(entry), "rc": entry.exit_code,
             "rc_text": RESULTS.get(entry.exit_code, "unknown"),
         }  # fmt: skip
         if entry.interval_ms:
-            told["interval"] = f"{entry.interval_ms}ms"
+            attributes["interval"] = f"{entry.interval_ms}ms"
         if entry.changed_s > 0:
-            told["last-rc-change"] = time_text(entry.changed_s)
-        told |= {name: f"{ms}ms" for name in ("exec-time", "queue-time") if (ms := entry.get(name))}
-        yield f"  {_leaf('operation_history', told)}"
+            attributes["last-rc-change"] = time_text(entry.changed_s)
+        attributes |= {
+            name: f"{ms}ms" for name in ("exec-time", "queue-time") if (ms := entry.get(name))
+        }
+        yield f"  {_leaf('operation_history', attributes)}"
     yield "</resource_history>"
 
 
@@ -252,7 +254,7 @@ def _failure(failure: FailedOperation) -> str:
     )  # fmt: skip
 
 
-def _ticket(one: Told) -> str:
+def _ticket(one: Json) -> str:
     state = one["attributes"]
     pairs: dict[str, object] = {
         "id": one["id"],

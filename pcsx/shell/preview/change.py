@@ -76,10 +76,10 @@ class _Sides:
     def add(self, old: list[str], new: list[str]) -> None:
         self.before += old
         self.after += new
-        told = list(_marked(old, new))
+        marked = list(_marked(old, new))
         if old == new:
-            told.append(f"~ {_HIDDEN}")
-        self.lines += told
+            marked.append(f"~ {_HIDDEN}")
+        self.lines += marked
 
 
 def difference(old: Cib, new: Cib, private: Collection[str] = ()) -> Difference:
@@ -176,7 +176,7 @@ def _wishes(cib: Cib, wall: datetime) -> list[PlanStep]:
     return steps
 
 
-def told(difference: Difference, steps: list[PlanStep]) -> list[str]:
+def outlook_lines(difference: Difference, steps: list[PlanStep]) -> list[str]:
     """Return the lines that describe both to a person."""
     if not difference.lines:
         return ["Nothing would change."]

@@ -24,7 +24,7 @@ from pcsx.pe.schedule import decide
 from pcsx.pe.state import fencing_words
 from pcsx.pe.transition import Transition
 from pcsx.pe.whatif import with_wishes
-from pcsx.pe.why import Explainer, Explanation, is_held, told
+from pcsx.pe.why import Explainer, Explanation, as_lines, is_held
 from pcsx.shell.core.run import Run
 from pcsx.shell.sources.memory import MemorySource
 
@@ -86,19 +86,19 @@ class CibExplanation:
             hint = "pcsx resource status lists them."
             raise Failed(*unknown("resource", name, self.work.by_id, hint))
         found = [self.explainer.explain(primitive, on) for primitive in primitives]
-        lines = told(found)
+        lines = as_lines(found)
         waits = self._waits(primitives)
         lines += [f"  {text}" for text in waits.values()]
         for other in dict.fromkeys(name for each in found for name in each.rests_on):
             if other not in {primitive.id for primitive in primitives}:
                 rest = [self.explainer.explain(one) for one in self.explainer.named(other)]
                 lines += ["", f"About {other}, which it depends on:"]
-                lines += [f"  {line}" for line in told(rest)]
+                lines += [f"  {line}" for line in as_lines(rest)]
         deep = self._deep_checks(primitives) if advise else []
         lines += deep
         advice = self._advice(primitives, on) if advise and not deep else []
         for remedy, outcome in advice:
-            lines += _told_advice(remedy, outcome)
+            lines += _advice_lines(remedy, outcome)
         self.data |= {
             "resource": name,
             "explanations": [_as_json(each) for each in found],
@@ -213,7 +213,7 @@ def _primitives(work: WorkingSet, name: str) -> list[Primitive]:
     return [p for rsc in work.by_base_id.get(name, ()) for p in rsc.primitives()]
 
 
-def _told_advice(remedy: Remedy, outcome: Tried | None) -> Iterable[str]:
+def _advice_lines(remedy: Remedy, outcome: Tried | None) -> Iterable[str]:
     yield f"{remedy.aim}:  {remedy.command}" if remedy.command else f"{remedy.aim}:"
     if outcome is not None:
         yield f"  Would it run then?  {outcome.text}"

@@ -36,7 +36,7 @@ from pcsx.shell.core import user_dirs
 from pcsx.shell.core.guard import guarded
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import split_leading
-from pcsx.shell.prompt.interpreter import Interpreter, tell
+from pcsx.shell.prompt.interpreter import Interpreter, print_error
 from pcsx.shell.prompt.questions import ask_commit, ask_leave, show_plan
 from pcsx.shell.prompt.state import PromptState, standing_of
 from pcsx.shell.prompt.tree import Path, Tree
@@ -367,7 +367,7 @@ def _shown(work: Callable[[], object]) -> None:
         try:
             work()
         except PcsxError as error:
-            tell(error)
+            print_error(error)
 
     run_in_terminal(done)
 

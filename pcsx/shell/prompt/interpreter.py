@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 UP: Final = ("up", "back", "end", "..")
 QUIT: Final = ("quit", "exit", "bye")
 CONFIGURE: Final[Path] = ("configure",)
-_SAID_BY_COMMIT: Final = ("-y", "--yes", "force", "--force")
+_COMMIT_FLAGS: Final = ("-y", "--yes", "force", "--force")
 
 Leave = Callable[[], bool]
 """Asks what to do with uncommitted changes; returns whether the level may be left."""
@@ -93,7 +93,7 @@ class Interpreter:
         try:
             parsed = list(lines(text))
         except Refused as error:
-            return tell(error)
+            return print_error(error)
         while parsed and not self.ended:
             batch = self._definitions(parsed)
             if batch:
@@ -123,7 +123,7 @@ class Interpreter:
         try:
             return work() or 0
         except PcsxError as error:
-            return tell(error)
+            return print_error(error)
 
     def define(self, batch: Sequence[LogicalLine]) -> int:
         """Apply the definitions of *batch* to the working copy: all or none."""
@@ -237,10 +237,10 @@ class Interpreter:
         text = line.raw.partition("xml ")[2] if word == "xml" else ""
         if word == "xml":
             words = ("xml", text.strip())
-        said = LogicalLine(words, 1, " ".join(words), line.comments)
+        logical = LogicalLine(words, 1, " ".join(words), line.comments)
         before = session.workspace.root.copy()
         if not level.do_command(word, rest):
-            session.define([read_definition(said, session.find_agent)], replace=False)
+            session.define([read_definition(logical, session.find_agent)], replace=False)
         session.remember(line.raw, before)
         if outside and not waiting and self.pending():
             try:
@@ -259,7 +259,7 @@ class Interpreter:
         if not self.level.session.changed:
             run.note("There is nothing to commit.")
             return 0
-        if words and words[0] not in _SAID_BY_COMMIT:
+        if words and words[0] not in _COMMIT_FLAGS:
             raise Refused([Finding.error("usage", "commit", "usage: commit [-y | force]")])
         agreed = self.confirm is not None and not words and self.confirm()
         if agreed or words or self.confirm is None:
@@ -343,7 +343,7 @@ class Interpreter:
         return self.run_program([*self._spelt(found), "--help"])
 
 
-def tell(error: PcsxError) -> int:
+def print_error(error: PcsxError) -> int:
     """Print *error*, and return its exit status."""
     with suppress(BrokenPipeError):
         sys.stdout.flush()

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Final
 
 from pcsx.errors import PcsxError
 from pcsx.shell.preview import change
-from pcsx.shell.prompt.interpreter import tell
+from pcsx.shell.prompt.interpreter import print_error
 from pcsx.shell.sources import shadows
 
 if TYPE_CHECKING:
@@ -77,7 +77,7 @@ def ask_leave(interpreter: Interpreter) -> bool:
                 try:
                     interpreter.commit()
                 except PcsxError as error:
-                    tell(error)
+                    print_error(error)
                     continue
                 interpreter.drop()
                 return True
@@ -102,7 +102,7 @@ def _save(interpreter: Interpreter) -> bool:
     try:
         shadows.write(name, interpreter.level.session.document())
     except PcsxError as error:
-        tell(error)
+        print_error(error)
         return False
     print(
         f"It is saved. Continue with pcsx cib use {name}, or commit it with pcsx cib commit {name}."

@@ -61,16 +61,16 @@ def _live(run: Run) -> tuple[PromptState, Cib]:
     from pcsx.cib.document import Cib
     from pcsx.protocol import GetStatus
 
-    told = run.source.call(GetStatus(), ANSWER_S)
-    cluster: dict[str, Any] = told["cluster"]
-    document = Cib.from_bytes(told["cib"].encode())
+    status = run.source.call(GetStatus(), ANSWER_S)
+    cluster: dict[str, Any] = status["cluster"]
+    document = Cib.from_bytes(status["cib"].encode())
     mood, why = "", ""
     if not cluster.get("quorate", True):
         mood, why = "critical", f"No quorum: {cluster.get('quorum_reason') or 'nodes are missing'}."
     elif _in_maintenance(document):
         mood = "maintenance"
     nodes = {
-        str(node["name"]): "online" if node.get("online") else "offline" for node in told["nodes"]
+        str(node["name"]): "online" if node.get("online") else "offline" for node in status["nodes"]
     }
     name, me = str(cluster.get("name") or ""), str(cluster.get("me") or "")
     return PromptState(name, me, mood, why, nodes), document

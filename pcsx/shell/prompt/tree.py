@@ -70,10 +70,10 @@ class Tree:
     def words(self, level: click.Group) -> list[tuple[str, str]]:
         """Return the listed commands of *level*, each with a sentence about it."""
         found = []
-        told = getattr(level, "summary_of", None)
+        summary_of = getattr(level, "summary_of", None)
         for name in level.list_commands(self._context):
-            if told is not None:
-                found += [(name, told(name))] if told(name) else []
+            if summary_of is not None:
+                found += [(name, summary_of(name))] if summary_of(name) else []
                 continue
             command = level.get_command(self._context, name)
             if command is not None and not command.hidden:

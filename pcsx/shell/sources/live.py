@@ -126,8 +126,8 @@ class LiveSource:
         )
         if wait_s is not None:
             self.settle(wait_s)
-        told = answer["version"]
-        parts = told.split(".") if isinstance(told, str) else told
+        committed = answer["version"]
+        parts = committed.split(".") if isinstance(committed, str) else committed
         return Version(*map(int, parts))
 
     def changes(self) -> list[Change]:

@@ -243,10 +243,10 @@ def ready(
 
     *lost* are the errors of `fencing.py`. They say more than the rows about the same devices.
     """
-    told = {f"{tag} {each.subject}" for each in lost for tag in ("primitive", "template")}
+    reported = {f"{tag} {each.subject}" for each in lost for tag in ("primitive", "template")}
     faults = [
         Finding.error("takeover-lost", row.what, f"{row.what}: {row.why}", force="takeover-lost")
         for row in rows
-        if row.verdict in (takeover.UNSUPPORTED, takeover.FAULT) and row.what not in told
+        if row.verdict in (takeover.UNSUPPORTED, takeover.FAULT) and row.what not in reported
     ]
     run.judge([*compare.not_ready(cib), *lost, *faults])

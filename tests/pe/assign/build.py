@@ -33,7 +33,7 @@ def cluster(names: str) -> WorkingSet:
     work = WorkingSet(document, datetime(2026, 1, 1, tzinfo=UTC), 1767225600)
     work.options = replace(work.options, fencing_enabled=False)
     work.quorate = True
-    work.tell_scores = True
+    work.show_scores = True
     for name in names.split():
         node = Node(name, name)
         node.online = True

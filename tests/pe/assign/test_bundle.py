@@ -16,7 +16,7 @@ def bundle_work(replicas, *, image="", attributes=None, extra=""):
         f"{primitive('x')}</bundle>"
     )
     work = prepared(document(bundle + extra, attributes=attributes))
-    work.tell_scores = True
+    work.show_scores = True
     for rsc in work.resources:
         colocation.imply(work, rsc)
     return work

@@ -70,7 +70,7 @@ def test_where_capacity_counts_those_that_wish_more_are_served_first():
 
 def test_capacities_and_uses_are_told_on_demand():
     work = spacious("a", a=2)
-    work.tell_scores, work.tell_utilization = False, True
+    work.show_scores, work.show_utilization = False, True
     rsc = add_primitive(work, "x")
     rsc.utilization = {"cpu": 1}
     assign_all(work)

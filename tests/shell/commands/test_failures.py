@@ -188,7 +188,7 @@ def test_a_story_tells_of_the_timeout_and_rules_no_screen():
     ]  # fmt: skip
 
 
-class Told(Desk):
+class Json(Desk):
     """A run of which the daemon tells one story a node."""
 
     def call(self, request: Any) -> dict[str, Any]:
@@ -205,7 +205,7 @@ class Told(Desk):
 
 
 def test_all_failures_are_those_of_all_nodes_and_no_trace_of_what_went_well(failing: Shell) -> None:
-    run: Any = Told(failing)
+    run: Any = Json(failing)
     trace.show_failures(run)
     assert Diary("n1", "") in run.asked
     assert run.said.count("did not end within") == 1

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from pcsx.shell.commands.stonith.fencing import told
+from pcsx.shell.commands.stonith.fencing import record_text
 
 CASE = {
     "case": 7, "target": "n2", "action": "reboot", "origin": "root", "verdict": "done",
@@ -31,4 +31,4 @@ CASE = {
     ],
 )
 def test_a_fencing_is_one_sentence(more: dict[str, Any], text: str) -> None:
-    assert told({**CASE, **more}).split("  ", 1)[1] == text
+    assert record_text({**CASE, **more}).split("  ", 1)[1] == text

@@ -169,11 +169,11 @@ def show(run: Run, words: list[str]) -> None:
     run.give(value)
     form = run.output_format
     if form == "json":
-        run.say(json.dumps(value))
+        run.print(json.dumps(value))
     elif form == "cmd":
-        run.say(_command(value))
+        run.print(_command(value))
     else:
-        run.say("\n".join(_lines(value)))
+        run.print("\n".join(_lines(value)))
 
 
 TITLES: Final = (

@@ -68,7 +68,7 @@ def cib(run: Run, words: list[str]) -> None:
     scope = _scope(run, options)
     text = sections.section_bytes(run.cib(), scope) if scope else run.cib().to_bytes()
     if not names:
-        run.say(text.decode().rstrip("\n"))
+        run.print(text.decode().rstrip("\n"))
         return
     run.write_file(names[0], text)
 

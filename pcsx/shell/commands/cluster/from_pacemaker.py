@@ -55,7 +55,7 @@ def take_over(run: Run, words: list[str]) -> None:
         run.changed = True
         if not run.flag("dry-run"):
             steps.back(_context(run, progress.cluster, progress))
-            run.say("Pacemaker runs the cluster, as before.")
+            run.print("Pacemaker runs the cluster, as before.")
         return
     context = _begun(run, progress)
     if run.flag("dry-run"):
@@ -64,14 +64,14 @@ def take_over(run: Run, words: list[str]) -> None:
     before, after = steps.STEPS[:3], steps.STEPS[3:]
     steps.go(context, before if "stop" not in progress.done else ())
     if not _agreed(run):
-        run.say(
+        run.print(
             "Pacemaker and pcsx now leave resources alone. Continue: pcsx cluster takeover --yes"
         )
-        run.say(steps.BACK)
+        run.print(steps.BACK)
         return
     steps.go(context, after)
     steps.hand_over(context)
-    run.say(f"pcsx runs the cluster {progress.cluster} now. Pacemaker does not start at boot.")
+    run.print(f"pcsx runs the cluster {progress.cluster} now. Pacemaker does not start at boot.")
     if progress.maintenance.lower() in ("true", "yes", "on", "y", "1"):
         run.warn("the cluster is still in maintenance mode. To end this: pcsx maintenance off")
 

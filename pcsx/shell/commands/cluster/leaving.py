@@ -25,11 +25,11 @@ def require_quorum(run: Run, client: Client, names: Collection[str]) -> None:
     leaving = [node["name"] for node in status["nodes"] if node["online"] and node["name"] in names]
     if not (rest and leaving and status["cluster"]["quorate"]):
         return
-    told = client.call(QuorumInfo(tuple(leaving), "stopped"))["foreseen"]
-    if told["quorate"]:
+    foreseen = client.call(QuorumInfo(tuple(leaving), "stopped"))["foreseen"]
+    if foreseen["quorate"]:
         return
     text = (
-        f"without {' and '.join(leaving)} the cluster has no quorum ({told['reason']}): "
+        f"without {' and '.join(leaving)} the cluster has no quorum ({foreseen['reason']}): "
         f"{_consequence(run, rest)}"
     )
     hint = f"To do it anyway: {run.command} --force"

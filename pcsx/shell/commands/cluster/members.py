@@ -111,7 +111,7 @@ def token(run: Run, words: list[str]) -> None:
     run.changed = True
     run.give(answer)
     run.note(f"On the new node, within {milliseconds // 60_000} min: pcsx cluster join TOKEN")
-    run.say(answer["token"])
+    run.print(answer["token"])
 
 
 def join(run: Run, words: list[str]) -> None:
@@ -138,7 +138,7 @@ def join(run: Run, words: list[str]) -> None:
         return
     run.changed = True
     run.give(answer)
-    run.say(f"This node is in the cluster {answer['cluster']}: {' '.join(answer['nodes'])}.")
+    run.print(f"This node is in the cluster {answer['cluster']}: {' '.join(answer['nodes'])}.")
 
 
 def discover(run: Run, words: list[str]) -> None:
@@ -155,9 +155,9 @@ def discover(run: Run, words: list[str]) -> None:
     run.give(lobbies)
     for lobby in lobbies:
         where = " ".join(lobby["addresses"])
-        run.say(f"{lobby['name']}: {where} port {lobby['port']}, key {lobby['fingerprint']}")
+        run.print(f"{lobby['name']}: {where} port {lobby['port']}, key {lobby['fingerprint']}")
     if not lobbies:
-        run.say("No waiting node was found by mDNS.")
+        run.print("No waiting node was found by mDNS.")
 
 
 def rename(run: Run, words: list[str]) -> None:
@@ -169,7 +169,7 @@ def rename(run: Run, words: list[str]) -> None:
     """
     _client(run).call(ClusterRename(words[0]))
     run.changed = True
-    run.say(f"The cluster is now called {words[0]}.")
+    run.print(f"The cluster is now called {words[0]}.")
 
 
 def enable(run: Run, words: list[str]) -> None:
@@ -257,8 +257,8 @@ def add(run: Run, words: list[str]) -> None:
     run.changed = True
     run.give(answer)
     newcomer = words[0] if words else "the new node"
-    run.say(f"On {newcomer}, where pcsx daemon runs, within the hour:")
-    run.say(f"  pcsx cluster join {answer['token']}")
+    run.print(f"On {newcomer}, where pcsx daemon runs, within the hour:")
+    run.print(f"  pcsx cluster join {answer['token']}")
 
 
 def remove(run: Run, words: list[str]) -> None:
@@ -286,20 +286,20 @@ def remove(run: Run, words: list[str]) -> None:
         _retire(run, client, status, name)
     client.call(NodeRemove(name, run.force))
     run.changed = True
-    run.say(f"{name} was removed from the cluster. The cluster's key is being changed.")
+    run.print(f"{name} was removed from the cluster. The cluster's key is being changed.")
     run.note("It still knows the bootstrap key and the passwords of fence devices and services.")
 
 
 def _retire(run: Run, client: Client, status: dict[str, Any], name: str) -> None:
     """Remove the vote of the online node *name*, then have the node leave for good."""
-    told = client.call(QuorumInfo((name,), "removed"))
-    if told["quorate"] and not told["foreseen"]["quorate"]:
-        away = [node["name"] for node in told["nodes"] if node["votes"] and not node["present"]]
+    answer = client.call(QuorumInfo((name,), "removed"))
+    if answer["quorate"] and not answer["foreseen"]["quorate"]:
+        away = [node["name"] for node in answer["nodes"] if node["votes"] and not node["present"]]
         rest = " and ".join(staying(status, (name,)))
-        text = f"without {name}, {rest} would have no quorum: {told['foreseen']['reason']}"
+        text = f"without {name}, {rest} would have no quorum: {answer['foreseen']['reason']}"
         hint = f"First remove nodes that are lost for good: pcsx cluster node remove {away[0]}"
         raise Refused([Finding.error("quorum-lost", name, text, hint=hint if away else "")])
-    votes = next(node["votes"] for node in told["nodes"] if node["name"] == name)
+    votes = next(node["votes"] for node in answer["nodes"] if node["name"] == name)
     wait_s = run.wait_s or 600.0
     try:
         if votes:
@@ -336,7 +336,7 @@ def rename_node(run: Run, words: list[str]) -> None:
     """
     _client(run).call(NodeRename(words[0], words[1]))
     run.changed = True
-    run.say(f"{words[0]} is now called {words[1]}.")
+    run.print(f"{words[0]} is now called {words[1]}.")
 
 
 # --- links ----------------------------------------------------------------------------------------
@@ -373,8 +373,8 @@ def _try_addresses(run: Run, addresses: tuple[tuple[str, str], ...], link: int =
         if name not in online:
             continue
         try:
-            told = client.call(LinkChange("try", link, ((name, address),)))
-            if listens := told.get("listens"):
+            answer = client.call(LinkChange("try", link, ((name, address),)))
+            if listens := answer.get("listens"):
                 run.note(
                     f"{name} accepts TCP connections only at {listens}. Set {address} as address "
                     f"in its /etc/pcsx/pcsx.toml, and restart pcsx there"
@@ -470,7 +470,7 @@ def key_rotate(run: Run, words: list[str]) -> None:
     client.call(KeyRotate())
     run.changed = True
     if run.wait_s is None:
-        run.say("The key is being changed. See the progress: pcsx cluster authkey status")
+        run.print("The key is being changed. See the progress: pcsx cluster authkey status")
         return
     until = time.monotonic() + run.wait_s
     time.sleep(0.5)
@@ -479,7 +479,7 @@ def key_rotate(run: Run, words: list[str]) -> None:
             hint = f"It waits for: {', '.join(answer['waits_for']) or 'the overlap'}."
             raise TimedOut("the change of the key", run.wait_s, hint)
         time.sleep(0.3)
-    run.say("The key was changed. The old key is invalid.")
+    run.print("The key was changed. The old key is invalid.")
 
 
 def node_key_rotate(run: Run, words: list[str]) -> None:
@@ -495,7 +495,9 @@ def node_key_rotate(run: Run, words: list[str]) -> None:
     answer = _client(run).call(NodeKeyRotate(words[0] if words else ""))
     run.changed = True
     run.give(answer)
-    run.say(f"The key of {answer['node']} was changed. Its fingerprint is {answer['fingerprint']}.")
+    run.print(
+        f"The key of {answer['node']} was changed. Its fingerprint is {answer['fingerprint']}."
+    )
 
 
 def key_status(run: Run, words: list[str]) -> None:
@@ -512,11 +514,11 @@ def key_status(run: Run, words: list[str]) -> None:
         "prepare": "A new key is being sent to all nodes.",
         "overlap": "The new key is used. The old key is still accepted.",
     }[answer["stage"]]
-    run.say(text)
+    run.print(text)
     if answer["waits_for"]:
-        run.say(f"It waits for: {', '.join(answer['waits_for'])}.")
+        run.print(f"It waits for: {', '.join(answer['waits_for'])}.")
     if answer["later"]:
-        run.say(f"These nodes get the key when they return: {', '.join(answer['later'])}.")
+        run.print(f"These nodes get the key when they return: {', '.join(answer['later'])}.")
 
 
 # --- check ----------------------------------------------------------------------------------------
@@ -548,7 +550,7 @@ def check(run: Run, words: list[str]) -> None:
     run.give({"checked": ["names", "ports", "clocks", "packets", "watchdog", "managers"]})
     run.judge(findings)
     if not findings:
-        run.say("No problems were found from this node.")
+        run.print("No problems were found from this node.")
 
 
 def _names(run: Run, nodes: list[dict[str, Any]], me: str) -> Iterator[Finding]:

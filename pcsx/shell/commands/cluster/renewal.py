@@ -60,9 +60,9 @@ def force_new(run: Run, words: list[str]) -> None:
     answer = client.call(ClusterForceNew(tuple(lost)))
     run.changed = True
     run.give(answer)
-    run.say(f"The cluster {name} starts again with {me} alone, as lineage {answer['lineage']}.")
+    run.print(f"The cluster {name} starts again with {me} alone, as lineage {answer['lineage']}.")
     if others:
-        run.say(f"Run on each of {' '.join(others)}, after its repair: pcsx cluster rejoin")
+        run.print(f"Run on each of {' '.join(others)}, after its repair: pcsx cluster rejoin")
 
 
 def rejoin(run: Run, words: list[str]) -> None:
@@ -86,7 +86,7 @@ def rejoin(run: Run, words: list[str]) -> None:
     )
     run.changed = True
     run.give(answer)
-    run.say(f"This node is in the cluster {answer['cluster']} again.")
+    run.print(f"This node is in the cluster {answer['cluster']} again.")
 
 
 def _is_off(node: str) -> bool:

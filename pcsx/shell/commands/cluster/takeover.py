@@ -160,9 +160,9 @@ def show_rows(run: Run, rows: list[TakeoverRow], founding: str = "") -> None:
     width = max((len(row.what) for row in rows), default=0)
     middle = max((len(row.verdict) for row in rows), default=0)
     for row in rows:
-        run.say(f"{row.what:<{width}}  {row.verdict:<{middle}}  {row.why}".rstrip())
+        run.print(f"{row.what:<{width}}  {row.verdict:<{middle}}  {row.why}".rstrip())
     if founding:
-        run.say(f"\nTo create a cluster of the same nodes:\n  {founding}")
+        run.print(f"\nTo create a cluster of the same nodes:\n  {founding}")
     run.give({"rows": [asdict(row) for row in rows], "setup": founding})
 
 
@@ -183,13 +183,13 @@ def ring_rows(path: str, names: Mapping[str, str]) -> tuple[list[TakeoverRow], s
     sections = {section.name: section for section in root.inside}
     for name, table in (("totem", _TOTEM), ("quorum", _QUORUM)):
         for key, value in _keys(sections.get(name)):
-            told = table.get(key)
+            row = table.get(key)
             if name == "quorum" and key in _QUORUM_OPTIONS:
-                told = f"set it in the new cluster: pcsx quorum update {key}={value}"
-            if told is None:
+                row = f"set it in the new cluster: pcsx quorum update {key}={value}"
+            if row is None:
                 rows.append(TakeoverRow(f"{name}.{key}={value}", UNSUPPORTED, "has no counterpart"))
-            elif told:
-                rows.append(TakeoverRow(f"{name}.{key}={value}", CHANGED, told))
+            elif row:
+                rows.append(TakeoverRow(f"{name}.{key}={value}", CHANGED, row))
     for section in root.inside:
         if section.name not in ("totem", "quorum", "nodelist"):
             rows.append(TakeoverRow(section.name, UNSUPPORTED, "has no counterpart"))

@@ -65,8 +65,8 @@ def ref(run: Run, words: list[str]) -> None:
     for id in words:
         ids = sorted(set(references.of(conf, id)) - tags)
         found[id] = ids
-        run.say(f"Resource: {id}")
-        run.say("\n".join(f"  {name}" for name in ids or ["No Matches."]))
+        run.print(f"Resource: {id}")
+        run.print("\n".join(f"  {name}" for name in ids or ["No Matches."]))
     run.give(found)
 
 
@@ -93,12 +93,12 @@ def delete_rule(run: Run, words: list[str]) -> None:
     Example:
         pcsx constraint rule delete l-web-rule
     """
-    told: list[str] = []
+    notes: list[str] = []
 
     def change(base: Cib) -> Cib:
         made, text = constraints.delete_rule(base, words[0])
-        told[:] = [text]
+        notes[:] = [text]
         return made
 
     run.change(change)
-    run.note(told[0], code="removed")
+    run.note(notes[0], code="removed")

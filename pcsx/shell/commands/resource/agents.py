@@ -35,7 +35,7 @@ def standards(run: Run, words: list[str]) -> None:
     # The standard `service` covers systemd units and init scripts.
     found = sorted(here | ({"service"} if here & {"lsb", "systemd"} else set()))
     run.give(found)
-    run.say("\n".join(found))
+    run.print("\n".join(found))
 
 
 def providers(run: Run, words: list[str]) -> None:
@@ -48,7 +48,7 @@ def providers(run: Run, words: list[str]) -> None:
     names = [name for name in Agents(run).names() if not words or name.type == words[0]]
     found = sorted({name.provider for name in names if name.provider})
     run.give(found)
-    run.say("\n".join(found))
+    run.print("\n".join(found))
 
 
 def agents(run: Run, words: list[str]) -> None:
@@ -72,7 +72,7 @@ def agents(run: Run, words: list[str]) -> None:
         what = words[0] if words else "any standard"
         raise Failed(f"No agents found for {what}")
     run.give(found)
-    run.say("\n".join(found))
+    run.print("\n".join(found))
 
 
 def list_agents(run: Run, words: list[str]) -> None:
@@ -82,10 +82,10 @@ def list_agents(run: Run, words: list[str]) -> None:
     Example:
         pcsx resource list ocf:heartbeat:ip
     """
-    tell_agents(run, words, stonith=False)
+    print_agents(run, words, stonith=False)
 
 
-def tell_agents(run: Run, words: list[str], *, stonith: bool) -> None:
+def print_agents(run: Run, words: list[str], *, stonith: bool) -> None:
     """List the agents whose name contains the filter."""
     known = Agents(run)
     wanted = words[0].lower() if words else ""
@@ -103,7 +103,7 @@ def tell_agents(run: Run, words: list[str], *, stonith: bool) -> None:
         about = metadata.shortdesc.strip() if metadata is not None else ""
         lines.append(f"{shown} - {about}" if about else shown)
     run.give([str(name) for name in found])
-    run.say("\n".join(lines))
+    run.print("\n".join(lines))
 
 
 def describe(run: Run, words: list[str]) -> None:
@@ -114,16 +114,16 @@ def describe(run: Run, words: list[str]) -> None:
         pcsx resource describe ocf:heartbeat:IPaddr2
     """
     known = Agents(run)
-    tell_agent(run, known, known.resolve(words[0]))
+    print_agent(run, known, known.resolve(words[0]))
 
 
-def tell_agent(run: Run, known: Agents, name: AgentName) -> None:
+def print_agent(run: Run, known: Agents, name: AgentName) -> None:
     """Print the metadata of the agent *name*."""
     metadata = known.metadata(name)
     if metadata is None:
         raise Refused([known.unknown(name)])
     run.give(agent_object(name, metadata))
-    run.say(agent_text(name, metadata, full=run.flag("full")))
+    run.print(agent_text(name, metadata, full=run.flag("full")))
 
 
 def agent_object(name: AgentName, metadata: AgentDescription) -> dict[str, object]:

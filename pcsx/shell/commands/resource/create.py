@@ -201,7 +201,7 @@ def _judged(
         clone_meta = place.meta if isinstance(place, resources.AsClone) else {}
         if clone_meta.get("promotable") == "true" and not metadata.has_action("promote"):
             text = f"Clone option 'promotable' is not compatible with '{name}' resource agent"
-            if metadata.tells_promotability:
+            if metadata.declares_promotability:
                 yield Finding.error("not-promotable", str(name), text, force="not-promotable")
             else:
                 yield Finding.warning("not-promotable", str(name), text)
@@ -237,9 +237,9 @@ def judge_by_agent(
     answer = validate(run, name, dict(given))
     if answer["rc"] or answer["status"]:
         lines = str(answer["stderr"] or answer["stdout"]).splitlines()
-        said = "; ".join(dict.fromkeys(_REMARK.sub("", line).strip() for line in lines[-5:]))
-        said = said or answer["reason"] or "no reason given"
-        text = f"{name} refuses these parameters on {answer['node']}: {said}"
+        remarks = "; ".join(dict.fromkeys(_REMARK.sub("", line).strip() for line in lines[-5:]))
+        remarks = remarks or answer["reason"] or "no reason given"
+        text = f"{name} refuses these parameters on {answer['node']}: {remarks}"
         run.judge([Finding.error("agent-refuses", str(name), text, force="agent-refuses")])
 
 
@@ -252,16 +252,16 @@ def delete(run: Run, words: list[str]) -> None:
     Example:
         pcsx resource delete web
     """
-    told: list[str] = []
+    notes: list[str] = []
 
     def change(cib: Cib) -> Cib:
         done = deletion.delete(cib, words[0])
-        told.extend(done.told)
+        notes.extend(done.notes)
         return done.cib
 
     if run.flag("idempotent") and read.kind_of(run.cib(), words[0]) is None:
         run.changed = False
         return
     run.change(change)
-    for line in told:
+    for line in notes:
         run.note(line, code="removed")

@@ -69,7 +69,7 @@ def _by_hand(run: Run, words: list[str], task: str) -> None:
                 ]
             )
     asked = RunAgent(str(agent), task, id, params, meta, timeout_ms, node, traced=run.flag("full"))
-    _tell(run, id, task, run.source.call(asked, timeout_s=timeout_ms / 1000 + 30))
+    _print(run, id, task, run.source.call(asked, timeout_s=timeout_ms / 1000 + 30))
 
 
 def _here(run: Run) -> str:
@@ -78,17 +78,17 @@ def _here(run: Run) -> str:
     return str(run.source.call(LobbyInfo()).get("name", ""))
 
 
-def _tell(run: Run, what: str, task: str, answer: dict[str, Any]) -> None:
+def _print(run: Run, what: str, task: str, answer: dict[str, Any]) -> None:
     run.give(answer)
     rc, reason = int(answer["rc"]), str(answer["reason"])
     for name in ("stdout", "stderr"):
         text = str(answer[name]).rstrip()
         if text:
-            run.say(text)
+            run.print(text)
     end = f"{task} of {what} on {answer['node']}: {_meaning(answer)} after {answer['took_ms']} ms"
     if reason:
         end += f": {reason}"
-    run.say(end)
+    run.print(end)
     if rc != 0 or answer["status"]:
         run.exit_status = 1
 
@@ -165,4 +165,4 @@ def validate_agent(run: Run, words: list[str]) -> None:
         raise wrong_words(f"'{names[0]}' is not the name of an agent")
     if node:
         run.live_only("it runs an agent on another node")
-    _tell(run, str(name), "validate-all", validate(run, name, options, node))
+    _print(run, str(name), "validate-all", validate(run, name, options, node))

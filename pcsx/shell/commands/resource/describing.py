@@ -35,4 +35,4 @@ def description(run: Run, words: list[str]) -> None:
         return
     text = descriptions.description_of(run.cib(), words[0])
     run.give({"id": words[0], "description": text})
-    run.say(text)
+    run.print(text)

@@ -41,7 +41,7 @@ def list_groups(run: Run, words: list[str]) -> None:
     found = read.groups(run.cib())
     run.give(found)
     for id, names in found.items():
-        run.say(f"{id}: {' '.join(names)}")
+        run.print(f"{id}: {' '.join(names)}")
 
 
 def add(run: Run, words: list[str]) -> None:
@@ -117,7 +117,7 @@ def _can_promote(run: Run, id: str) -> list[Finding]:
                 f"Clone option 'promotable' is not compatible with '{name}' resource agent "
                 f"of resource '{primitive}'"
             )
-            if metadata.tells_promotability:
+            if metadata.declares_promotability:
                 error = Finding.error("not-promotable", primitive, text, force="not-promotable")
                 findings.append(error)
             else:

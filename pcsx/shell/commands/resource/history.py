@@ -75,15 +75,15 @@ def show(run: Run, words: list[str]) -> None:
     ]
     run.give(found)
     if not found:
-        run.say(f"No failcounts{_about(id, options)}")
+        run.print(f"No failcounts{_about(id, options)}")
     for resource in sorted({entry["resource"] for entry in found}):
-        run.say(f"Failcounts{_about(resource, options)}")
+        run.print(f"Failcounts{_about(resource, options)}")
         own = [entry for entry in found if entry["resource"] == resource]
         for node in sorted({entry["node"] for entry in own}):
             there = [entry for entry in own if entry["node"] == node]
-            run.say(f"  {node}:" if run.flag("full") else f"  {node}: {_sum(there)}")
+            run.print(f"  {node}:" if run.flag("full") else f"  {node}: {_sum(there)}")
             for entry in there if run.flag("full") else ():
-                run.say(f"    {entry['operation']} {entry['interval']}ms: {entry['count']}")
+                run.print(f"    {entry['operation']} {entry['interval']}ms: {entry['count']}")
 
 
 def _about(id: str, options: dict[str, str]) -> str:
@@ -166,14 +166,14 @@ def timing(run: Run, words: list[str]) -> None:
     if names:
         read.require_resource(run.cib(), names[0])
     found = [
-        {"node": told["node"], **times}
-        for told in diaries(run, names[0] if names else "", options.get("node", ""))
-        for times in told["times"]
+        {"node": record["node"], **times}
+        for record in diaries(run, names[0] if names else "", options.get("node", ""))
+        for times in record["times"]
     ]
     found.sort(key=lambda each: (each["resource"], each["task"], each["interval_ms"], each["node"]))
     run.give(found)
     if not found:
-        run.say("No operation has run yet.")
+        run.print("No operation has run yet.")
         return
     from tabulate import tabulate
 
@@ -192,4 +192,4 @@ def timing(run: Run, words: list[str]) -> None:
         for each in found
     ]
     head = ["resource", "operation", "node", "runs", "p50", "p99", "late", "timeout", "advised"]
-    run.say(tabulate(rows, head, tablefmt="plain"))
+    run.print(tabulate(rows, head, tablefmt="plain"))

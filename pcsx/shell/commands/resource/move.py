@@ -64,7 +64,7 @@ def move(run: Run, words: list[str]) -> None:
     there = _moving(run, id, node, "")
     if node and _places(run, id) == [node]:
         run.changed = False
-        run.say(f"'{id}' already runs on {node}.")
+        run.print(f"'{id}' already runs on {node}.")
         return
     before = moves.made(run.cib(), id)
 
@@ -91,7 +91,7 @@ def move(run: Run, words: list[str]) -> None:
             f"'{id}' did not move to {node}; it runs on: {', '.join(where) or 'no node'}",
             f"pcsx why {id}",
         )
-    run.say(f"'{id}' runs on {', '.join(where) or 'no node'}.")
+    run.print(f"'{id}' runs on {', '.join(where) or 'no node'}.")
 
 
 def move_with_constraint(run: Run, words: list[str]) -> None:

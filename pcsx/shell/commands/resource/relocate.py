@@ -51,12 +51,12 @@ def wanted(cib: Cib, ids: list[str]) -> dict[str, tuple[str, str]]:
     return found
 
 
-def _tell(run: Run, found: dict[str, tuple[str, str]]) -> None:
+def _print(run: Run, found: dict[str, tuple[str, str]]) -> None:
     run.give([{"resource": id, "from": a, "to": b} for id, (a, b) in found.items()])
     for id, (here, there) in found.items():
-        run.say(f"{id}: {here} -> {there}")
+        run.print(f"{id}: {here} -> {there}")
     if not found:
-        run.say("Nothing would move.")
+        run.print("Nothing would move.")
 
 
 def show(run: Run, words: list[str]) -> None:
@@ -66,7 +66,7 @@ def show(run: Run, words: list[str]) -> None:
     Example:
         pcsx resource relocate show
     """
-    _tell(run, wanted(run.cib(), []))
+    _print(run, wanted(run.cib(), []))
 
 
 def dry_run(run: Run, words: list[str]) -> None:
@@ -76,7 +76,7 @@ def dry_run(run: Run, words: list[str]) -> None:
     Example:
         pcsx resource relocate dry-run web
     """
-    _tell(run, wanted(run.cib(), words))
+    _print(run, wanted(run.cib(), words))
 
 
 def relocate_now(run: Run, words: list[str]) -> None:
@@ -87,7 +87,7 @@ def relocate_now(run: Run, words: list[str]) -> None:
         pcsx resource relocate run
     """
     found = wanted(run.cib(), words)
-    _tell(run, found)
+    _print(run, found)
     if run.flag("dry-run") or not found:
         run.changed = bool(found)
         return

@@ -79,7 +79,7 @@ def restart(run: Run, words: list[str]) -> None:
     if not after or (node and node not in after):
         raise Failed(f"'{id}' did not start again" + (f" on {node}" if node else ""),
                      f"pcsx why {id}")  # fmt: skip
-    run.say(f"'{id}' runs again on {', '.join(after)}.")
+    run.print(f"'{id}' runs again on {', '.join(after)}.")
 
 
 def _sets(cib: Cib, id: str) -> list[str]:

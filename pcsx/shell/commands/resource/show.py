@@ -68,21 +68,21 @@ def relations(run: Run, words: list[str]) -> None:
     full = run.flag("full")
     seen: dict[str, list[dict[str, object]]] = {}
 
-    def tell(id: str, depth: int) -> None:
+    def print_tree(id: str, depth: int) -> None:
         found = relations_of(run.cib(), id)
         if found is None:
             return
         seen[id] = [asdict(relation) for relation in found]
         for relation in found:
             tail = f" [{relation.id}]" if full else ""
-            run.say(f"{'  ' * depth}- {relation.text}{tail}")
+            run.print(f"{'  ' * depth}- {relation.text}{tail}")
             for other in relation.others if full else ():
                 if other not in seen:
-                    run.say(f"{'  ' * (depth + 1)}{other}")
-                    tell(other, depth + 2)
+                    run.print(f"{'  ' * (depth + 1)}{other}")
+                    print_tree(other, depth + 2)
 
     if relations_of(run.cib(), words[0]) is None:
         raise Failed(*unknown("Resource", words[0], read.resource_ids(run.cib())))
-    run.say(words[0])
-    tell(words[0], 1)
+    run.print(words[0])
+    print_tree(words[0], 1)
     run.give(seen)

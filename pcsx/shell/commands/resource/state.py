@@ -140,9 +140,9 @@ def _foretell(run: Run, words: list[str]) -> list[PlanStep]:
     if run.flag("simulate"):
         run.give({"plan": [step.to_json() for step in steps], "others": len(others)})
         if not steps and not run.flag("brief"):
-            run.say("Nothing would happen.")
+            run.print("Nothing would happen.")
         for step in steps:
-            run.say(step.resource if run.flag("brief") else step.sentence)
+            run.print(step.resource if run.flag("brief") else step.sentence)
     return others
 
 
@@ -277,6 +277,6 @@ def _forget(run: Run, words: list[str], *, refresh: bool) -> None:
     )  # fmt: skip
     run.give(run.source.call(wish))
     run.changed = True
-    run.say(f"Cleaned up {id or 'all resources'} on {node or 'all nodes'}")
+    run.print(f"Cleaned up {id or 'all resources'} on {node or 'all nodes'}")
     if run.wait_s is not None:
         run.settle()

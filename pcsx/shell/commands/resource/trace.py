@@ -77,17 +77,19 @@ def show(run: Run, words: list[str]) -> None:
         found = [story for story in found if story["task"] == names[1]]
     run.give(found)
     if not found:
-        run.say(f"No operation of '{names[0]}' was traced or has failed since its daemons started.")
+        run.print(
+            f"No operation of '{names[0]}' was traced or has failed since its daemons started."
+        )
     for story in found:
-        run.say("\n".join(story_lines(story)))
+        run.print("\n".join(story_lines(story)))
 
 
 def stories(run: Run, resource: str, node: str = "") -> list[dict[str, Any]]:
     """Return the records that the nodes have of operations of *resource*, newest first."""
     found = [
-        {"node": told["node"], **story}
-        for told in diaries(run, resource, node)
-        for story in told["stories"]
+        {"node": record["node"], **story}
+        for record in diaries(run, resource, node)
+        for story in record["stories"]
     ]
     return sorted(found, key=lambda story: -int(story["wall_s"]))
 
@@ -96,7 +98,7 @@ def show_failures(run: Run, node: str = "") -> None:
     """Show all failed operations, on all nodes or on *node*, and all failed fencing."""
     from pcsx.pe.state import status_object
     from pcsx.protocol import FenceHistory
-    from pcsx.shell.commands.stonith.fencing import told
+    from pcsx.shell.commands.stonith.fencing import record_text
 
     run.live_only("it asks the nodes")
     known = [story for story in stories(run, "", node) if not is_well(story)]
@@ -107,11 +109,11 @@ def show_failures(run: Run, node: str = "") -> None:
     fencing = [case for case in cases if case["verdict"] == "failed" and not node]
     run.give({"operations": found, "fencing": fencing})
     if not found and not fencing:
-        run.say("No operation has failed since the daemons started, and no fencing has failed.")
+        run.print("No operation has failed since the daemons started, and no fencing has failed.")
     for story in found:
-        run.say("\n".join(story_lines(story)))
+        run.print("\n".join(story_lines(story)))
     for case in fencing:
-        run.say(told(case))
+        run.print(record_text(case))
 
 
 def is_well(story: dict[str, Any]) -> bool:

@@ -128,7 +128,7 @@ def utilization(run: Run, words: list[str]) -> None:
                 ]
             )
         run.give(dict(found))
-        run.say(utilization_text("Resource Utilization", found))
+        run.print(utilization_text("Resource Utilization", found))
         return
     values = args.pairs(words[1:])
     require_numbers(values)

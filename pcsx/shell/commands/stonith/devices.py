@@ -5,7 +5,7 @@ from __future__ import annotations
 from pcsx.agents.names import AgentName
 from pcsx.shell.agents import Agents
 from pcsx.shell.commands.resource import update as resource_update
-from pcsx.shell.commands.resource.agents import tell_agent, tell_agents
+from pcsx.shell.commands.resource.agents import print_agent, print_agents
 from pcsx.shell.commands.resource.create import add, given_operations, place_of
 from pcsx.shell.core import args
 from pcsx.shell.core.run import Run
@@ -119,7 +119,7 @@ def list_agents(run: Run, words: list[str]) -> None:
     Example:
         pcsx stonith list ipmi
     """
-    tell_agents(run, words, stonith=True)
+    print_agents(run, words, stonith=True)
 
 
 def describe(run: Run, words: list[str]) -> None:
@@ -129,4 +129,4 @@ def describe(run: Run, words: list[str]) -> None:
     Example:
         pcsx stonith describe fence_ipmilan
     """
-    tell_agent(run, Agents(run), AgentName("stonith", "", words[0].removeprefix("stonith:")))
+    print_agent(run, Agents(run), AgentName("stonith", "", words[0].removeprefix("stonith:")))

@@ -54,7 +54,7 @@ def fence(run: Run, words: list[str]) -> None:
             f"Node '{words[0]}' was not fenced: {answer.get('reason', 'no device did it')}"
         )
     run.changed = True
-    run.say(f"Node: {words[0]} fenced")
+    run.print(f"Node: {words[0]} fenced")
 
 
 def followed(
@@ -74,7 +74,7 @@ def followed(
         except NoQuorum:
             continue
         since = [case for case in history if case["began_s"] >= int(began_s)]
-        if not since and time.time() > began_s + TOLD_S:
+        if not since and time.time() > began_s + REPORTED_S:
             raise error
         if since and since[-1]["verdict"] != "pending":
             return dict(since[-1])
@@ -97,7 +97,7 @@ def confirm(run: Run, words: list[str]) -> None:
         _ask(words[0])
     run.give(run.source.call(ConfirmFence(words[0])))
     run.changed = True
-    run.say(f"Node: {words[0]} confirmed fenced")
+    run.print(f"Node: {words[0]} confirmed fenced")
 
 
 def _ask(node: str) -> None:
@@ -129,9 +129,9 @@ def show(run: Run, words: list[str]) -> None:
     ]
     run.give(found)
     for entry in found:
-        run.say(told(entry))
+        run.print(record_text(entry))
     if not found:
-        run.say("No fencing is recorded.")
+        run.print("No fencing is recorded.")
 
 
 def cleanup(run: Run, words: list[str]) -> None:
@@ -148,7 +148,7 @@ def cleanup(run: Run, words: list[str]) -> None:
     run.give(done)
     run.changed = bool(done["forgotten"])
     of = f"node {words[0]}" if words else "all nodes"
-    run.say(f"Cleaned up the fencing history of {of}: {done['forgotten']} entries")
+    run.print(f"Cleaned up the fencing history of {of}: {done['forgotten']} entries")
 
 
 def update(run: Run, words: list[str]) -> None:
@@ -163,16 +163,16 @@ def update(run: Run, words: list[str]) -> None:
     run.live_only("it asks the cluster")
     count = len(run.source.call(FenceHistory())["history"])
     run.give({"entries": count})
-    run.say(f"The log has the fencing history of all nodes: {count} entries")
+    run.print(f"The log has the fencing history of all nodes: {count} entries")
 
 
-TOLD_S: Final = 15.0
+REPORTED_S: Final = 15.0
 """Time until all remaining nodes know whether the fencing was accepted, in s."""
 DONE: Final = {"reboot": "was rebooted", "off": "was switched off", "on": "was switched on"}
 WANTED: Final = {"reboot": "a reboot", "off": "switching off", "on": "switching on"}
 
 
-def told(entry: Mapping[str, Any]) -> str:
+def record_text(entry: Mapping[str, Any]) -> str:
     """Return one fencing record as a sentence: time, node, result, and who asked for it."""
     moment = datetime.fromtimestamp(entry.get("ended_s") or entry["began_s"]).astimezone()
     action, verdict = entry["action"], entry["verdict"]

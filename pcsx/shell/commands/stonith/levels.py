@@ -47,11 +47,11 @@ def config(run: Run, words: list[str]) -> None:
     )  # fmt: skip
     form = run.output_format
     if form == "json":
-        run.say(json.dumps(levels_object(found)))
+        run.print(json.dumps(levels_object(found)))
         return
     lines = level_commands(found) if form == "cmd" else level_lines(found)
     if lines:
-        run.say((";\n" if form == "cmd" else "\n").join(lines))
+        run.print((";\n" if form == "cmd" else "\n").join(lines))
 
 
 def add(run: Run, words: list[str]) -> None:

@@ -83,7 +83,7 @@ def disable(run: Run, words: list[str]) -> None:
             "pcsx property unset stonith-watchdog-timeout; then delete watchdog in each pcsx.toml",
         )
     run.changed = False
-    run.say("sbd is not used, and fencing does not rely on watchdogs.")
+    run.print("sbd is not used, and fencing does not rely on watchdogs.")
 
 
 def status(run: Run, words: list[str]) -> None:
@@ -101,7 +101,7 @@ def status(run: Run, words: list[str]) -> None:
     for one in nodes:
         timeout_ms = one.get("watchdog_ms", 0)
         text = f"resets it after {timeout_ms / 1000:g} s" if timeout_ms else "no watchdog is armed"
-        run.say(f"{one['name']}: {text}")
+        run.print(f"{one['name']}: {text}")
 
 
 def config(run: Run, words: list[str]) -> None:
@@ -115,7 +115,7 @@ def config(run: Run, words: list[str]) -> None:
 
     value = property_of(run.cib(), "stonith-watchdog-timeout") or "0"
     run.give({"stonith-watchdog-timeout": value})
-    run.say(f"stonith-watchdog-timeout={value}")
+    run.print(f"stonith-watchdog-timeout={value}")
     run.note("The watchdog of each node is set in its pcsx.toml: watchdog")
 
 
@@ -129,9 +129,9 @@ def watchdogs(run: Run, words: list[str]) -> None:
     found = {f"/dev/{path.name}": _identity(path) for path in sorted(DEVICES.glob("watchdog*"))}
     run.give(found)
     for path, identity in found.items():
-        run.say(f"{path}: {identity}" if identity else path)
+        run.print(f"{path}: {identity}" if identity else path)
     if not found:
-        run.say("This machine has no watchdog. To load one in software: modprobe softdog")
+        run.print("This machine has no watchdog. To load one in software: modprobe softdog")
 
 
 def _identity(path: Path) -> str:

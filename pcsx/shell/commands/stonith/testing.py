@@ -51,13 +51,13 @@ def test(run: Run, words: list[str]) -> None:
     found: list[dict[str, Any]] = []
     for name in [options["node"]] if "node" in options else online:
         try:
-            told = run.source.call(ProbeDevices(name, device), timeout_s=LIMIT_S)
+            answer = run.source.call(ProbeDevices(name, device), timeout_s=LIMIT_S)
         except NoCluster:
             raise
         except PcsxError as error:
             run.warn(f"{name} could not be asked: {error}", code="not-asked", subject=name)
             continue
-        found += [{"from": told["node"], **each} for each in told["asked"]]
+        found += [{"from": answer["node"], **each} for each in answer["asked"]]
     run.give(found)
     unusable = [each for each in unusable_findings(run.cib()) if device in ("", each.subject)]
     if not found:
@@ -86,7 +86,7 @@ def _show(run: Run, found: list[dict[str, Any]]) -> None:
         for each in sorted(found, key=lambda e: (e["device"], e["target"], e["from"]))
     ]
     head = ["device", "node", "asked from", "power", "took", "timeout", ""]
-    run.say(tabulate(rows, head, tablefmt="plain"))
+    run.print(tabulate(rows, head, tablefmt="plain"))
 
 
 def _judge(run: Run, found: list[dict[str, Any]], targets: list[str]) -> None:

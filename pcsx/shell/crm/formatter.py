@@ -12,7 +12,7 @@ from pcsx.shell.crm.lexer import pair
 BREAK: Final = " \\\n\t"
 
 
-class Unsayable(Exception):
+class Inexpressible(Exception):
     """crm's language cannot express this element."""
 
 
@@ -43,14 +43,14 @@ class CrmFormatter:
         return element in self._explicit
 
     def must_be_made(self, element: Element) -> None:
-        """Raise `Unsayable` if the id must be printed, as the language has no place for it."""
+        """Raise `Inexpressible` if the id must be printed, as the language has no place for it."""
         if element in self._explicit:
-            raise Unsayable
+            raise Inexpressible
 
     def only(self, element: Element, known: Iterable[str]) -> None:
-        """Raise `Unsayable` if *element* has attributes that are not in *known*."""
+        """Raise `Inexpressible` if *element* has attributes that are not in *known*."""
         if not {*element.attributes} <= {*known, COMMENTS}:
-            raise Unsayable
+            raise Inexpressible
 
     def value(self, name: str, value: str) -> str:
         """Return `name=value`; the value is hidden if it is secret and secrets are masked."""
