@@ -51,6 +51,10 @@ class Element:
         """Return the children with these tags, in order."""
         return [child for child in self.children if child.tag in tags]
 
+    def parent_of(self, element: Element) -> Element:
+        """Return the element that contains *element*: this one, or one below it."""
+        return next(e for e in self.walk() if any(c is element for c in e.children))
+
     def walk(self) -> Iterator[Element]:
         """Yield the element and everything in it, in the order of the CIB."""
         yield self

@@ -13,8 +13,9 @@ from pcsx.cib.document import Cib
 from pcsx.cib.status import HOLDS_QUORUM, KEPT_OFF
 from pcsx.cib.unsupported_agents import cannot_fence, unusable_devices
 from pcsx.pe.model import Node, OnFail, Primitive, WorkingSet
+from pcsx.pe.notes import note
 from pcsx.pe.read.operations import on_fail
-from pcsx.pe.reasons import Why, note
+from pcsx.pe.reasons import Why
 from pcsx.pe.scores import ban
 
 

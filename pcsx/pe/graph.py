@@ -29,8 +29,8 @@ from pcsx.pe.flags import (
     UNMIG,
 )
 from pcsx.pe.model import Action, Bundle, Clone, OrderLink, Resource, ResourceKind, WorkingSet
+from pcsx.pe.notes import reasons_of
 from pcsx.pe.optional_orders import relaxed
-from pcsx.pe.reasons import reasons_of
 from pcsx.pe.transition import IN_A_LOOP, NEVER_RUNS, Transition
 from pcsx.pe.transition import GraphAction as Step
 

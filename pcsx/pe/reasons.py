@@ -8,12 +8,9 @@ and contains the id of the constraint, failure or rule behind it.
 from __future__ import annotations
 
 from enum import StrEnum
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from pcsx.lean import dataclass
-
-if TYPE_CHECKING:
-    from pcsx.pe.model import Node, Resource, WorkingSet
 
 Note = tuple["Why", str, str, tuple[str | int, ...]]
 """(decision, resource or empty, node or empty, facts for the sentence)."""
@@ -143,16 +140,3 @@ class Reason:
         if not self.node:  # an instance without a node
             text = text.replace(" on {node}", "")
         return text.format(*self.facts, rsc=self.resource, node=self.node)
-
-
-def note(
-    work: WorkingSet, why: Why, rsc: Resource | None, node: Node | None, *facts: str | int
-) -> None:
-    """Record a decision."""
-    work.notes.append((why, rsc.id if rsc else "", node.name if node else "", facts))
-
-
-def reasons_of(work: WorkingSet) -> tuple[Reason, ...]:
-    """Return the recorded decisions without duplicates, by resource and in their order."""
-    noted = sorted(dict.fromkeys(work.notes), key=lambda each: each[1])
-    return tuple(Reason(*each) for each in noted)

@@ -25,7 +25,8 @@ from pcsx.pe.model import (
     Role,
     WorkingSet,
 )
-from pcsx.pe.reasons import Reason, Why, reasons_of
+from pcsx.pe.notes import reasons_of
+from pcsx.pe.reasons import Reason, Why
 from pcsx.pe.scores import NEVER, score_text
 
 _EVERYWHERE: Final = (

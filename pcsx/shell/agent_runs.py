@@ -11,12 +11,14 @@ from pcsx.redact import without_values
 
 if TYPE_CHECKING:
     from pcsx.agents.names import AgentName
-    from pcsx.shell.core.run import Run
+    from pcsx.shell.core.context import CommandContext
 
 TIMEOUT_MS: Final = 20_000
 
 
-def validate(run: Run, name: AgentName, given: dict[str, str], node: str = "") -> dict[str, Any]:
+def validate(
+    run: CommandContext, name: AgentName, given: dict[str, str], node: str = ""
+) -> dict[str, Any]:
     """Have the agent check the parameters *given*; return its answer in the daemon's form."""
     from pcsx.protocol import RunAgent
 

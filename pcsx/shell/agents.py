@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from pcsx.agents.find import InstalledAgents
     from pcsx.cib.document import Cib
     from pcsx.shell.completion.metadata_cache import Fingerprint
-    from pcsx.shell.core.run import Run
+    from pcsx.shell.core.context import CommandContext
 
 ENVIRONMENT: Final = "PCSX_AGENT_METADATA"
 OCF_EXTRA: Final = ("trace_file", "trace_ra")
@@ -48,7 +48,7 @@ _PREFERRED: Final = ("ocf", "stonith")
 class Agents:
     """All agents that a command may name."""
 
-    def __init__(self, run: Run) -> None:
+    def __init__(self, run: CommandContext) -> None:
         """Look up agents for *run*."""
         self._run = run
         self._seen: dict[str, AgentDescription | None] = {}
@@ -204,7 +204,7 @@ class Agents:
         )
 
 
-def private_names(run: Run, old: Cib, new: Cib) -> frozenset[str]:
+def private_names(run: CommandContext, old: Cib, new: Cib) -> frozenset[str]:
     """Return the parameters that the agents declare private, for all resources that differ."""
     from pcsx.cib.edit.read import agents_everywhere, parameters
 

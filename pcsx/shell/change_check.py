@@ -16,7 +16,7 @@ from pcsx.shell.secrets import learn_private_words, private_in
 
 if TYPE_CHECKING:
     from pcsx.cib.document import Cib
-    from pcsx.shell.core.run import Run
+    from pcsx.shell.core.context import CommandContext
 
 
 _WARNINGS: Final = frozenset(
@@ -28,7 +28,7 @@ _WARNINGS: Final = frozenset(
 """Warnings that every command prints. `verify` prints those about the whole configuration."""
 
 
-def checked(run: Run, base: Cib, new: Cib, *, shape: bool) -> Cib:
+def checked(run: CommandContext, base: Cib, new: Cib, *, shape: bool) -> Cib:
     """Return *new*, ready to be committed in place of *base*; raise `Refused` with all errors.
 
     *shape* also checks the schema. It is needed if *new* was not made by the edits in `cib.edit`.
@@ -58,7 +58,7 @@ def checked(run: Run, base: Cib, new: Cib, *, shape: bool) -> Cib:
     return new
 
 
-def _warn_of_typos(run: Run, base: Cib, new: Cib) -> None:
+def _warn_of_typos(run: CommandContext, base: Cib, new: Cib) -> None:
     """Warn of new meta attributes that look like a misspelt known name: they have no effect."""
     from difflib import get_close_matches
 
@@ -77,7 +77,7 @@ def _warn_of_typos(run: Run, base: Cib, new: Cib) -> None:
             run.warn(text, code="meta-unknown", subject=name)
 
 
-def _warn_of_utilization(run: Run, base: Cib, new: Cib) -> None:
+def _warn_of_utilization(run: CommandContext, base: Cib, new: Cib) -> None:
     """Warn of new utilization values that are not whole numbers: they count as 0."""
     from pcsx.cib.evaluate import integer_of
 
@@ -94,7 +94,7 @@ def _warn_of_utilization(run: Run, base: Cib, new: Cib) -> None:
         run.warn(text, code="utilization-value", subject=name)
 
 
-def with_members(run: Run, base: Cib, new: Cib) -> Cib:
+def with_members(run: CommandContext, base: Cib, new: Cib) -> Cib:
     """Return *new* with the members that the running cluster has; a file is not changed."""
     if not run.is_live or members.same_members(base, new):
         return new

@@ -13,10 +13,12 @@ from pcsx.plain_text import one_line
 
 if TYPE_CHECKING:
     from pcsx.cib.document import Cib
-    from pcsx.shell.core.run import Run
+    from pcsx.shell.core.context import CommandContext
 
 
-def private_in(run: Run, cib: Cib, names: Collection[str] | None = None) -> frozenset[str]:
+def private_in(
+    run: CommandContext, cib: Cib, names: Collection[str] | None = None
+) -> frozenset[str]:
     """Return the parameters that the agents of *cib* declare private; `run.private` gets them too.
 
     With *names*, only the agents of resources that have such a parameter are asked.
@@ -40,12 +42,12 @@ def private_in(run: Run, cib: Cib, names: Collection[str] | None = None) -> froz
     return frozenset(run.private)
 
 
-def learn_private_words(run: Run, cib: Cib) -> None:
+def learn_private_words(run: CommandContext, cib: Cib) -> None:
     """Have `run.private` know the parameters of *cib* that the command line names."""
     private_in(run, cib, {name for word in run.argv for name in re.findall(r"[\w-]+", word)})
 
 
-def shown_cib(run: Run, cib: Cib | None = None) -> Cib:
+def shown_cib(run: CommandContext, cib: Cib | None = None) -> Cib:
     """Return the configuration, or *cib*, for printing: without secrets if a person reads it."""
     cib = run.cib() if cib is None else cib
     is_text = run.output_format == "text" and not run.as_json

@@ -21,11 +21,12 @@ from pcsx.pe.constraints.stored import order, order_after_action, order_before_a
 from pcsx.pe.digests import compared_parameters, digest_of, restart_digest_of
 from pcsx.pe.flags import CANCEL, ORD, RESCHEDULE
 from pcsx.pe.model import Node, Primitive, Resource, ResourceKind, WorkingSet
+from pcsx.pe.notes import note
 from pcsx.pe.read.failures import fail_count
 from pcsx.pe.read.index import in_order, since_start
 from pcsx.pe.read.operations import find_op, op_options, op_params
 from pcsx.pe.read.parameters import params_of
-from pcsx.pe.reasons import Why, note
+from pcsx.pe.reasons import Why
 
 _COMPARED: Final = frozenset(("monitor", "start", "promote", "migrate_from"))
 _ADDRESS_OF_HOST: Final = "#uname"

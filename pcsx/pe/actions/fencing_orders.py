@@ -21,7 +21,8 @@ from pcsx.pe.model import (
     Requires,
     WorkingSet,
 )
-from pcsx.pe.reasons import Why, note
+from pcsx.pe.notes import note
+from pcsx.pe.reasons import Why
 
 
 def fence_and_shut_down(work: WorkingSet) -> None:

@@ -25,7 +25,8 @@ from pcsx.pe.model import (
     Table,
     WorkingSet,
 )
-from pcsx.pe.reasons import Why, note
+from pcsx.pe.notes import note
+from pcsx.pe.reasons import Why
 from pcsx.pe.scores import INFINITY, NEVER, add_scores, has_usable, score_text
 
 

@@ -21,8 +21,9 @@ from pcsx.pe.model import (
     Table,
     WorkingSet,
 )
+from pcsx.pe.notes import note
 from pcsx.pe.read.failures import fail_count
-from pcsx.pe.reasons import Why, note
+from pcsx.pe.reasons import Why
 from pcsx.pe.scores import NEVER, add_to, ban, give
 
 _COUNT: Final = "fail-count-"

@@ -13,8 +13,9 @@ from pcsx.pe.assign.dispatch import assign
 from pcsx.pe.assign.nodes import current_node, is_usable, take_back
 from pcsx.pe.assign.preferences import NONNEGATIVE, with_wishes
 from pcsx.pe.model import Collective, Node, Resource, Table, WorkingSet
+from pcsx.pe.notes import note
 from pcsx.pe.read.index import in_order, since_start
-from pcsx.pe.reasons import Why, note
+from pcsx.pe.reasons import Why
 from pcsx.pe.scores import NEVER, ban_everywhere, factor_of
 
 Compare = Callable[[Resource, Resource], int]

@@ -21,7 +21,8 @@ from pcsx.pe.model import (
     Table,
     WorkingSet,
 )
-from pcsx.pe.reasons import Why, note
+from pcsx.pe.notes import note
+from pcsx.pe.reasons import Why
 from pcsx.pe.scores import (
     NEVER,
     UNUSABLE,

@@ -19,7 +19,8 @@ from pcsx.pe.model import (
     Role,
     WorkingSet,
 )
-from pcsx.pe.reasons import Why, note
+from pcsx.pe.notes import note
+from pcsx.pe.reasons import Why
 from pcsx.pe.scores import INFINITY, ban_everywhere, score_lines
 
 

@@ -12,9 +12,10 @@ from pcsx.cib.evaluate import Circumstances, passes, substituted
 from pcsx.patterns import BadPattern, compiled
 from pcsx.pe.constraints.names import all_named, listed
 from pcsx.pe.model import Location, Node, Resource, ResourceDiscovery, Role, Table, WorkingSet
+from pcsx.pe.notes import note
 from pcsx.pe.read.meta import role_of
 from pcsx.pe.read.parameters import params_of
-from pcsx.pe.reasons import Why, note
+from pcsx.pe.reasons import Why
 from pcsx.pe.scores import NEVER, score_text
 from pcsx.values import add_scores, score_of
 

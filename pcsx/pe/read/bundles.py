@@ -7,6 +7,7 @@ All these resources are defined as if they were configured, and then created lik
 from __future__ import annotations
 
 import re
+from collections.abc import Callable
 from typing import Final
 
 from pcsx.cib import objects
@@ -18,10 +19,11 @@ from pcsx.pe.model import (
     Clone,
     Node,
     Primitive,
+    Resource,
     ResourceDiscovery,
     WorkingSet,
 )
-from pcsx.pe.read import resources
+from pcsx.pe.read.implied import connection_config, pairs
 from pcsx.pe.read.meta import REPLICAS_MAX, limited_instances, whole_of
 from pcsx.pe.read.nodes import new_node
 from pcsx.pe.scores import add_to
@@ -29,6 +31,9 @@ from pcsx.values import INFINITY
 
 _CONTROL_PORT: Final = "3121"
 _INNER_SCORE: Final = 500
+
+Unpack = Callable[[WorkingSet, objects.ResourceDefinition, Bundle], Resource | None]
+"""Creates a part of a bundle from its definition; returns None if that is invalid."""
 
 
 @dataclass(slots=True)
@@ -42,6 +47,7 @@ class _Plan:
     addresses: list[str | None]
     has_service: bool
     control_port: str
+    unpack: Unpack
 
     @property
     def host_list(self) -> str:
@@ -56,7 +62,7 @@ class _Plan:
         )
 
 
-def unpack_bundle(work: WorkingSet, bundle: Bundle) -> bool:
+def unpack_bundle(work: WorkingSet, bundle: Bundle, unpack: Unpack) -> bool:
     """Create everything in *bundle*. Return whether the bundle is valid."""
     config = bundle.config
     assert isinstance(config, objects.BundleDefinition)
@@ -87,7 +93,7 @@ def unpack_bundle(work: WorkingSet, bundle: Bundle) -> bool:
     if has_service and not network.ip_range_start:
         bundle.replicas_per_host = 1  # but it remains `globally_unique`
     if has_service:
-        bundle.inner = _inner_clone(work, bundle, replicas)
+        bundle.inner = _inner_clone(work, bundle, replicas, unpack)
         if bundle.inner is None:
             return False
     plan = _Plan(
@@ -98,6 +104,7 @@ def unpack_bundle(work: WorkingSet, bundle: Bundle) -> bool:
         addresses_from(network.ip_range_start, replicas),
         has_service,
         network.control_port or _CONTROL_PORT,
+        unpack,
     )
     for number in range(replicas):
         if not _add_replica(work, plan, number):
@@ -107,7 +114,7 @@ def unpack_bundle(work: WorkingSet, bundle: Bundle) -> bool:
     return True
 
 
-def _inner_clone(work: WorkingSet, bundle: Bundle, replicas: int) -> Clone | None:
+def _inner_clone(work: WorkingSet, bundle: Bundle, replicas: int, unpack: Unpack) -> Clone | None:
     config = bundle.config
     assert isinstance(config, objects.BundleDefinition) and config.primitive is not None
     promotable = bundle.promoted_max > 0
@@ -119,11 +126,11 @@ def _inner_clone(work: WorkingSet, bundle: Bundle, replicas: int) -> Clone | Non
         "promotable": "true" if promotable else None,
         "promoted-max": str(bundle.promoted_max) if promotable else None,
     }
-    clone = resources.unpack(
+    clone = unpack(
         work,
         objects.CloneDefinition(
             id=f"{bundle.id}-{'master' if promotable else 'clone'}",
-            meta=(objects.MetaAttributes(pairs=resources.pairs(meta)),),
+            meta=(objects.MetaAttributes(pairs=pairs(meta)),),
             contents=(config.primitive,),
         ),
         bundle,
@@ -163,24 +170,24 @@ def _xml_id(text: str) -> str:
 
 def _part(
     work: WorkingSet,
-    bundle: Bundle,
+    plan: _Plan,
     rsc_id: str,
     agent: tuple[str, str, str],
     params: dict[str, str | None],
 ) -> Primitive | None:
     monitor = objects.Operation(id=f"{rsc_id}-monitor-interval-60s", name="monitor", interval="60s")
-    made = resources.unpack(
+    made = plan.unpack(
         work,
         objects.PrimitiveDefinition(
             id=rsc_id,
             class_=agent[0],
             provider=agent[1],
             type=agent[2],
-            meta=(objects.MetaAttributes(pairs=resources.pairs({"internal_rsc": "true"})),),
-            params=(objects.InstanceAttributes(pairs=resources.pairs(params)),),
+            meta=(objects.MetaAttributes(pairs=pairs({"internal_rsc": "true"})),),
+            params=(objects.InstanceAttributes(pairs=pairs(params)),),
             operations=objects.Operations(ops=(monitor,)),
         ),
-        bundle,
+        plan.bundle,
     )
     assert made is None or isinstance(made, Primitive)
     return made
@@ -190,7 +197,7 @@ def _add_replica(work: WorkingSet, plan: _Plan, number: int) -> bool:
     bundle = plan.bundle
     container = _part(
         work,
-        bundle,
+        plan,
         _xml_id(f"{bundle.id}-{bundle.launcher_type}-{number}"),
         ("ocf", "heartbeat", bundle.launcher_type),
         _container_params(plan, number),
@@ -206,7 +213,7 @@ def _add_replica(work: WorkingSet, plan: _Plan, number: int) -> bool:
     if replica.address is not None:
         replica.ip = _part(
             work,
-            bundle,
+            plan,
             _xml_id(f"{bundle.id}-ip-{replica.address}"),
             ("ocf", "heartbeat", "IPaddr2"),
             {
@@ -242,9 +249,9 @@ def _add_connection(work: WorkingSet, plan: _Plan, replica: BundleReplica) -> bo
     node.base_score = -INFINITY
     node.never_probe = True
     replica.node = node
-    connection = resources.unpack(
+    connection = plan.unpack(
         work,
-        resources.connection_config(
+        connection_config(
             name,
             replica.container.id,
             addr=replica.address or "#uname",

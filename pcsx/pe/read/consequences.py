@@ -8,10 +8,11 @@ from pcsx.pe.actions.make import ask
 from pcsx.pe.fence_limits import calls_for_fencing, spared
 from pcsx.pe.flags import OPTIONAL
 from pcsx.pe.model import Node, OnFail, Primitive, Resource, Role, WorkingSet
+from pcsx.pe.notes import note
 from pcsx.pe.read.active import add_active, block
 from pcsx.pe.read.entries import PENDING, HistoryReader
 from pcsx.pe.read.index import since_start
-from pcsx.pe.reasons import Why, note
+from pcsx.pe.reasons import Why
 from pcsx.pe.scores import ban
 
 

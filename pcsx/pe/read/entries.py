@@ -20,11 +20,12 @@ from pcsx.pe.model import (
     Role,
     WorkingSet,
 )
+from pcsx.pe.notes import note
 from pcsx.pe.read import migrations
 from pcsx.pe.read.active import block
 from pcsx.pe.read.expiry import is_expired
 from pcsx.pe.read.operations import on_fail, role_after_failure
-from pcsx.pe.reasons import Why, note
+from pcsx.pe.reasons import Why
 from pcsx.pe.scores import ban, ban_everywhere
 from pcsx.pe.transition import MAY_BE_PROMOTED, UNPROBED
 from pcsx.values import INFINITY

@@ -14,6 +14,7 @@ from pcsx.cib.evaluate import Circumstances, integer_of, seconds_of, truth_of
 from pcsx.cib.status import LOST
 from pcsx.pe.actions.make import ask
 from pcsx.pe.model import Bundle, Clone, Node, Primitive, Requires, Resource, Role, WorkingSet
+from pcsx.pe.notes import note
 from pcsx.pe.read.active import judge_remote_online
 from pcsx.pe.read.consequences import conclude_inactive, mark_known, remember_recurring, settle
 from pcsx.pe.read.entries import HistoryReader
@@ -22,7 +23,7 @@ from pcsx.pe.read.index import HistoryIndex, in_order
 from pcsx.pe.read.nodes import remote_node
 from pcsx.pe.read.resources import add_instance, link_connection, unpack
 from pcsx.pe.read.states import add_transient
-from pcsx.pe.reasons import Why, note
+from pcsx.pe.reasons import Why
 from pcsx.pe.scores import ban_everywhere
 
 _NUMBERED: Final = re.compile(r"(.*):\d+")

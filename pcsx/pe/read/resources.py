@@ -19,6 +19,8 @@ from pcsx.pe.model import (
     Table,
     WorkingSet,
 )
+from pcsx.pe.read.bundles import unpack_bundle
+from pcsx.pe.read.implied import CONNECTION, read_implied
 from pcsx.pe.read.meta import (
     INSTANCES_MAX,
     apply_meta,
@@ -27,9 +29,7 @@ from pcsx.pe.read.meta import (
     truth_in,
     whole_of,
 )
-from pcsx.pe.read.nodes import mark_unseen, remote_node
-
-CONNECTION: Final = ("ocf", "pacemaker", "remote")
+from pcsx.pe.read.nodes import mark_unseen
 
 
 def read_resources(work: WorkingSet) -> None:
@@ -50,104 +50,6 @@ def read_resources(work: WorkingSet) -> None:
     work.resources.sort(key=lambda rsc: -rsc.priority)
     for index, rsc in enumerate(work.resources):
         rsc.index = index
-
-
-# --- Nodes that resources imply -------------------------------------------------------------
-
-
-def read_implied(work: WorkingSet) -> list[objects.PrimitiveDefinition]:
-    """Create the nodes that connections and `remote-node` options imply.
-
-    Return the definitions of the connections to guests, which are not configured.
-    """
-    implied = []
-    for config in work.cib.resources:
-        if isinstance(config, objects.PrimitiveDefinition) and not isinstance(
-            config, objects.Template
-        ):
-            agent = (config.class_ or "", config.provider or "", config.type or "")
-            if tuple(word.lower() for word in agent) == CONNECTION:
-                remote_node(work, config.id)
-                continue
-            candidates: tuple[objects.PrimitiveDefinition, ...] = (config,)
-        elif isinstance(config, objects.GroupDefinition):
-            candidates = config.members
-        else:
-            continue
-        for candidate in candidates:
-            connection = _guest_of(candidate)
-            if connection is not None:
-                remote_node(work, connection.id)
-                implied.append(connection)
-    return implied
-
-
-def _guest_of(config: objects.PrimitiveDefinition) -> objects.PrimitiveDefinition | None:
-    meta: dict[str, str] = {}
-    for block in config.meta:
-        for pair in block.pairs:
-            if pair.name and pair.value is not None:
-                meta[pair.name] = pair.value
-    name = meta.get("remote-node")
-    if not name:
-        return None
-    return connection_config(
-        name,
-        config.id,
-        addr=meta.get("remote-addr"),
-        port=meta.get("remote-port"),
-        start_timeout=meta.get("remote-connect-timeout", "60s"),
-        allow_migrate=meta.get("remote-allow-migrate"),
-        managed=meta.get("is-managed"),
-    )
-
-
-def connection_config(
-    name: str,
-    container: str,
-    *,
-    addr: str | None,
-    port: str | None,
-    start_timeout: str | None,
-    allow_migrate: str | None = None,
-    managed: str | None = None,
-) -> objects.PrimitiveDefinition:
-    """Return the definition of a connection to the node *name* that runs in *container*."""
-    meta = {
-        "internal_rsc": "true",
-        "container": container,
-        "allow-migrate": allow_migrate,
-        "is-managed": managed,
-    }
-    ops = [
-        objects.Operation(
-            id=f"{name}-monitor-interval-30s", name="monitor", interval="30s", timeout="30s"
-        )
-    ]
-    if start_timeout is not None:
-        ops.append(
-            objects.Operation(
-                id=f"{name}-start-interval-0", name="start", interval="0", timeout=start_timeout
-            )
-        )
-    return objects.PrimitiveDefinition(
-        id=name,
-        class_="ocf",
-        provider="pacemaker",
-        type="remote",
-        meta=(objects.MetaAttributes(pairs=pairs(meta)),),
-        params=(objects.InstanceAttributes(pairs=pairs({"addr": addr, "port": port})),),
-        operations=objects.Operations(ops=tuple(ops)),
-    )
-
-
-def pairs(values: dict[str, str | None]) -> tuple[objects.NvPair, ...]:
-    """Return those *values* that are not None, as pairs."""
-    return tuple(
-        objects.NvPair(name=name, value=value)
-        for name, value in values.items()
-        if value is not None
-    )
 
 
 # --- One resource -----------------------------------------------------------------------------
@@ -232,10 +134,7 @@ def _unpack_contents(work: WorkingSet, rsc: Resource) -> bool:
         case Clone():
             return _unpack_clone(work, rsc)
         case Bundle():
-            # Imported here to avoid a circular import: a bundle consists of resources.
-            from pcsx.pe.read import bundles
-
-            return bundles.unpack_bundle(work, rsc)
+            return unpack_bundle(work, rsc, unpack)
     raise AssertionError(rsc)
 
 

@@ -8,8 +8,9 @@ from pcsx.cib.cluster_options import cluster_options
 from pcsx.cib.edit import acls, properties
 from pcsx.cib.edit.acls import KINDS, SCOPES, TARGETS, Permission
 from pcsx.shell.core import args
+from pcsx.shell.core.args import wrong_words
 from pcsx.shell.core.run import Run
-from pcsx.shell.core.words import IGNORED, CommandGroup, wrong_words
+from pcsx.shell.core.words import IGNORED, CommandGroup
 
 command = CommandGroup(
     "acl",

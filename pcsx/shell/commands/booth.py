@@ -15,9 +15,10 @@ from pcsx.cib.edit.delete import delete
 from pcsx.errors import Failed, Finding, NoCluster, Refused
 from pcsx.shell.commands import ticket as by_hand
 from pcsx.shell.core import args
+from pcsx.shell.core.args import wrong_words
 from pcsx.shell.core.files import read_text
 from pcsx.shell.core.run import Run
-from pcsx.shell.core.words import CommandGroup, wrong_words
+from pcsx.shell.core.words import CommandGroup
 from pcsx.shell.foreign import unsupported
 from pcsx.shell.foreign.booth_conf import BoothConf, peer_findings, ticket_findings
 

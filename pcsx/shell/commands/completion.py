@@ -6,7 +6,8 @@ from typing import TYPE_CHECKING
 
 import click
 
-from pcsx.shell.core.words import Command, wrong_words
+from pcsx.shell.core.args import wrong_words
+from pcsx.shell.core.words import Command
 
 if TYPE_CHECKING:
     from pcsx.shell.core.run import Run

@@ -11,9 +11,10 @@ from pcsx.cib.objects.document import Document
 from pcsx.errors import Failed
 from pcsx.shell.commands.resource.update import require_numbers, utilization_text
 from pcsx.shell.core import args
+from pcsx.shell.core.args import wrong_words
 from pcsx.shell.core.called import is_called
 from pcsx.shell.core.run import Run
-from pcsx.shell.core.words import CommandGroup, wrong_words
+from pcsx.shell.core.words import CommandGroup
 
 command = CommandGroup(
     "node",

@@ -11,9 +11,10 @@ from typing import Any, Final
 from pcsx.cib.document import Cib
 from pcsx.errors import NoCluster
 from pcsx.shell.core import args
+from pcsx.shell.core.args import wrong_words
 from pcsx.shell.core.called import is_called
 from pcsx.shell.core.run import Run
-from pcsx.shell.core.words import IGNORED, CommandGroup, wrong_words
+from pcsx.shell.core.words import IGNORED, CommandGroup
 
 UNKNOWN: Final = 3
 """Exit status of --check if the state is unknown."""

@@ -5,8 +5,9 @@ from __future__ import annotations
 from pcsx.cib.edit import read, tags
 from pcsx.errors import Finding, Refused
 from pcsx.shell.core import args
+from pcsx.shell.core.args import wrong_words
 from pcsx.shell.core.run import Run
-from pcsx.shell.core.words import CommandGroup, wrong_words
+from pcsx.shell.core.words import CommandGroup
 
 command = CommandGroup(
     "tag",

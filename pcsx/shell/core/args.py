@@ -7,8 +7,12 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
-from pcsx.errors import PcsxError
-from pcsx.shell.core.words import wrong_words
+from pcsx.errors import Finding, PcsxError, Refused
+
+
+def wrong_words(text: str, *, hint: str = "") -> PcsxError:
+    """Return the error for a command line that pcs would refuse too; its exit status is 1."""
+    return Refused([Finding.error("usage", "command line", text, hint=hint)])
 
 
 def pairs(words: Iterable[str]) -> dict[str, str]:

@@ -16,8 +16,9 @@ from typing import Final
 import click
 
 from pcsx.errors import PcsxError, Refused, Usage
+from pcsx.shell.core.args import wrong_words
 from pcsx.shell.core.run import Run
-from pcsx.shell.core.words import split_leading, wrong_words
+from pcsx.shell.core.words import split_leading
 
 _WORDS_FAULTS: Final = frozenset(("unknown-command", "usage", "operation-name", "operation-option"))
 """Codes of errors that may mean that the user typed a command of another tool or release."""

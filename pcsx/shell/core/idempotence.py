@@ -21,7 +21,7 @@ from pcsx.shell.sources.memory import MemorySource
 if TYPE_CHECKING:
     from pcsx.cib.document import Cib
     from pcsx.protocol import Request
-    from pcsx.shell.core.run import Source
+    from pcsx.shell.core.context import Source
 
 CLONED: Final = "already-cloned"
 EXISTS: Final = frozenset(("id-exists", "constraint-duplicate", CLONED))

@@ -16,14 +16,13 @@ from typing import TYPE_CHECKING, Any, Final
 
 import click
 
-from pcsx.errors import Finding, PcsxError, Refused, did_you_mean
+from pcsx.errors import PcsxError, did_you_mean
 from pcsx.lean import dataclass
+from pcsx.shell.core.args import wrong_words
 
 if TYPE_CHECKING:
+    from pcsx.shell.core.context import Given
     from pcsx.shell.core.run import Run
-
-Given = dict[str, str | bool]
-"""Given options: the text of the value, or True if the option takes none."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -115,11 +114,6 @@ _COMMON: Final = {
     if len(word) > 1 and (word[:2] != "--" or len(option.name) > 1)
 }
 _NUMBER: Final = re.compile(r"-(\d+|INFINITY|inf|infinity)", re.IGNORECASE)
-
-
-def wrong_words(text: str, *, hint: str = "") -> PcsxError:
-    """Return the error for a command line that pcs would refuse too; its exit status is 1."""
-    return Refused([Finding.error("usage", "command line", text, hint=hint)])
 
 
 def split_leading(args: Sequence[str]) -> tuple[Given, list[str]]:

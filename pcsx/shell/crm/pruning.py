@@ -8,14 +8,11 @@ left is deleted too.
 from __future__ import annotations
 
 import itertools
-from collections.abc import Iterator, Sequence
-from typing import TYPE_CHECKING, Final
+from collections.abc import Callable, Iterator, Sequence
+from typing import Final
 
 from pcsx.cib.editable import Element
 from pcsx.cib.elements import COLLECTIVES, RESOURCES
-
-if TYPE_CHECKING:
-    from pcsx.shell.crm.workspace import Workspace
 
 REFERRING: Final = (
     "rsc", "with-rsc", "first", "then", "template", "reference", "ref",
@@ -30,15 +27,15 @@ _SIMPLE: Final = {
 
 
 class Pruner:
-    """Deletes elements from one workspace."""
+    """Deletes elements from one configuration."""
 
-    def __init__(self, workspace: Workspace) -> None:
-        """Work on *workspace*."""
-        self.workspace = workspace
+    def __init__(self, root: Element, section: Callable[[str], Element]) -> None:
+        """Work on the configuration *root*; *section* finds or creates a section of it."""
+        self._root, self._section = root, section
 
     def delete(self, element: Element) -> Iterator[str]:
         """Delete *element*; yield a sentence for each other change."""
-        holder = self.workspace.parent_of(element)
+        holder = self._root.parent_of(element)
         place = next(n for n, child in enumerate(holder.children) if child is element)
         members = element.all(*RESOURCES) if element.tag in COLLECTIVES else []
         holder.children[place : place + 1] = members
@@ -57,7 +54,7 @@ class Pruner:
     def rename_in_constraints(self, old: str, new: str) -> Iterator[str]:
         """Replace *old* by *new* in constraints and tags."""
         for section in ("constraints", "tags"):
-            for element in self.workspace.section(section).children:
+            for element in self._section(section).children:
                 if _renamed(element, old, new):
                     yield f"{element.id} now names {new} instead of {old}"
 
@@ -67,7 +64,7 @@ class Pruner:
         Duplicate references are merged, and a constraint that has only one resource left is
         deleted.
         """
-        section = self.workspace.section("constraints")
+        section = self._section("constraints")
         for constraint in list(section.children):
             named = [name for name in members if _renamed(constraint, name, container)]
             if not named:
@@ -82,7 +79,7 @@ class Pruner:
         """Remove *name* from constraints, tags and fencing levels."""
         yield from self.forget_in_constraints(name)
         yield from self.forget_references(name, ("obj_ref",), "tags")
-        topology = self.workspace.root.find("fencing-topology")
+        topology = self._root.find("fencing-topology")
         for level in list(topology.children) if topology is not None else ():
             devices = level.get("devices").split(",")
             if name in devices:
@@ -93,7 +90,7 @@ class Pruner:
 
     def forget_in_constraints(self, name: str) -> Iterator[str]:
         """Remove *name* from resource sets; delete constraints that name it directly."""
-        section = self.workspace.section("constraints")
+        section = self._section("constraints")
         for constraint in list(section.children):
             if any(constraint.get(attribute) == name for attribute in _CONSTRAINED):
                 yield f"{constraint.id} named {name} and is deleted"
@@ -116,7 +113,7 @@ class Pruner:
         self, name: str, tags: tuple[str, ...], section_name: str
     ) -> Iterator[str]:
         """Remove references to *name* (elements *tags*) from a section; delete emptied elements."""
-        section = self.workspace.section(section_name)
+        section = self._section(section_name)
         for element in list(section.children):
             kept = [c for c in element.children if c.tag not in tags or c.id != name]
             if len(kept) == len(element.children):

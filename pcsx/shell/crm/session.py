@@ -351,7 +351,7 @@ class Session:
         if any(e.get("name") == "allow-migrate" and e.get("value") == "true"
                for e in element.walk() if e.tag == "nvpair"):  # fmt: skip
             found += ["migrate_to", "migrate_from"]
-        holder = self.workspace.parent_of(element)
+        holder = self.workspace.root.parent_of(element)
         if holder.tag == "master" or any(
             e.get("name") == "promotable" and parse_bool(e.get("value"))
             for block in holder.all("meta_attributes")

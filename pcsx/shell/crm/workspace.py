@@ -74,10 +74,6 @@ class Workspace:
         """Return the names that can be shown, edited and deleted, in the order of the CIB."""
         return [name_of(element) for _, element in self._named()]
 
-    def parent_of(self, element: Element) -> Element:
-        """Return the element that contains *element*."""
-        return next(e for e in self.root.walk() if any(c is element for c in e.children))
-
     def _named(self) -> Iterator[tuple[Element, Element]]:
         for section in self.root.children:
             for element in section.children:
@@ -122,14 +118,14 @@ class Workspace:
                 if element is not None and element.tag == "acl_role":
                     self._refuse_if_used(name, {*names})
                 if element is not None:
-                    notes.extend(Pruner(self).delete(element))
+                    notes.extend(Pruner(self.root, self.section).delete(element))
 
         self._whole(work)
         return notes
 
     def speak_for_members(self, definition: Definition) -> list[str]:
         """Replace members by the container of *definition* in constraints; return the changes."""
-        return list(Pruner(self).speak_for(definition.name, definition.members))
+        return list(Pruner(self.root, self.section).speak_for(definition.name, definition.members))
 
     def rename(self, old: str, new: str) -> None:
         """Rename the element *old* to *new*, also in all references to it."""
@@ -154,7 +150,7 @@ class Workspace:
         group, primitive = self._group(name), self._required(member)
         if primitive.tag != "primitive":
             raise Refused([_error("group-member", member, f"{member} is not a primitive")])
-        holder = self.parent_of(primitive)
+        holder = self.root.parent_of(primitive)
         if holder is not self.section("resources"):
             raise Refused([_error("taken", member, f"{member} is in {holder.id} already")])
         place = len(group.children)
@@ -315,7 +311,7 @@ class _Putting:
                 continue
             members = container.all(*RESOURCES)
             container.children = [c for c in container.children if c.tag not in RESOURCES]
-            holder = self.workspace.parent_of(container)
+            holder = self.workspace.root.parent_of(container)
             if holder is not resources:  # its container is redefined too, or stays without members
                 place = len(resources.children)
             else:
@@ -346,7 +342,7 @@ class _Putting:
         if old is None:
             self.workspace.section(definition.section).children.append(element)
             return
-        holder = self.workspace.parent_of(old)
+        holder = self.workspace.root.parent_of(old)
         holder.children[_index(holder, old)] = element
         if COMMENTS not in element.attributes and COMMENTS in old.attributes:
             element.attributes[COMMENTS] = old.attributes[COMMENTS]
@@ -467,7 +463,7 @@ class _Putting:
                 )  # fmt: skip
             elif member in taken:
                 self.refuse(definition, "member-twice", f"{name} is listed twice")
-            elif (holder := self.workspace.parent_of(member)) is not resources:
+            elif (holder := self.workspace.root.parent_of(member)) is not resources:
                 self.refuse(definition, "member-taken", f"{name} is in {holder.id} already")
             else:
                 taken.append(member)

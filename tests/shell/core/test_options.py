@@ -16,6 +16,7 @@ from pcsx import cli
 from pcsx.shell.core.words import FLAGS, VALUES, Command
 from pcsx.shell.foreign.unsupported import ANY
 
+OF_ALL = ("pcsx.shell.core.run", "pcsx.shell.core.context", "pcsx.shell.after_wait")
 READERS = ("flag", "option", "get", "pop")
 
 
@@ -67,7 +68,7 @@ def options_read(body: object) -> set[str]:
         if isinstance(each, type):
             todo += [getattr(member, "__func__", member) for member in vars(each).values()]
             continue
-        if not str(each.__module__).startswith("pcsx.shell") or "core.run" in each.__module__:
+        if not (module := str(each.__module__)).startswith("pcsx.shell") or module in OF_ALL:
             continue
         todo += [cell.cell_contents for cell in each.__closure__ or ()]
         codes = [each.__code__]

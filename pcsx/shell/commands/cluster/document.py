@@ -13,9 +13,10 @@ from pcsx.cib.change_check import check_cib
 from pcsx.cib.document import MAX_BYTES, SECTIONS
 from pcsx.errors import Failed
 from pcsx.shell.core import args
+from pcsx.shell.core.args import wrong_words
 from pcsx.shell.core.files import read_bytes, xml_of
 from pcsx.shell.core.run import Run
-from pcsx.shell.core.words import CommandGroup, wrong_words
+from pcsx.shell.core.words import CommandGroup
 from pcsx.shell.sources.file import FileSource
 
 SCOPES = ("configuration", *SECTIONS)

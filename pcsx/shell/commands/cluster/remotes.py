@@ -13,10 +13,12 @@ from pcsx.cib.edit.operations import complete
 from pcsx.cib.remote import REMOTE as REMOTE_NODES
 from pcsx.errors import Failed, Finding, NoCluster, PcsxError, Refused, TimedOut, unknown
 from pcsx.protocol import RemoteAdd, RemoteRemove
+from pcsx.shell.after_wait import expect_state
 from pcsx.shell.commands.resource.create import given_operations
 from pcsx.shell.core import args
+from pcsx.shell.core.args import wrong_words
 from pcsx.shell.core.run import Run
-from pcsx.shell.core.words import CommandGroup, wrong_words
+from pcsx.shell.core.words import CommandGroup
 
 _LONG = ("start", "stop", "migrate_to", "migrate_from", "reload", "reload-agent")
 ADVISED: Final = [
@@ -79,7 +81,7 @@ def add_remote(run: Run, words: list[str]) -> None:
     )
     with _machine_added(run, name, leading[0] if leading else name, given.get("port", "")):
         run.change(lambda base: resources.create(base, new))
-    run.expect(name, running=True)
+    expect_state(run, name, running=True)
 
 
 @contextmanager

@@ -11,8 +11,9 @@ from typing import Final
 
 from pcsx.errors import Failed, Finding
 from pcsx.shell.core import args
+from pcsx.shell.core.args import wrong_words
 from pcsx.shell.core.run import Run
-from pcsx.shell.core.words import IGNORED, CommandGroup, wrong_words
+from pcsx.shell.core.words import IGNORED, CommandGroup
 from pcsx.shell.foreign import corosync_conf
 
 KEYWORDS: Final = ("transport", "totem", "quorum")

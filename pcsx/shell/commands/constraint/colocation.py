@@ -7,8 +7,9 @@ from collections.abc import Sequence
 from pcsx.cib.edit import constraints, operations, sets
 from pcsx.shell.commands.constraint.order import set_words
 from pcsx.shell.core import args
+from pcsx.shell.core.args import wrong_words
 from pcsx.shell.core.run import Run
-from pcsx.shell.core.words import CommandGroup, wrong_words
+from pcsx.shell.core.words import CommandGroup
 
 
 def register(level: CommandGroup) -> None:

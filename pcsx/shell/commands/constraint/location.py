@@ -11,8 +11,9 @@ from pcsx.cib.edit import constraints, operations, read, rules
 from pcsx.cib.edit.constraints import DISCOVERY, LocationSubject
 from pcsx.errors import Finding
 from pcsx.shell.core import args
+from pcsx.shell.core.args import wrong_words
 from pcsx.shell.core.run import Run
-from pcsx.shell.core.words import CommandGroup, wrong_words
+from pcsx.shell.core.words import CommandGroup
 
 RULE_OPTIONS: Final = ("role", "score", "score-attribute")
 RULE_ROLES: Final = ("Master", "Promoted", "Slave", "Unpromoted")

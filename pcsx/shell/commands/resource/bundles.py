@@ -6,8 +6,9 @@ from collections.abc import Sequence
 
 from pcsx.cib.edit import bundles
 from pcsx.shell.core import args
+from pcsx.shell.core.args import wrong_words
 from pcsx.shell.core.run import Run
-from pcsx.shell.core.words import CommandGroup, wrong_words
+from pcsx.shell.core.words import CommandGroup
 
 KEYWORDS = ("container", "network", "port-map", "storage-map", "meta")
 

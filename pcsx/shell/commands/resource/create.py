@@ -14,6 +14,7 @@ from pcsx.cib.edit import operations, read, resources
 from pcsx.cib.edit.operations import complete
 from pcsx.cib.unsupported_agents import limit_of
 from pcsx.errors import Finding
+from pcsx.shell.after_wait import expect_state
 from pcsx.shell.agents import (
     Agents,
     advised_operations,
@@ -21,8 +22,9 @@ from pcsx.shell.agents import (
     judge_unique,
 )
 from pcsx.shell.core import args
+from pcsx.shell.core.args import wrong_words
 from pcsx.shell.core.run import Run
-from pcsx.shell.core.words import IGNORED, CommandGroup, wrong_words
+from pcsx.shell.core.words import IGNORED, CommandGroup
 
 KEYWORDS: Final = ("op", "meta", "clone", "promotable", "bundle")
 
@@ -150,7 +152,7 @@ def add(
     )
     run.change(lambda base: resources.create(base, new, place, disabled=run.flag("disabled"),
                                              force=run.force))  # fmt: skip
-    run.expect(id, running=not run.flag("disabled"))
+    expect_state(run, id, running=not run.flag("disabled"))
 
 
 def judge_guest(run: Run, id: str, meta: Mapping[str, str]) -> None:

@@ -7,9 +7,11 @@ from typing import Any, Final
 
 from pcsx.agents.names import AgentName, parse_agent
 from pcsx.errors import Failed, Finding
+from pcsx.shell.after_wait import nodes_running
 from pcsx.shell.core import args
+from pcsx.shell.core.args import wrong_words
 from pcsx.shell.core.run import Run
-from pcsx.shell.core.words import CommandGroup, wrong_words
+from pcsx.shell.core.words import CommandGroup
 
 TASKS: Final = ("start", "stop", "promote", "demote", "monitor")
 CHANGING: Final = frozenset(("start", "promote"))
@@ -56,7 +58,7 @@ def _by_hand(run: Run, words: list[str], task: str) -> None:
     id, node = names[0], options.get("node", "")
     agent, params, meta, timeout_ms = _definition(run, id, task)
     if task in CHANGING:
-        where = [name for name in run.where(id) if name != (node or _here(run))]
+        where = [name for name in nodes_running(run, id) if name != (node or _here(run))]
         if where:
             run.judge(
                 [

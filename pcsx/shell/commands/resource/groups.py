@@ -7,8 +7,9 @@ from pcsx.cib.edit import clones, groups, read
 from pcsx.errors import Finding
 from pcsx.shell.agents import Agents
 from pcsx.shell.core import args
+from pcsx.shell.core.args import wrong_words
 from pcsx.shell.core.run import Run
-from pcsx.shell.core.words import CommandGroup, wrong_words
+from pcsx.shell.core.words import CommandGroup
 
 
 def register(level: CommandGroup) -> None:

@@ -9,8 +9,9 @@ from pcsx.cib.document import Cib
 from pcsx.cib.edit import moves, read
 from pcsx.errors import Failed, unknown
 from pcsx.shell.core import args
+from pcsx.shell.core.args import wrong_words
 from pcsx.shell.core.run import Run
-from pcsx.shell.core.words import IGNORED, CommandGroup, wrong_words
+from pcsx.shell.core.words import IGNORED, CommandGroup
 from pcsx.shell.temporary import changed_meanwhile
 
 

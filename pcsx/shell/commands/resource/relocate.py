@@ -11,6 +11,7 @@ from datetime import UTC, datetime
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import moves, read
 from pcsx.errors import Failed
+from pcsx.shell.after_wait import nodes_running
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
 from pcsx.shell.temporary import changed_meanwhile
@@ -101,7 +102,7 @@ def relocate_now(run: Run, words: list[str]) -> None:
     with changed_meanwhile(run, put, lambda base: moves.clear_relocated(base, PREFIX)[0]):
         run.settle()
     run.settle()
-    left = [id for id, (_, there) in found.items() if run.where(id) != [there]]
+    left = [id for id, (_, there) in found.items() if nodes_running(run, id) != [there]]
     if left:
         raise Failed(f"did not move: {', '.join(left)}", f"pcsx why {left[0]}")
 

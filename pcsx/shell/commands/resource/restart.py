@@ -7,6 +7,7 @@ from pcsx.cib.edit import moves, read, resources, tree
 from pcsx.cib.edit.tree import Element
 from pcsx.cib.elements import RESOURCES
 from pcsx.errors import Failed
+from pcsx.shell.after_wait import nodes_running
 from pcsx.shell.core import args
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
@@ -42,10 +43,10 @@ def restart(run: Run, words: list[str]) -> None:
             f"'{id}' is not a clone or bundle, so it cannot be restarted on one node only",
             f"Without a node: pcsx resource restart {id}",
         )
-    before = run.where(id)
+    before = nodes_running(run, id)
     if not before:  # it may be on its way to another node
         run.settle()
-        before = run.where(id)
+        before = nodes_running(run, id)
     if not before or (node and node not in before):
         raise Failed(
             f"'{id}' does not run" + (f" on {node}" if node else "") + ": start it instead"
@@ -71,11 +72,11 @@ def restart(run: Run, words: list[str]) -> None:
         return
     with changed_meanwhile(run, stopped, back):
         run.settle(wait_s)
-        left = run.where(id)
+        left = nodes_running(run, id)
         if (node in left) if node else left:
             raise Failed(f"'{id}' did not stop on {', '.join(left)}", f"pcsx why {id}")
     run.settle(wait_s)
-    after = run.where(id)
+    after = nodes_running(run, id)
     if not after or (node and node not in after):
         raise Failed(f"'{id}' did not start again" + (f" on {node}" if node else ""),
                      f"pcsx why {id}")  # fmt: skip

@@ -8,10 +8,12 @@ from typing import TYPE_CHECKING, Final
 from pcsx.cib.edit import read, resources
 from pcsx.cib.elements import RESOURCES
 from pcsx.errors import Failed, Finding, Refused, unknown
+from pcsx.shell.after_wait import expect_state
 from pcsx.shell.core import args
+from pcsx.shell.core.args import wrong_words
 from pcsx.shell.core.called import is_called
 from pcsx.shell.core.run import Run
-from pcsx.shell.core.words import IGNORED, CommandGroup, wrong_words
+from pcsx.shell.core.words import IGNORED, CommandGroup
 from pcsx.shell.preview.change import PlanStep, plan
 
 if TYPE_CHECKING:
@@ -86,7 +88,7 @@ def enable(run: Run, words: list[str]) -> None:
     else:
         run.change(lambda base: resources.enable(base, words))
     for id in words:
-        run.expect(id, running=True)
+        expect_state(run, id, running=True)
 
 
 def disable(run: Run, words: list[str]) -> None:
@@ -112,7 +114,7 @@ def disable(run: Run, words: list[str]) -> None:
             raise Refused([_not_safe(step) for step in others])
     run.change(lambda base: resources.disable(base, words))
     for id in words:
-        run.expect(id, running=False)
+        expect_state(run, id, running=False)
 
 
 def safe_disable(run: Run, words: list[str]) -> None:

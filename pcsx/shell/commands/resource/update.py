@@ -10,8 +10,9 @@ from pcsx.errors import Finding, Refused
 from pcsx.shell.agents import Agents, judge_change
 from pcsx.shell.commands.resource.create import judge_by_agent, judge_guest
 from pcsx.shell.core import args
+from pcsx.shell.core.args import wrong_words
 from pcsx.shell.core.run import Run
-from pcsx.shell.core.words import CommandGroup, wrong_words
+from pcsx.shell.core.words import CommandGroup
 
 
 def register(level: CommandGroup) -> None:

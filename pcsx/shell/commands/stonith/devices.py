@@ -8,8 +8,9 @@ from pcsx.shell.commands.resource import update as resource_update
 from pcsx.shell.commands.resource.agents import print_agent, print_agents
 from pcsx.shell.commands.resource.create import add, given_operations, place_of
 from pcsx.shell.core import args
+from pcsx.shell.core.args import wrong_words
 from pcsx.shell.core.run import Run
-from pcsx.shell.core.words import IGNORED, CommandGroup, wrong_words
+from pcsx.shell.core.words import IGNORED, CommandGroup
 
 
 def register(level: CommandGroup) -> None:

@@ -10,8 +10,9 @@ from pcsx.cib.edit import levels, read
 from pcsx.cib.edit.levels import LevelTarget
 from pcsx.errors import Failed, Finding, Refused
 from pcsx.shell.core import args
+from pcsx.shell.core.args import wrong_words
 from pcsx.shell.core.run import Run
-from pcsx.shell.core.words import IGNORED, CommandGroup, wrong_words
+from pcsx.shell.core.words import IGNORED, CommandGroup
 from pcsx.shell.output.levels import level_commands, level_lines, levels_object
 
 

@@ -1,0 +1,19 @@
+"""Record the reasons of decisions during a run of the scheduler, and collect them at its end."""
+
+from __future__ import annotations
+
+from pcsx.pe.model import Node, Resource, WorkingSet
+from pcsx.pe.reasons import Reason, Why
+
+
+def note(
+    work: WorkingSet, why: Why, rsc: Resource | None, node: Node | None, *facts: str | int
+) -> None:
+    """Record a decision."""
+    work.notes.append((why, rsc.id if rsc else "", node.name if node else "", facts))
+
+
+def reasons_of(work: WorkingSet) -> tuple[Reason, ...]:
+    """Return the recorded decisions without duplicates, by resource and in their order."""
+    noted = sorted(dict.fromkeys(work.notes), key=lambda each: each[1])
+    return tuple(Reason(*each) for each in noted)
