@@ -9,8 +9,8 @@ from typing import Any
 from pcsx.agents.types import Invocation
 from pcsx.cib import Cib
 from pcsx.cib.status import Situation
-from pcsx.daemon.cluster.ledger import LedgerSnapshot
-from pcsx.daemon.cluster.messages import Errand, Forward
+from pcsx.daemon.state.ledger import LedgerSnapshot
+from pcsx.daemon.state.messages import Errand, Forward
 from pcsx.group_wire import Arrived, Placed
 from pcsx.lean import dataclass
 from pcsx.ring.port import (

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from pcsx.agents.types import Exit
-from pcsx.daemon.cluster.ledger import Ledger
+from pcsx.daemon.state.ledger import Ledger
 from pcsx.lean import dataclass
 from pcsx.pe import Transition
 from pcsx.protocol import GroupSend

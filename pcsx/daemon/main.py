@@ -33,7 +33,7 @@ from pcsx.ring.transport.primitives import require_primitives
 if TYPE_CHECKING:
     from pcsx.daemon.io.world import World
     from pcsx.daemon.node import Brain
-    from pcsx.daemon.remote.remote_node import RemoteNode
+    from pcsx.daemon.remote.node_side.remote_node import RemoteNode
 
 EXIT_SETTINGS = 2
 DEFAULT_CONFIG = "/etc/pcsx/pcsx.toml"
@@ -183,7 +183,7 @@ def run_brain(
     from pcsx.daemon.io.world import World, log
     from pcsx.daemon.joining.port import Me
     from pcsx.daemon.node import Brain
-    from pcsx.daemon.remote.remote_node import RemoteNode
+    from pcsx.daemon.remote.node_side.remote_node import RemoteNode
     from pcsx.daemon.remote.seat import RemoteSeat
     from pcsx.pe.state import state_of
     from pcsx.priority import be_prompt

@@ -22,9 +22,9 @@ from pcsx.cib import Cib
 from pcsx.cib.access import is_enabled
 from pcsx.cib.status import Situation
 from pcsx.daemon import events
-from pcsx.daemon.cluster.contacts import Contacts
-from pcsx.daemon.cluster.context import Answerer
-from pcsx.daemon.cluster.member import Member
+from pcsx.daemon.contacts.contacts import Contacts
+from pcsx.daemon.contacts.formation import Formation
+from pcsx.daemon.contacts.visitors import Visitors
 from pcsx.daemon.effects import (
     Announce,
     CloseStream,
@@ -44,13 +44,13 @@ from pcsx.daemon.effects import (
     UseIdentity,
 )
 from pcsx.daemon.joining import managers
-from pcsx.daemon.joining.dialogue import Credentials
-from pcsx.daemon.joining.formation import Formation
 from pcsx.daemon.joining.original import COPY_CURE
 from pcsx.daemon.joining.port import Me
 from pcsx.daemon.joining.start_stop import NodeAnswers, StartStop, still_stopping, stop_result
-from pcsx.daemon.joining.visitors import Visitors
+from pcsx.daemon.member.member import Member
 from pcsx.daemon.owners import Owners, Take
+from pcsx.daemon.ports.dialogue import Credentials
+from pcsx.daemon.ports.member import Answerer
 from pcsx.daemon.requests.dispatch import RequestDispatch
 from pcsx.daemon.shortcut import Shortcut
 from pcsx.errors import Failed, NoCluster

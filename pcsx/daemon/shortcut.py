@@ -16,11 +16,11 @@ from collections.abc import Sequence
 from typing import Final
 
 from pcsx.daemon import events
-from pcsx.daemon.cluster.member import Member
-from pcsx.daemon.cluster.packing import PACK_FROM
 from pcsx.daemon.effects import Effect, PackedReplies, Reply, TellHeart
+from pcsx.daemon.member.member import Member
 from pcsx.daemon.requests.dispatch import answerer_of, require_right_to_send
-from pcsx.daemon.services.service import Answerer
+from pcsx.daemon.services.interface import Answerer
+from pcsx.daemon.state.compression import PACK_FROM
 from pcsx.errors import NotAuthorised
 from pcsx.group_wire import NO_ANSWER, SEND, SEND_START, Placed, pack_reply, pack_send
 from pcsx.protocol import HEADER, GroupSend

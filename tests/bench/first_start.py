@@ -24,8 +24,8 @@ from pcsx.agents import OperationStatus, Outcome
 from pcsx.cib.status import Situation
 from pcsx.daemon import effects as out
 from pcsx.daemon import events
-from pcsx.daemon.executor.recording import record_of
 from pcsx.daemon.io import planner, worker
+from pcsx.daemon.state.make_record import record_of
 from pcsx.pe.state import state_of
 from tests.bench.prepared import wait_for_first
 from tests.sim.cluster import Cluster

@@ -24,8 +24,8 @@ from pcsx.agents import Exit, Host, Invocation
 from pcsx.daemon.effects import Spawn
 from pcsx.daemon.events import ChildExited
 from pcsx.daemon.executor.executor import Obey, OperationReport
-from pcsx.daemon.executor.records import ActionOrder
 from pcsx.daemon.io.children import Children, boottime_ms
+from pcsx.daemon.state.records import ActionOrder
 from pcsx.values import Now
 from tests.bench.figures import Row, compared, median
 

@@ -32,15 +32,15 @@ from tabulate import tabulate
 from pcsx.cib import Cib
 from pcsx.cib.objects import Document, NodeState
 from pcsx.cib.status import Situation, bare
-from pcsx.daemon.cluster.cluster_state import GATHERED_AT_ONCE
-from pcsx.daemon.cluster.node_states import NodeHistory, NodeStatusTable, NodeTable
 from pcsx.daemon.controller.past_decisions import Decisions
 from pcsx.daemon.effects import PlanTransition
-from pcsx.daemon.executor.records import OpRecord
 from pcsx.daemon.io.frame_socket import FrameSocket, pair
 from pcsx.daemon.io.heart import HeartSettings, run_heart
 from pcsx.daemon.io.planner import Planner
 from pcsx.daemon.io.worker import WorkerProcess
+from pcsx.daemon.state.cluster_state import GATHERED_AT_ONCE
+from pcsx.daemon.state.node_states import NodeHistory, NodeStatusTable, NodeTable
+from pcsx.daemon.state.records import OpRecord
 from pcsx.pe.run import TransitionRun
 from pcsx.pe.state import state_of
 from pcsx.ring.transport.frames import AskStats, Boot, ConfigureHeart, HeartStats, Pulse

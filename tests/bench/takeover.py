@@ -15,16 +15,16 @@ from tabulate import tabulate
 from pcsx.cib.new_cluster import first_document
 from pcsx.cib.replica import Replica
 from pcsx.cib.stop_time import stopping_of
-from pcsx.daemon.cluster.cluster_state import ClusterState
-from pcsx.daemon.cluster.ledger import Admitted, Ledger
-from pcsx.daemon.cluster.messages import NodeStatus, Orders
 from pcsx.daemon.controller.controller import Controller
 from pcsx.daemon.controller.past_decisions import Decisions
-from pcsx.daemon.controller.port import Came, OpCame, TellAll
-from pcsx.daemon.controller.takeover_wait import Takeover
 from pcsx.daemon.effects import PlanTransition
 from pcsx.daemon.events import Planned
-from pcsx.daemon.executor.records import OpRecord
+from pcsx.daemon.ports.controller import Came, OpCame, TellAll
+from pcsx.daemon.state.cluster_state import ClusterState
+from pcsx.daemon.state.ledger import Admitted, Ledger
+from pcsx.daemon.state.messages import NodeStatus, Orders
+from pcsx.daemon.state.records import OpRecord
+from pcsx.daemon.state.takeover_wait import Takeover
 from pcsx.pe import GraphAction, Transition
 from pcsx.pe.transition import ActionKind
 from pcsx.ring.port import Quorum, View, ViewId, ViewMember

@@ -7,9 +7,9 @@ from random import Random
 import pytest
 
 from pcsx.daemon import events, node
-from pcsx.daemon.cluster.packing import PACK_FROM
-from pcsx.daemon.services.service import UNORDERED_MAX
+from pcsx.daemon.services.interface import UNORDERED_MAX
 from pcsx.daemon.shortcut import Shortcut
+from pcsx.daemon.state.compression import PACK_FROM
 from pcsx.group_wire import NO_ANSWER, pack_send
 from pcsx.protocol import GroupJoin, GroupLeave, GroupList, GroupSend, StoreSet, pack
 from tests.sim.chaos import RESOURCES

@@ -17,7 +17,7 @@ from typing import Any
 
 import pytest
 
-from pcsx.daemon.cluster.ledger import Ledger
+from pcsx.daemon.state.ledger import Ledger
 from tests.live.cluster import PCSX, SERVICE, Cluster
 from tests.live.lab import HERE, Lab, Machine, sh, until
 from tests.live.test_adversity import never_twice, strike_daemons

@@ -10,8 +10,8 @@ from typing import Any
 
 import pytest
 
-from pcsx.daemon.cluster.crashes import CRASHES_MAX
 from pcsx.daemon.io import faults
+from pcsx.daemon.state.crash_records import CRASHES_MAX
 from tests import waiting
 from tests.loopback.conftest import Town
 
@@ -21,10 +21,10 @@ FAULTY = """
 import sys
 
 if "daemon" in sys.orig_argv:
-    from pcsx.daemon.cluster import crashes
+    from pcsx.daemon.state import crash_records
     from pcsx.daemon.requests.dispatch import RequestDispatch
 
-    requested, crashes.PAUSES_S = RequestDispatch.requested, (0.0,)
+    requested, crash_records.PAUSES_S = RequestDispatch.requested, (0.0,)
 
     def fails(dispatch, event, now):
         if "crash-me" in str(event.request):

@@ -10,9 +10,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from pcsx.daemon.cluster import ledger
-from pcsx.daemon.cluster import messages as view_messages
 from pcsx.daemon.services import services
+from pcsx.daemon.state import ledger
+from pcsx.daemon.state import messages as view_messages
 from pcsx.ring import codec as codec_module
 from pcsx.ring import messages
 from pcsx.ring.codec import FRAMES, Codec, Malformed, decode, encode, put_int

@@ -13,9 +13,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from pcsx.daemon.cluster import ledger, messages
-from pcsx.daemon.keys import tokens
 from pcsx.daemon.services.services import CODEC
+from pcsx.daemon.state import ledger, messages, tokens
 from pcsx.ring import codec
 from pcsx.ring.messages import decode as decode_message
 from pcsx.ring.transport import packets

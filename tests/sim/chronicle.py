@@ -6,7 +6,7 @@ from collections.abc import Callable
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
-from pcsx.daemon.cluster.message_dispatch import MessageDispatch
+from pcsx.daemon.member.message_dispatch import MessageDispatch
 from pcsx.ring.port import Deliver, Regular, Transitional, View
 
 if TYPE_CHECKING:

@@ -26,12 +26,12 @@ from pcsx.cib.patch import diff
 from pcsx.cib.replica import Replica
 from pcsx.daemon import effects as out
 from pcsx.daemon import events
-from pcsx.daemon.cluster.ledger import Ledger
 from pcsx.daemon.controller.past_decisions import packed
 from pcsx.daemon.controller.scheduler_faults import HANG_MS
 from pcsx.daemon.io import panic
 from pcsx.daemon.joining.port import Me
 from pcsx.daemon.node import Brain
+from pcsx.daemon.state.ledger import Ledger
 from pcsx.errors import PcsxError
 from pcsx.group_wire import pack_reply, read_reply
 from pcsx.pe.schedule import schedule

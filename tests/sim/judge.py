@@ -7,9 +7,9 @@ from collections.abc import Iterator
 from itertools import combinations
 from typing import TYPE_CHECKING, Any
 
-from pcsx.daemon.cluster.ledger import FenceIntent, decode
-from pcsx.daemon.cluster.member import Member
-from pcsx.daemon.cluster.packing import unpacked
+from pcsx.daemon.member.member import Member
+from pcsx.daemon.state.compression import unpacked
+from pcsx.daemon.state.ledger import FenceIntent, decode
 from pcsx.ring.config import RingConfig
 from pcsx.ring.log.entries import voters_of
 from pcsx.ring.port import EntryKind, LogEntry, Persist

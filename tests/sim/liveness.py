@@ -9,11 +9,11 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Final
 
-from pcsx.daemon.cluster.node_states import LOG
 from pcsx.daemon.joining.key_recovery import DEAF_MS
+from pcsx.daemon.state.node_states import LOG
 
 if TYPE_CHECKING:
-    from pcsx.daemon.cluster.member import Member
+    from pcsx.daemon.member.member import Member
     from tests.sim.cluster import Cluster
 
 VIEW_MS: Final = 2_000

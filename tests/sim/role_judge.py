@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import TYPE_CHECKING, Final
 
-from pcsx.daemon.executor.records import ActionOrder
+from pcsx.daemon.state.records import ActionOrder
 
 if TYPE_CHECKING:
     from tests.sim.machine import Machine

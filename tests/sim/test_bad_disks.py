@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from pcsx.daemon.cluster.node_states import LOG
+from pcsx.daemon.state.node_states import LOG
 from pcsx.ring.log import state
 from tests.sim.chaos import EXCLUSIVE, RESOURCES
 from tests.sim.cluster import Call, Cluster, set_property

@@ -6,8 +6,8 @@ from dataclasses import replace
 
 import pytest
 
-from pcsx.daemon.cluster.node_states import LOG
 from pcsx.daemon.effects import Disown
+from pcsx.daemon.state.node_states import LOG
 from tests.sim.chaos import EXCLUSIVE, RESOURCES
 from tests.sim.cluster import Cluster, set_property
 

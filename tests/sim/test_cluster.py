@@ -8,7 +8,7 @@ from random import Random
 import pytest
 
 from pcsx.daemon import events
-from pcsx.daemon.cluster.cluster_state import ClusterState
+from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.protocol import Fence, GroupJoin, GroupSend, KeyRotate, LockAcquire
 from pcsx.ring.port import Damage
 from pcsx.values import earlier

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from pcsx.cib.attributes import property_of
-from pcsx.daemon.cluster.node_states import LOG
+from pcsx.daemon.state.node_states import LOG
 from pcsx.protocol import GetCib
 from tests.sim.chaos import RESOURCES
 from tests.sim.cluster import Cluster, set_property

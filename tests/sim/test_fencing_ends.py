@@ -9,7 +9,7 @@ from datetime import UTC, datetime
 import pytest
 
 from pcsx.agents import Exit
-from pcsx.daemon.cluster.ledger import Ledger
+from pcsx.daemon.state.ledger import Ledger
 from pcsx.pe.state import status_object
 from pcsx.protocol import Cleanup, Fence
 from pcsx.ring.feature_levels import FENCING_CAUSES

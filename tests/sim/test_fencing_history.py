@@ -8,10 +8,10 @@ import pytest
 from lxml import etree
 
 from pcsx.cib.subject import Subject
-from pcsx.daemon.cluster import messages
-from pcsx.daemon.cluster.ledger import FenceClosed, encode
-from pcsx.daemon.cluster.message_dispatch import MessageDispatch
+from pcsx.daemon.member.message_dispatch import MessageDispatch
 from pcsx.daemon.requests.context import RequestContext
+from pcsx.daemon.state import messages
+from pcsx.daemon.state.ledger import FenceClosed, encode
 from pcsx.errors import NotAuthorised
 from pcsx.protocol import Fence, FenceHistory, ForgetFences, NodeRemove, Tool
 from tests.sim.chaos import RESOURCES

@@ -6,7 +6,7 @@ from random import Random
 
 import pytest
 
-from pcsx.daemon.cluster import contacts
+from pcsx.daemon.contacts import contacts
 from pcsx.daemon.joining.original import OriginalSearch
 from pcsx.ring.log.disk_faults import DiskFaults
 from tests.sim import half_alive

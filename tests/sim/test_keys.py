@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from pcsx.daemon.cluster.member import Member
 from pcsx.daemon.joining.key_recovery import DEAF_MS
 from pcsx.daemon.keys.cluster_key import BORROWED_MS, OVERLAP_MS
+from pcsx.daemon.member.member import Member
 from pcsx.protocol import KeyRotate
 from tests.sim.cluster import Cluster
 from tests.sim.faults import Faults

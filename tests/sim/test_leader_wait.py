@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from pcsx.daemon.cluster.leader_wait import LEADER_WAIT_MS
+from pcsx.daemon.member.leader_wait import LEADER_WAIT_MS
 from tests.sim.chaos import EXCLUSIVE, RESOURCES
 from tests.sim.cluster import Cluster
 

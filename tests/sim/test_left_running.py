@@ -9,7 +9,7 @@ import pytest
 from lxml import etree
 
 from pcsx.daemon import events
-from pcsx.daemon.cluster import left_running
+from pcsx.daemon.state import left_running
 from pcsx.pe.state import leaves, status_object
 from pcsx.protocol import Cleanup, ConfirmFence
 from tests.sim.chaos import EXCLUSIVE, RESOURCES

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from pcsx.daemon.cluster.member import Member
+from pcsx.daemon.member.member import Member
 from pcsx.protocol import GetStatus, RingStatus
 from pcsx.ring.feature_levels import Range
 from tests.sim.cluster import NEW, OLD, RELEASED, Cluster, set_property

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from pcsx.daemon.cluster.state_repair import StateRepair
+from pcsx.daemon.member.state_repair import StateRepair
 from tests.sim.chaos import RESOURCES
 from tests.sim.cluster import Cluster
 from tests.sim.judge import Violation

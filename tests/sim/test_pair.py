@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 from pcsx.daemon import events
-from pcsx.daemon.cluster.node_states import NodeHistory
 from pcsx.daemon.fencing.pair import weight_of
+from pcsx.daemon.state.node_states import NodeHistory
 from tests.daemon.executor.test_running import records
 from tests.sim.chaos import EXCLUSIVE, RESOURCES
 from tests.sim.cluster import Cluster

@@ -8,7 +8,7 @@ import pytest
 from lxml import etree
 
 from pcsx.cib.replica import Replica
-from pcsx.daemon.cluster.ledger import Ledger
+from pcsx.daemon.state.ledger import Ledger
 from tests.sim.chaos import EXCLUSIVE, RESOURCES
 from tests.sim.cluster import OLD, Cluster
 

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from pcsx.daemon.cluster.node_states import NodeHistory
+from pcsx.daemon.state.node_states import NodeHistory
 from tests.sim.chaos import RESOURCES
 from tests.sim.cluster import OLD, Cluster
 from tests.sim.faults import Faults

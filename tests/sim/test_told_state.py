@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from pcsx.daemon import events
-from pcsx.daemon.cluster.answers import cluster_of, nodes_of
+from pcsx.daemon.member.answers import cluster_of, nodes_of
 from pcsx.pe.state import leaves, state_of
 from tests.sim.chaos import RESOURCES
 from tests.sim.cluster import Cluster, set_property

@@ -6,7 +6,7 @@ from collections.abc import Callable
 
 import pytest
 
-from pcsx.daemon.cluster.node_states import WATCHDOG
+from pcsx.daemon.state.node_states import WATCHDOG
 from tests.sim.chaos import EXCLUSIVE, RESOURCES
 from tests.sim.cluster import Cluster
 

@@ -12,7 +12,7 @@ from lxml import etree
 
 from pcsx.agents.types import Invocation
 from pcsx.daemon import events
-from pcsx.daemon.cluster.member import Member
+from pcsx.daemon.member.member import Member
 from pcsx.protocol import ClusterForceNew, Fence, KeyRotate, NodeRemove, QuorumUpdate, Request
 from pcsx.ring.port import Damage, HardState
 from tests.sim.cluster import Call, Cluster, set_property

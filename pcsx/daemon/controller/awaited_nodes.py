@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Final
 
-from pcsx.daemon.cluster.cluster_state import ClusterState
 from pcsx.daemon.controller.unfenced_takeover import UnfencedTakeover
+from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.ring.config import RingNode
 from pcsx.ring.transport.frames import Reach, ReachReason
 from pcsx.values import Now

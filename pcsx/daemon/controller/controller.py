@@ -11,30 +11,25 @@ from collections.abc import Callable
 from typing import Final
 
 from pcsx.agents import plain
-from pcsx.daemon.cluster.cluster_state import ClusterState
-from pcsx.daemon.cluster.ledger import (
-    LEFT,
-    Admitted,
-    BootEnded,
-    FenceIntent,
-    Fencing,
-    TicketDecided,
-)
-from pcsx.daemon.cluster.left_running import LeftRunning, covers, ended, read, recorded
-from pcsx.daemon.cluster.messages import (
-    AttributesChanged,
-    Clean,
-    Orders,
-)
-from pcsx.daemon.cluster.node_states import PENDING, SHUTDOWN, failed
-from pcsx.daemon.cluster.open_orders import OpenOrder
 from pcsx.daemon.controller.awaited_nodes import AwaitedNodes
+from pcsx.daemon.controller.failed_resources import cause_of, must_wait
+from pcsx.daemon.controller.fencing_backoff import FencingBackoff
 from pcsx.daemon.controller.fencing_cases import Cases
-from pcsx.daemon.controller.fencing_causes import cause_of, must_wait
 from pcsx.daemon.controller.live_migrations import find_moved, moving, targets_first, was_sent_to
 from pcsx.daemon.controller.owed_notifications import Office, OwedNotifications
 from pcsx.daemon.controller.past_decisions import Decisions
-from pcsx.daemon.controller.port import (
+from pcsx.daemon.controller.repeated_transitions import Repeats
+from pcsx.daemon.controller.scheduler_faults import SchedulerFaults
+from pcsx.daemon.controller.slow_operations import (
+    SLOW_MS,
+    SlowOperations,
+    in_flight,
+    slow_text,
+)
+from pcsx.daemon.controller.unfenced_takeover import UnfencedTakeover
+from pcsx.daemon.effects import PlanTransition
+from pcsx.daemon.events import Planned
+from pcsx.daemon.ports.controller import (
     Answered,
     AtRest,
     Came,
@@ -50,20 +45,25 @@ from pcsx.daemon.controller.port import (
     Stir,
     TellAll,
 )
-from pcsx.daemon.controller.repeated_transitions import Repeats
-from pcsx.daemon.controller.scheduler_faults import SchedulerFaults
-from pcsx.daemon.controller.slow_operations import (
-    SLOW_MS,
-    SlowOperations,
-    in_flight,
-    slow_text,
+from pcsx.daemon.state.cluster_state import ClusterState
+from pcsx.daemon.state.ledger import (
+    LEFT,
+    Admitted,
+    BootEnded,
+    FenceIntent,
+    Fencing,
+    TicketDecided,
 )
-from pcsx.daemon.controller.takeover_wait import Takeover
-from pcsx.daemon.controller.unfenced_takeover import UnfencedTakeover
-from pcsx.daemon.effects import PlanTransition
-from pcsx.daemon.events import Planned
-from pcsx.daemon.executor.records import ActionOrder, OpRecord
-from pcsx.daemon.fencing.backoff import FencingBackoff
+from pcsx.daemon.state.left_running import LeftRunning, covers, ended, read, recorded
+from pcsx.daemon.state.messages import (
+    AttributesChanged,
+    Clean,
+    Orders,
+)
+from pcsx.daemon.state.node_states import PENDING, SHUTDOWN, failed
+from pcsx.daemon.state.open_orders import OpenOrder
+from pcsx.daemon.state.records import ActionOrder, OpRecord
+from pcsx.daemon.state.takeover_wait import Takeover
 from pcsx.pe import GraphAction, Transition, transition_lines
 from pcsx.pe.run import Abort, ActionConfirmed, Fail, Perform, RunBegins, RunEffect, TransitionRun
 from pcsx.pe.run import RunEnded as RunOver
@@ -122,7 +122,7 @@ class Controller:
         """Target -> actions of the run that wait until it is fenced."""
         self._postponed: list[int] = []
         """Actions that cannot be done now: fencing and starts without quorum, and the fencing of a
-        node that was removed, or that answers and must wait (`fencing_causes.py`).
+        node that was removed, or that answers and must wait (`failed_resources.py`).
 
         They hold up only what waits for them, and fail at their time limit or with their run.
         """

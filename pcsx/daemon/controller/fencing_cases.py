@@ -11,12 +11,12 @@ from dataclasses import field
 from typing import Final
 
 from pcsx.cib.fencing import devices_of
-from pcsx.daemon.cluster.cluster_state import ClusterState
-from pcsx.daemon.cluster.ledger import FenceClosed, Fencing
-from pcsx.daemon.cluster.messages import FenceOrder, FenceResult
-from pcsx.daemon.controller.port import CommitFact, TellAll
-from pcsx.daemon.controller.takeover_wait import watchdog_wait_ms
 from pcsx.daemon.fencing.fencer import CEDED
+from pcsx.daemon.ports.controller import CommitFact, TellAll
+from pcsx.daemon.state.cluster_state import ClusterState
+from pcsx.daemon.state.ledger import FenceClosed, Fencing
+from pcsx.daemon.state.messages import FenceOrder, FenceResult
+from pcsx.daemon.state.takeover_wait import watchdog_wait_ms
 from pcsx.lean import dataclass
 from pcsx.ring.port import Note, ViewId
 from pcsx.ring.quorum import keep_ms

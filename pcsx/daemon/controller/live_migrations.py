@@ -9,11 +9,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
-from pcsx.daemon.cluster.cluster_state import ClusterState
-from pcsx.daemon.cluster.messages import Clean
-from pcsx.daemon.cluster.node_states import PENDING
-from pcsx.daemon.controller.port import TellAll
-from pcsx.daemon.executor.records import OpRecord
+from pcsx.daemon.ports.controller import TellAll
+from pcsx.daemon.state.cluster_state import ClusterState
+from pcsx.daemon.state.messages import Clean
+from pcsx.daemon.state.node_states import PENDING
+from pcsx.daemon.state.records import OpRecord
 from pcsx.pe.transition import ActionKind, Transition
 
 

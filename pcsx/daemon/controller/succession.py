@@ -10,8 +10,8 @@ from dataclasses import replace
 from typing import Final
 
 from pcsx.cib.status import Situation
-from pcsx.daemon.cluster.cluster_state import ClusterState
 from pcsx.daemon.effects import PrepareLoss
+from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.ring.transport.frames import Reach
 from pcsx.values import Now
 

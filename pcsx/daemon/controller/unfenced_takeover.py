@@ -5,11 +5,11 @@
 
 from __future__ import annotations
 
-from pcsx.daemon.cluster.cluster_state import ClusterState
-from pcsx.daemon.cluster.ledger import BootEnded
-from pcsx.daemon.cluster.node_states import NodeStatusTable
-from pcsx.daemon.controller.port import CommitFact
-from pcsx.daemon.controller.takeover_wait import Takeover, Wait
+from pcsx.daemon.ports.controller import CommitFact
+from pcsx.daemon.state.cluster_state import ClusterState
+from pcsx.daemon.state.ledger import BootEnded
+from pcsx.daemon.state.node_states import NodeStatusTable
+from pcsx.daemon.state.takeover_wait import Takeover, Wait
 from pcsx.ring.log.reconfiguration import owed_votes
 from pcsx.ring.port import Note
 from pcsx.ring.quorum import weights

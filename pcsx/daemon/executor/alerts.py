@@ -18,7 +18,7 @@ from pcsx.agents.invoke import base_environment, hidden_values
 from pcsx.cib.alerts import Teller
 from pcsx.daemon.effects import Spawn
 from pcsx.daemon.events import ChildExited
-from pcsx.daemon.executor.records import OpRecord
+from pcsx.daemon.state.records import OpRecord
 from pcsx.lean import dataclass
 from pcsx.ring.port import Note
 from pcsx.values import Now

@@ -63,8 +63,8 @@ from pcsx.daemon.executor.port import (
     Resume,
     StopAll,
 )
-from pcsx.daemon.executor.recording import record_of
-from pcsx.daemon.executor.records import STARTS, ActionOrder, OpRecord
+from pcsx.daemon.state.make_record import record_of
+from pcsx.daemon.state.records import STARTS, ActionOrder, OpRecord
 from pcsx.lean import dataclass
 from pcsx.pe.transition import MOVES
 from pcsx.ring.port import Note

@@ -10,7 +10,7 @@ from typing import Final
 
 from pcsx.agents import OperationStatus, Outcome
 from pcsx.agents.outcome import FAILED_PROMOTED, NOT_RUNNING, OK, RUNNING_PROMOTED, plain
-from pcsx.daemon.executor.records import ActionOrder
+from pcsx.daemon.state.records import ActionOrder
 from pcsx.pe.transition import MAY_BE_PROMOTED
 
 _UNPROMOTED: Final = frozenset(

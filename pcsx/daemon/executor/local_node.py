@@ -11,17 +11,6 @@ from dataclasses import replace
 from typing import Final
 
 from pcsx.cib import Cib
-from pcsx.daemon.cluster.messages import (
-    Acknowledged,
-    AttributesChanged,
-    Declined,
-    Forgot,
-    NodeStatus,
-    Pairs,
-    Ran,
-    ViewMessage,
-)
-from pcsx.daemon.cluster.node_states import DONE, PENDING, NodeHistory, failed
 from pcsx.daemon.effects import ForgetStart, Kill, Spawn
 from pcsx.daemon.executor.executor import (
     AgentCallEnded,
@@ -35,9 +24,20 @@ from pcsx.daemon.executor.executor import (
     Refuse,
 )
 from pcsx.daemon.executor.operation_log import OperationLog
-from pcsx.daemon.executor.records import ActionOrder, OpRecord
-from pcsx.daemon.executor.under_way import UNDER_WAY, encoded
 from pcsx.daemon.executor.unprobed import deleted, marked, probes, unprobed
+from pcsx.daemon.state.messages import (
+    Acknowledged,
+    AttributesChanged,
+    Declined,
+    Forgot,
+    NodeStatus,
+    Pairs,
+    Ran,
+    ViewMessage,
+)
+from pcsx.daemon.state.node_states import DONE, PENDING, NodeHistory, failed
+from pcsx.daemon.state.records import ActionOrder, OpRecord
+from pcsx.daemon.state.under_way import UNDER_WAY, encoded
 from pcsx.lean import dataclass
 from pcsx.ring.port import Note
 from pcsx.ring.transport.frames import Boot

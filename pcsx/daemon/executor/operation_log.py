@@ -13,7 +13,7 @@ from typing import Any, Final
 
 from pcsx.agents import Exit, OperationStatus, Outcome
 from pcsx.agents.outcome import NOT_RUNNING, OK, RUNNING_PROMOTED, plain
-from pcsx.daemon.executor.records import ActionOrder
+from pcsx.daemon.state.records import ActionOrder
 from pcsx.lean import dataclass
 from pcsx.values import Now
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final
 
-from pcsx.daemon.executor.records import OpRecord
+from pcsx.daemon.state.records import OpRecord
 from pcsx.daemon.tools.port import Running
 
 _AFTER: Final = {

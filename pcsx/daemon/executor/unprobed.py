@@ -17,8 +17,8 @@ from pcsx.cib.cluster_options import cluster_options
 from pcsx.cib.edit.read import agent_of, every_parameter
 from pcsx.cib.edit.tree import Element
 from pcsx.cib.stop_time import is_left_alone
-from pcsx.daemon.executor.recording import record_of
-from pcsx.daemon.executor.records import ActionOrder, OpRecord
+from pcsx.daemon.state.make_record import record_of
+from pcsx.daemon.state.records import ActionOrder, OpRecord
 from pcsx.pe.transition import UNPROBED
 
 PROBE_MS: Final = 20_000

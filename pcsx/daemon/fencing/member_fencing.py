@@ -8,15 +8,6 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from pcsx.daemon.cluster import messages
-from pcsx.daemon.cluster.alert_events import AlertEvents
-from pcsx.daemon.cluster.answers import fencing_of
-from pcsx.daemon.cluster.cluster_state import ClusterState
-from pcsx.daemon.cluster.context import Answerer, MemberContext, Then
-from pcsx.daemon.cluster.ledger import FenceClosed, FencedAlone
-from pcsx.daemon.cluster.messages import FenceResult
-from pcsx.daemon.cluster.proposals import Proposals
-from pcsx.daemon.controller import port as dc
 from pcsx.daemon.effects import Effect, Kill, LoadAgent, Spawn
 from pcsx.daemon.fencing.fencer import Cede, FenceDone, Fencer, FencerEvent, FenceTarget, Withdraw
 from pcsx.daemon.fencing.left_off import LeftOff
@@ -25,6 +16,15 @@ from pcsx.daemon.fencing.pair_duel import SoloEffect
 from pcsx.daemon.fencing.silent_nodes import SilentNodes
 from pcsx.daemon.fencing.switch_on import CASE as SWITCH_ON
 from pcsx.daemon.fencing.unfencing import unfencers
+from pcsx.daemon.member.alert_events import AlertEvents
+from pcsx.daemon.member.answers import fencing_of
+from pcsx.daemon.ports import controller as dc
+from pcsx.daemon.ports.member import Answerer, MemberContext, Then
+from pcsx.daemon.ports.proposals import Proposals
+from pcsx.daemon.state import messages
+from pcsx.daemon.state.cluster_state import ClusterState
+from pcsx.daemon.state.ledger import FenceClosed, FencedAlone
+from pcsx.daemon.state.messages import FenceResult
 from pcsx.ring import port
 from pcsx.ring.ring import Ring
 from pcsx.ring.transport.frames import Reach

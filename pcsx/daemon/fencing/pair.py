@@ -12,14 +12,14 @@ from typing import Final
 from pcsx.cib import Cib
 from pcsx.cib.cluster_options import cluster_options
 from pcsx.cib.fencing import priorities_of
-from pcsx.daemon.cluster.answers import is_fencing_required
-from pcsx.daemon.cluster.cluster_state import ClusterState
-from pcsx.daemon.cluster.ledger import FencedAlone
-from pcsx.daemon.cluster.node_states import NodeHistory
 from pcsx.daemon.executor.running import running_on
 from pcsx.daemon.fencing.fencer import FenceDone, Fencer, FenceTarget
 from pcsx.daemon.fencing.pair_duel import Look, Proven, Solo
 from pcsx.daemon.fencing.switch_on import SwitchOn
+from pcsx.daemon.member.answers import is_fencing_required
+from pcsx.daemon.state.cluster_state import ClusterState
+from pcsx.daemon.state.ledger import FencedAlone
+from pcsx.daemon.state.node_states import NodeHistory
 from pcsx.ring.port import Note, SoloIntent
 from pcsx.ring.quorum import has_quorum
 from pcsx.ring.ring import Ring

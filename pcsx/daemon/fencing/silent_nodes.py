@@ -9,15 +9,15 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final, Protocol
 
-from pcsx.daemon.cluster.cluster_state import ClusterState
-from pcsx.daemon.cluster.context import MemberContext
-from pcsx.daemon.cluster.ledger import FenceIntent
-from pcsx.daemon.cluster.messages import AttributesChanged
-from pcsx.daemon.cluster.node_states import FENCE_FAULTS
-from pcsx.daemon.cluster.proposals import Proposals
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.fencing.fencer import Fencer, FencerEvent, FenceTarget
 from pcsx.daemon.fencing.power_watch import PATIENCE_MS, LostNodes, WellNodes
+from pcsx.daemon.ports.member import MemberContext
+from pcsx.daemon.ports.proposals import Proposals
+from pcsx.daemon.state.cluster_state import ClusterState
+from pcsx.daemon.state.ledger import FenceIntent
+from pcsx.daemon.state.messages import AttributesChanged
+from pcsx.daemon.state.node_states import FENCE_FAULTS
 from pcsx.ring import port
 from pcsx.ring.ring import Ring
 from pcsx.ring.transport.frames import NoPower, Reach, ReachReason

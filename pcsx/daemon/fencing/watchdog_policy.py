@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from pcsx.daemon.cluster.node_states import WATCHDOG
+from pcsx.daemon.state.node_states import WATCHDOG
 from pcsx.ring.transport.frames import Guard, Watch
 from pcsx.values import Now
 

@@ -14,10 +14,10 @@ import traceback
 from pathlib import Path
 from typing import NoReturn
 
-from pcsx.daemon.cluster import crashes
-from pcsx.daemon.cluster.crashes import Crash
 from pcsx.daemon.io import journal
 from pcsx.daemon.io.memory_file import memory_file
+from pcsx.daemon.state import crash_records
+from pcsx.daemon.state.crash_records import Crash
 from pcsx.ring.port import Priority
 
 EXIT_BUG = 70
@@ -87,7 +87,7 @@ def read() -> str:
 def kept(path: str) -> list[Crash]:
     """Return the crashes stored in the file *path*, the oldest first."""
     with contextlib.suppress(OSError):
-        return crashes.from_bytes(Path(path).read_bytes())
+        return crash_records.from_bytes(Path(path).read_bytes())
     return []
 
 
@@ -95,7 +95,7 @@ def keep(path: str, crash: Crash) -> None:
     """Add *crash* to the file *path* durably, if the disk allows it."""
     beside = f"{path}.new"
     with contextlib.suppress(OSError):
-        text = crashes.to_bytes([*kept(path), crash])
+        text = crash_records.to_bytes([*kept(path), crash])
         fd = os.open(beside, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o600)
         try:
             os.write(fd, text)

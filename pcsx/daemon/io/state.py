@@ -24,10 +24,10 @@ from pathlib import Path
 from typing import Final
 
 from pcsx.cib import Cib
-from pcsx.daemon.cluster.stored_cib import stored_cib
 from pcsx.daemon.effects import KeepDecision, KeepIdentity, StoreFounding
 from pcsx.daemon.events import BootRecord
 from pcsx.daemon.io import disk
+from pcsx.daemon.state.stored_cib import stored_cib
 from pcsx.errors import Failed
 from pcsx.ring.config import RingConfig
 from pcsx.ring.log.entries import Entries

@@ -10,8 +10,8 @@ from __future__ import annotations
 import asyncio
 from functools import partial
 
-from pcsx.daemon.cluster.ledger import Ledger, LedgerSnapshot
 from pcsx.daemon.io.threads import in_a_thread
+from pcsx.daemon.state.ledger import Ledger, LedgerSnapshot
 from pcsx.errors import PcsxError
 from pcsx.ring.codec import Malformed
 

@@ -2,8 +2,8 @@
 
 Heart and brain run together, and each such run is a boot. When one of them exits, the supervisor
 kills the other and the brain's running operations, sends death notices to the peers, and begins a
-new boot. Only a loop of crashes (`crashes.py`) keeps the daemon down. The supervisor loads few
-modules and has no threads, so that little in it can fail.
+new boot. Only a loop of crashes (`crash_records.py`) keeps the daemon down. The supervisor loads
+few modules and has no threads, so that little in it can fail.
 
 `ProcessGroupNames.begin` records a process group before a program runs in it, and `end` removes it.
 Only recorded groups are killed with the brain. Services that agents started have their own sessions
@@ -26,12 +26,12 @@ from dataclasses import field
 from pathlib import Path
 from typing import Final, NoReturn
 
-from pcsx.daemon.cluster import crashes
-from pcsx.daemon.cluster.crashes import Crash
 from pcsx.daemon.io import faults, frame_socket, journal, panic
 from pcsx.daemon.io.datagrams import Sender
 from pcsx.daemon.io.process_groups import GroupRecords, end_groups, end_recorded, start_of
 from pcsx.daemon.io.realtime import die_with_parent
+from pcsx.daemon.state import crash_records
+from pcsx.daemon.state.crash_records import Crash
 from pcsx.lean import dataclass
 from pcsx.ring.codec import Malformed
 from pcsx.ring.port import Priority
@@ -126,8 +126,8 @@ def supervise(
     """Run heart and brain, and restart them as necessary; return the exit status.
 
     The status is 0 after an orderly leave, else one of the four above. *panic_file* is the file for
-    a crash kernel (`panic.py`), *crash_file* the one for crashes (`crashes.py`). Empty means no
-    such file. *groups_dir* is the directory that the brain gives to `ProcessGroupNames`.
+    a crash kernel (`panic.py`), *crash_file* the one for crashes (`crash_records.py`). Empty means
+    no such file. *groups_dir* is the directory that the brain gives to `ProcessGroupNames`.
     """
     watch = _Signals()
     keeper = _Keeper(panic_file, watch)
@@ -149,25 +149,25 @@ def supervise(
                 _note(_STUCK)
                 return EXIT_STUCK
             now = time.monotonic()
-            pause_s = crashes.pause_s(len(crashes.recent(ends, now)))
-            ends = [*crashes.recent(ends, now), now]
+            pause_s = crash_records.pause_s(len(crash_records.recent(ends, now)))
+            ends = [*crash_records.recent(ends, now), now]
             stays_out = code == EXIT_PLACE and len(ends) == 1  # a later boot had worked here before
             if code != EXIT_ANEW and not stays_out:
-                crashed = [*crashes.recent(crashed, now), now]
-            too_many = len(crashed) >= crashes.CRASHES_MAX
+                crashed = [*crash_records.recent(crashed, now), now]
+            too_many = len(crashed) >= crash_records.CRASHES_MAX
             _send_wills(life, EXIT_TOO_OFTEN if too_many else code)
             if stays_out:
                 _note("the daemon is not started again: it cannot run here")
                 return code
             if code != EXIT_ANEW:
                 crash = Crash(int(time.time()), code, faults.read(), too_many)
-                _note(f"crash {len(crashed)} of {crashes.CRASHES_MAX}: {crash.cause}")
+                _note(f"crash {len(crashed)} of {crash_records.CRASHES_MAX}: {crash.cause}")
                 if crash_file:
                     faults.keep(crash_file, crash)
                 if too_many:
                     _note(
                         f"the daemon is not started again: {len(crashed)} crashes within "
-                        f"{crashes.WITHIN_S / 60:.0f} minutes. pcsx report FILE collects the "
+                        f"{crash_records.WITHIN_S / 60:.0f} minutes. pcsx report FILE collects the "
                         "details; systemctl start pcsx tries again"
                     )
                     return EXIT_BUG if code == EXIT_BUG else EXIT_TOO_OFTEN

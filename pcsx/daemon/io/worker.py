@@ -31,9 +31,9 @@ from pcsx.cib import Cib
 from pcsx.cib.compression import Packer
 from pcsx.cib.excerpts import Sections
 from pcsx.cib.planning_updates import Draft, NodeChanged
-from pcsx.daemon.cluster.crashes import Crash
 from pcsx.daemon.controller.past_decisions import packed
 from pcsx.daemon.io.loss_planning import LossPlanning, Made, end_with
+from pcsx.daemon.state.crash_records import Crash
 from pcsx.pe import Transition, transition_lines
 from pcsx.pe.loss_plans import LossPlans
 from pcsx.pe.replan import Replanner

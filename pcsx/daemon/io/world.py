@@ -43,7 +43,7 @@ from pcsx.daemon.io.units import Units
 from pcsx.daemon.io.watchdog import reset_machine
 from pcsx.daemon.io.worker import WorkerProcess
 from pcsx.daemon.node import EXIT_REFUSED, Brain
-from pcsx.daemon.remote.remote_node import RemoteNode
+from pcsx.daemon.remote.node_side.remote_node import RemoteNode
 from pcsx.daemon.remote.seat import RemoteSeat
 from pcsx.daemon.settings import Settings
 from pcsx.errors import Failed, PcsxError

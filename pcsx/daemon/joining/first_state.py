@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import Any
 
 from pcsx.daemon.border import reading_input
-from pcsx.daemon.cluster.ledger import Ledger
+from pcsx.daemon.state.ledger import Ledger
 from pcsx.errors import PcsxError
 
 

@@ -8,7 +8,6 @@ from typing import Any, Final
 
 from pcsx.cib.new_cluster import RESOURCE_DEFAULTS, first_document
 from pcsx.cib.replica import Replica
-from pcsx.daemon.cluster.ledger import Ledger
 from pcsx.daemon.effects import (
     Discover,
     Effect,
@@ -26,7 +25,6 @@ from pcsx.daemon.events import (
     StreamData,
     StreamOpened,
 )
-from pcsx.daemon.joining.dialogue import Credentials, Dialogue, DialogueEnd, StreamEvent
 from pcsx.daemon.joining.managers import CODE as OTHER_MANAGER
 from pcsx.daemon.joining.port import Compare, Founded, Ignite, Outcome, ProgressLine, Ruined
 from pcsx.daemon.joining.survey import (
@@ -40,6 +38,8 @@ from pcsx.daemon.joining.survey import (
     split_address,
     survey_of,
 )
+from pcsx.daemon.ports.dialogue import Credentials, Dialogue, DialogueEnd, StreamEvent
+from pcsx.daemon.state.ledger import Ledger
 from pcsx.errors import Failed, Finding, PcsxError, Refused, Severity, TimedOut
 from pcsx.json_input import natural
 from pcsx.lean import dataclass

@@ -12,10 +12,10 @@ from typing import Any, ClassVar, Final
 
 from pcsx.daemon.effects import Effect, Forget, StoreFounding
 from pcsx.daemon.events import Stored, StreamClosed, StreamData, StreamOpened
-from pcsx.daemon.joining.dialogue import Credentials, Dialogue, DialogueEnd, StreamEvent
 from pcsx.daemon.joining.first_state import state_in
 from pcsx.daemon.joining.port import VERSION, Founded, Ignite, Outcome, ProgressLine, Ruined
 from pcsx.daemon.joining.survey import SKEW_REFUSE_MS, split_address, survey_of
+from pcsx.daemon.ports.dialogue import Credentials, Dialogue, DialogueEnd, StreamEvent
 from pcsx.errors import Failed, Finding, PcsxError, Refused, TimedOut
 from pcsx.json_input import natural
 from pcsx.protocol import ClusterJoin

@@ -14,8 +14,8 @@ from collections.abc import Iterator
 from typing import Any, Final
 
 from pcsx.daemon.effects import Effect
-from pcsx.daemon.joining.dialogue import Credentials, Dialogue, StreamEvent
 from pcsx.daemon.joining.moved_addresses import Addresses, read
+from pcsx.daemon.ports.dialogue import Credentials, Dialogue, StreamEvent
 from pcsx.lean import dataclass
 from pcsx.ring.config import RingConfig
 from pcsx.ring.transport.first_trust import public_of, vouched

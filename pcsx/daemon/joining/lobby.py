@@ -19,7 +19,6 @@ from pcsx.daemon.effects import (
     TrustStream,
 )
 from pcsx.daemon.events import KeyRead, Stored, StreamClosed, StreamData, StreamOpened
-from pcsx.daemon.joining.dialogue import Credentials
 from pcsx.daemon.joining.first_state import state_in
 from pcsx.daemon.joining.port import (
     AskSurvey,
@@ -31,6 +30,7 @@ from pcsx.daemon.joining.port import (
     TriesUsedUp,
 )
 from pcsx.daemon.joining.survey import IN_A_CLUSTER, survey_of
+from pcsx.daemon.ports.dialogue import Credentials
 from pcsx.daemon.remote.seat import RemoteSeat
 from pcsx.json_input import json_object, natural
 from pcsx.lean import dataclass

@@ -10,7 +10,7 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from pcsx.daemon.effects import Effect
-from pcsx.daemon.joining.dialogue import Credentials, Dialogue, StreamEvent
+from pcsx.daemon.ports.dialogue import Credentials, Dialogue, StreamEvent
 from pcsx.lean import dataclass
 from pcsx.ring.config import Address
 from pcsx.ring.transport.first_trust import public_of

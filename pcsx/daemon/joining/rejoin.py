@@ -11,9 +11,9 @@ from typing import Any
 
 from pcsx.daemon.effects import Effect, Forget, StoreFounding
 from pcsx.daemon.events import Stored
-from pcsx.daemon.joining.dialogue import Credentials, Dialogue
 from pcsx.daemon.joining.join import Entrant
 from pcsx.daemon.joining.port import Outcome, ProgressLine
+from pcsx.daemon.ports.dialogue import Credentials, Dialogue
 from pcsx.errors import Failed
 from pcsx.protocol import ClusterRejoin
 from pcsx.ring.config import RingConfig

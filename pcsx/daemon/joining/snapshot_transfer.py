@@ -11,7 +11,7 @@ from collections.abc import Iterator
 from typing import Any, Final
 
 from pcsx.daemon.effects import Effect
-from pcsx.daemon.joining.dialogue import Credentials, Dialogue, StreamEvent
+from pcsx.daemon.ports.dialogue import Credentials, Dialogue, StreamEvent
 from pcsx.json_input import json_object, natural
 from pcsx.lean import dataclass
 from pcsx.ring.config import RingConfig

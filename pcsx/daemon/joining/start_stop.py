@@ -13,7 +13,7 @@ from typing import Any, Final
 
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.joining.answers_to_nodes import STRANGER
-from pcsx.daemon.joining.dialogue import Credentials, Dialogue, DialogueEnd, StreamEvent
+from pcsx.daemon.ports.dialogue import Credentials, Dialogue, DialogueEnd, StreamEvent
 from pcsx.errors import Failed, PcsxError, from_json
 from pcsx.lean import dataclass
 from pcsx.ring.config import RingConfig, RingNode

@@ -12,8 +12,8 @@ from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
 from pcsx.daemon.effects import Effect
-from pcsx.daemon.joining.dialogue import Credentials, Dialogue, StreamEvent
 from pcsx.daemon.joining.key_recovery import ANSWER_MS, Newer, newer_in
+from pcsx.daemon.ports.dialogue import Credentials, Dialogue, StreamEvent
 from pcsx.ring.config import Address, RingConfig
 from pcsx.ring.transport.first_trust import public_of
 from pcsx.values import Now

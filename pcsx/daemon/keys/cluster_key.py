@@ -16,7 +16,7 @@ from collections.abc import Collection
 from hashlib import sha256
 from typing import Final
 
-from pcsx.daemon.keys.tokens import KeyActive, KeyPrepared, KeyRetired, Trust, TrustFact
+from pcsx.daemon.state.tokens import KeyActive, KeyPrepared, KeyRetired, Trust, TrustFact
 from pcsx.lean import dataclass
 from pcsx.values import Now, earlier
 

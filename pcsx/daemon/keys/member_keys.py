@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from pcsx.daemon import events
-from pcsx.daemon.cluster import messages
-from pcsx.daemon.cluster.cluster_state import ClusterState
-from pcsx.daemon.cluster.context import MemberContext
-from pcsx.daemon.cluster.proposals import Proposals
 from pcsx.daemon.effects import Effect, KeepIdentity, KeepKeys, TellHeart, UseIdentity
 from pcsx.daemon.keys import cluster_key, node_key
 from pcsx.daemon.keys.cluster_key import Rotation
 from pcsx.daemon.keys.node_key import Rekeying
+from pcsx.daemon.ports.member import MemberContext
+from pcsx.daemon.ports.proposals import Proposals
+from pcsx.daemon.state import messages
+from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.ring import port
 from pcsx.ring.ring import Ring
 from pcsx.values import Now, earlier

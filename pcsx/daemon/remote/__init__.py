@@ -1,10 +1,8 @@
 """Remote nodes, guest nodes and containers of bundles: nodes without a vote that run resources.
 
-`remote_node` is the daemon of such a machine, and `seat` its state on disk. On the cluster's side,
-`registry` has these nodes as committed in the log, `connections` a member's connections to them,
-`absent` the calls to lost ones, and `adopting` takes one out of its lobby. Both sides use the
-messages in `words`.
+`node_side` is the daemon of such a machine, and `cluster_side` a member's part. They do not import
+each other. Both use the modules here: the messages in `words`, and a remote node's state in `seat`.
 
 A container has no daemon of its own. `containers` runs its operations from the container's host,
-with the calls from `inside`, and `bundle_nodes` has the log number such nodes.
+with the calls from `inside`.
 """

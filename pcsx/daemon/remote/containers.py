@@ -13,7 +13,21 @@ from functools import partial
 from typing import Final
 
 from pcsx.agents.types import Exit, Invocation
-from pcsx.daemon.cluster.messages import (
+from pcsx.daemon.effects import ForgetStart, Kill, LeaveContainer, ServeContainer, Spawn
+from pcsx.daemon.events import ChildExited, Stored
+from pcsx.daemon.executor.executor import AllStopped, Anew, Executor, ExecutorEvent, Obey
+from pcsx.daemon.executor.local_node import LocalEffect, LocalNode, TellStatus
+from pcsx.daemon.remote import inside
+from pcsx.daemon.remote.port import (
+    ConnectionEffect,
+    ConnectionEnded,
+    ConnectionFailed,
+    Numbers,
+    Report,
+    TakeEvent,
+)
+from pcsx.daemon.remote.words import Claim
+from pcsx.daemon.state.messages import (
     AttributesChanged,
     Clean,
     Declined,
@@ -24,22 +38,8 @@ from pcsx.daemon.cluster.messages import (
     ViewMessage,
     encode,
 )
-from pcsx.daemon.effects import ForgetStart, Kill, LeaveContainer, ServeContainer, Spawn
-from pcsx.daemon.events import ChildExited, Stored
-from pcsx.daemon.executor.executor import AllStopped, Anew, Executor, ExecutorEvent, Obey
-from pcsx.daemon.executor.local_node import LocalEffect, LocalNode, TellStatus
-from pcsx.daemon.executor.records import ActionOrder
-from pcsx.daemon.remote import inside
-from pcsx.daemon.remote.port import (
-    ConnectionEffect,
-    ConnectionEnded,
-    ConnectionFailed,
-    Numbers,
-    Report,
-    TakeEvent,
-)
-from pcsx.daemon.remote.registry import RemoteEntry
-from pcsx.daemon.remote.words import Claim
+from pcsx.daemon.state.records import ActionOrder
+from pcsx.daemon.state.remote_registry import RemoteEntry
 from pcsx.lean import dataclass
 from pcsx.ring.port import Note, Priority
 from pcsx.ring.transport.frames import Boot, ReachReason

@@ -14,7 +14,7 @@ from typing import Final
 from pcsx.agents import Host, bundled
 from pcsx.agents.invoke import base_environment
 from pcsx.agents.types import Inside, Invocation
-from pcsx.daemon.executor.records import ActionOrder
+from pcsx.daemon.state.records import ActionOrder
 from pcsx.values import count_of
 
 TOOLS: Final = "/run/pcsx"

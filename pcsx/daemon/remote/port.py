@@ -6,8 +6,8 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 from pcsx.agents.types import Exit
-from pcsx.daemon.cluster.messages import ViewMessage
 from pcsx.daemon.effects import Effect
+from pcsx.daemon.state.messages import ViewMessage
 from pcsx.lean import dataclass
 from pcsx.values import Now
 

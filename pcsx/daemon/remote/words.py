@@ -11,9 +11,9 @@ from collections.abc import Iterable
 from dataclasses import replace
 from typing import Any, Final
 
-from pcsx.daemon.cluster import messages
-from pcsx.daemon.cluster.messages import ViewMessage
-from pcsx.daemon.executor.records import ActionOrder
+from pcsx.daemon.state import messages
+from pcsx.daemon.state.messages import ViewMessage
+from pcsx.daemon.state.records import ActionOrder
 from pcsx.lean import dataclass
 from pcsx.ring.codec import Malformed
 

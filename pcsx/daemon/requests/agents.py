@@ -17,7 +17,6 @@ from pcsx.agents import (
 )
 from pcsx.agents import Outcome as AgentOutcome
 from pcsx.cib.alerts import KINDS, Teller, tellers_of
-from pcsx.daemon.cluster.member import Member
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.events import ChildExited
 from pcsx.daemon.executor.alerts import (
@@ -27,6 +26,7 @@ from pcsx.daemon.executor.alerts import (
     fence_event,
     node_event,
 )
+from pcsx.daemon.member.member import Member
 from pcsx.daemon.requests.context import RequestContext
 from pcsx.errors import Failed, Finding, Refused
 from pcsx.protocol import AgentMetadata, RunAgent, TestAlert

@@ -8,16 +8,16 @@ from pcsx.cib import Version
 from pcsx.cib.change_rights import require_patch
 from pcsx.cib.replica import Change, ChangeCommitted, Proposal
 from pcsx.daemon.border import reading_input
-from pcsx.daemon.cluster.answers import cluster_of, nodes_of, rest_of
-from pcsx.daemon.cluster.change_size import check_members, check_size
-from pcsx.daemon.cluster.ledger import ChangeConfirmed, CibChange, encode
-from pcsx.daemon.cluster.member import Member
-from pcsx.daemon.cluster.waiters import Waiter
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.events import Depicted
+from pcsx.daemon.member.answers import cluster_of, nodes_of, rest_of
+from pcsx.daemon.member.member import Member
+from pcsx.daemon.member.rest_waiters import Waiter
 from pcsx.daemon.requests.context import RequestContext
 from pcsx.daemon.requests.newest import unchanged, when_newest
 from pcsx.daemon.requests.trial_plan import after_trial, must_try
+from pcsx.daemon.state.change_size import check_members, check_size
+from pcsx.daemon.state.ledger import ChangeConfirmed, CibChange, encode
 from pcsx.errors import Failed, NoQuorum, PcsxError
 from pcsx.protocol import (
     Changes,

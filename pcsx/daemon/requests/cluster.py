@@ -11,18 +11,18 @@ from typing import Any, Final
 from pcsx.agents.types import Invocation
 from pcsx.cib import Cib
 from pcsx.cib.history_names import histories_of
-from pcsx.daemon.cluster import messages
-from pcsx.daemon.cluster.cluster_state import ClusterState
-from pcsx.daemon.cluster.member import Member
 from pcsx.daemon.controller.past_decisions import Decision
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.events import ChildExited
 from pcsx.daemon.joining import managers
 from pcsx.daemon.joining.port import describe
 from pcsx.daemon.joining.start_stop import NodeAnswers, answer_of
+from pcsx.daemon.member.member import Member
 from pcsx.daemon.requests.context import RequestContext
 from pcsx.daemon.requests.kept_off import forget_fencings
 from pcsx.daemon.requests.reading import node_named
+from pcsx.daemon.state import messages
+from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.errors import Failed, Finding, NoCluster, NotAuthorised, PcsxError, Refused
 from pcsx.protocol import (
     Accept,

@@ -9,11 +9,11 @@ from typing import TYPE_CHECKING, Any
 from pcsx.cib import Cib
 from pcsx.cib.access import readable
 from pcsx.cib.subject import Subject
-from pcsx.daemon.cluster.context import Answerer, NotLeading
-from pcsx.daemon.cluster.leader_requests import LeaderRequest
-from pcsx.daemon.cluster.member import Member
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.joining.original import COPY_CURE
+from pcsx.daemon.member.leader_requests import LeaderRequest
+from pcsx.daemon.member.member import Member
+from pcsx.daemon.ports.member import Answerer, NotLeading
 from pcsx.daemon.requests.reading import node_named
 from pcsx.errors import Failed, NoCluster, PcsxError
 from pcsx.lean import dataclass

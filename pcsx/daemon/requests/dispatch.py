@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, Any, Final
 from pcsx.cib.subject import DAEMON, AskingNode, Subject
 from pcsx.daemon import events
 from pcsx.daemon.border import reading_input
-from pcsx.daemon.cluster.context import AGAIN, NotLeading
 from pcsx.daemon.effects import Effect, RemoteAsks, Reply, ServeForward
+from pcsx.daemon.ports.member import AGAIN, NotLeading
 from pcsx.daemon.requests.context import RequestContext
 from pcsx.daemon.requests.observer_rights import require_observing
 from pcsx.daemon.requests.refusals import note
@@ -19,10 +19,10 @@ from pcsx.daemon.requests.remote_rights import (
     remote_node,
     require_served,
 )
-from pcsx.daemon.requests.rights import require_right
 from pcsx.daemon.requests.table import TABLE
 from pcsx.daemon.requests.tool_rights import ReadableParts
-from pcsx.daemon.services.service import Answerer
+from pcsx.daemon.rights import require_right
+from pcsx.daemon.services.interface import Answerer
 from pcsx.errors import Failed, NoCluster, NotAuthorised, PcsxError
 from pcsx.group_wire import NO_ANSWER, Arrived, Placed
 from pcsx.protocol import (
@@ -42,7 +42,7 @@ from pcsx.ring.port import Note
 from pcsx.values import Now
 
 if TYPE_CHECKING:
-    from pcsx.daemon.cluster.member import Member
+    from pcsx.daemon.member.member import Member
     from pcsx.daemon.node import Brain
 
 OPEN_MAX: Final = 4096

@@ -6,14 +6,14 @@ from collections import deque
 from typing import Any
 
 from pcsx.agents import Exit, Invocation, outcome_of
-from pcsx.daemon.cluster.answers import fencing_of, is_fencing_required
-from pcsx.daemon.cluster.ledger import FencedAlone, FenceIntent, FencesForgotten
-from pcsx.daemon.cluster.member import Member
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.events import ChildExited
 from pcsx.daemon.fencing.pair_duel import Proven
+from pcsx.daemon.member.answers import fencing_of, is_fencing_required
+from pcsx.daemon.member.member import Member
 from pcsx.daemon.requests.context import RequestContext
 from pcsx.daemon.requests.reading import node_named
+from pcsx.daemon.state.ledger import FencedAlone, FenceIntent, FencesForgotten
 from pcsx.errors import Failed, NoQuorum, Refused
 from pcsx.errors import Finding as Remark
 from pcsx.protocol import ConfirmFence, Fence, FenceHistory, ForgetFences, ProbeDevices

@@ -9,9 +9,9 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from pcsx.daemon.effects import Effect
-from pcsx.daemon.keys.tokens import TokenMade, hidden
 from pcsx.daemon.requests.context import RequestContext
 from pcsx.daemon.requests.reading import bytes_of
+from pcsx.daemon.state.tokens import TokenMade, hidden
 from pcsx.errors import Failed, NoQuorum, PcsxError
 from pcsx.protocol import ClusterToken, TokenList, TokenRecord, TokenRevoke
 from pcsx.ring.feature_levels import HIDDEN_TOKENS
@@ -20,7 +20,7 @@ from pcsx.ring.transport.first_trust import Token, digest_of
 from pcsx.values import Now
 
 if TYPE_CHECKING:
-    from pcsx.daemon.cluster.member import Member
+    from pcsx.daemon.member.member import Member
 
 TTL_MAX_S = 7 * 86400
 

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection
 
-from pcsx.daemon.cluster.failure_fencings import CausesForgotten
-from pcsx.daemon.cluster.member import Member
 from pcsx.daemon.effects import Effect
+from pcsx.daemon.member.member import Member
 from pcsx.daemon.requests.context import RequestContext
+from pcsx.daemon.state.failure_fencings import CausesForgotten
 from pcsx.errors import NoQuorum
 from pcsx.ring.port import Proposed
 from pcsx.values import Now

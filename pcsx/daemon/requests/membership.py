@@ -7,17 +7,17 @@ from typing import Any
 
 from pcsx.cib import Cib
 from pcsx.cib.edit import nodes
-from pcsx.daemon.cluster.cib_members import change_cib
-from pcsx.daemon.cluster.member import Member
-from pcsx.daemon.cluster.quorum_words import require_quorum
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.events import ChildExited
 from pcsx.daemon.joining.moved_addresses import attempt, tried
 from pcsx.daemon.joining.survey import is_numeric, split_address
-from pcsx.daemon.keys.tokens import TokenUsed
+from pcsx.daemon.member.cib_members import change_cib
+from pcsx.daemon.member.member import Member
+from pcsx.daemon.member.quorum_words import require_quorum
 from pcsx.daemon.requests.context import RequestContext
 from pcsx.daemon.requests.join_tokens import revoke_known_to
 from pcsx.daemon.requests.reading import addresses_of, bytes_of
+from pcsx.daemon.state.tokens import TokenUsed
 from pcsx.errors import Failed, Finding, NoQuorum, PcsxError, Refused
 from pcsx.protocol import (
     ClusterDiscover,

@@ -6,14 +6,14 @@ from collections.abc import Callable
 from dataclasses import replace
 
 from pcsx.cib.options import QUORUM, check_options
-from pcsx.daemon.cluster import messages
-from pcsx.daemon.cluster.member import Member
-from pcsx.daemon.cluster.quorum_words import explained, foreseen, require_quorum
 from pcsx.daemon.effects import Effect
+from pcsx.daemon.member.member import Member
+from pcsx.daemon.member.quorum_words import explained, foreseen, require_quorum
 from pcsx.daemon.requests import witness
 from pcsx.daemon.requests.context import RequestContext
 from pcsx.daemon.requests.newest import unchanged
 from pcsx.daemon.requests.reading import node_named
+from pcsx.daemon.state import messages
 from pcsx.errors import Finding, NoQuorum, Refused, Severity
 from pcsx.protocol import PROFILES, QuorumExpect, QuorumInfo, QuorumUnblock, QuorumUpdate
 from pcsx.ring.config import RingConfig

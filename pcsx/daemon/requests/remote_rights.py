@@ -14,7 +14,7 @@ from pcsx.cib import Cib
 from pcsx.cib.agent_rights import AgentRights
 from pcsx.cib.attributes import members
 from pcsx.cib.subject import AskingNode, Subject
-from pcsx.daemon.cluster.cluster_state import ClusterState
+from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.errors import NotAuthorised
 
 SERVED: Final = frozenset(

@@ -6,15 +6,15 @@ from dataclasses import replace
 from typing import Any, Final
 
 from pcsx.cib.remote import NodeKind
-from pcsx.daemon.cluster.member import Member
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.joining.survey import split_address
-from pcsx.daemon.remote.adopting import Adopted
-from pcsx.daemon.remote.bundle_nodes import with_remote_nodes
-from pcsx.daemon.remote.registry import RemoteAdded, RemoteRemoved
+from pcsx.daemon.member.member import Member
+from pcsx.daemon.remote.cluster_side.adopting import Adopted
+from pcsx.daemon.remote.cluster_side.bundle_nodes import with_remote_nodes
 from pcsx.daemon.remote.seat import RemoteSeat
 from pcsx.daemon.requests.context import RequestContext
 from pcsx.daemon.requests.reading import bytes_of
+from pcsx.daemon.state.remote_registry import RemoteAdded, RemoteRemoved
 from pcsx.errors import Failed, NoQuorum, PcsxError
 from pcsx.protocol import RemoteAdd, RemoteRecord, RemoteRemove
 from pcsx.ring.config import Address

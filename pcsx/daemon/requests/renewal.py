@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from pcsx.daemon.cluster.ledger import FencedAlone
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.requests.context import RequestContext
+from pcsx.daemon.state.ledger import FencedAlone
 from pcsx.errors import Failed, Finding, Refused
 from pcsx.protocol import ClusterForceNew, ClusterRejoin
 from pcsx.ring.config import LINEAGE_BYTES, next_lineage

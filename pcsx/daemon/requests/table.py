@@ -25,7 +25,7 @@ from pcsx.daemon.requests import (
     witness,
 )
 from pcsx.daemon.requests.context import Handler
-from pcsx.daemon.requests.rights import OPEN, READ, SOME, STATUS, WRITE, Right
+from pcsx.daemon.rights import OPEN, READ, SOME, STATUS, WRITE, Right
 from pcsx.daemon.services.services import REQUESTS
 
 TABLE: Final[dict[type[ask.Request], tuple[Handler, Right]]] = {

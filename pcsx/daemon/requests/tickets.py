@@ -7,11 +7,11 @@ sure.
 from __future__ import annotations
 
 from pcsx.cib.tickets import TicketChange
-from pcsx.daemon.cluster.ledger import TicketDecided
-from pcsx.daemon.cluster.member import Member
 from pcsx.daemon.effects import Effect
+from pcsx.daemon.member.member import Member
 from pcsx.daemon.requests.context import RequestContext
 from pcsx.daemon.requests.newest import unchanged
+from pcsx.daemon.state.ledger import TicketDecided
 from pcsx.errors import NoQuorum, Refused
 from pcsx.protocol import TicketSet
 from pcsx.ring.port import Proposed

@@ -13,8 +13,8 @@ from pcsx.cib.agent_rights import AgentRights
 from pcsx.cib.attributes import primitives, transient_attributes, with_transient_attribute
 from pcsx.cib.status import placed
 from pcsx.cib.subject import Subject
-from pcsx.daemon.cluster.node_states import PRIVATE
 from pcsx.daemon.executor.attributes import AttributeEvent, Delay, Update
+from pcsx.daemon.state.node_states import PRIVATE
 from pcsx.daemon.tools.port import NodeFacts, ToolFacts
 from pcsx.errors import NotAuthorised
 

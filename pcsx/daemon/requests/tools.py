@@ -14,20 +14,20 @@ from pcsx.cib.patch import diff
 from pcsx.cib.secrets import with_secrets
 from pcsx.cib.status import placed
 from pcsx.daemon.border import reading_input
-from pcsx.daemon.cluster.answers import fencing_of
-from pcsx.daemon.cluster.fitting import check_attributes
-from pcsx.daemon.cluster.member import Member
-from pcsx.daemon.cluster.node_states import PRIVATE
 from pcsx.daemon.effects import Effect, Search
 from pcsx.daemon.events import Searched
 from pcsx.daemon.executor.attributes import Update, merged
-from pcsx.daemon.executor.records import OpRecord
 from pcsx.daemon.executor.running import running_on
-from pcsx.daemon.remote.registry import RemoteEntry
+from pcsx.daemon.member.answers import fencing_of
+from pcsx.daemon.member.member import Member
+from pcsx.daemon.member.message_size import check_attributes
 from pcsx.daemon.requests.cib import commit
 from pcsx.daemon.requests.context import RequestContext
 from pcsx.daemon.requests.newest import when_newest
 from pcsx.daemon.requests.tool_rights import require_attributes, visible
+from pcsx.daemon.state.node_states import PRIVATE
+from pcsx.daemon.state.records import OpRecord
+from pcsx.daemon.state.remote_registry import RemoteEntry
 from pcsx.daemon.tools.port import ERROR, NodeFacts, Running, ToolFacts, ToolResult
 from pcsx.daemon.tools.table import answer, searches
 from pcsx.errors import NoCluster, PcsxError

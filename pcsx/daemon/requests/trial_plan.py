@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from pcsx.cib import Cib
-from pcsx.daemon.cluster.context import NotLeading
 from pcsx.daemon.effects import Effect, TryPlan
 from pcsx.daemon.events import PlanTried
+from pcsx.daemon.ports.member import NotLeading
 from pcsx.daemon.requests.context import RequestContext
 from pcsx.errors import Finding, PcsxError, Refused
 from pcsx.pe.trial import needs_trial

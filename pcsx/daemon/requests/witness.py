@@ -5,9 +5,9 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
-from pcsx.daemon.cluster.member import Member
-from pcsx.daemon.cluster.quorum_words import require_quorum
 from pcsx.daemon.effects import Effect
+from pcsx.daemon.member.member import Member
+from pcsx.daemon.member.quorum_words import require_quorum
 from pcsx.daemon.requests.context import RequestContext
 from pcsx.daemon.requests.newest import unchanged
 from pcsx.daemon.requests.reading import addresses_of, bytes_of

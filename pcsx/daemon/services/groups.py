@@ -6,8 +6,8 @@ from collections.abc import Collection, Iterable
 from typing import Any, Final
 
 from pcsx.daemon.effects import Effect
-from pcsx.daemon.requests.rights import OPEN, WRITE
-from pcsx.daemon.services.service import Answerer, Service, ServicePlace
+from pcsx.daemon.rights import OPEN, WRITE
+from pcsx.daemon.services.interface import Answerer, Service, ServicePlace
 from pcsx.errors import Failed, PcsxError
 from pcsx.group_wire import Arrived, Placed
 from pcsx.lean import dataclass

@@ -6,8 +6,8 @@ from collections.abc import Collection
 from typing import Any
 
 from pcsx.daemon.effects import Effect
-from pcsx.daemon.requests.rights import OPEN, WRITE
-from pcsx.daemon.services.service import Answerer, Service, ServicePlace
+from pcsx.daemon.rights import OPEN, WRITE
+from pcsx.daemon.services.interface import Answerer, Service, ServicePlace
 from pcsx.errors import Failed, NoQuorum, PcsxError
 from pcsx.protocol import LockAcquire, LockList, LockRelease, Request
 from pcsx.ring.services import locks

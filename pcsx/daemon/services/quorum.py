@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import Any
 
 from pcsx.daemon.effects import Effect
-from pcsx.daemon.requests.rights import OPEN
-from pcsx.daemon.services.service import Answerer, Service, ServicePlace, first_lines
+from pcsx.daemon.rights import OPEN
+from pcsx.daemon.services.interface import Answerer, Service, ServicePlace, first_lines
 from pcsx.errors import PcsxError
 from pcsx.protocol import QuorumWatch, Request
 from pcsx.ring.services.notify import Feed

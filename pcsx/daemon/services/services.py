@@ -11,9 +11,9 @@ from typing import Any, Final
 
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.services.groups import GroupService
+from pcsx.daemon.services.interface import Answerer, Service, ServicePlace
 from pcsx.daemon.services.locks import LockService
 from pcsx.daemon.services.quorum import QuorumFeed
-from pcsx.daemon.services.service import Answerer, Service, ServicePlace
 from pcsx.daemon.services.store import StoreService
 from pcsx.errors import PcsxError
 from pcsx.protocol import Request

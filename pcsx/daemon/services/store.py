@@ -6,8 +6,8 @@ from collections.abc import Collection
 from typing import Any
 
 from pcsx.daemon.effects import Effect
-from pcsx.daemon.requests.rights import SOME, WRITE
-from pcsx.daemon.services.service import Answerer, Service, ServicePlace, first_lines
+from pcsx.daemon.rights import SOME, WRITE
+from pcsx.daemon.services.interface import Answerer, Service, ServicePlace, first_lines
 from pcsx.errors import Failed, PcsxError
 from pcsx.protocol import ProcessShow, Request, StoreSet, StoreWatch
 from pcsx.ring.services import store

@@ -9,9 +9,9 @@ from typing import Any, Final
 
 from pcsx.cib import Cib
 from pcsx.cib.status import SET
-from pcsx.daemon.cluster.node_states import PRIVATE
 from pcsx.daemon.executor.attributes import AttributeEvent
-from pcsx.daemon.executor.records import OpRecord
+from pcsx.daemon.state.node_states import PRIVATE
+from pcsx.daemon.state.records import OpRecord
 from pcsx.lean import dataclass
 from pcsx.protocol import Request
 

@@ -19,7 +19,7 @@ from pcsx.cib.attributes import (
     with_attribute,
 )
 from pcsx.cib.edit import moves
-from pcsx.daemon.executor.records import OpRecord
+from pcsx.daemon.state.records import OpRecord
 from pcsx.daemon.tools.port import (
     EXISTS,
     FAILED,

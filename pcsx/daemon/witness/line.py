@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from typing import Any, Final
 
 from pcsx.daemon.effects import Effect
-from pcsx.daemon.joining.dialogue import Credentials, Dialogue, DialogueEnd, StreamEvent
+from pcsx.daemon.ports.dialogue import Credentials, Dialogue, DialogueEnd, StreamEvent
 from pcsx.errors import Failed
 from pcsx.lean import dataclass
 from pcsx.ring.config import RingConfig, WitnessSeat

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from pcsx.cib.stop_time import stopping_of
-from pcsx.daemon.cluster.messages import NodeStatus
-from pcsx.daemon.controller.port import Came
 from pcsx.daemon.events import Planned
+from pcsx.daemon.ports.controller import Came
+from pcsx.daemon.state.messages import NodeStatus
 from pcsx.pe import GraphAction, Transition
 from pcsx.pe.transition import ActionKind
 from pcsx.ring.transport.frames import Boot

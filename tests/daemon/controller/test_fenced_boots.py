@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from pcsx.daemon.cluster.ledger import FenceClosed, FenceIntent
-from pcsx.daemon.cluster.messages import FenceOrder, FenceResult, Orders
 from pcsx.daemon.controller.fencing_cases import Cases
-from pcsx.daemon.controller.port import CaseClosed, CaseOpened, CommitFact, TellAll
 from pcsx.daemon.events import Planned
+from pcsx.daemon.ports.controller import CaseClosed, CaseOpened, CommitFact, TellAll
+from pcsx.daemon.state.ledger import FenceClosed, FenceIntent
+from pcsx.daemon.state.messages import FenceOrder, FenceResult, Orders
 from pcsx.pe import GraphAction, Transition
 from pcsx.pe.transition import ActionKind
 from pcsx.ring.transport.frames import Boot, ReachReason

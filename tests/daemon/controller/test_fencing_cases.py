@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from pcsx.daemon.cluster.ledger import FencedAlone, FenceIntent
 from pcsx.daemon.controller.fencing_cases import Cases
+from pcsx.daemon.state.ledger import FencedAlone, FenceIntent
 from tests.bench.takeover import LOST, Dc
 
 

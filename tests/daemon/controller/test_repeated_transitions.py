@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from pcsx.daemon.controller.port import Came, OpCame, Stir, TellAll
 from pcsx.daemon.effects import PlanTransition
 from pcsx.daemon.events import Planned
+from pcsx.daemon.ports.controller import Came, OpCame, Stir, TellAll
 from pcsx.pe import GraphAction, Transition
 from pcsx.pe.transition import ActionKind
 from tests.bench.takeover import DUMMY, Dc

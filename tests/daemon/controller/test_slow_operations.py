@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from pcsx.daemon.controller.port import AtRest, Came, OpCame, Stir, TellAll
 from pcsx.daemon.effects import PlanTransition
 from pcsx.daemon.events import Planned
+from pcsx.daemon.ports.controller import AtRest, Came, OpCame, Stir, TellAll
 from pcsx.pe import GraphAction, Transition
 from pcsx.pe.transition import ActionKind
 from pcsx.values import Tick

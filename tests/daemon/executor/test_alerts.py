@@ -19,7 +19,7 @@ from pcsx.daemon.executor.alerts import (
     operation_event,
     stamped,
 )
-from pcsx.daemon.executor.records import OpRecord
+from pcsx.daemon.state.records import OpRecord
 from pcsx.ring.port import Note
 from pcsx.values import Now
 

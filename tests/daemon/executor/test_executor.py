@@ -33,7 +33,7 @@ from pcsx.daemon.executor.executor import (
     Resume,
     StopAll,
 )
-from pcsx.daemon.executor.records import ActionOrder, OpRecord
+from pcsx.daemon.state.records import ActionOrder, OpRecord
 from pcsx.pe.digests import digest_of
 from pcsx.ring.port import Note
 from pcsx.values import Now, Tick

@@ -7,7 +7,7 @@ from datetime import UTC, datetime
 
 from pcsx.agents import Exit, OperationStatus, Outcome
 from pcsx.daemon.executor.operation_log import STORIES_MAX, OperationLog
-from pcsx.daemon.executor.records import ActionOrder
+from pcsx.daemon.state.records import ActionOrder
 from pcsx.values import Now
 
 NOW = Now(0, datetime(2026, 1, 1, tzinfo=UTC))

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from pcsx.daemon.executor.records import OpRecord
 from pcsx.daemon.executor.running import running_on
+from pcsx.daemon.state.records import OpRecord
 
 
 def records(*story: str) -> list[OpRecord]:

@@ -23,8 +23,8 @@ from pcsx.daemon.executor.executor import (
     OperationReport,
     StopAll,
 )
-from pcsx.daemon.executor.records import ActionOrder, OpRecord
 from pcsx.daemon.io.children import Children, boottime_ms
+from pcsx.daemon.state.records import ActionOrder, OpRecord
 from pcsx.values import Now, Tick
 
 

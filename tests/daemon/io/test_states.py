@@ -10,9 +10,9 @@ import pytest
 from pcsx.cib import Cib
 from pcsx.cib.document import SLICE
 from pcsx.cib.replica import Replica
-from pcsx.daemon.cluster.ledger import BootEnded, Ledger, LedgerSnapshot
-from pcsx.daemon.cluster.packing import packed
 from pcsx.daemon.io import states
+from pcsx.daemon.state.compression import packed
+from pcsx.daemon.state.ledger import BootEnded, Ledger, LedgerSnapshot
 
 
 def ledger(nodes: int = 4000) -> Ledger:

@@ -12,7 +12,6 @@ from pathlib import Path
 
 import pytest
 
-from pcsx.daemon.cluster.crashes import CRASHES_MAX
 from pcsx.daemon.io import faults
 from pcsx.daemon.io.process_groups import GroupRecords, end_recorded, kill_group, start_of
 from pcsx.daemon.io.supervisor import (
@@ -24,6 +23,7 @@ from pcsx.daemon.io.supervisor import (
     ProcessGroupNames,
     supervise,
 )
+from pcsx.daemon.state.crash_records import CRASHES_MAX
 from pcsx.ring.config import Address
 from pcsx.ring.transport.death_notice import DEATH_NOTICES, opened_death_notice
 from pcsx.ring.transport.frames import Boot
@@ -157,7 +157,7 @@ def test_when_one_is_killed_both_begin_again(story: Story, victim: str) -> None:
 
 @pytest.fixture
 def _no_pauses(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("pcsx.daemon.cluster.crashes.PAUSES_S", (0.0,))
+    monkeypatch.setattr("pcsx.daemon.state.crash_records.PAUSES_S", (0.0,))
 
 
 @pytest.mark.usefixtures("_no_pauses")
@@ -221,7 +221,7 @@ def test_a_program_that_was_replaced_is_started_in_place_of_the_old_one(
         story.say("brain", os.getpid())
         return EXIT_ANEW
 
-    monkeypatch.setattr("pcsx.daemon.cluster.crashes.PAUSES_S", (0.0,))
+    monkeypatch.setattr("pcsx.daemon.state.crash_records.PAUSES_S", (0.0,))
     story.begin(heart_of(story), brain)
     assert story.status() == 55
     assert len(story.lines("brain")) == 2
@@ -230,7 +230,7 @@ def test_a_program_that_was_replaced_is_started_in_place_of_the_old_one(
 def test_a_stop_during_the_pause_after_a_crash_ends_the_daemon(
     story: Story, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("pcsx.daemon.cluster.crashes.PAUSES_S", (60.0,))
+    monkeypatch.setattr("pcsx.daemon.state.crash_records.PAUSES_S", (60.0,))
 
     def brain(heart: socket.socket, supervisor: socket.socket) -> int:
         story.say("brain", os.getpid())

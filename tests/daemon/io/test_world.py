@@ -11,11 +11,11 @@ from typing import Any
 import pytest
 
 from pcsx.daemon import events
-from pcsx.daemon.cluster import crashes
 from pcsx.daemon.io import faults
 from pcsx.daemon.io.request_queue import RequestQueue
 from pcsx.daemon.io.world import World
 from pcsx.daemon.settings import Settings
+from pcsx.daemon.state import crash_records
 
 
 def failed(act: Callable[[World], Any]) -> list[BaseException]:
@@ -67,7 +67,7 @@ def test_a_fault_of_a_library_or_of_one_connection_does_not_end_the_brain():
         loop = asyncio.get_running_loop()
         loop.call_soon(lambda: [][1])
         with pytest.raises(TypeError) as caught:
-            crashes.pause_s(None)  # type: ignore[arg-type]
+            crash_records.pause_s(None)  # type: ignore[arg-type]
         assert faults.is_ours(caught.value)
         world._callback_failed(loop, {"exception": caught.value, "transport": object()})
 
@@ -79,7 +79,7 @@ def test_the_end_of_a_thread_ends_the_brain(monkeypatch: pytest.MonkeyPatch):
     world = World.__new__(World)
     world._fail = found.append
     monkeypatch.setattr(threading, "excepthook", world._thread_failed)
-    thread = threading.Thread(target=crashes.pause_s, args=(None,))
+    thread = threading.Thread(target=crash_records.pause_s, args=(None,))
     thread.start()
     thread.join()
     assert len(found) == 1

@@ -6,8 +6,8 @@ import pytest
 
 from pcsx.cib import Cib
 from pcsx.cib.replica import Replica
-from pcsx.daemon.cluster.ledger import Ledger
 from pcsx.daemon.joining.first_state import state_in
+from pcsx.daemon.state.ledger import Ledger
 
 STATE = Ledger(Replica(Cib.from_bytes(b"<cib><configuration/></cib>"))).snapshot()
 

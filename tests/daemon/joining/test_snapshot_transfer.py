@@ -13,7 +13,6 @@ from hypothesis import strategies as st
 from pcsx.daemon.effects import CloseStream, OpenStream, SendStream
 from pcsx.daemon.events import StreamClosed, StreamData, StreamOpened
 from pcsx.daemon.joining.answers_to_nodes import answer_of_member
-from pcsx.daemon.joining.dialogue import Credentials
 from pcsx.daemon.joining.lobby import Lobby
 from pcsx.daemon.joining.port import Returning
 from pcsx.daemon.joining.snapshot_transfer import (
@@ -24,6 +23,7 @@ from pcsx.daemon.joining.snapshot_transfer import (
     snapshot_as,
     spelled,
 )
+from pcsx.daemon.ports.dialogue import Credentials
 from pcsx.ring.port import FetchSnapshot, Snapshot
 from tests.daemon.joining.test_key_recovery import KEYS, THREE, me, now
 

@@ -9,10 +9,10 @@ from typing import Any
 from pcsx.daemon.effects import CloseStream, OpenStream, SendStream
 from pcsx.daemon.events import StreamClosed, StreamData, StreamOpened
 from pcsx.daemon.joining.answers_to_nodes import STRANGER, start_of_stopped
-from pcsx.daemon.joining.dialogue import Credentials
 from pcsx.daemon.joining.lobby import Lobby
 from pcsx.daemon.joining.port import Returning
 from pcsx.daemon.joining.start_stop import ASK_MS, StartStop, answer_of, still_stopping
+from pcsx.daemon.ports.dialogue import Credentials
 from pcsx.ring.transport.first_trust import public_of
 from tests.daemon.joining.test_key_recovery import THREE, config, identity, me, now
 

@@ -30,10 +30,10 @@ from pcsx.daemon.events import (
     StreamData,
     StreamOpened,
 )
-from pcsx.daemon.joining.dialogue import Credentials
 from pcsx.daemon.joining.founder import Founder
 from pcsx.daemon.joining.lobby import Lobby
 from pcsx.daemon.joining.port import Compare, Founded, Ignite, Me, ProgressLine, Ruined
+from pcsx.daemon.ports.dialogue import Credentials
 from pcsx.errors import PcsxError
 from pcsx.protocol import ClusterSetup, SetupNode
 from pcsx.values import Now, Tick

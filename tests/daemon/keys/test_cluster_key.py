@@ -15,7 +15,7 @@ from pcsx.daemon.keys.cluster_key import (
     Rotation,
     Use,
 )
-from pcsx.daemon.keys.tokens import KeyActive, KeyPrepared, KeyRetired, TokenMade, TokenUsed, Trust
+from pcsx.daemon.state.tokens import KeyActive, KeyPrepared, KeyRetired, TokenMade, TokenUsed, Trust
 from pcsx.values import Now
 
 OLD, NEW = b"o" * 32, b"n" * 32

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from pcsx.daemon.cluster.messages import RemoteBack
 from pcsx.daemon.remote.seat import RemoteSeat
 from pcsx.daemon.remote.words import RemoteRules, claim_of, unwrapped, wrapped
+from pcsx.daemon.state.messages import RemoteBack
 from pcsx.ring.codec import Malformed
 from tests.sim.cluster import configuration
 

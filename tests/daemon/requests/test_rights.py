@@ -6,8 +6,8 @@ import pytest
 
 from pcsx.cib import Cib
 from pcsx.cib.subject import AskingNode, Subject
-from pcsx.daemon.requests.rights import OPEN, require_right
 from pcsx.daemon.requests.table import TABLE
+from pcsx.daemon.rights import OPEN, require_right
 from pcsx.errors import NotAuthorised
 from pcsx.protocol import (
     REQUESTS,

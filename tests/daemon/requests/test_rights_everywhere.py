@@ -9,11 +9,11 @@ from lxml import etree
 
 from pcsx import protocol as ask
 from pcsx.cib import Cib
-from pcsx.daemon.cluster import messages
-from pcsx.daemon.cluster.stored_cib import stored_cib
-from pcsx.daemon.executor.records import ActionOrder
 from pcsx.daemon.remote.words import wrapped
 from pcsx.daemon.requests.remote_rights import SERVED, remote_node
+from pcsx.daemon.state import messages
+from pcsx.daemon.state.records import ActionOrder
+from pcsx.daemon.state.stored_cib import stored_cib
 from pcsx.pe.schedule import schedule
 from pcsx.ring.port import Recovered
 from tests.daemon.requests.asking import ROOT, asked, code_of, user

@@ -8,10 +8,10 @@ from typing import Any
 import pytest
 
 from pcsx.daemon import events
-from pcsx.daemon.cluster import messages
-from pcsx.daemon.cluster.packing import packed
-from pcsx.daemon.services.service import UNORDERED_MAX
+from pcsx.daemon.services.interface import UNORDERED_MAX
 from pcsx.daemon.services.services import CODEC, Services
+from pcsx.daemon.state import messages
+from pcsx.daemon.state.compression import packed
 from pcsx.errors import Failed
 from pcsx.protocol import (
     GroupJoin,

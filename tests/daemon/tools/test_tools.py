@@ -15,9 +15,9 @@ from lxml import etree
 from pcsx.cib import Cib
 from pcsx.cib.attributes import is_promotable, lasting_attributes, property_of, with_property
 from pcsx.cib.status import SET
-from pcsx.daemon.cluster.node_states import PRIVATE
 from pcsx.daemon.executor.attributes import Delay, FlushAttributes, Update
-from pcsx.daemon.executor.records import OpRecord
+from pcsx.daemon.state.node_states import PRIVATE
+from pcsx.daemon.state.records import OpRecord
 from pcsx.daemon.tools.port import NodeFacts, Running, ToolFacts, ToolResult
 from pcsx.daemon.tools.table import TOOLS, answer
 from pcsx.protocol import Cleanup, ConfirmFence, FailResource, Fence, ForgetFences

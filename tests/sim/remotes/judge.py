@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from pcsx.daemon import effects as out
-from pcsx.daemon.remote.remote_node import RemoteNode
+from pcsx.daemon.remote.node_side.remote_node import RemoteNode
 
 if TYPE_CHECKING:
     from tests.sim.machine import Machine

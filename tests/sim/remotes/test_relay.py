@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from pcsx.daemon.remote import relay
+from pcsx.daemon.remote.cluster_side import relay
 from pcsx.protocol import Tool
 from tests.sim.faults import Faults
 from tests.sim.remotes.test_remotes import UNFENCED, calls_of, served

@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 from lxml import etree
 
-from pcsx.daemon.remote.remote_node import RemoteNode
+from pcsx.daemon.remote.node_side.remote_node import RemoteNode
 from pcsx.protocol import NodeRemove, RemoteRecord, RemoteRemove, Tool
 from tests.sim.chaos import EXCLUSIVE, RESOURCES
 from tests.sim.cluster import NEW, RELEASED

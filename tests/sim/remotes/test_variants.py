@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from pcsx.daemon.remote.member_remotes import MemberRemotes
-from pcsx.daemon.remote.remote_node import RemoteNode
+from pcsx.daemon.remote.cluster_side.member_remotes import MemberRemotes
+from pcsx.daemon.remote.node_side.remote_node import RemoteNode
 from tests.sim.judge import Violation
 from tests.sim.remotes.test_bundles import bundled, promoted
 from tests.sim.remotes.test_bundles import host_of as bundle_host

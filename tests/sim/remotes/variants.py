@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import Any
 
-from pcsx.daemon.cluster.messages import RemoteGone
 from pcsx.daemon.effects import Effect
-from pcsx.daemon.remote.member_remotes import MemberRemotes
-from pcsx.daemon.remote.remote_node import RemoteNode
+from pcsx.daemon.remote.cluster_side.member_remotes import MemberRemotes
+from pcsx.daemon.remote.node_side.remote_node import RemoteNode
+from pcsx.daemon.state.messages import RemoteGone
 from pcsx.values import Now
 
 

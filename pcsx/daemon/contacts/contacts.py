@@ -1,0 +1,346 @@
+"""The TCP connections that a member opens beside the ring.
+
+While the ring hears no other node, this part asks the nodes for the cluster's present key,
+addresses and configuration, and whether this machine is a copy. It also fetches large snapshots,
+keeps the connection to the witness, and enrolls a new witness.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Any, Final
+
+from pcsx.daemon import events
+from pcsx.daemon.contacts.move_check import why_not_followed
+from pcsx.daemon.effects import Effect, TellHeart
+from pcsx.daemon.joining.key_recovery import (
+    Barred,
+    KeyRecovery,
+    Newer,
+    NewKeys,
+    NotFollowed,
+    Whereabouts,
+)
+from pcsx.daemon.joining.moved_addresses import (
+    PROPOSE_MS,
+    Addresses,
+    attempt,
+    is_troubled,
+    tried,
+)
+from pcsx.daemon.joining.original import SEARCH_MS, OriginalSearch, SearchEnded
+from pcsx.daemon.joining.snapshot_transfer import Fetched, SnapshotFetcher
+from pcsx.daemon.joining.unknown_callers import UnknownCallers
+from pcsx.daemon.member.member import Member
+from pcsx.daemon.witness.line import (
+    Enrolled,
+    Enrolment,
+    LineEffect,
+    Reached,
+    SeatRefused,
+    WitnessLine,
+    WitnessMessage,
+)
+from pcsx.errors import Failed
+from pcsx.protocol import LinkChange
+from pcsx.ring.config import WITNESS, Address
+from pcsx.ring.port import FetchSnapshot, Mistrust, Note, Priority, ToWitness
+from pcsx.ring.transport.first_trust import Token
+from pcsx.ring.transport.frames import AskStats, Boot, Reach
+from pcsx.values import Now, earlier
+
+if TYPE_CHECKING:
+    from pcsx.daemon.node import Brain
+
+HEARD: Final = (Reach.UP, Reach.SUSPECT)
+MOVING_MS: Final = 60_000
+"""Time in ms for which a node that asked for a new address counts as being there."""
+
+
+class Contacts:
+    """Opens a member's TCP dialogues: key recovery, snapshots and witness."""
+
+    def __init__(self, node: Brain) -> None:
+        self._node = node
+        numbers = node.owners.numbers
+        self._recovery = KeyRecovery(node.own, numbers(self._recovered))
+        self._fetcher = SnapshotFetcher(
+            node.own, numbers(lambda event, now: self._fetched(self._fetcher.step(event), now))
+        )
+        self.line = WitnessLine(
+            node.own, numbers(lambda event, now: self._of_line(self.line.step(event, now), now))
+        )
+        self._unknown = UnknownCallers(node.own, numbers(self._answered))
+        self._search = OriginalSearch(
+            node.own, numbers(lambda event, now: self._searched(self._search.step(event), now))
+        )
+        self._lacking: dict[int, Address] = {}
+        """This node's addresses that the machine does not have, by link."""
+        self._checked: Boot | None = None
+        """The last boot whose addresses were tested."""
+        self._moving: dict[int, tuple[int, str]] = {}
+        """Nodes that asked for a new address: when, and why they were not followed."""
+        self._enrolment: Enrolment | None = None
+        self._enrolled: Callable[[Enrolled | SeatRefused, Now], list[Effect]] | None = None
+        self._places_ms = 0
+        """When to check again whether nodes, this one included, have other addresses."""
+        self._is_over = False
+        """Whether the member leaves the ring, so that nothing is due any more."""
+
+    @property
+    def deadline_ms(self) -> int | None:
+        """Return when `look` is due."""
+        if self._is_over:
+            return None
+        due_ms = earlier(self._recovery.deadline_ms, self.line.deadline_ms)
+        due_ms = earlier(due_ms, self._fetcher.deadline_ms)
+        due_ms = earlier(due_ms, earlier(self._unknown.deadline_ms, self._search.deadline_ms))
+        return earlier(due_ms, self._enrolment.until_ms if self._enrolment is not None else None)
+
+    def look(self, member: Member | None, now: Now) -> list[Effect]:
+        """Start what is due. If *member* is leaving the ring, close the witness's connection."""
+        self._is_over = member is None or member.halting.leaving or bool(member.halting.verdict)
+        if member is None or self._is_over:
+            return list(self.line.drop())
+        cluster_state, config = member.cluster_state, member.cluster_state.config
+        effects: list[Effect] = []
+        if self._enrolment is not None and now.ms >= self._enrolment.until_ms:
+            effects += self._of_enrolment(self._enrolment.late(), now)
+        heard = [peer.reach in HEARD for peer in cluster_state.reach.values()]
+        deaf = not any(heard) or not (cluster_state.quorum.quorate or all(heard))
+        self._recovery.coming = member.keys.rekeying.coming
+        effects += self._searched(self._search.look(now), now)
+        effects += self._look_where_nodes_are(member, deaf=deaf, now=now)
+        # Without quorum, the others may be in a view without this node because its key is old.
+        out = deaf or not cluster_state.quorum.quorate
+        effects += self._recovery.look(config, member.me, deaf=out, now=now)
+        effects += self._unknown.look(member.machine.unknown_callers, config, now)
+        effects += self._fetched(self._fetcher.look(now), now)
+        # An uncommitted entry may name a witness, and need that witness's vote to commit.
+        voters = member.machine.log.voters
+        named = voters.newest if voters.newest.witness is not None else voters.config
+        committed = (member.config_index, config)
+        return effects + self._of_line(
+            self.line.look(named, committed, member.boot.counter, now), now
+        )
+
+    # --- keys, configuration and addresses --------------------------------------------------------
+
+    def _recovered(self, event: Any, now: Now) -> list[Effect]:
+        """Apply the answers of other nodes to a key recovery."""
+        member = self._node.member
+        effects: list[Effect] = []
+        if member is None:
+            return effects
+        for found in self._recovery.step(event):
+            match found:
+                case NewKeys(keys, sure):
+                    effects += member.keys.go_by(keys, now, sure=sure)
+                case Barred() if self._recovery.lineage != member.cluster_state.config.lineage:
+                    pass  # the question was asked before this node began the cluster anew
+                case Barred(verdict, reason):
+                    effects += member.halting.refused(verdict, reason, now)
+                case Whereabouts(addresses):
+                    effects += self.move(member, addresses)
+                case NotFollowed(reason) if reason != member.cluster_state.left_out:
+                    member.cluster_state.left_out = reason
+                    text = f"the other nodes do not use this node's new address yet: {reason}"
+                    effects.append(Note("node", text, Priority.WARNING))
+                case NotFollowed():
+                    pass
+                case Newer(index, config):
+                    effects += member.learn(index, config, now)
+                case _:
+                    effects.append(found)
+        return effects
+
+    def _answered(self, event: Any, now: Now) -> list[Effect]:
+        """Apply the configuration of a node that is unknown here."""
+        member, effects = self._node.member, list[Effect]()
+        if member is None:
+            return effects
+        for each in self._unknown.step(event, member.keys.rotation.keys):
+            if isinstance(each, Newer):
+                note = "a node that is unknown here has a newer configuration of this cluster"
+                effects += [Note("node", note), *member.learn(each.index, each.config, now)]
+            else:
+                effects.append(each)
+        return effects
+
+    def move(self, member: Member, addresses: Addresses) -> list[Effect]:
+        """Have the heart use new *addresses* of nodes before the log has them."""
+        frame = member.machine.use_addresses(addresses)
+        return [Note("node", "nodes have moved to other addresses"), frame] if frame else []
+
+    def asked_to_move(
+        self, member: Member, new: Addresses, nonce: object, now: Now
+    ) -> tuple[list[Effect], str]:
+        """Follow the node in *new*, asked by its boot with *nonce*; or return why not as well."""
+        ((id, addresses),) = new.items()
+        if member.machine.new_addresses.get(id) == addresses:
+            return [], ""
+        state, name = member.cluster_state, member.cluster_state.name_of(id)
+        reason = why_not_followed(
+            state, member.machine.log, id, nonce=nonce,
+            can_fence=state.fencing and bool(member.fences.fencer.known.somebodys(name)),
+            moving={id, *(n for n, (ms, _) in self._moving.items() if now.ms < ms + MOVING_MS)},
+        )  # fmt: skip
+        is_news = reason != self._moving.get(id, (0, ""))[1]
+        self._moving[id] = now.ms, reason
+        if not reason:
+            return self.move(member, new), ""
+        hosts = " and ".join(address.host for address in addresses)
+        text = f"a machine at {hosts} calls as {name}, and may be a copy: {reason}"
+        return [Note("node", text, Priority.WARNING)] if is_news else [], reason
+
+    def _look_where_nodes_are(self, member: Member, *, deaf: bool, now: Now) -> list[Effect]:
+        """Check this machine's own addresses, and propose the new addresses of nodes that moved."""
+        if not deaf:
+            self._recovery.has_lost((), 0)
+        if now.ms < self._places_ms:
+            return []
+        if deaf:
+            self._places_ms = now.ms + PROPOSE_MS
+            member.stats_waits.append(lambda stats, _last: self._check_own(member, stats))
+            return [TellHeart(AskStats())]
+        if not member.machine.new_addresses or not member.cluster_state.quorum.quorate:
+            return []
+        self._places_ms = now.ms + PROPOSE_MS
+        effects: list[Effect] = []
+        for id, addresses in member.machine.new_addresses.items():
+            known = member.machine.log.voters.newest.node(id)
+            for link, (old, new) in enumerate(zip(known.addresses, addresses, strict=True)):
+                if old == new:
+                    continue
+                host = f"[{new.host}]" if ":" in new.host else new.host
+                pair = (str(known.name), f"{host}:{new.port}")
+                text = f"{known.name} is at {new.host} now, and no longer at {old.host}"
+                effects.append(Note("node", text, Priority.NOTICE))
+                effects += self._node.requests.ask(LinkChange("update", link, (pair,)), now)
+        return effects
+
+    def _check_own(self, member: Member, stats: Any) -> list[Effect]:
+        """Test which of its addresses this machine still has, if there is a reason to doubt."""
+        log, me = member.machine.log, member.me
+        own = member.machine.new_addresses.get(me, log.voters.newest.node(me).addresses)
+        # A copy that needs no other node for quorum must know what it is before it leads.
+        is_urgent = self._checked != member.boot and member.boot.counter > 1
+        is_urgent = is_urgent and log.voters.have_quorum({me, WITNESS})
+        # IPv6 sends from an address that the machine lacks, so the heart notices nothing.
+        is_unsure = not member.cluster_state.quorum.quorate and any(
+            ":" in address.host for address in own
+        )
+        is_failing = isinstance(stats, dict) and is_troubled(stats["stats"])
+        if not (is_urgent or is_unsure or is_failing):
+            return []
+        self._checked = member.boot
+
+        def then(event: events.ChildExited) -> list[Effect]:
+            lost, _ = tried(event.exit)
+            self._lacking = {link: each for link, each in enumerate(own) if each.host in lost}
+            now, cluster = self._node.now, member.cluster_state.config.cluster
+            if not self._lacking:
+                self._recovery.has_lost((), 0)
+                return []
+            if is_urgent:
+                log.wait_to_elect(now.ms + SEARCH_MS)
+            return self._search.begin([*self._lacking.values()], cluster, member.boot.nonce, now)
+
+        trial = attempt(self._node.host.python, (address.host for address in own))
+        return self._node.ask_child(trial, then)
+
+    def _searched(self, results: list[Effect | SearchEnded], now: Now) -> list[Effect]:
+        """End this boot if the original has answered; else ask the nodes to follow this one."""
+        member, effects = self._node.member, list[Effect]()
+        for each in results:
+            if not isinstance(each, SearchEnded):
+                effects.append(each)
+            elif member is not None and each.host:
+                reason = f"another machine at {each.host} is the node {member.cluster_state.name}"
+                effects += member.ring(Mistrust(), now)  # it must not lead while it stops
+                effects += member.halting.refused("COPY", reason, now)
+            elif member is not None:
+                self._recovery.has_lost(tuple(self._lacking), member.boot.nonce)
+        return effects
+
+    # --- snapshots --------------------------------------------------------------------------------
+
+    def fetch(self, order: FetchSnapshot, now: Now) -> list[Effect]:
+        """Fetch a snapshot from the leader."""
+        member = self._node.member
+        if member is None:
+            return []
+        return self._fetched(self._fetcher.begin(order, member.cluster_state.config, now), now)
+
+    def _fetched(self, results: list[Effect | Fetched], now: Now) -> list[Effect]:
+        """Give fetched snapshots to the log."""
+        effects: list[Effect] = []
+        member = self._node.member
+        for each in results:
+            if not isinstance(each, Fetched):
+                effects.append(each)
+                continue
+            index, size = each.order.index, len(each.snapshot.state) if each.snapshot else 0
+            if index:
+                how = f"{size >> 10} KiB over TCP" if size else f"in pieces: {each.failure}"
+                effects.append(Note("log", f"the snapshot of entry {index} comes {how}"))
+            if member is not None and index:
+                effects += member.snapshot_fetched(index, each.snapshot, now)
+            elif member is not None:
+                effects += member.state_fetched(each.snapshot, now)
+        return effects
+
+    # --- the witness ------------------------------------------------------------------------------
+
+    def tell_witness(self, effect: ToWitness, _now: Now) -> list[Effect]:
+        """Send a message of the log to the witness."""
+        return list(self.line.say(effect.payload))
+
+    def _of_line(self, results: list[LineEffect], now: Now) -> list[Effect]:
+        effects: list[Effect] = []
+        member = self._node.member
+        for each in results:
+            match each:
+                case WitnessMessage(payload):
+                    effects += member.of_witness(payload, now) if member is not None else []
+                case Reached(here):
+                    effects += member.witness_reached(here, now) if member is not None else []
+                case _:
+                    effects.append(each)
+        return effects
+
+    def enroll(
+        self,
+        token: Token,
+        done: Callable[[Enrolled | SeatRefused, Now], list[Effect]],
+        now: Now,
+    ) -> list[Effect]:
+        """Ask the witness that gave *token* for a seat; *done* gets it, or why there is none."""
+        member = self._node.member
+        assert member is not None
+        if self._enrolment is not None:
+            error = Failed("a witness is being enrolled already", "Try again.")
+            return done(SeatRefused(error), now)
+
+        def take(event: Any, later: Now) -> list[Effect]:
+            return self._of_enrolment(enrolment.step(event), later)
+
+        enrolment = Enrolment(
+            token, self._node.own, self._node.owners.numbers(take), member.cluster_state.config,
+            member.config_index,
+        )  # fmt: skip
+        self._enrolment, self._enrolled = enrolment, done
+        return self._of_enrolment(enrolment.begin(now), now)
+
+    def _of_enrolment(
+        self, results: list[Effect | Enrolled | SeatRefused], now: Now
+    ) -> list[Effect]:
+        effects: list[Effect] = []
+        for each in results:
+            if isinstance(each, Enrolled | SeatRefused):
+                done, self._enrolled, self._enrolment = self._enrolled, None, None
+                assert done is not None
+                effects += done(each, now)
+            else:
+                effects.append(each)
+        return effects

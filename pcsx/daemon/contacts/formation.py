@@ -1,0 +1,296 @@
+"""Setup, join and rejoin as users run them on this node, and the codes that they compare.
+
+Only one of these runs at a time, carried out by `Founder`, `Joiner` or `Rejoiner`. `Formation`
+passes it events and reports its progress to the waiting client. Users who wait to accept a founder
+by its code, and clients that search for lobbies, wait here too.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import asdict, field
+from typing import TYPE_CHECKING, Any
+
+from pcsx.daemon.effects import Discover, Effect, Forget
+from pcsx.daemon.events import LobbyFound
+from pcsx.daemon.joining import managers, port
+from pcsx.daemon.joining.founder import Founder
+from pcsx.daemon.joining.join import Entrant, Joiner, cluster_of_token, in_this_cluster
+from pcsx.daemon.joining.lobby import CODE_TRIES
+from pcsx.daemon.joining.rejoin import Rejoiner
+from pcsx.daemon.ports.member import Answerer
+from pcsx.errors import Failed, PcsxError
+from pcsx.lean import dataclass
+from pcsx.protocol import Accept, ClusterJoin, ClusterRejoin, ClusterSetup, Request
+from pcsx.values import Now, Tick, earlier
+
+if TYPE_CHECKING:
+    from pcsx.daemon.node import Brain
+
+
+@dataclass(slots=True)
+class _Acceptance:
+    """A user who waits at `pcsx cluster accept` for a founder's code."""
+
+    answer: Answerer
+    until_ms: int
+
+
+@dataclass(slots=True)
+class _Search:
+    """A client that searches for lobbies by mDNS."""
+
+    answer: Answerer
+    until_ms: int
+    found: list[dict[str, Any]] = field(default_factory=list)
+
+
+class Formation:
+    """The setup, join or rejoin that runs on this node, and the clients that wait for it."""
+
+    def __init__(self, node: Brain, *, discovery: bool) -> None:
+        self._node, self._discovery = node, discovery
+        self.running: Founder | Entrant | None = None
+        self._answer: Answerer | None = None
+        """The client that waits for the result. While there is one, another setup is refused."""
+        self._token = ""
+        """The token of the running join. A second client with this token gets the same answers."""
+        self._acceptance: _Acceptance | None = None
+        self._search: _Search | None = None
+        self._numbers = node.owners.numbers(self.take)
+
+    @property
+    def deadline_ms(self) -> int | None:
+        """Return when `tick` is due."""
+        due_ms = self.running.deadline_ms if self.running is not None else None
+        for waits in (self._acceptance, self._search):
+            due_ms = earlier(due_ms, waits.until_ms if waits is not None else None)
+        return due_ms
+
+    # --- what people ask for ----------------------------------------------------------------------
+
+    def found(self, request: ClusterSetup, answer: Answerer, now: Now) -> list[Effect]:
+        """Begin to form a cluster. *answer* receives the progress, then the result."""
+        node = self._node
+
+        def begin(others: tuple[str, ...], later: Now) -> list[Effect]:
+            founder = Founder(request, node.own, self._numbers, node.cluster_name, others)
+            return self._begin(founder, later)
+
+        return self._prepare(answer, begin, now)
+
+    def join(self, request: ClusterJoin, answer: Answerer, now: Now) -> list[Effect]:
+        """Begin to join a cluster. *answer* receives the progress, then the result."""
+        node, name = self._node, self._node.own.me.name
+        if self._answer is not None and self._token == request.token:
+            self._answer = _both(self._answer, answer)
+            return []
+        joiner = Joiner(request, node.own, self._numbers, node.cluster_name)
+        in_it = bool(node.cluster) and node.cluster == cluster_of_token(request.token)
+        if in_it and self._answer is None and node.member is not None:
+            cluster_state = node.member.cluster_state
+            is_in = cluster_state.quorum.quorate and cluster_state.is_online(cluster_state.me)
+            if (
+                not is_in and not cluster_state.config.node(cluster_state.me).votes
+            ):  # it has never come in
+                self._answer, self._token, self.running = answer, request.token, joiner
+                return self._do(joiner.resume(cluster_state.config, now), now)
+        if in_it:
+            text = f"{name} is in this cluster already: {node.cluster_name}"
+            return answer(in_this_cluster(name, text), True)
+
+        def begin(others: tuple[str, ...], later: Now) -> list[Effect]:
+            if others and not request.force:
+                return self._end(managers.refused(name, others))
+            return self._begin(joiner, later)
+
+        if self._answer is None:
+            self._token = request.token
+        return self._prepare(answer, begin, now)
+
+    def rejoin(self, request: ClusterRejoin, answer: Answerer, now: Now) -> list[Effect]:
+        """Begin to rejoin a cluster that was begun anew without this node."""
+        away = self._node.away
+        if away is None:
+            hint = "Only a stopped node can rejoin, if its cluster was begun anew without it."
+            return answer(Failed("this node has nothing to rejoin", hint), True)
+        if self._answer is not None:
+            return answer(_busy(), True)
+        self._answer = answer
+        return self._begin(Rejoiner(request, self._node.own, self._numbers, away), now)
+
+    def _prepare(
+        self,
+        answer: Answerer,
+        begin: Callable[[tuple[str, ...], Now], list[Effect]],
+        now: Now,
+    ) -> list[Effect]:
+        """Find other cluster managers on this machine, then call *begin*, unless a setup runs."""
+        if self._answer is not None:
+            return answer(_busy(), True)
+        self._answer = answer
+        return self._node.find_managers(begin, now)
+
+    def compared(self, node: str, same: bool, now: Now) -> list[Effect]:
+        """Pass on whether the user here saw the same code as on *node*."""
+        return self._do(self.running.compared(node, same, now), now) if self.running else []
+
+    def accept(self, answer: Answerer, until_ms: int) -> list[Effect]:
+        """Accept founders with a code until *until_ms*. *answer* receives the code."""
+        if self._node.cluster_name:
+            text = f"this node is in the cluster {self._node.cluster_name}"
+            return answer(Failed(text), True)
+        self._acceptance = _Acceptance(answer, until_ms)
+        lobby = self._node.visitors.lobby
+        lobby.code_tries = CODE_TRIES
+        if (waits := lobby.waiting()) is None:
+            return []
+        return self.show_code(port.Compare(*waits))  # the person before has left
+
+    def client_gone(self, request: Request) -> list[Effect]:
+        """End what makes no sense without the client of *request*, which is gone."""
+        match request:
+            case Accept():
+                return self._end_acceptance({"accepted": False})
+            case ClusterSetup() if isinstance(self.running, Founder):
+                return self._do(self.running.abandon(), self._node.now)
+        return []
+
+    def show_code(self, compare: port.Compare) -> list[Effect]:
+        """Show a founder's code to the user who waits here."""
+        if self._acceptance is None:
+            return []
+        code = {"progress": {"code": compare.digits, "peer": compare.node}}
+        return self._acceptance.answer(code, False)
+
+    def give_up(self, tries: port.TriesUsedUp) -> list[Effect]:
+        """End the user's wait for a founder, because somebody may be guessing the code."""
+        text = f"more than {CODE_TRIES} founders have connected, the last from {tries.peer}"
+        hint = "Somebody may be guessing the code. Check the network, or use a bootstrap key."
+        return self._end_acceptance(Failed(text, hint))
+
+    def accepted(self, code: str, same: bool, now: Now) -> list[Effect]:
+        """Pass the user's answer about the founder's *code* to the lobby."""
+        if not self._node.visitors.lobby.knows(code):
+            text = "That founder has disconnected. Waiting for the next one."
+            wait = self._acceptance
+            return wait.answer({"progress": {"text": text}}, False) if wait is not None else []
+        effects = self._node.visitors.accepted(code, same, now)
+        word = {"accepted": same} if same else Failed("the codes differ", "Nothing was changed.")
+        return effects + self._end_acceptance(word)
+
+    def _end_acceptance(self, result: dict[str, Any] | PcsxError) -> list[Effect]:
+        if self._acceptance is None:
+            return []
+        answer, self._acceptance = self._acceptance.answer, None
+        self._node.visitors.lobby.code_tries = None
+        return answer(result, True)
+
+    def discover(self, for_ms: int, answer: Answerer, now: Now) -> list[Effect]:
+        """Search for lobbies for *for_ms*, then pass all that were found to *answer*."""
+        if self._search is not None:
+            return answer(Failed("another search for lobbies runs already", "Try again."), True)
+        if not self._discovery:
+            text = "discovery is switched off on this node"
+            return answer(Failed(text, "In pcsx.toml: discovery = true."), True)
+        self._search = _Search(answer, now.ms + for_ms)
+        return [Discover(for_ms)]
+
+    def lobby_found(self, event: LobbyFound, now: Now) -> list[Effect]:
+        """Handle a lobby that was found by mDNS."""
+        if self._search is not None:
+            self._search.found.append(asdict(event))
+        return self.take(event, now)
+
+    # --- what runs --------------------------------------------------------------------------------
+
+    def take(self, event: Any, now: Now) -> list[Effect]:
+        """Pass an event to the running setup, join or rejoin."""
+        return self._do(self.running.step(event, now), now) if self.running is not None else []
+
+    def tick(self, now: Now) -> list[Effect]:
+        """End waits whose time is over, and let the running setup check its time limits."""
+        effects: list[Effect] = []
+        if self.running is not None and (self.running.deadline_ms or now.ms + 1) <= now.ms:
+            effects += self.take(Tick(), now)
+        if self._acceptance is not None and self._acceptance.until_ms <= now.ms:
+            error = Failed(
+                "no founder connected in time", "pcsx cluster setup, on the founding node."
+            )
+            effects += self._end_acceptance(error)
+        if self._search is not None and self._search.until_ms <= now.ms:
+            search, self._search = self._search, None
+            effects += search.answer({"lobbies": search.found}, True)
+        return effects
+
+    def watch(self, now: Now) -> list[Effect]:
+        """Report to the running setup which nodes are online in the new cluster."""
+        member = self._node.member
+        if self.running is None or self.running.stage != "await" or member is None:
+            return []
+        cluster_state = member.cluster_state
+        online = tuple(
+            str(node.name)
+            for node in cluster_state.config.nodes
+            if cluster_state.is_online(node.id)
+        )
+        rests = member.controller.at_rest if cluster_state.in_charge else cluster_state.all_heard
+        quorate = cluster_state.quorum.quorate
+        return self._do(self.running.standing(online, quorate=quorate, at_rest=rests), now)
+
+    def _begin(self, work: Founder | Entrant, now: Now) -> list[Effect]:
+        self.running = work
+        return self._do(work.begin(now), now)
+
+    def _do(self, outcomes: list[Effect | port.Outcome], now: Now) -> list[Effect]:
+        """Carry out the effects and results of the running setup, join or rejoin."""
+        effects: list[Effect] = []
+        node, answer = self._node, self._answer
+        assert answer is not None
+        for outcome in outcomes:
+            match outcome:
+                case port.ProgressLine(stage, text):
+                    effects += answer({"progress": {"stage": stage, "text": text}}, False)
+                case port.Compare(peer, digits):
+                    effects += answer({"progress": {"code": digits, "node": peer}}, False)
+                case port.Ignite():
+                    assert self.running is not None
+                    effects += node.reopen(self.running.cluster)
+                case port.Founded(config, warnings):
+                    effects += self._end(
+                        {
+                            "cluster": config.name,
+                            "uuid": config.cluster,
+                            "nodes": [str(each.name) for each in config.nodes],
+                            "warnings": [finding.to_json() for finding in warnings],
+                        }
+                    )
+                case port.Ruined(error):
+                    effects += self._end(error)
+                    effects += node.announce(on=node.member is None and not node.stopped)
+                case port.Newcomer() | port.Returning() | port.AskSurvey() | port.TriesUsedUp():
+                    raise AssertionError(f"only a lobby says {outcome}")
+                case Forget():
+                    effects += [*node.drop(), outcome]
+                case _:
+                    effects.append(outcome)
+        return effects
+
+    def _end(self, result: dict[str, Any] | PcsxError) -> list[Effect]:
+        answer, self._answer, self.running = self._answer, None, None
+        self._token = ""
+        assert answer is not None
+        return answer(result, True)
+
+
+def _both(first: Answerer, second: Answerer) -> Answerer:
+    """Return an answerer for two clients that wait for the same result."""
+
+    def answer(reply: dict[str, Any] | PcsxError, last: bool) -> list[Effect]:
+        return [*first(reply, last), *second(reply, last)]
+
+    return answer
+
+
+def _busy() -> Failed:
+    return Failed("a setup is running on this node already")

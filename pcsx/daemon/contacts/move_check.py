@@ -1,0 +1,52 @@
+"""Whether a member follows a node to a new address (docs/RING.md 8.16).
+
+The machine there may be a copy, while the original still runs the node's resources. So a new boot
+at a new address is followed only once the earlier boot has ended, wherever that can be known.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from pcsx.daemon.state.cluster_state import ClusterState
+from pcsx.ring.config import WITNESS
+from pcsx.ring.log import Log
+from pcsx.ring.transport.frames import Reach, ReachReason
+
+
+def why_not_followed(
+    state: ClusterState,
+    log: Log,
+    node: int,
+    *,
+    nonce: object,
+    can_fence: bool,
+    moving: Collection[int],
+) -> str:
+    """Return why *node* must not move yet, with the cure; empty if it may.
+
+    *nonce* is that of the boot which asks, *moving* are the nodes that have asked lately.
+    """
+    name, reach = state.name_of(node), state.reach.get(node)
+    if state.reaches(node) in (Reach.UP, Reach.SUSPECT):
+        return f"{name} is still heard at its present address"
+    is_same_boot = reach is not None and reach.boot.counter and reach.boot.nonce == nonce
+    if is_same_boot or state.is_clean_down(node):
+        return ""
+    known = state.node_table.nodes.get(node)
+    is_idle = known is None or not known.history.active
+    if is_idle and reach is not None and reach.why is ReachReason.LEFT:
+        return ""
+    if log.solo.target is not None or log.voters.have_quorum(log.with_witness(state.members)):
+        if is_idle and not can_fence:
+            return ""
+        return (
+            f"{name} may still run resources at its present address. It moves once it is fenced; "
+            f"or, if it is off there, on another node: pcsx stonith confirm {name}"
+        )
+    # Without quorum no boot can be ended, and the move may be what gives quorum.
+    absent = set(log.voters.ids) - {*state.members, *moving, WITNESS}
+    if absent:
+        names = " and ".join(state.name_of(id) for id in sorted(absent))
+        return f"{name} may have quorum at its present address, with {names}. Start {names}"
+    return ""

@@ -1,0 +1,265 @@
+"""Machines that connect to this node over TCP: founders, new nodes, and nodes of its cluster.
+
+`Lobby` authenticates the other end and reads the question. `Visitors` answers it from the state of
+this node and its member.
+"""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import TYPE_CHECKING, Any
+
+from pcsx.cib.subject import DAEMON, Subject
+from pcsx.daemon.effects import Effect, Forget
+from pcsx.daemon.events import StreamOpened
+from pcsx.daemon.joining import original, port
+from pcsx.daemon.joining.answers_to_nodes import (
+    answer_of_member,
+    start_of_stopped,
+)
+from pcsx.daemon.joining.join import check_newcomer
+from pcsx.daemon.joining.lobby import Lobby
+from pcsx.daemon.joining.moved_addresses import as_told as addresses_as_json
+from pcsx.daemon.joining.moved_addresses import moved
+from pcsx.daemon.joining.snapshot_transfer import snapshot_as, spelled
+from pcsx.daemon.joining.start_stop import answer_of, as_answer
+from pcsx.daemon.joining.survey import is_numeric, split_address
+from pcsx.daemon.requests.context import RequestContext
+from pcsx.daemon.state.tokens import TokenMade
+from pcsx.errors import Failed, PcsxError
+from pcsx.protocol import NodeAdmit
+from pcsx.ring.port import Note, Priority, Snapshot
+from pcsx.ring.transport.first_trust import public_of, vouched
+from pcsx.values import Now
+
+if TYPE_CHECKING:
+    from pcsx.daemon.member.member import Member
+    from pcsx.daemon.node import Brain
+
+
+class Visitors:
+    """Answers the machines that connect to this one."""
+
+    def __init__(self, node: Brain) -> None:
+        self._node = node
+        self.lobby = Lobby(node.own, node.owners.numbers(self.take), node.cluster_name)
+        self.lobby.tokens = self._token
+        self.lobby.is_node = self._is_node
+        self.lobby.looks = node.is_the_machines
+        self._tokens: dict[bytes, TokenMade] = {}
+        """Tokens with which nodes began to join here. An interrupted node may use its again."""
+        self._wait_for_end: list[int] = []
+        """Streams of nodes that wait until the state of a cluster is moved away here."""
+
+    def opened(self, event: StreamOpened, now: Now) -> list[Effect]:
+        """Take over a stream that another machine has opened."""
+        self._node.owners.own(event.stream, self.take)
+        return self.take(event, now)
+
+    def take(self, event: Any, now: Now) -> list[Effect]:
+        """Pass an event to the lobby."""
+        return self._do(self.lobby.step(event, now), now)
+
+    def accepted(self, code: str, same: bool, now: Now) -> list[Effect]:
+        """Pass the user's answer about the founder's *code* to the lobby."""
+        return self._do(self.lobby.answer(code, same), now)
+
+    def forgotten(self, failure: str) -> list[Effect]:
+        """Answer the nodes that waited until the cluster's state was moved away here."""
+        streams, self._wait_for_end = self._wait_for_end, []
+        answer = {"error": failure} if failure else {"ok": True}
+        return [effect for stream in streams for effect in self._say(stream, answer)]
+
+    def _say(self, stream: int, message: dict[str, Any]) -> list[Effect]:
+        return self.lobby.say(stream, message)
+
+    def _do(self, outcomes: list[Effect | port.Outcome], now: Now) -> list[Effect]:
+        """Carry out the effects and results of the lobby."""
+        node, effects = self._node, list[Effect]()
+        for outcome in outcomes:
+            match outcome:
+                case port.Compare():
+                    effects += node.formation.show_code(outcome)
+                case port.TriesUsedUp():
+                    effects += node.formation.give_up(outcome)
+                case port.Ignite():
+                    effects += node.reopen(self.lobby.adopted)
+                case Forget():
+                    effects += [*node.drop(), outcome, *node.announce(on=True)]
+                case port.AskSurvey(stream):
+                    effects += node.find_managers(partial(self._surveyed, stream), now)
+                case port.Newcomer():
+                    effects += self._let_in(outcome, now)
+                case port.Returning():
+                    effects += self._returned(outcome, now)
+                case port.ProgressLine() | port.Founded() | port.Ruined():
+                    raise AssertionError(f"only a founder says {outcome}")
+                case _:
+                    effects.append(outcome)
+        if not self.lobby.adopted and node.member is not None:
+            self.lobby.cluster = node.member.cluster_state.config.name
+        return effects
+
+    def _surveyed(self, stream: int, others: tuple[str, ...], now: Now) -> list[Effect]:
+        return self._do(self.lobby.surveyed(stream, others, now), now)
+
+    # --- new nodes --------------------------------------------------------------------------------
+
+    def _token(self, id: bytes, now: Now) -> bytes | None:
+        """Return the shared key of the valid token *id*, if this node is a member; else None.
+
+        A used token stays valid for the machine that used it: the leader compares the machine's
+        key.
+        """
+        member, wall_s = self._node.member, now.wall.timestamp()
+        if member is None:
+            return None
+        if (made := member.ledger.trust.tokens.get(id)) is not None:
+            self._tokens[id] = made
+        self._tokens = {key: each for key, each in self._tokens.items() if wall_s < each.until_s}
+        made = self._tokens.get(id)
+        return made.key_for(member.me, self._node.own.me.identity) if made is not None else None
+
+    def _let_in(self, newcomer: port.Newcomer, now: Now) -> list[Effect]:
+        """Have the leader admit a new node that has authenticated with a token, and answer it."""
+        said = newcomer.said
+        try:
+            fault = check_newcomer(said, now)
+            name, listens = str(said["name"]), int(said["port"])
+            given = tuple(str(each) for each in said["addresses"]) or (newcomer.host,)
+            addresses = tuple(split_address(each, listens) for each in given)
+        except (KeyError, TypeError, ValueError) as missing:
+            fault, name, addresses = f"its question is incomplete: {missing}", "", ()
+        if not fault and not all(found and is_numeric(found[0]) for found in addresses):
+            fault = "its addresses must be numeric"
+        if fault:
+            error = {"error": f"the cluster refuses this node: {fault}"}
+            return self._say(newcomer.stream, error)
+        hosts = tuple(f"{host} {port}" for found in addresses if found for host, port in (found,))
+        request = NodeAdmit(newcomer.token.hex(), name, hosts, newcomer.key.hex())
+        context = RequestContext(
+            self._node, request, Subject(DAEMON), partial(self._welcome, newcomer, name)
+        )
+        return self._node.requests.serve(request.to_json(), context, now)
+
+    def _welcome(
+        self, newcomer: port.Newcomer, name: str, reply: dict[str, Any] | PcsxError, last: bool
+    ) -> list[Effect]:
+        """Send the new node the keys and the state, or the reason why it is refused."""
+        if not last:
+            return []
+        member = self._node.member
+        error = reply if isinstance(reply, PcsxError) else None
+        if member is None:
+            text = f"{self._node.own.me.name} left the cluster before this node was admitted"
+            error = Failed(text, "Run pcsx cluster join again, with a token of another node.")
+        elif error is None:
+            return self._give_state(newcomer.stream, member, name)
+        return self._say(newcomer.stream, as_answer(error))
+
+    def _give_state(self, stream: int, member: Member, name: str) -> list[Effect]:
+        """Send the new node *name* its id, the keys and the state."""
+        node = member.cluster_state.config.named(name)
+        if node is None:
+            text = f"{name} was admitted, but is not known here yet: try again"
+            return self._say(stream, {"error": text})
+        message = {"me": node.id, "keys": [key.hex() for key in member.keys.rotation.keys]}
+        return member.whole_state(lambda here, _now: self._say(stream, message | snapshot_as(here)))
+
+    # --- nodes of the cluster ---------------------------------------------------------------------
+
+    def _is_node(self, key: bytes) -> bool:
+        """Return whether *key* is in the last configuration, also while its state is moved away."""
+        config = self._node.last_config or self._node.forgetting
+        return config is not None and any(node.key == key for node in config.nodes)
+
+    def _returned(self, asks: port.Returning, now: Now) -> list[Effect]:
+        """Answer a node that has authenticated with its own key."""
+        node, member = self._node, self._node.member
+        if node.forgetting and asks.said.get("ask") == "forgotten":
+            self._wait_for_end.append(asks.stream)
+            return []
+        if asks.said.get("ask") == original.ASK and asks.key == public_of(node.own.me.identity):
+            return self._answer_copy(asks, now)
+        if member is None and node.away is not None:
+            return self._start(asks, now)
+        if member is None or member.cluster_state.config.cluster != asks.cluster:
+            text = f"{node.own.me.name} is not running in that cluster"
+            return self._say(asks.stream, {"error": text})
+        known = any(each.key == asks.key for each in member.cluster_state.config.nodes)
+        if known and asks.said.get("ask") == "start":
+            return node.start(partial(self._done, asks.stream), now)
+        if known and asks.said.get("ask") == "stop":
+            effects = self._say(asks.stream, {"ok": True, "already": False})
+            return effects + node.stop(lambda _told, _last: [], now)
+        return self._answer(member, asks, now)
+
+    def _answer_copy(self, asks: port.Returning, now: Now) -> list[Effect]:
+        """Answer a machine with this node's own key that this one is the original; report it."""
+        member = self._node.member
+        # This boot asks itself if its address has just come.
+        is_own = member is not None and asks.said.get("nonce") == member.boot.nonce
+        if is_own or self._node.is_copy:
+            return self._say(asks.stream, {original.ASK: False})
+        text = f"has a copy at {asks.host}, which was told to stay out. Switch the copy off"
+        note = Note("node", f"this node {text}", Priority.WARNING)
+        shown = member.crashes.show(text, now) if member is not None else []
+        return [*self._say(asks.stream, {original.ASK: True}), note, *shown]
+
+    def _start(self, asks: port.Returning, now: Now) -> list[Effect]:
+        """Start this stopped node if the question asks for that."""
+        node = self._node
+        assert node.away is not None
+        word, starts = start_of_stopped(
+            asks.said, key=asks.key, cluster=asks.cluster, config=node.away,
+            fault=node.superseded or node.misfit,
+        )  # fmt: skip
+        if "error" in word:
+            return self._say(asks.stream, word)
+        done = partial(self._done, asks.stream)
+        force = asks.said.get("force") is True
+        return node.start(done, now, force=force) if starts else node.stop(done, now)
+
+    def _done(self, stream: int, result: Any, _last: bool) -> list[Effect]:
+        return self._say(stream, answer_of(result))
+
+    def _answer(self, member: Member, asks: port.Returning, now: Now) -> list[Effect]:
+        """Answer a node that asks for keys, a snapshot, or to rejoin."""
+        cluster_state, stream = member.cluster_state, asks.stream
+        answer = partial(
+            answer_of_member,
+            asks.said,
+            key=asks.key,
+            config=cluster_state.config,
+            keys=member.keys.rotation.keys,
+            quorate=cluster_state.quorum.quorate and not cluster_state.diverged,
+            offered=lambda: member.machine.log.snapshot,
+        )
+
+        def say(reply: dict[str, Any] | Snapshot | None) -> list[Effect]:
+            assert reply is not None
+            if isinstance(reply, Snapshot) and asks.said.get("raw"):
+                return self.lobby.send(stream, spelled(reply))
+            former = member.keys.rekeying.former
+            if former and isinstance(reply, dict):  # a node that was away knows only that key
+                public = public_of(self._node.own.me.identity)
+                reply = reply | {"formerly": vouched(former, asks.key, public)}
+            return self._say(stream, snapshot_as(reply) if isinstance(reply, Snapshot) else reply)
+
+        reply = answer()
+        if reply is None:
+            return member.whole_state(lambda here, _now: say(answer(here=here)))
+        if isinstance(reply, Snapshot) or "keys" not in reply:
+            return say(reply)
+        effects: list[Effect] = []
+        config = member.machine.log.voters.newest
+        came = next((each for each in config.nodes if each.key == asks.key), None)
+        if came is not None and (new := moved(config, came, asks.said, asks.host)):
+            nonce = asks.said.get("nonce")
+            effects, reason = self._node.contacts.asked_to_move(member, new, nonce, now)
+            reply |= {"not_followed": reason} if reason else {}
+        places = {each.id: each.addresses for each in config.nodes} | member.machine.new_addresses
+        reply |= {"addresses": addresses_as_json(places)}
+        # A committed configuration stays valid: it may name a node that is needed for quorum.
+        reply |= {"index": member.config_index, "config": cluster_state.config.to_bytes().hex()}
+        return [*effects, *say(reply)]

@@ -1,0 +1,272 @@
+"""Answers to clients as JSON: the cluster, its nodes, fencing, and outstanding work.
+
+The functions only read `ClusterState`. The shell formats the results.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Any
+
+from pcsx.cib import Cib
+from pcsx.cib.cluster_options import cluster_options
+from pcsx.cib.fencing import Devices
+from pcsx.cib.remote import NodeKind
+from pcsx.daemon.controller.controller import Controller
+from pcsx.daemon.controller.scheduler_faults import scheduler_fault_of
+from pcsx.daemon.executor.local_node import TOOLS
+from pcsx.daemon.fencing.device_params import static_names
+from pcsx.daemon.state.cluster_state import ClusterState
+from pcsx.daemon.state.ledger import Fencing
+from pcsx.daemon.state.node_states import FENCE_FAULTS, LOG
+from pcsx.daemon.state.takeover_wait import watchdog_of
+from pcsx.ring.transport.frames import Reach
+
+SCHEMA = "pcsx-cluster/1"
+
+
+def cluster_of(
+    cluster_state: ClusterState, controller: Controller, *, devices: Devices, version: str
+) -> dict[str, Any]:
+    """Return the cluster as this node knows it. *devices* are the fence devices in use."""
+    config, quorum = cluster_state.config, cluster_state.quorum
+    return {
+        "schema": SCHEMA,
+        "name": config.name,
+        "uuid": config.cluster,
+        "profile": config.profile,
+        "version": version,
+        "me": cluster_state.name,
+        "quorate": quorum.quorate,
+        "votes": quorum.votes,
+        "expected_votes": quorum.expected,
+        "needed_votes": quorum.needed,
+        "quorum_reason": quorum.reason,
+        "freezes_alone": cluster_state.freezes_alone,
+        "dc": cluster_state.name_of(cluster_state.dc) if cluster_state.dc else "",
+        "leader": cluster_state.name_of(cluster_state.leader) if cluster_state.leader else "",
+        "term": cluster_state.term,
+        "view": [cluster_state.view.id.epoch, cluster_state.view.id.coordinator]
+        if cluster_state.view
+        else None,
+        "log_index": cluster_state.ledger.index,
+        "waits_for": "; ".join(
+            text
+            for text in (
+                controller.waits_for,
+                *_absent_remotes(cluster_state),
+                *_waiting_bundles(cluster_state),
+            )
+            if text
+        )
+        if cluster_state.in_charge
+        else "",
+        "scheduler_fault": scheduler_fault_of(cluster_state),
+        "recovery": recovery_of(cluster_state, controller, devices),
+        "fencing": fencing_summary(
+            cluster_state, len(devices.devices), watchdog_timeout_ms=devices.watchdog_timeout_ms
+        ),
+    }
+
+
+def _absent_remotes(cluster_state: ClusterState) -> Iterator[str]:
+    for remote in cluster_state.remotes:
+        if cluster_state.is_absent(remote.id):
+            caller = cluster_state.name
+            yield f"remote node {remote.name} does not answer; {caller} calls it every 5 s"
+
+
+def _waiting_bundles(cluster_state: ClusterState) -> Iterator[str]:
+    waiting = sorted(
+        {
+            node.resource
+            for name, node in cluster_state.implied.items()
+            if node.kind is NodeKind.BUNDLE and cluster_state.ledger.remotes.named(name) is None
+        }
+    )
+    if waiting:
+        yield f"{' '.join(waiting)}: not all nodes can run bundles yet (see: pcsx ring status)"
+
+
+def _is_covered(name: str, devices: Devices) -> bool:
+    """Return whether a fence device may cover the node *name*, according to the configuration."""
+    return any(
+        not (listed := static_names(device))
+        or name in listed
+        or device.param("pcmk_host_check") in ("none", "dynamic-list", "status")
+        for device in devices.devices
+    )
+
+
+def recovery_of(
+    cluster_state: ClusterState, controller: Controller, devices: Devices
+) -> dict[str, dict[str, Any]]:
+    """Return the facts that decide how each node's services are recovered, by node name.
+
+    `takeover_s` is the time in seconds from a node's loss until its services start elsewhere
+    without fencing; None: never.
+    """
+    recovery = {}
+    for node in cluster_state.config.nodes:
+        node_state, wait = (
+            cluster_state.node_table.nodes.get(node.id),
+            controller.waits.known(node.id),
+        )
+        recovery[str(node.name)] = {
+            "left_running": node_state.left_running if node_state is not None else [],
+            "takeover_s": -(-wait.wait_ms // 1000) if wait and wait.wait_ms else None,
+            "takeover_why": wait.why if wait is not None else "",
+            "uncovered": devices.enabled
+            and bool(devices.devices)
+            and not devices.watchdog_ms(str(node.name))
+            and not _is_covered(str(node.name), devices),
+        }
+    return recovery
+
+
+def quorum_of(cluster_state: ClusterState) -> dict[str, Any]:
+    """Return the state of quorum, for clients that watch it."""
+    quorum, view = cluster_state.quorum, cluster_state.view
+    return {
+        "quorate": quorum.quorate,
+        "view": [view.id.epoch, view.id.coordinator] if view is not None else None,
+        "members": [cluster_state.name_of(id) for id in cluster_state.members],
+        "votes": quorum.votes,
+        "expected_votes": quorum.expected,
+        "needed_votes": quorum.needed,
+        "flags": list(quorum.flags),
+        "reason": quorum.reason,
+    }
+
+
+def fencing_summary(
+    cluster_state: ClusterState, devices: int, watchdog_timeout_ms: int = 0
+) -> dict[str, Any]:
+    """Return whether fencing is required, its open and failed cases, and its last success.
+
+    *watchdog_timeout_ms* is the wait for a lost node's watchdog. 0: watchdogs are not used; below
+    0: the wait is computed from the node's own timeout.
+    """
+    cib = cluster_state.ledger.replica.cib
+    closed = [case for case in cluster_state.ledger.fencings.values() if case.verdict == "done"]
+    last = max((case.ended_s for case in closed), default=0)
+    return {
+        "required": is_fencing_required(cib),
+        "devices": devices,
+        "watchdog_timeout_ms": watchdog_timeout_ms,
+        "last_done_s": last,
+        "device_faults": [*_device_faults(cluster_state)],
+        "open": [fencing_of(case, cluster_state) for case in cluster_state.ledger.open_cases()],
+        "failed": [
+            {**fencing_of(case, cluster_state), "times": times}
+            for case, times in failed_of(
+                cluster_state.ledger.fencings.values(), cluster_state.ledger.boots.admitted
+            )
+        ],
+    }
+
+
+def _device_faults(cluster_state: ClusterState) -> Iterator[dict[str, str]]:
+    """Return the fence devices that report a node that runs as `off`, or do not answer."""
+    for id in cluster_state.members:
+        node = cluster_state.node_table.nodes.get(id)
+        for line in node.attributes.get(FENCE_FAULTS, "").splitlines() if node else ():
+            device, target, fault = line.split(" ")
+            yield {"device": device, "node": target, "fault": fault}
+
+
+def failed_of(
+    fencings: Iterable[Fencing], admitted: Mapping[int, int]
+) -> list[tuple[Fencing, int]]:
+    """Return the last failure to end each target's present boot, and the number of failures.
+
+    Only failures since the last success count. *admitted* is the last admitted boot of each node.
+    """
+    failed: dict[int, tuple[Fencing, int]] = {}
+    for case in sorted(fencings, key=lambda case: case.case):
+        if case.action == "on" or case.boot < admitted.get(case.target, 0):
+            continue
+        if case.verdict == "done":
+            failed.pop(case.target, None)
+        elif case.verdict == "failed":
+            _, times = failed.get(case.target, (case, 0))
+            failed[case.target] = (case, times + 1)
+    return list(failed.values())
+
+
+def is_fencing_required(cib: Cib) -> bool:
+    """Return whether `stonith-enabled` (or `fencing-enabled`) is on, which is the default."""
+    return cluster_options(cib).fencing_enabled
+
+
+def nodes_of(cluster_state: ClusterState) -> list[dict[str, Any]]:
+    """Return each node of the cluster with its addresses and its state."""
+    nodes = []
+    for node in cluster_state.config.nodes:
+        node_state = cluster_state.node_table.nodes.get(node.id)
+        reach = cluster_state.reaches(node.id)
+        online = cluster_state.is_online(node.id)
+        watchdog_ms, bites = watchdog_of(node_state)
+        down = cluster_state.is_clean_down(node.id)
+        present = node_state is not None and node_state.present
+        nodes.append(
+            {
+                "name": node.name,
+                "id": node.id,
+                "addresses": [f"{address.host}:{address.port}" for address in node.addresses],
+                "online": online,
+                "pending": not online and node.id in cluster_state.members,
+                "clean": online or down or node.id in cluster_state.members,
+                "unseen": cluster_state.is_unseen(node.id),
+                "dc": node.id == cluster_state.dc,
+                "reach": Reach(reach).name.lower(),
+                "held_out": cluster_state.held_out.get(node.id, ""),
+                "log": node_state.attributes.get(LOG, "")
+                if present and node_state is not None
+                else "",
+                "tools": node_state.attributes.get(TOOLS, "") if present and node_state else "",
+                "watchdog_ms": watchdog_ms,
+                "watchdog_bites": bites,
+                "why": node_state.why.name.lower()
+                if node_state is not None and not present
+                else "",
+                "since_s": node_state.since_s if node_state is not None and not present else 0,
+            }
+        )
+    return nodes
+
+
+def fencing_of(case: Fencing, cluster_state: ClusterState) -> dict[str, Any]:
+    """Return a fencing case as JSON."""
+
+    def name_of(id: int, unknown: str) -> str:
+        if cluster_state.knows(id):
+            return str(cluster_state.name_of(id))
+        return (id and cluster_state.former_name(id)) or unknown
+
+    return {
+        "case": case.case,
+        "target": name_of(case.target, str(case.target)),
+        "action": case.action,
+        "origin": case.by,
+        "verdict": case.verdict or "pending",
+        "ok": case.verdict == "done",
+        "reason": case.reason,
+        "device": case.device,
+        "delegate": name_of(case.executor, ""),
+        "began_s": case.began_s,
+        "ended_s": case.ended_s,
+        "took_ms": case.took_ms,
+    }
+
+
+def rest_of(cluster_state: ClusterState, controller: Controller, *, rested: bool) -> dict[str, Any]:
+    """Return the outstanding work: *blocked* actions, notices, and the event waited for."""
+    failure = controller.faults.failure
+    return {
+        "rested": rested,
+        "in_charge": cluster_state.in_charge,
+        "blocked": [list(each) for each in controller.blocked],
+        "notices": list(controller.notices),
+        "waits_for": f"unable to plan: {failure}" if failure else controller.waits_for,
+    }

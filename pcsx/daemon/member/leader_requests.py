@@ -1,0 +1,157 @@
+"""Client requests that only the leader can serve.
+
+A request waits while no leader is known, for example while a node joins. It is sent again if the
+leader did not serve it. If the leader was lost, only a request that may be done twice is repeated:
+a read, or a change that the next leader recognises.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable
+from functools import partial
+from typing import Any, Final
+
+from pcsx.daemon.effects import Effect
+from pcsx.daemon.ports.member import Answerer, MemberLost, NotLeading
+from pcsx.daemon.state.cluster_state import ClusterState
+from pcsx.errors import NoQuorum, PcsxError
+from pcsx.lean import dataclass
+from pcsx.protocol import Request
+from pcsx.values import Now
+
+LEADER_WAIT_MS: Final = 10_000
+"""Longest time in ms for which a request waits for a leader."""
+LOOK_MS: Final = 50
+"""Time in ms between two looks for a leader while a request waits."""
+
+
+@dataclass(slots=True, eq=False)
+class LeaderRequest:
+    """A client's request for the leader; *answer* gets the replies."""
+
+    request: Request
+    caller: str
+    answer: Answerer
+    in_charge: bool = False
+    """The DC serves it: without quorum, that is the local DC."""
+    straight: bool = False
+    """It has one answer, and need not come after earlier messages."""
+    repeatable: bool = False
+    """It may be done twice."""
+    lookup: str = "pcsx status"
+    """The command that shows whether it was done."""
+    refusal: PcsxError | None = None
+    """The last answer of a leader that did not serve it."""
+    until_ms: int = 0
+    """When to stop waiting for a leader; 0: the wait has not begun."""
+
+
+class LeaderRequests:
+    """Brings requests to the leader, and their answers back."""
+
+    def __init__(self, cluster_state: ClusterState, send: Callable[..., list[Effect]]) -> None:
+        """*send* is `Forwards.send`."""
+        self._cluster_state, self._forward = cluster_state, send
+        self._waiting: list[LeaderRequest] = []
+        self._look_ms = 0
+
+    @property
+    def deadline_ms(self) -> int | None:
+        """Return when to look for a leader again; None if no request waits for one."""
+        return self._look_ms if self._waiting else None
+
+    def ask(self, request: LeaderRequest, now: Now) -> list[Effect]:
+        """Send *request* to the leader, at once or when there is one."""
+        leader = self._leader(request)
+        if leader:
+            return self._send(leader, request, now)
+        if not self._may_come:
+            return request.answer(self._refusal(request), True)
+        request.until_ms = request.until_ms or now.ms + LEADER_WAIT_MS
+        self._look_ms = now.ms + LOOK_MS
+        self._waiting.append(request)
+        return []
+
+    def retrying(self, request: LeaderRequest) -> Answerer:
+        """Return the answerer for *request*, which this node serves as the leader.
+
+        If this node ceases to lead before the change is committed, the next leader is asked.
+        """
+        return partial(self._answered, request)
+
+    def tick(self, now: Now) -> list[Effect]:
+        """Send the waiting requests if there is a leader; end those that waited too long."""
+        if not self._waiting or now.ms < self._look_ms:
+            return []
+        self._look_ms = now.ms + LOOK_MS
+        waiting, self._waiting = self._waiting, []
+        effects: list[Effect] = []
+        for request in waiting:
+            request.until_ms = request.until_ms or now.ms + LEADER_WAIT_MS
+            if now.ms < request.until_ms:
+                effects += self.ask(request, now)
+            else:
+                effects += request.answer(self._refusal(request), True)
+        return effects
+
+    def end(self) -> list[Effect]:
+        """Answer all waiting clients: this node leaves the cluster."""
+        waiting, self._waiting = self._waiting, []
+        error = NoQuorum("this node left the cluster before there was a leader; nothing was done")
+        return [e for each in waiting for e in each.answer(each.refusal or error, True)]
+
+    # --- one request ------------------------------------------------------------------------------
+
+    @property
+    def _may_come(self) -> bool:
+        """Return whether only a leader is missing: the votes are enough for one."""
+        quorum = self._cluster_state.quorum
+        return quorum.votes >= quorum.needed > 0 and "blocked" not in quorum.flags
+
+    def _leader(self, request: LeaderRequest) -> int:
+        """Return the member that can serve *request*, or 0."""
+        cluster_state = self._cluster_state
+        if cluster_state.leading or (request.in_charge and cluster_state.in_charge):
+            return cluster_state.me
+        # A node that just entered the view hears its leader before it sees the quorum.
+        leader = cluster_state.leader
+        if request.in_charge and leader not in cluster_state.members:
+            leader = cluster_state.dc
+        return leader if leader in cluster_state.members and leader != cluster_state.me else 0
+
+    def _send(self, leader: int, request: LeaderRequest, now: Now) -> list[Effect]:
+        text, answer = (
+            json.dumps(request.request.to_json()).encode(),
+            partial(self._answered, request),
+        )
+        return self._forward(leader, text, request.caller, answer, now, straight=request.straight)
+
+    def _answered(
+        self, request: LeaderRequest, reply: dict[str, Any] | PcsxError, last: bool
+    ) -> list[Effect]:
+        error = reply if isinstance(reply, PcsxError) else None
+        undone = isinstance(reply, NotLeading)
+        if not last or error is None:
+            return request.answer(reply, last)
+        if undone or (request.repeatable and isinstance(error, NoQuorum | MemberLost)):
+            request.refusal = None if undone else error
+            if isinstance(error, MemberLost):
+                request.until_ms = 0
+            self._waiting.append(request)
+            self._look_ms = 0
+            return []
+        if isinstance(error, MemberLost):
+            text = f"{error}: it may have been done or not; {request.lookup} shows it"
+            return request.answer(NoQuorum(text), True)
+        return request.answer(reply, True)
+
+    def _refusal(self, request: LeaderRequest) -> PcsxError:
+        """Return why *request* was not served."""
+        if isinstance(request.refusal, MemberLost):
+            return NoQuorum(
+                f"{request.refusal}: it may have been done or not; {request.lookup} shows it"
+            )
+        reason = self._cluster_state.quorum.reason or "an election is under way"
+        text = f"this partition has no leader, so nothing can be changed: {reason}"
+        return request.refusal or NoQuorum(text)

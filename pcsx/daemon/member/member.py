@@ -1,0 +1,850 @@
+"""This node as a member of its cluster.
+
+`Member` gives each event to one of its parts and carries out the effects. It updates the
+`ClusterState`, which the parts only read. Requests of clients come from `pcsx.daemon.requests`.
+"""
+
+from __future__ import annotations
+
+import json
+from collections import deque
+from collections.abc import Callable, Iterator
+from dataclasses import replace
+from datetime import UTC, datetime
+from functools import partial
+from random import Random
+from typing import Any, Final
+
+from pcsx.agents import AgentDescription, Host
+from pcsx.cib.agents import agents_of
+from pcsx.daemon import events
+from pcsx.daemon.controller.controller import Controller
+from pcsx.daemon.controller.past_decisions import Decisions
+from pcsx.daemon.controller.succession import Succession
+from pcsx.daemon.effects import (
+    Effect,
+    KeepDecision,
+    Kill,
+    LeftRing,
+    PlanTransition,
+    RunsHere,
+    Spawn,
+    TellHeart,
+)
+from pcsx.daemon.executor import attributes as attrs
+from pcsx.daemon.executor import executor
+from pcsx.daemon.executor.agent_metadata import MetadataReader
+from pcsx.daemon.executor.alerts import Alerts
+from pcsx.daemon.executor.local_node import LocalEffect, LocalNode
+from pcsx.daemon.executor.local_node import TellStatus as LocalTell
+from pcsx.daemon.executor.throttle import jobs_at_once
+from pcsx.daemon.fencing.fencer import Fencer
+from pcsx.daemon.fencing.member_fencing import Fences
+from pcsx.daemon.fencing.pair import Pair
+from pcsx.daemon.keys.cluster_key import Rotation
+from pcsx.daemon.keys.member_keys import Keys
+from pcsx.daemon.keys.node_key import Rekeying
+from pcsx.daemon.member.alert_events import AlertEvents
+from pcsx.daemon.member.answers import quorum_of
+from pcsx.daemon.member.cib_members import CibMembers
+from pcsx.daemon.member.crash_news import CrashNews
+from pcsx.daemon.member.decided_facts import DecidedFacts
+from pcsx.daemon.member.forwards import Forwards
+from pcsx.daemon.member.leader_wait import LeaderWait
+from pcsx.daemon.member.message_dispatch import MessageDispatch
+from pcsx.daemon.member.message_size import in_parts
+from pcsx.daemon.member.rest_waiters import Waiters
+from pcsx.daemon.member.shutdown import Shutdown
+from pcsx.daemon.member.state_bytes import States
+from pcsx.daemon.member.state_repair import StateRepair
+from pcsx.daemon.member.unconfirmed_changes import UnconfirmedChanges
+from pcsx.daemon.owners import Owners, Take
+from pcsx.daemon.ports import controller as dc
+from pcsx.daemon.ports.dialogue import Credentials
+from pcsx.daemon.ports.member import Answerer, carried
+from pcsx.daemon.ports.proposals import Proposals
+from pcsx.daemon.remote.cluster_side.member_remotes import MemberRemotes
+from pcsx.daemon.services.services import Services
+from pcsx.daemon.services.store import entries_of
+from pcsx.daemon.state import ledger, messages
+from pcsx.daemon.state.change_size import LARGE
+from pcsx.daemon.state.cluster_state import ClusterState
+from pcsx.daemon.state.ledger import Ledger
+from pcsx.daemon.state.messages import NodeStatus, ShortStatus, ViewMessage
+from pcsx.daemon.state.takeover_wait import Takeover
+from pcsx.ring import port
+from pcsx.ring.config import RingConfig
+from pcsx.ring.feature_levels import FEATURES, SHORT_STATUS, Range, speaks
+from pcsx.ring.log.reconfiguration import without_leaver
+from pcsx.ring.quorum import Voters, keep_ms
+from pcsx.ring.ring import Ring
+from pcsx.ring.services.service_messages import is_sent
+from pcsx.ring.transport.frames import Armed, Boot, Doubt, HeartStats, PeerMessage, Unconfigure
+from pcsx.values import Now, Tick, earlier
+
+_OF_THE_RING: Final = frozenset((events.HeartSays, events.DiskPersisted))
+_ORDERED: Final = (port.Deliver, port.Transitional, port.Regular)
+"""Messages and changes of the view, which all nodes must handle in the same order."""
+
+
+class Member:
+    """This node in its cluster. Call `begin` first, then `step`."""
+
+    def __init__(
+        self,
+        me: int,
+        boot: Boot,
+        recovered: port.Recovered,
+        *,
+        identity: bytes,
+        former: bytes = b"",
+        coming: bytes = b"",
+        psks: tuple[bytes, ...],
+        host: Host,
+        metadata: dict[tuple[str, str, str], AgentDescription],
+        owners: Owners,
+        random: Random,
+        decisions: tuple[tuple[bytes, bytes], ...] = (),
+        features: Range = FEATURES,
+        ledger: Ledger | None = None,
+        own: Credentials,
+    ) -> None:
+        self.me, self.boot = me, boot
+        self.gone = False
+        """Whether this node has left the ring. Later events are ignored."""
+
+        def numbers(take: Take) -> Iterator[int]:
+            return owners.numbers(partial(self.turn, take))
+
+        rekeying = Rekeying(me, identity, former=former, coming=coming)
+        self.machine = Ring(
+            me, boot, recovered, random,
+            identity=identity, others=rekeying.identities[1:], psks=psks, features=features,
+        )  # fmt: skip
+        state, config = recovered.snapshot.state, recovered.snapshot.config
+        self.cluster_state = ClusterState(me, config, ledger or Ledger.restored(state))
+        self.states = States(self.cluster_state, state, lambda take: next(numbers(take)))
+        self.proposals = Proposals(self.cluster_state, self.machine, self)
+        self.forwards = Forwards(boot, self.cluster_state, self.proposals, self)
+        self.keys = Keys(
+            rekeying, Rotation(me, psks), self.cluster_state, self.machine, self.proposals, self
+        )
+        self.local = LocalNode(
+            me,
+            executor.Executor(
+                host,
+                children=numbers(self.run),
+                sees_lease=lambda term, now: (
+                    self.machine.log.sees_lease(term, now) or self.cluster_state.runs_alone
+                ),
+                metadata=metadata,
+                fenced_since=lambda wall_s: self.ledger.fenced_since(wall_s),
+            ),
+            lambda: self.cluster_state.options.start_failure_is_fatal,
+        )
+        self.local.set((LARGE,))
+        alerts = Alerts(host, children=numbers(lambda event, _: list(alerts.step(event))))
+        self.telling = AlertEvents(alerts, self.cluster_state)
+        self.takeover = Takeover()
+        fencer = Fencer(
+            host,
+            children=numbers(lambda event, now: self.fences.step(event, now)),
+            metadata=metadata,
+            sees_lease=self.machine.log.sees_lease,
+            is_heard=lambda case, target: self.fences.is_heard(case, target),
+            is_elsewhere=lambda case, target: self.fences.is_elsewhere(case, target),
+            later_boot=lambda case, target: self.fences.later_boot(case, target),
+            is_described_soon=lambda agent: self.describer.is_coming(("stonith", "", agent)),
+        )
+        fencer.silence_ms = 2 * self.cluster_state.config.timers.down_ms
+        pair = Pair(self.cluster_state, self.machine, fencer, recovered.intents)
+        self.fences = Fences(
+            self.cluster_state, self.machine, fencer, pair, self.telling, self.proposals, self
+        )
+        self.halting = Shutdown(
+            self.cluster_state, self.machine, self.local, fencer, self.takeover, self
+        )
+        self.mending = StateRepair(self.cluster_state, self.machine, self.local, self)
+        self.crashes = CrashNews(self.cluster_state, self.local, self.mending, self)
+        self.describer = MetadataReader(
+            host, children=numbers(lambda event, now: list(self.describer.step(event, now))),
+            metadata=metadata,
+        )  # fmt: skip
+        self.attributes = attrs.Attributes()
+        self.decisions = Decisions(decisions)
+        self.trials = UnconfirmedChanges()
+        self.controller = Controller(
+            self.cluster_state, self.decisions, self.fences.executors, self.takeover
+        )
+        self.succession = Succession(self.cluster_state)
+        self.cib_members = CibMembers()
+        self.waiters = Waiters(self.cluster_state, self.controller)
+        self.leader_wait = LeaderWait(self.cluster_state)
+        self.services = Services(me, boot, self._name_of, self._say_served)
+        self.machine.views.readers_of = self.services.readers_of
+        self.applying = DecidedFacts(
+            self.cluster_state, self.machine, self.local, self.describer, self.takeover,
+            self.trials, self.telling, self.proposals, self.keys, self.fences, self.halting,
+            self.mending, self.states, self,
+            told=recovered.entries[-1].index if recovered.entries else recovered.snapshot.index,
+        )  # fmt: skip
+        self.applying.read_configuration()
+        self.remotes = MemberRemotes(
+            self.cluster_state, self.machine, self.local, self.takeover, own, numbers, self, boot
+        )
+        self.hearing = MessageDispatch(
+            boot.counter, self.cluster_state, self.local, self.controller, self.services,
+            self.takeover, self.telling, self.forwards, self.keys, self.fences, self.halting, self,
+            self.remotes,
+        )  # fmt: skip
+        self.stats_waits: list[Answerer] = []
+        self._after_change: list[Callable[[port.Snapshot, Now], list[Effect]]] = []
+        """Functions that want a snapshot once the voters are not being changed any more."""
+        self._together: tuple[int, ...] = ()
+        """The nodes that got the same messages as this one up to the end of the last view."""
+        self.config_index = 0
+        """The log index of the committed ring configuration."""
+        self._now = Now(0, datetime.min.replace(tzinfo=UTC))
+        self._pending: deque[port.MachineEffect] | None = None
+        """The effects that the outermost call of `_rung` still has to carry out."""
+        self._wishes = 0
+        self.unmoved = False
+        """Whether the last step concerned only the ring, the heart and group members."""
+        self._parts_known = False
+        self._parts_ms: int | None = None
+        """The next deadline of the other parts, if known. Rounds of the log do not change it."""
+        self._others_calm: bool | None = None
+        """Whether no other part depends on the log's rounds, if known."""
+
+    @property
+    def ledger(self) -> Ledger:
+        """Return the committed state."""
+        return self.cluster_state.ledger
+
+    # --- life -------------------------------------------------------------------------------------
+
+    def begin(self, now: Now) -> list[Effect]:
+        """Configure the heart and start the ring's machine."""
+        self.halting.began_ms = now.ms
+        work: list[Effect] = [TellHeart(self.machine.heart_config(self.cluster_state.config))]
+        work += self.keys.configured(now)
+        self.trials.follow(self.ledger.trials, now)
+        work += self.describer.want(agents_of(self.ledger.replica.cib), now)
+        return work + self.ring(Tick(), now)
+
+    @property
+    def deadline_ms(self) -> int | None:
+        """Return when the next part wants a `Tick`."""
+        return earlier(self.machine.deadline_ms, self._parts_deadline_ms)
+
+    @property
+    def other_deadline_ms(self) -> int | None:
+        """Return when a `Tick` is due for anything but the order of messages."""
+        return earlier(self.machine.other_deadline_ms, self._parts_deadline_ms)
+
+    @property
+    def _parts_deadline_ms(self) -> int | None:
+        if not self._parts_known:
+            self._parts_known, self._parts_ms = True, self._find_parts_deadline_ms()
+        return self._parts_ms
+
+    def wake(self, now: Now) -> None:
+        """Begin a step of the node at *now*."""
+        self._now = now
+        self.unmoved = False
+
+    def moved(self) -> None:
+        """Note that the deadlines of other parts may have changed."""
+        self._parts_known, self._others_calm = False, None
+
+    def _find_parts_deadline_ms(self) -> int | None:
+        due_ms: int | None = None
+        for moment_ms in (
+            self.local.executor.deadline_ms,
+            self.fences.fencer.deadline_ms,
+            self.describer.deadline_ms,
+            self.attributes.deadline_ms,
+            self.forwards.deadline_ms,
+            self.controller.deadline_ms,
+            self.succession.deadline_ms,
+            self.trials.deadline_ms,
+            self.fences.deadline_ms,
+            self.halting.deadline_ms,
+            self.mending.deadline_ms,
+            self.keys.deadline_ms,
+            self.waiters.deadline_ms,
+            self.leader_wait.deadline_ms,
+            self.applying.deadline_ms,
+            self.remotes.deadline_ms,
+        ):
+            if moment_ms is not None and (due_ms is None or moment_ms < due_ms):
+                due_ms = moment_ms
+        return due_ms
+
+    def step(self, event: events.Event, now: Now) -> list[Effect]:
+        """Handle *event*; return the effects for the world."""
+        return self.turn(self._step, event, now)
+
+    def turn(self, take: Take, event: events.Event, now: Now) -> list[Effect]:
+        """Have *take* handle *event*, then let the other parts follow."""
+        if self.gone:
+            return []
+        waits = event.__class__ in _OF_THE_RING  # they follow the configuration once, at the end
+        effects = [] if waits else self.follow(now)
+        effects += take(event, now)
+        if not waits:
+            effects += self.follow(now)
+        if self.unmoved:
+            return effects
+        self.moved()
+        locks = self.services.locks
+        if locks.table.count() and self.cluster_state.leading:
+            may, over = self.cluster_state.locks_may_move()
+            effects += locks.arbitrate(may_grant=may, over=over)
+        if self.cluster_state.leading and not self.halting.leaving:
+            effects += self.keys.lead(now)
+            effects += self.cib_members.follow(self, now)
+            effects += self.remotes.bundles.follow(self, now)
+        if not (self.halting.leaving or self.cluster_state.diverged):
+            effects += self.fences.look(now)
+            effects += self.succession.look(now)
+        return effects
+
+    def follow(self, now: Now) -> list[Effect]:
+        """Have the parts follow the present configuration, which the log may have changed.
+
+        A `Tick`, due at once, does the same later, so that answers are sent first.
+        """
+        return self.applying.follow_configuration(now)
+
+    def _step(self, event: events.Event, now: Now) -> list[Effect]:
+        if event.__class__ is events.HeartSays and event.frame.__class__ is PeerMessage:
+            return self._quietly(self.machine.step(event, now), now)  # by far the most frequent
+        match event:
+            case events.HeartSays(Doubt(silent_until_ms=until_ms)):
+                self.fences.pair.doubts(until_ms)
+                return []
+            case events.HeartSays(Armed(timeout_ms)):
+                self.halting.watchman.timeout_ms = timeout_ms
+                return self.halting.guard(now)
+            case events.HeartSays(HeartStats(text=text)):
+                return self._stats(json.loads(text))
+            case events.HeartSays():
+                return self._quietly(self.machine.step(event, now), now)
+            case events.DiskPersisted(ticket):
+                return self.ring(port.Persisted(ticket), now)
+            case events.DiskFailed(ticket, reason):
+                return self.ring(port.PersistFailed(ticket, reason), now)
+            case events.IdentityKept():
+                return self.keys.identity_kept(event, now)
+            case events.KeysKept():
+                return self.keys.keys_kept(event, now)
+            case events.Load(percent, cores):
+                self.local.executor.parallel = jobs_at_once(
+                    cores=cores,
+                    limit=self.cluster_state.options.node_action_limit,
+                    load=percent,
+                    threshold=self.cluster_state.options.load_threshold,
+                )
+                return self.crashes.look(now)
+            case events.Crashed():
+                return self.crashes.happened(event, now)
+            case events.UnitChanged():
+                return self.run(event, now)
+            case events.Planned():
+                return self.control(event, now)
+            case Tick():
+                return self._tick(now)
+        return []
+
+    def _quietly(self, pending: list[port.MachineEffect], now: Now) -> list[Effect]:
+        """Carry out effects of the ring's machine, without the other parts if they are not
+        concerned.
+
+        Most steps are of this kind: the log's rounds in a quiet cluster, and group messages.
+        """
+        if not self._is_alone(pending):
+            return self._rung(pending, now)
+        self.unmoved = True
+        effects: list[Effect] = []
+        for effect in pending:
+            if effect.__class__ is port.SendFrame:
+                effects.append(effect)
+            elif isinstance(effect, port.Deliver):
+                effects += self.services.receive(effect.sender, effect.payload, effect.gseq)
+        return effects
+
+    def _is_alone(self, pending: list[port.MachineEffect]) -> bool:
+        """Return whether the effects *pending* concern only the heart and group members."""
+        for effect in pending:
+            if effect.__class__ is port.SendFrame:
+                continue
+            if not (isinstance(effect, port.Deliver) and is_sent(effect.payload)):
+                return False
+        if self._others_calm is None:
+            trust = self.ledger.trust
+            looks = trust.pending or trust.overlaps or self.services.locks.table.count()
+            self._others_calm = not (looks or self.fences.pair.concerned)
+        return self._others_calm
+
+    def _tick(self, now: Now) -> list[Effect]:
+        if self._parts_known and not _due(self._parts_ms, now):
+            effects = self._quietly(self.machine.step(Tick(), now), now)
+            return effects if self.unmoved else [*effects, *self.waiters.serve(now)]
+        effects = []
+        if _due(self.machine.deadline_ms, now):
+            effects += self.ring(Tick(), now)
+        if _due(self.local.executor.deadline_ms, now):
+            effects += self.run(Tick(), now)
+        if _due(self.fences.fencer.deadline_ms, now):
+            effects += self.fences.step(Tick(), now)
+        if _due(self.describer.deadline_ms, now):
+            effects += self.describer.step(Tick(), now)
+        if _due(self.attributes.deadline_ms, now):
+            effects += self.set_attributes(Tick(), now)
+        if _due(self.controller.deadline_ms, now):
+            effects += self.control(Tick(), now)
+        if self.leader_wait.is_over(now):
+            effects += self.control(dc.Stir("no leader was confirmed in time"), now)
+        effects += self.remotes.tick(now)
+        effects += self.forwards.tick(now)
+        effects += self.halting.tick(now)
+        if _due(self.mending.deadline_ms, now):
+            effects += self.mending.fetch(now)
+        if _due(self.trials.deadline_ms, now):
+            effects += self.applying.end_trials(now)
+        return [*effects, *self.keys.tick(now), *self.waiters.serve(now)]
+
+    # --- the ring ---------------------------------------------------------------------------------
+
+    def ring(self, event: port.MachineEvent, now: Now) -> list[Effect]:
+        """Have the ring's machine handle *event*, and carry out its effects."""
+        return self._rung(self.machine.step(event, now), now)
+
+    def learn(self, index: int, config: RingConfig, now: Now) -> list[Effect]:
+        """Use the *config* that the cluster committed at *index* while this node was away."""
+        return self._rung(self.machine.use_config(index, config, now), now)
+
+    def _rung(self, did: list[port.MachineEffect], now: Now) -> list[Effect]:
+        """Carry out the effects of the ring's machine.
+
+        At the view's coordinator, a message that is sent from here is delivered at once. It must
+        wait for those delivered before it.
+        """
+        if self._pending is not None:
+            self._pending += (each for each in did if isinstance(each, _ORDERED))
+            return self._carry_out(
+                deque(each for each in did if not isinstance(each, _ORDERED)), now
+            )
+        self._pending = deque(did)
+        try:
+            return self._carry_out(self._pending, now)
+        finally:
+            self._pending = None
+
+    def _carry_out(self, pending: deque[port.MachineEffect], now: Now) -> list[Effect]:
+        effects: list[Effect] = []
+        self.cluster_state.partner, self.cluster_state.held_out = (
+            self.machine.log.solo.partner,
+            self.machine.held_out,
+        )
+        if self.crashes.away:
+            self.cluster_state.held_out = self.crashes.away | self.cluster_state.held_out
+        while pending:
+            effect = pending.popleft()
+            match effect:
+                case (
+                    port.SendFrame()
+                    | port.Persist()
+                    | port.Note()
+                    | port.ToWitness()
+                    | port.FetchSnapshot()
+                    | port.DiskReturned()
+                ):
+                    effects.append(effect)
+                    continue
+                case port.Committed() | port.Proposed() | port.Readable():
+                    pass
+                case _:
+                    effects += self.follow(now)
+            match effect:
+                case port.TakeSnapshot() if self.cluster_state.diverged:
+                    pass
+                case port.TakeSnapshot(index):
+                    effects += self.states.write(partial(self._snapshot_taken, index))
+                case port.Examine(snapshot):
+                    effects += self.snapshot_fetched(snapshot.index, snapshot, now)
+                case port.Restore(_, state):
+                    effects += self.applying.restore(state, now)
+                case port.Transitional(together):
+                    self.hearing.view_ends, self._together = True, together
+                case port.Regular():
+                    self.hearing.view_ends = False
+                    effects += self._regular(effect, now)
+                case port.Deliver(_, place, sender, payload):
+                    effects += self.hearing.deliver(sender, payload, place, now)
+                case port.Received(sender, payload):
+                    effects += self.hearing.received(sender, payload, now)
+                case port.Committed(index, term, payload):
+                    effects += self.applying.committed(index, term, payload, now)
+                case port.ConfigCommitted(index, config):
+                    self.config_index = index
+                    effects += self._configured(config, now)
+                    waits, self._after_change = self._after_change, []
+                    for then in waits:
+                        effects += self.whole_state(then)
+                case port.Readable():
+                    effects += self.proposals.readable(effect, now)
+                case port.Proposed():
+                    effects += self.proposals.proposed(effect, now)
+                case port.Intended():
+                    effects += self.fences.of_solo(self.fences.pair.solo.step(effect, now), now)
+                case port.Leadership(term, leader, mine):
+                    effects += self._led(term, leader, mine, now)
+                case port.Quorum():
+                    effects += self._quorum(effect, now)
+                case port.PeerReach(node):
+                    self.cluster_state.reach[node] = effect
+                case port.Verdict(kind, reason):
+                    effects += self.halting.refused(kind, reason, now)
+                case port.DiskTrouble():
+                    effects += self.mending.disk_changed(effect, now)
+                case port.Left():
+                    effects += [
+                        *self.halting.dismiss_watchdog(),
+                        TellHeart(Unconfigure()),
+                        LeftRing(),
+                    ]
+        return effects
+
+    def of_witness(self, payload: bytes, now: Now) -> list[Effect]:
+        """Pass a message of the witness to the log."""
+        return self.ring(port.FromWitness(payload), now)
+
+    def snapshot_fetched(
+        self, index: int, snapshot: port.Snapshot | None, now: Now
+    ) -> list[Effect]:
+        """Pass a fetched *snapshot* to the log once it is decoded; None if the fetch failed."""
+        if snapshot is None:
+            return self.ring(port.SnapshotFetched(index, None), now)
+
+        def then(sound: bool, later: Now) -> list[Effect]:
+            return self.ring(port.SnapshotFetched(index, snapshot if sound else None), later)
+
+        return self.states.read(snapshot.state, then)
+
+    def _snapshot_taken(self, index: int, state: bytes, now: Now) -> list[Effect]:
+        return self.ring(port.SnapshotTaken(index, state), now)
+
+    def state_fetched(self, snapshot: port.Snapshot | None, now: Now) -> list[Effect]:
+        """Replace this node's wrong state by the fetched one, once that is decoded."""
+        if snapshot is None:
+            return []
+
+        def then(sound: bool, later: Now) -> list[Effect]:
+            return self.mending.take(snapshot, later) if sound else []
+
+        return self.states.read(snapshot.state, then)
+
+    def whole_state(self, then: Callable[[port.Snapshot, Now], list[Effect]]) -> list[Effect]:
+        """Call *then* with a snapshot of the applied state, for a node that fetches the log.
+
+        The log may have committed later entries that the ledger does not have yet. A snapshot
+        cannot say that two configurations hold at once, so it waits for the end of such a change.
+        """
+        log = self.machine.log
+        index = max(self.ledger.index, log.snapshot.index)
+        while index < log.commit_index and log.entries.at(index + 1).kind is not port.EntryKind.APP:
+            index += 1  # the ledger keeps nothing of it
+        if log.entries.voters_at(index).joint is not None:
+            self._after_change.append(then)
+            return []
+        here = log.snapshots.of(index, b"")
+        return self.states.write(lambda state, later: then(replace(here, state=state), later))
+
+    def witness_reached(self, here: bool, now: Now) -> list[Effect]:
+        """Note whether the witness answers."""
+        word = "answers" if here else "does not answer"
+        note = port.Note("node", f"the witness {word}")
+        return [note, *self.ring(port.WitnessReach(here), now)]
+
+    def _regular(self, regular: port.Regular, now: Now) -> list[Effect]:
+        cluster_state, wall_s = self.cluster_state, int(now.wall.timestamp())
+        old, were_heard = cluster_state.members, cluster_state.all_heard
+        cluster_state.view = regular.view
+        cluster_state.left_out = ""
+        self.fences.pair.view_changed(now)
+        for id in set(old) - set(regular.view.nodes):
+            cluster_state.lost_ms[id] = now.ms
+        for id in regular.view.nodes:
+            cluster_state.lost_ms.pop(id, None)
+        self.crashes.view_changed(regular.view.nodes, regular.left)
+        for gone in regular.left:
+            cluster_state.node_table.gone(gone.node, gone.boot, gone.why, wall_s)
+        for id in regular.view.nodes:
+            # Every member sends its status again: until then it is not counted on.
+            known = cluster_state.node_table.nodes.get(id)
+            if known is not None:
+                known.present = False
+        cluster_state.committed.clear()
+        cluster_state.ordered.clear()
+        effects: list[Effect] = []
+        apart = {*old, *regular.view.nodes} - {*self._together, self.me}
+        if old and apart:
+            effects += self.forwards.lost(now, apart)
+        effects += self.run(executor.Anew(), now)
+        effects += self.mending.say_log(now)
+        self.remotes.disconnect({gone.node for gone in regular.left})
+        is_short = were_heard and self._may_be_short(regular.view)
+        cluster_state.node_table.has_unshared_records = False
+        status = self._my_status(now, whole=not is_short)
+        effects += self.tell(ShortStatus(regular.view.id, status) if is_short else status, now)
+        effects += self.remotes.view_changed(now)
+        effects += self.keys.view_changed(now)
+        together = [*self._together, self.me]
+        effects += self.services.view_begins(regular.view.id, regular.view.nodes, set(together))
+        effects += self.services.quorum_changed(quorum_of(cluster_state))
+        effects += self.telling.of_view(old, regular.view.nodes, now)
+        return effects + self.control(dc.Came("the view changed", view=True), now)
+
+    def _may_be_short(self, view: port.View) -> bool:
+        """Return whether all members of the new *view* have the records that this node has.
+
+        The records of a node that is leaving may be replaced from the log, so it sends them again.
+        """
+        if self.cluster_state.node_table.has_unshared_records or self.halting.is_going:
+            return False
+        together, spoken = {*self._together, self.me}, self.machine.log.spoken
+        return all(
+            id in together and id in spoken and speaks(spoken[id], SHORT_STATUS)
+            for id in view.nodes
+        )
+
+    def _my_status(self, now: Now, *, whole: bool) -> NodeStatus:
+        lost = self.cluster_state.node_table.lost() if whole else ()
+        return NodeStatus(
+            boot=self.boot,
+            wall_s=int(now.wall.timestamp()),
+            attributes=self.local.status_attributes(now),
+            records=self.local.status_records(now) if whole else (),
+            lost=tuple(each for each in lost if each.node not in self.cluster_state.members),
+            fencing=tuple(case for case in self.fences.fencer.unanswered if case > 0),
+            fenced=self.fences.results,
+            devices=self.local.executor.devices,
+            applied=self.ledger.index,
+            term=self.local.executor.term,
+            transition=self.cluster_state.last_transition,
+        )
+
+    def _led(self, term: int, leader: int, mine: bool, now: Now) -> list[Effect]:
+        cluster_state = self.cluster_state
+        if (cluster_state.term, cluster_state.leader, cluster_state.leading) == (
+            term,
+            leader,
+            mine,
+        ):
+            return []
+        if cluster_state.leading and not mine:
+            self.ledger.replica.forget_pending()
+        cluster_state.term, cluster_state.leader, cluster_state.leading = term, leader, mine
+        self.keys.led_ms = now.ms
+        self.fences.pair.led(leader)
+        by = ""
+        if mine:
+            by, self.hearing.unblocked_by = self.hearing.unblocked_by, ""
+            self.proposals.refuse_all()
+        name = cluster_state.name_of(leader) if leader else "nobody"
+        weight = port.Priority.NOTICE if leader else port.Priority.INFO
+        effects: list[Effect] = [port.Note("node", f"term {term}, leader {name}", weight)]
+        effects += self.forwards.lost(now)
+        effects += self.proposals.next_edit(now)
+        if by:
+            effects += self.proposals.decide(ledger.Unblocked(by, int(now.wall.timestamp())), now)
+        return effects + self.control(dc.Came("leadership changed"), now)
+
+    def _quorum(self, quorum: port.Quorum, now: Now) -> list[Effect]:
+        before, self.cluster_state.quorum = self.cluster_state.quorum, quorum
+        if before == quorum:
+            return []
+        self.leader_wait.quorum_changed(before, now)
+        effects: list[Effect] = [*self.services.quorum_changed(quorum_of(self.cluster_state))]
+        if before.quorate != quorum.quorate:
+            word = "has quorum" if quorum.quorate else "has no quorum"
+            weight = port.Priority.NOTICE if quorum.quorate else port.Priority.ERROR
+            effects.append(port.Note("node", f"this partition {word}: {quorum.reason}", weight))
+            effects.append(RunsHere(f"{self.cluster_state.config.name}: {word}"))
+            effects += (
+                self.halting.quorum_lost(now) if before.quorate else self.halting.quorum_found(now)
+            )
+            effects += self.halting.guard(now)
+            self.keys.rotation.quorum_changed(quorate=quorum.quorate, now=now)
+        return effects + self.control(dc.Came("quorum changed"), now)
+
+    def _configured(self, config: RingConfig, now: Now) -> list[Effect]:
+        if not config.has(self.me):
+            text = f"this node was removed from {config.name}"
+            return self.halting.refused("REMOVED", text, now)
+        before, self.cluster_state.config = self.cluster_state.config, config
+        removed = (node for node in before.nodes if not config.has(node.id))
+        self.cluster_state.former |= {node.id: str(node.name) for node in removed}
+        self.fences.fencer.silence_ms = 2 * config.timers.down_ms
+        self._use_name(str(config.node(self.me).name))
+        self.takeover.timed(keep_ms(config.timers))
+        again = self.keys.configured(now)
+        again += [*self.proposals.next_edit(now), *self.halting.guard(now)]
+        over = config.node(self.me).over
+        if over > self.boot.counter:  # this node's state is a copy from before that boot
+            again += self.halting.refused("CLONED", f"its boot {over} has ended already", now)
+        elif over == self.boot.counter:
+            again += self.halting.refused("FENCED", "the log records this boot as fenced", now)
+        if _without_over(config) == _without_over(before):
+            return again  # the controller already knows the end of a fencing by its case
+        return again + self.control(dc.Stir("the ring's configuration changed"), now)
+
+    def _use_name(self, name: str) -> None:
+        """Have agents and devices go by the *name* in the cluster, which may not be the host's."""
+        self.local.executor.host = host = replace(self.local.executor.host, node=name)
+        self.fences.fencer.host = self.fences.fencer.known.host = host
+
+    def _release(self, node: int, now: Now) -> list[Effect]:
+        """Remove the vote of *node* if `without_leaver` does, then release the node."""
+        node_state = self.cluster_state.node_table.nodes.get(node)
+        boot = node_state.boot.counter if node_state is not None else 0
+
+        def edit(config: RingConfig) -> RingConfig:
+            changed = without_leaver(config, node, boot)
+            staying = self.machine.log.able_to_vote(self.cluster_state.members) - {node}
+            # Without quorum among those that stay, the change could never be committed.
+            return changed if Voters(changed).have_quorum(staying) else config
+
+        def then(answer: port.Proposed, later: Now) -> list[Effect]:
+            if not self.cluster_state.in_charge:
+                return []  # this was our own vote, so the new leader releases us
+            note: list[Effect] = []
+            if answer.refusal:
+                note.append(
+                    port.Note("node", f"{node} leaves and keeps its vote: {answer.refusal}")
+                )
+            return note + self.tell(messages.GoAway(node), later)
+
+        if not self.cluster_state.leading:
+            return self.tell(messages.GoAway(node), now)
+        return self.proposals.edit(edit, now, then)
+
+    # --- the view plane ---------------------------------------------------------------------------
+
+    def tell(self, message: ViewMessage, now: Now, *, safe: bool = False) -> list[Effect]:
+        """Multicast *message* to all members, this one included, in total order."""
+        effects: list[Effect] = []
+        for payload in in_parts(message):
+            effects += self.ring(port.Multicast(payload, safe), now)
+        return effects
+
+    def fail_resource(self, resource: str, now: Now) -> list[Effect]:
+        """Mark *resource* as failed here, if it runs."""
+        return self.of_local(self.local.fail(resource, now), now)
+
+    def set_attributes(self, event: attrs.AttributeEvent, now: Now) -> list[Effect]:
+        """Apply a change of transient attributes, and send those that need no dampening."""
+        effects: list[Effect] = []
+        for changed in self.attributes.step(event, now):
+            if changed.node == self.me:
+                self.local.set(changed.pairs)
+            effects += self.tell(messages.AttributesChanged(changed.node, changed.pairs), now)
+        return effects
+
+    # --- services for applications ----------------------------------------------------------------
+
+    def _name_of(self, id: int) -> str:
+        for node in self.cluster_state.config.nodes:
+            if node.id == id:
+                return str(node.name)
+        return str(id)
+
+    def _say_served(self, message: bytes, safe: bool) -> list[Effect]:
+        payload = carried(messages.encode(messages.Served(message)))
+        pending = self.machine.step(port.Multicast(payload, safe), self._now)
+        if is_sent(message):  # which is all that comes of its request
+            return self._quietly(pending, self._now)
+        return self._rung(pending, self._now)
+
+    def client_gone(self, client: int) -> list[Effect]:
+        """End the groups, locks and watches of a client that closed its connection."""
+        return self.services.gone(client)
+
+    def _stats(self, stats: dict[str, Any]) -> list[Effect]:
+        """Send the heart's counters to the clients that asked, and to the store."""
+        stats["ring"] = {"not_taken": self.machine.dropped}
+        effects: list[Effect] = []
+        for entry in entries_of(stats):
+            shown = replace(entry, key=f"stats.{_shown_as(entry.key)}")
+            effects += self.services.store.show(shown)
+        waits, self.stats_waits = self.stats_waits, []
+        for answer in waits:
+            effects += answer({"stats": stats}, True)
+        return effects
+
+    def next_wish(self) -> int:
+        """Return a number that is unique among this boot's changes."""
+        self._wishes += 1
+        return self._wishes
+
+    # --- this node's resources --------------------------------------------------------------------
+
+    def run(self, event: executor.ExecutorEvent, now: Now) -> list[Effect]:
+        """Have the executor handle *event*."""
+        return self.of_local(self.local.step(event, now), now)
+
+    def of_local(self, pending: list[LocalEffect], now: Now) -> list[Effect]:
+        """Carry out the effects of this node's resources."""
+        effects: list[Effect] = []
+        for effect in pending:
+            match effect:
+                case Spawn() | Kill():
+                    connected = self.remotes.run(effect, now)
+                    effects += [effect] if connected is None else connected
+                case LocalTell(message):
+                    effects += self.tell(message, now)
+                case executor.AllStopped(failed):
+                    effects += self.halting.all_stopped(failed, now)
+                case _:
+                    effects.append(effect)
+        return effects
+
+    # --- the DC's work ----------------------------------------------------------------------------
+
+    def control(self, event: dc.ControllerEvent, now: Now) -> list[Effect]:
+        """Have the controller handle *event*."""
+        effects: list[Effect] = []
+        for effect in self.controller.step(event, now):
+            match effect:
+                case dc.TellAll(message):
+                    # Without fencing, nothing starts before all members know of it.
+                    safe = isinstance(message, messages.Orders) and not self.cluster_state.fencing
+                    effects += self.tell(message, now, safe=safe)
+                case dc.Release(node):
+                    effects += self._release(node, now)
+                case dc.CommitFact(fact):
+                    effects += self.proposals.decide(fact, now)
+                case dc.RunProgress(text, done, of):
+                    effects += self.waiters.told(text, done, of)
+                case dc.AtRest():
+                    effects += self.waiters.serve(now)
+                case PlanTransition() | KeepDecision() | port.Note():
+                    effects.append(effect)
+        return effects
+
+
+def _without_over(config: RingConfig) -> RingConfig:
+    return replace(config, nodes=tuple(replace(node, over=0) for node in config.nodes))
+
+
+def _due(deadline_ms: int | None, now: Now) -> bool:
+    return deadline_ms is not None and deadline_ms <= now.ms
+
+
+def _shown_as(key: str) -> str:
+    """Return the store's name, after `stats.`, for the heart's counter *key*."""
+    if key.startswith("drop."):
+        return f"ring.{key}"
+    return key.replace("schedmiss.last.", "schedmiss.")

@@ -1,0 +1,212 @@
+"""Explanations of quorum: the voters, the effect of losing a node, and the present waits.
+
+The functions serve `pcsx quorum` and only read. They compute effects with the ring's own rules, so
+the explanation matches the behaviour.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from dataclasses import replace
+from typing import Any
+
+from pcsx.daemon.controller.controller import Controller
+from pcsx.daemon.fencing.pair import Pair
+from pcsx.daemon.state.cluster_state import ClusterState
+from pcsx.errors import Finding, Refused
+from pcsx.ring.config import WITNESS, RingConfig
+from pcsx.ring.log.reconfiguration import owed_votes, without_leaver
+from pcsx.ring.quorum import Voters, is_on, tally, tie_breaker
+from pcsx.ring.ring import Ring
+from pcsx.values import Now
+
+
+def explained(
+    cluster_state: ClusterState, machine: Ring, controller: Controller, pair: Pair, now: Now
+) -> dict[str, Any]:
+    """Return the state of quorum on this node, with reasons."""
+    config, voters = machine.log.voters.newest, machine.log.voters
+    quorum, tie, owed = cluster_state.quorum, tie_breaker(config), owed_votes(config)
+    nodes = [
+        {
+            "name": node.name, "id": node.id, "votes": node.votes, "owed": owed.get(node.id, 0),
+            "present": node.id in cluster_state.members, "tie_breaker": node.id == tie,
+        }
+        for node in config.nodes
+    ]  # fmt: skip
+    return {
+        "quorate": quorum.quorate,
+        "votes": quorum.votes,
+        "expected_votes": quorum.expected,
+        "needed_votes": quorum.needed,
+        "reason": quorum.reason,
+        "flags": list(quorum.flags),
+        "two_node": bool(voters.pair),
+        "changing": voters.joint is not None,
+        "left_out": cluster_state.left_out,
+        "blocked": machine.log.blocked,
+        "admitted": machine.log.solo.is_admitted,
+        "nodes": nodes,
+        "options": {name: value for name, value in config.options if "_votes" not in name
+                    and name != "left_lives"},
+        "solo": pair.words(now),
+        "newer_elsewhere": newer_elsewhere(cluster_state, machine),
+        "waits": waits_of(cluster_state, controller, now),
+        "sentences": sentences(cluster_state, machine, pair, now),
+    }  # fmt: skip
+
+
+def waits_of(cluster_state: ClusterState, controller: Controller, now: Now) -> list[dict[str, Any]]:
+    """Return the waits for lost nodes that cannot be fenced: kind, length, end and reason."""
+    found = []
+    for node in cluster_state.config.nodes:
+        known = controller.waits.of(node.id) if cluster_state.in_charge else None
+        if known is None:
+            continue
+        wait, end_ms = known
+        found.append(
+            {
+                "node": node.name,
+                "kind": wait.kind,
+                "wait_ms": wait.wait_ms,
+                "left_ms": None if end_ms is None else max(0, end_ms - now.ms),
+                "row": wait.row,
+                "why": wait.why,
+            }
+        )
+    return found
+
+
+def sentences(cluster_state: ClusterState, machine: Ring, pair: Pair, now: Now) -> list[str]:
+    """Return sentences about the present quorum and about the loss of each node."""
+    voters, quorum = machine.log.voters, cluster_state.quorum
+    names = names_of(voters.newest)
+    said = []
+    if quorum.quorate:
+        said.append(
+            f"This partition has quorum: {quorum.votes} of {quorum.expected} votes are here."
+        )
+    else:
+        said.append(f"This partition has no quorum: {quorum.reason}.")
+    if cluster_state.left_out:
+        said.append(f"Other nodes form a view without this one: {cluster_state.left_out}.")
+    if machine.log.blocked:
+        said.append(
+            "This node has started and waits for all voters once (wait_for_all); "
+            "`pcsx quorum unblock` ends that wait."
+        )
+    if words := newer_elsewhere(cluster_state, machine):
+        said.append(words)
+    if words := pair.words(now):
+        said.append(words[0].upper() + words[1:] + ".")
+    for node in voters.newest.nodes:
+        if quorum.quorate and node.id in cluster_state.members and node.votes:
+            said.append(
+                _if_lost(voters, machine.log.with_witness(cluster_state.members), (node.id,), names)
+            )
+    return said
+
+
+def newer_elsewhere(cluster_state: ClusterState, machine: Ring) -> str:
+    """Return a warning and advice if other nodes may have a newer configuration; else nothing.
+
+    After a start this is so until there is quorum: the last changes may be on absent nodes, or on
+    this disk without having been committed.
+    """
+    if cluster_state.quorum.quorate or machine.log.caught_up:
+        return ""
+    nodes = cluster_state.config.nodes
+    away = [str(node.name) for node in nodes if node.id not in cluster_state.members]
+    if not away:
+        return ""
+    return (
+        "The last changes before this node started may be missing in what it shows: do not "
+        f"restore a backup. Start {' and '.join(away)}; if that is impossible, `pcsx cluster "
+        f"force-new --accept-loss {' '.join(away)} --yes` continues with the state on this node's "
+        "disk."
+    )
+
+
+def foreseen(
+    voters: Voters, members: Collection[int], lost: Collection[int], how: str = "lost"
+) -> dict[str, Any]:
+    """Return the state of quorum if the ids *lost* left *members* at once.
+
+    *how* they leave: `lost`, `stopped` in an orderly way, or `removed` from the configuration.
+    """
+    names = names_of(voters.newest)
+    if how != "lost":
+        voters = Voters(_after(voters.newest, lost, removed=how == "removed"))
+    left = [id for id in members if id not in lost]
+    count = tally(voters, left)
+    steps = _shrunk(voters.newest, left) if count.quorate else []
+    return {
+        "quorate": count.quorate,
+        "votes": count.votes,
+        "expected_votes": count.expected,
+        "needed_votes": count.needed,
+        "sentence": _if_lost(voters, members, lost, names),
+        "then": steps,
+        "reason": count.reason,
+    }
+
+
+def _after(config: RingConfig, gone: Collection[int], *, removed: bool) -> RingConfig:
+    """Return *config* after the nodes *gone* have left in an orderly way, or were *removed*."""
+    if removed:
+        return replace(config, nodes=tuple(n for n in config.nodes if n.id not in gone))
+    for node in sorted(gone):
+        config = without_leaver(config, node, 0)
+    return config
+
+
+def _shrunk(config: RingConfig, left: Collection[int]) -> list[str]:
+    """Return the votes that `last_man_standing` removes step by step, as text."""
+    steps: list[str] = []
+    if not is_on(config, "last_man_standing"):
+        return steps
+    for node in config.nodes:
+        voting = sum(1 for each in config.nodes if each.votes)
+        if node.votes and node.id not in left and voting > 2:
+            nodes = tuple(replace(n, votes=0) if n.id == node.id else n for n in config.nodes)
+            config = replace(config, nodes=nodes)
+            count = tally(Voters(config), left)
+            steps.append(
+                f"without the vote of {node.name}: {count.needed} of {count.expected} votes needed"
+            )
+    return steps
+
+
+def require_quorum(machine: Ring, members: Collection[int], config: RingConfig) -> None:
+    """Raise `Refused` if *members* have quorum now but would lose it by *config*.
+
+    Such a change could never be committed, and the resources would stop.
+    """
+    here = machine.log.able_to_vote(members)
+    count = tally(Voters(config), here)
+    if machine.log.voters.have_quorum(here) and not count.quorate:
+        text = f"the online nodes would lose quorum by this change: {count.reason}"
+        hint = "Start the missing nodes first, or remove them: pcsx cluster node remove NODE"
+        raise Refused([Finding.error("quorum-lost", "votes", text, hint=hint)])
+
+
+def names_of(config: RingConfig) -> dict[int, str]:
+    """Return the names of the nodes and the witness by id, for texts."""
+    return {node.id: str(node.name) for node in config.nodes} | {WITNESS: "the witness"}
+
+
+def _if_lost(
+    voters: Voters, members: Collection[int], lost: Collection[int], names: dict[int, str]
+) -> str:
+    gone = " and ".join(names[id] for id in sorted(lost))
+    left = [id for id in sorted(members) if id not in lost]
+    if not left:
+        return f"Without {gone}: no node would be left here."
+    rest = " ".join(names[id] for id in left)
+    count = tally(voters, left)
+    if count.quorate:
+        return f"Without {gone}: {rest} would go on, with {count.votes} of {count.expected} votes."
+    if voters.pair and len(left) == 1 and left[0] in voters.pair:
+        going_on = "would fence it and go on alone, or keep what it runs until that is proved"
+        return f"Without {gone}: {rest} {going_on}."
+    return f"Without {gone}: {rest} would stop, with {count.votes} of {count.needed} votes needed."

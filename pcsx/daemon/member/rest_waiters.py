@@ -1,0 +1,69 @@
+"""Clients that wait until the cluster is at rest, or for a change (`change_waiters`)."""
+
+from __future__ import annotations
+
+from pcsx.daemon.controller.controller import Controller
+from pcsx.daemon.effects import Effect
+from pcsx.daemon.member.answers import rest_of
+from pcsx.daemon.member.change_waiters import ChangeWaiters
+from pcsx.daemon.ports.member import Answerer
+from pcsx.daemon.state.cluster_state import ClusterState
+from pcsx.lean import dataclass
+from pcsx.values import Now, earlier
+
+
+@dataclass(slots=True)
+class Waiter:
+    """A client that waits until the cluster is at rest."""
+
+    answer: Answerer
+    until_ms: int
+    settled_ms: int
+    """Earliest time of the answer, because the client's own change may still be on its way."""
+
+
+class Waiters:
+    """Answers the clients that wait until the cluster is at rest."""
+
+    def __init__(self, cluster_state: ClusterState, controller: Controller) -> None:
+        self._cluster_state, self._controller = cluster_state, controller
+        self._all: list[Waiter] = []
+        self.changes = ChangeWaiters(cluster_state, controller)
+
+    @property
+    def deadline_ms(self) -> int | None:
+        """Return when the next wait ends without another event."""
+        due_ms = self.changes.deadline_ms
+        for waiter in self._all:
+            at_rest = self._controller.at_rest
+            due_ms = earlier(due_ms, waiter.settled_ms if at_rest else waiter.until_ms)
+        return due_ms
+
+    def add(self, waiter: Waiter) -> None:
+        """Answer *waiter* once the cluster is at rest or its time is up."""
+        self._all.append(waiter)
+
+    def told(self, text: str, done: int, of: int) -> list[Effect]:
+        """Send the progress of the cluster's work to all waiting clients."""
+        line = {"progress": {"action": text, "done": done, "of": of}}
+        effects: list[Effect] = []
+        for waiter in self._all:
+            effects += waiter.answer(line, False)
+        return effects
+
+    def serve(self, now: Now) -> list[Effect]:
+        """Answer the waiting clients if the cluster is at rest, and those whose time is up."""
+        effects = self.changes.serve(now)
+        if not self._all:
+            return effects
+        left: list[Waiter] = []
+        for waiter in self._all:
+            rested = self._controller.at_rest and now.ms >= waiter.settled_ms
+            if not self._cluster_state.in_charge or rested or now.ms >= waiter.until_ms:
+                effects += waiter.answer(
+                    rest_of(self._cluster_state, self._controller, rested=rested), True
+                )
+            else:
+                left.append(waiter)
+        self._all = left
+        return effects

@@ -1,0 +1,401 @@
+"""Stopping all resources of this node: when it leaves, is refused, or loses quorum.
+
+The watchdog is part of this: it resets the machine if the stops take longer than other nodes
+expect.
+"""
+
+from __future__ import annotations
+
+from datetime import datetime
+from typing import Final
+
+from pcsx.cib.cluster_options import QuorumPolicy, cluster_options
+from pcsx.cib.left_alone import instances_of, left_alone, nodes_left_alone
+from pcsx.cib.stop_time import Stopping, stopping_of
+from pcsx.daemon.effects import Effect, LeftRing, ResetMachine, TellHeart
+from pcsx.daemon.executor import executor
+from pcsx.daemon.executor.local_node import LocalNode
+from pcsx.daemon.fencing.fencer import Fencer
+from pcsx.daemon.fencing.watchdog_policy import WatchdogPolicy
+from pcsx.daemon.ports.member import MemberContext
+from pcsx.daemon.state import left_running, messages
+from pcsx.daemon.state.cluster_state import ClusterState
+from pcsx.daemon.state.records import ActionOrder
+from pcsx.daemon.state.takeover_wait import Takeover
+from pcsx.ring import port
+from pcsx.ring.quorum import keep_ms
+from pcsx.ring.ring import Ring
+from pcsx.ring.transport.frames import Unconfigure
+from pcsx.values import Now, earlier, parse_bool
+
+STATUS_WAIT_MS: Final = 30_000
+"""A leaving node stops its resources itself if no DC has been at work for this many ms."""
+
+
+PROBE_MS: Final = 20_000
+"""Time in ms after the start of a boot in which a leaving node first waits to be probed."""
+
+LOOK_MS: Final = 100
+"""Interval in ms at which a leaving node checks what it waits for."""
+
+REPORT_MS: Final = 500
+"""Longest time in ms until a leaving node's last reports reach the others."""
+
+
+SWITCH_MS: Final = 60_000
+"""Longest time in ms that a leaving node takes to end the fencing that it has begun."""
+
+
+class Shutdown:
+    """Stops all resources here when this node leaves, is refused, or must not go on."""
+
+    def __init__(
+        self,
+        cluster_state: ClusterState,
+        machine: Ring,
+        local: LocalNode,
+        fencer: Fencer,
+        takeover: Takeover,
+        hands: MemberContext,
+    ) -> None:
+        self._cluster_state, self._machine, self._local = cluster_state, machine, local
+        self._fencer, self._takeover, self._hands = fencer, takeover, hands
+        self.watchman = WatchdogPolicy()
+        self.rules = Stopping(False, "never", (), ())
+        self.leaving = False
+        self.verdict = ""
+        self.reason = ""
+        """The text of the verdict."""
+        self.failed: tuple[str, ...] = ()
+        """The resources that this node failed to stop by itself."""
+        self.began_ms = 0
+        """When this boot began."""
+        self._awaits_quorum = True
+        """Whether this boot has not had quorum yet, and has stopped nothing for the lack of it."""
+        self._going_at: datetime | None = None
+        """When this node began to leave, for rules."""
+        self._look_ms: int | None = None
+        """When to check again whether this node was probed, so that it may leave."""
+        self._going_since_ms: int | None = None
+        self._waits_until_ms = 0
+        """When a leaving node checks next whether a DC is at work."""
+        self._seems_empty = False
+        """Whether this node has told the others that it is being emptied."""
+        self._leaves_ms: int | None = None
+        """When to leave, after reports that the others must have received by then."""
+        self._switches_until_ms: int | None = None
+        """When this node leaves although it has not given a fenced node its power back."""
+        self._stopping = False
+        self._ends_life = False
+
+    # --- leaving ----------------------------------------------------------------------------------
+
+    @property
+    def is_going(self) -> bool:
+        """Return whether this node has begun to leave."""
+        return self._going_since_ms is not None
+
+    @property
+    def deadline_ms(self) -> int | None:
+        """Return when `tick` is due."""
+        due_ms = earlier(self.watchman.stops_by_ms, self._stops_alone_ms)
+        due_ms = earlier(due_ms, self._quorum_due_ms)
+        return earlier(due_ms, earlier(self._leaves_ms, self._look_ms))
+
+    @property
+    def _quorum_due_ms(self) -> int | None:
+        """Return when this boot must have quorum, or else stop what an earlier one left running.
+
+        Without fencing, the others start those resources elsewhere once a node that lost quorum had
+        time to stop them. They may not know that the daemon crashed here, so this boot must be done
+        a second earlier. Resources left running on purpose, as by an upgrade, are not taken over.
+        """
+        if not self._awaits_quorum or self._cluster_state.fencing:
+            return None
+        return self.began_ms + keep_ms(self._cluster_state.config.timers) - 1000
+
+    @property
+    def _stops_alone_ms(self) -> int | None:
+        """Return when this node stops its resources itself, unless a DC is at work then."""
+        if self._going_since_ms is None or self.leaving or self._stopping:
+            return None
+        return self._waits_until_ms
+
+    def tick(self, now: Now) -> list[Effect]:
+        """Check the watchdog, leave, or stop the resources here, if that is due."""
+        effects: list[Effect] = []
+        by_ms = self.watchman.stops_by_ms
+        if by_ms is not None and by_ms <= now.ms:
+            effects += self.guard(now)
+        if self._leaves_ms is not None and self._leaves_ms <= now.ms:
+            self._leaves_ms = None
+            effects += self.leave(now)
+        if self._look_ms is not None and self._look_ms <= now.ms:
+            effects += self._go_once_probed(now)
+        quorum_ms = self._quorum_due_ms
+        if quorum_ms is not None and quorum_ms <= now.ms:
+            effects += self._quorum_not_found(now)
+        alone_ms = self._stops_alone_ms
+        if alone_ms is not None and alone_ms <= now.ms:
+            effects += self._wait_for_dc(now)
+        return effects
+
+    def _wait_for_dc(self, now: Now) -> list[Effect]:
+        """Wait while the DC's orders are carried out, here or elsewhere; else stop without it."""
+        assert self._going_since_ms is not None
+        self._waits_until_ms = min(
+            min(self._cluster_state.open_orders.idle_from_ms, now.ms) + STATUS_WAIT_MS,
+            self._going_since_ms + self._escalation_ms,
+        )
+        return self._stop_by_ourselves(now) if self._waits_until_ms <= now.ms else []
+
+    @property
+    def _escalation_ms(self) -> int:
+        return self._cluster_state.options.shutdown_escalation_ms
+
+    def released(self, now: Now) -> list[Effect]:
+        """Leave with the DC's consent. Ignore a late consent that was meant for an earlier boot."""
+        return self.leave(now) if self._going_since_ms is not None else []
+
+    def go(self, now: Now) -> list[Effect]:
+        """Empty this node, then leave: the DC moves its resources and releases it."""
+        if self._going_since_ms is not None or self._look_ms is not None:
+            return []
+        return self._go_once_probed(now)
+
+    def _go_once_probed(self, now: Now) -> list[Effect]:
+        """Leave once the DC has probed this boot.
+
+        An earlier boot may have crashed and left resources running, which only a probe finds. The
+        others would take a node that leaves without them for empty, and start them elsewhere.
+        """
+        self._look_ms = None
+        is_young = now.ms < self.began_ms + PROBE_MS
+        if is_young and self._local.lacks_probes(self._cluster_state.ledger.replica.cib):
+            self._look_ms = now.ms + LOOK_MS
+            return []
+        self._going_since_ms, self._going_at = now.ms, now.wall
+        self._waits_until_ms = now.ms + min(STATUS_WAIT_MS, self._escalation_ms)
+        if self.is_maintenance:
+            return self.leave(now)
+        if self._cluster_state.view is None:
+            return self._stop_by_ourselves(now)
+        # A leaving node is not probed: resources without a record would be started elsewhere.
+        found = self._hands.of_local(self._local.report_unrecorded(now), now)
+        self._seems_empty = True
+        return [*found, *self._tell_shutdown(str(int(now.wall.timestamp())), now)]
+
+    def _tell_shutdown(self, stamp: str, now: Now) -> list[Effect]:
+        """Tell all members since when this node is being emptied; "": it is not any more."""
+        pairs = (("shutdown", stamp),)
+        self._local.set(pairs)
+        return self._hands.tell(messages.AttributesChanged(self._cluster_state.me, pairs), now)
+
+    def _stop_by_ourselves(self, now: Now) -> list[Effect]:
+        return self._stop_all("this daemon stops, and no DC has moved its services in time", now)
+
+    def _stop_all(self, why: str, now: Now) -> list[Effect]:
+        """Stop the resources here, those that only a probe finds too, and then leave."""
+        self._stopping = True
+        limits, unprobed = (
+            stopping_of(self._cluster_state.ledger.replica.cib).limits,
+            self._unprobed,
+        )
+        stop = executor.StopAll(
+            why, limits=limits, unprobed=unprobed, spared=self._spared(unprobed)
+        )
+        return self._hands.run(stop, now)
+
+    def _spared(self, unprobed: tuple[ActionOrder, ...]) -> frozenset[str]:
+        """Return the resources that are unmanaged or in maintenance. A refused boot spares none."""
+        if self.verdict:
+            return frozenset()
+        cib, local = self._cluster_state.ledger.replica.cib, self._local
+        here = {*local.history.resources, *local.executor.active, *(o.resource for o in unprobed)}
+        until_reboot = parse_bool(local.attributes.get("maintenance", ""))
+        if until_reboot or nodes_left_alone(cib, (self._cluster_state.name,)):
+            return frozenset(here)
+        return instances_of(left_alone(cib), here)
+
+    def leave(self, now: Now) -> list[Effect]:
+        """Leave the ring, once all unrecorded resources here are stopped.
+
+        The others assume that only recorded resources run on a node that has left. A node that this
+        one has switched off gets its power back first.
+        """
+        if self.leaving:
+            return []
+        # The DC releases a node that it never probed, as it did not lead for long enough.
+        if not self._stopping and self._unprobed:
+            return self._stop_all("this daemon stops, and the DC has not probed this node", now)
+        found = self._hands.of_local(self._local.report_unrecorded(now), now)
+        if found:
+            # The DC stops it and releases this node again. In maintenance mode, the others need the
+            # report.
+            self._leaves_ms = now.ms + REPORT_MS if self.is_maintenance else None
+            return found
+        if self._fencer.switches:
+            until_ms = self._switches_until_ms = self._switches_until_ms or now.ms + SWITCH_MS
+            if now.ms < until_ms:
+                self._leaves_ms = now.ms + LOOK_MS
+                return []
+        if self._seems_empty and self._runs_on_unrecorded:
+            self._seems_empty, self._leaves_ms = False, now.ms + REPORT_MS
+            return self._tell_shutdown("", now)
+        self.leaving = True
+        return self._hands.ring(port.Leave(), now)
+
+    @property
+    def _runs_on_unrecorded(self) -> bool:
+        """Return whether resources keep running here and the DC has not recorded that.
+
+        So it is when this node has stopped the others by itself, and when maintenance mode begins
+        while this node is being emptied without quorum.
+        """
+        state = self._cluster_state
+        is_alone = self._stopping or (self.is_maintenance and not state.quorum.quorate)
+        return state.view is not None and is_alone and bool(self._local.history.left_running)
+
+    @property
+    def is_maintenance(self) -> bool:
+        """Return whether the cluster is in maintenance mode, in which nothing is stopped."""
+        cib = self._cluster_state.ledger.replica.cib
+        return cluster_options(cib, self._going_at).maintenance_mode
+
+    # --- stopping resources -----------------------------------------------------------------------
+
+    @property
+    def _unprobed(self) -> tuple[ActionOrder, ...]:
+        """Return probes for resources that an earlier boot may have left running here.
+
+        There are none in maintenance mode, in which such resources run on.
+        """
+        if self.is_maintenance:
+            return ()
+        return self._local.own_probes(self._cluster_state.ledger.replica.cib)
+
+    def quorum_lost(self, now: Now) -> list[Effect]:
+        """Stop all resources at once if other nodes rely on that.
+
+        They do under the policy `fence`, and without fencing. In a pair, the other node needs proof
+        before a takeover, so nothing is stopped here.
+        """
+        rules, policy = self.rules, self._cluster_state.options.no_quorum_policy
+        self._ends_life = policy is QuorumPolicy.FENCE and not self._machine.log.solo.partner
+        self._cluster_state.halting = (
+            self._ends_life
+            or (not self._cluster_state.fencing and not self._machine.log.solo.partner)
+        ) and rules.stops_on(self._cluster_state.me)
+        if not self._cluster_state.halting:
+            return []
+        self._must_stop(now)
+        return self._stop_without_quorum("quorum is lost", now)
+
+    def _quorum_not_found(self, now: Now) -> list[Effect]:
+        """Stop the resources that an earlier boot left running, as quorum was not found in time."""
+        self._awaits_quorum = False
+        state = self._cluster_state
+        if state.halting or self._stopping or self._machine.log.solo.partner or not self._unprobed:
+            return []
+        before = self._machine.log.boot.counter - 1
+        for left in left_running.read(state.ledger.tickets):
+            if (left.node, left.boot.counter) == (state.me, before):
+                return []
+        state.halting = self.rules.stops_on(state.me)
+        if not state.halting:
+            return []
+        return self._stop_without_quorum("this boot has found no quorum", now)
+
+    def _stop_without_quorum(self, why: str, now: Now) -> list[Effect]:
+        """Stop all resources here, in the order and within the limits of the configuration."""
+        rules = self.rules
+        stop = executor.StopAll(
+            why, limits=rules.limits, before=rules.before, unprobed=self._unprobed
+        )
+        return self._hands.run(stop, now)
+
+    def quorum_found(self, now: Now) -> list[Effect]:
+        """Start executing orders again, unless this boot ends because of the lost quorum."""
+        self._awaits_quorum = False
+        if not self._cluster_state.halting or self._ends_life:
+            return []
+        self._cluster_state.halting = False
+        self.watchman.stops_by_ms = None
+        return [] if self._stopping else self._hands.run(executor.Resume(), now)
+
+    def _must_stop(self, now: Now) -> None:
+        """Have the watchdog enforce that the resources stop before other nodes rely on it."""
+        me = self._cluster_state.me
+        if not self.is_maintenance:
+            stop_ms = self._takeover.stop_ms(me, self._cluster_state.node_table.nodes.get(me))
+            self.watchman.stops_by_ms = now.ms + stop_ms
+
+    def refused(self, kind: str, reason: str, now: Now) -> list[Effect]:
+        """Stop all resources and end this boot, because the other nodes refuse it."""
+        note = port.Note("node", f"refused by the other nodes: {kind} {reason}")
+        if kind in ("EXCLUDED", "LINEAGE"):
+            self._cluster_state.left_out = reason
+        if kind in ("EXCLUDED", "LINEAGE") or self.verdict:
+            return [note]
+        self.verdict, self.reason = kind, reason
+        self._stopping = True
+        if kind == "FENCED" and self._cluster_state.options.fence_reaction == "panic":
+            return [note, ResetMachine(f"this node was fenced and still runs: {reason}")]
+        self._must_stop(now)
+        why = f"the other nodes refuse this boot: {kind}"
+        return [note, *self._stop_all(why, now), *self.guard(now)]
+
+    def all_stopped(self, failed: tuple[str, ...], now: Now) -> list[Effect]:
+        """Continue after the stop of all resources; the resources *failed* may still run."""
+        note: Effect = port.Note(
+            "node", "all stopped" + (f", except {' '.join(failed)}" if failed else "")
+        )
+        self.failed = failed
+        must = self.watchman.stops_by_ms is not None
+        self.watchman.stops_by_ms = None
+        self.watchman.lost = self.watchman.lost or (must and bool(failed))
+        ending: list[Effect] = [note, *self.guard(now)]
+        if not failed:
+            ending += self.dismiss_watchdog()
+        if self.verdict == "FENCED" and failed:
+            # The others may already run these resources: end them at once.
+            ending.append(ResetMachine(f"it was fenced and still runs {' '.join(failed)}"))
+        if self.verdict:
+            return [*ending, TellHeart(Unconfigure()), LeftRing(self.verdict)]
+        if self._stopping and failed:
+            # No leave notice: it would report that nothing runs here, and others would start the
+            # resources.
+            return [
+                *ending,
+                TellHeart(Unconfigure()),
+                LeftRing(f"it still runs {' '.join(failed)}"),
+            ]
+        if self._stopping:
+            return [*ending, *self.leave(now)]
+        if self._ends_life:
+            return [*ending, TellHeart(Unconfigure()), LeftRing("quorum was lost")]
+        return ending
+
+    # --- the watchdog -----------------------------------------------------------------------------
+
+    def guard(self, now: Now) -> list[Effect]:
+        """Arm or disarm the watchdog as needed, and report its state to the other members."""
+        watchman = self.watchman
+        # Reading the fencing settings after a change costs time: do it only with an armed watchdog.
+        asked = bool(watchman.timeout_ms) and self._cluster_state.fencing
+        wanted_ms = self._fencer.known.devices.watchdog_ms(self._cluster_state.name) if asked else 0
+        watchman.relies(wanted_ms, pair=bool(self._machine.log.solo.partner))
+        said = watchman.look(now, quorate=self._cluster_state.quorum.quorate)
+        effects: list[Effect] = [TellHeart(guard) for guard in said]
+        name, value = watchman.attribute
+        if self._local.attributes.get(name, "") != value:
+            self._local.set(((name, value),))
+            watchman.promise(value)
+            if self._cluster_state.view is not None:
+                told = messages.AttributesChanged(self._cluster_state.me, ((name, value),))
+                effects += self._hands.tell(told, now)
+        return effects
+
+    def dismiss_watchdog(self) -> list[Effect]:
+        """Disarm the watchdog, unless only it can end a resource that still runs here."""
+        return [TellHeart(guard) for guard in self.watchman.dismiss()]

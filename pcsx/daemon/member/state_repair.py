@@ -1,0 +1,166 @@
+"""Repair of a state that does not match the log: it is not used, and fetched again.
+
+Resources run on meanwhile, because orders do not depend on this node's state. An entry that no
+member of a quorum can apply is skipped by all of them, so that it cannot block the cluster for
+good.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from pcsx.cib.replica import Diverged
+from pcsx.daemon.effects import Effect
+from pcsx.daemon.executor.local_node import LocalNode
+from pcsx.daemon.ports.member import MemberContext
+from pcsx.daemon.state import messages
+from pcsx.daemon.state.cluster_state import ClusterState
+from pcsx.daemon.state.node_states import LOG
+from pcsx.ring import port
+from pcsx.ring.ring import Ring
+from pcsx.values import Now
+
+MEND_MS: Final = 5_000
+"""Interval in ms between requests for another member's state."""
+
+AWAY_MS: Final = 60_000
+"""Longest wait in ms for absent voters, if no member has a usable state."""
+
+DIVERGED: Final = "has a state that is not what was decided, and fetches it anew"
+"""The value of the attribute `LOG` on a node that cannot apply an entry."""
+
+
+class StateRepair:
+    """Detects that this node's state does not match the log, and fetches the cluster's."""
+
+    def __init__(
+        self, cluster_state: ClusterState, machine: Ring, local: LocalNode, hands: MemberContext
+    ) -> None:
+        self._cluster_state, self._machine, self._local, self._hands = (
+            cluster_state,
+            machine,
+            local,
+            hands,
+        )
+        self.deadline_ms: int | None = None
+        """When to request the cluster's state; None while this node's own is right."""
+        self._diverged_at = 0
+        self._term = 0
+        """The term of the entry `_diverged_at`."""
+        self._since_ms = 0
+        self._fault = ""
+        self._left_out = ""
+        """The entry that was skipped, and the reason, as text."""
+        self._disk_trouble = ""
+        self.news = ""
+        """Other news of this node for `pcsx status`, as text that follows its name."""
+
+    def mistrust(self, index: int, term: int, error: Exception, now: Now) -> list[Effect]:
+        """Stop using this node's state, and request the leader's.
+
+        This node still votes on entries and stores them, but applies none until it has a right
+        state.
+        """
+        self._cluster_state.ledger.index = index - 1
+        self._cluster_state.diverged, self._diverged_at, self._term = True, index, term
+        self._fault = str(error) if isinstance(error, Diverged) else f"{error!r}"
+        self.deadline_ms = self._since_ms = now.ms
+        text = f"this node's state does not match the log: entry {index}: {self._fault}"
+        note = port.Note("cib", text)
+        return [note, *self._hands.ring(port.Mistrust(), now), *self.say_log(now)]
+
+    def fetch(self, now: Now) -> list[Effect]:
+        """Request the state of the leader, or of any other member if this node leads."""
+        others = [id for id in self._cluster_state.members if id != self._cluster_state.me]
+        self.deadline_ms = now.ms + MEND_MS
+        if self._is_hopeless(others, now):
+            return self._leave_out(now)
+        if not others or not self._cluster_state.quorum.quorate:
+            return []
+        leader = self._cluster_state.leader
+        return [port.FetchSnapshot(leader if leader in others else others[0], 0)]
+
+    def _is_hopeless(self, others: list[int], now: Now) -> bool:
+        """Return whether a quorum is present and none of its members has a usable state.
+
+        An absent voter may have one, so it is waited for, at most `AWAY_MS`.
+        """
+        known = self._cluster_state.node_table.nodes
+        if any(id not in known or known[id].attributes.get(LOG) != DIVERGED for id in others):
+            return False
+        voters, members = (
+            self._machine.log.voters,
+            self._machine.log.with_witness(self._cluster_state.members),
+        )
+        if not self._cluster_state.diverged or not voters.have_quorum(members):
+            return False
+        return members.issuperset(voters.ids) or now.ms - self._since_ms >= AWAY_MS
+
+    def _leave_out(self, now: Now) -> list[Effect]:
+        """Skip the entry that cannot be applied, and continue from the state before it."""
+        index, ledger = self._diverged_at, self._cluster_state.ledger
+        self._left_out = f"skipped entry {index} of the log, which cannot be applied: {self._fault}"
+        ledger.index = index
+        ledger.replica.forget_pending()
+        here = port.Snapshot(index, self._term, self._cluster_state.config, ledger.snapshot())
+        note = port.Note("cib", f"this node {self._left_out}")
+        return [note, *self._hands.ring(port.Mended(here), now)]
+
+    def take(self, snapshot: port.Snapshot | None, now: Now) -> list[Effect]:
+        """Use the fetched state, unless it is older than the entry that could not be applied."""
+        if (
+            not self._cluster_state.diverged
+            or snapshot is None
+            or snapshot.index < self._diverged_at
+        ):
+            return []
+        return self._hands.ring(port.Mended(snapshot), now)
+
+    def disk_changed(self, trouble: port.DiskTrouble, now: Now) -> list[Effect]:
+        """Report to all members that this node's disk hangs, has failed, or works again."""
+        self._disk_trouble = trouble.text
+        return self.say_log(now)
+
+    def say_log(self, now: Now) -> list[Effect]:
+        """Report to all members whether and why this node does not fully take part in the log."""
+        text = self._left_out or self.news
+        if self._cluster_state.diverged:
+            text = DIVERGED
+        elif self._disk_trouble:
+            text = self._disk_trouble
+        elif self._machine.log.status(now).role == "amnesiac":
+            text = self._lost_log()
+        if self._local.attributes.get(LOG, "") == text:
+            return []
+        pairs = ((LOG, text),)
+        self._local.set(pairs)
+        if self._cluster_state.view is None:
+            return []
+        return self._hands.tell(messages.AttributesChanged(self._cluster_state.me, pairs), now)
+
+    def _lost_log(self) -> str:
+        """Return the text about this node's lost log, with the cure if there may be no leader."""
+        # Votes say nothing here: without the log they are those of an old snapshot.
+        count = max(len(self._cluster_state.config.nodes), len(self._cluster_state.members))
+        if count == 1:
+            return (
+                "has lost its log, and no other node has a copy. Restore its state directory from "
+                "a backup. Without one, destroy the cluster, set it up again, and load a saved "
+                "configuration"
+            )
+        text = "has lost its log, does not vote, and fetches the log from the leader"
+        if count > 2:
+            return text
+        name = self._cluster_state.name
+        return (
+            f"{text}. If no node leads: on {name}, pcsx cluster stop; on another node, pcsx "
+            f"cluster force-new --accept-loss {name}; on {name}, pcsx cluster rejoin"
+        )
+
+    def restored(self, now: Now) -> list[Effect]:
+        """Note that the state is one of the cluster's again."""
+        mended: list[Effect] = []
+        if self._cluster_state.diverged:
+            self._cluster_state.diverged, self.deadline_ms = False, None
+            mended.append(port.Note("cib", "this node's state matches the cluster's again"))
+        return mended + self.say_log(now)

@@ -1,0 +1,87 @@
+"""Changes that must be confirmed: each is undone at its time, unless a user confirms it.
+
+Every node's ledger holds these changes and their times; the leader undoes them. The times are wall
+time, because a trial survives leaders and boots. A wrong clock undoes a change too early or too
+late, but does no other harm.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Final
+
+from pcsx.cib.replica import ChangeCommitted, propose
+from pcsx.daemon.state.ledger import ChangeConfirmed, CibChange, Ledger
+from pcsx.errors import Conflict, PcsxError
+from pcsx.values import Now
+
+AUTHOR: Final = "pcsx"
+AGAIN_MS: Final = 2000
+"""Delay in ms before a failed undo (no quorum, another leader) is tried again."""
+
+
+class UnconfirmedChanges:
+    """The times at which changes are undone, by this node's own clock."""
+
+    def __init__(self) -> None:
+        self._due_ms: dict[str, int] = {}
+
+    @property
+    def deadline_ms(self) -> int | None:
+        """Return when the next change is due."""
+        return min(self._due_ms.values(), default=None)
+
+    def follow(self, trials: Mapping[str, int], now: Now) -> None:
+        """Take over the unconfirmed changes from the ledger: names, and seconds since the epoch."""
+        self._due_ms = {
+            name: self._due_ms.get(name, _from_wall(until_s, now))
+            for name, until_s in trials.items()
+        }
+
+    def due(self, now: Now) -> list[str]:
+        """Return the changes to undo now. Each is returned again after `AGAIN_MS`."""
+        names = sorted(name for name, at_ms in self._due_ms.items() if at_ms <= now.ms)
+        for name in names:
+            self._due_ms[name] = now.ms + AGAIN_MS
+        return names
+
+
+def _from_wall(until_s: int, now: Now) -> int:
+    return now.ms + max(0, int((until_s - now.wall.timestamp()) * 1000))
+
+
+def taken_back(
+    ledger: Ledger, name: str, now: Now, *, origin: str
+) -> tuple[CibChange | ChangeConfirmed | None, str]:
+    """Return the fact that ends the trial *name*, whose time is over, and a journal line.
+
+    A change that conflicts with later ones stays, and is recorded as confirmed. The fact is None if
+    the undo fails for now.
+    """
+    replica = ledger.replica
+    present = replica.tip
+    try:
+        undone = ledger.history.undone(present, name)
+        proposal = propose(
+            present,
+            undone,
+            user=AUTHOR,
+            command=f"pcsx undo {name} (not confirmed in time)",
+            wall=now.wall.isoformat(timespec="seconds"),
+            client_id=f"trial-{name}",
+            seq=1,
+            origin=origin,
+            force=("*",),
+        )
+        validated = replica.judge(proposal)
+    except Conflict as conflict:
+        return ChangeConfirmed(
+            name, f"it conflicts with later changes: {conflict}"
+        ), f"cannot undo {name}"
+    except PcsxError as error:
+        return None, f"cannot undo {name} now: {error}"
+    if isinstance(validated, ChangeCommitted):
+        return ChangeConfirmed(name, "nothing of it is left"), f"nothing of {name} is left"
+    return CibChange(
+        validated.to_bytes(), ends=name
+    ), f"undoing {name}: it was not confirmed in time"

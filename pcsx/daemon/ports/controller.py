@@ -1,0 +1,125 @@
+"""The events and effects of `Controller`."""
+
+from __future__ import annotations
+
+from pcsx.daemon.effects import KeepDecision, PlanTransition
+from pcsx.daemon.events import Planned
+from pcsx.daemon.state.ledger import Fact
+from pcsx.daemon.state.messages import FenceResult, ViewMessage
+from pcsx.daemon.state.records import OpRecord
+from pcsx.lean import dataclass
+from pcsx.ring.port import Note
+from pcsx.values import Tick
+
+# --- events ---------------------------------------------------------------------------------------
+
+
+@dataclass(frozen=True, slots=True)
+class Stir:
+    """The cluster changed without an order of the controller, so a new plan is needed.
+
+    *paced*: the plan may wait a little, to cover more changes. *anew*: actions that failed may work
+    now, so all delays after failures end.
+    """
+
+    why: str
+    paced: bool = False
+    anew: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Came:
+    """The view, the leader or quorum changed."""
+
+    why: str
+    view: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class OpCame:
+    """*node* reports the result of an operation."""
+
+    node: int
+    record: OpRecord
+
+
+@dataclass(frozen=True, slots=True)
+class Answered:
+    """An ordered action is done (*failure* is empty), or the node declined it."""
+
+    term: int
+    transition: int
+    action: int
+    failure: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class CaseOpened:
+    """The intent to fence is committed."""
+
+    case: int
+
+
+@dataclass(frozen=True, slots=True)
+class CaseClosed:
+    """The result of a fencing case is committed."""
+
+    case: int
+
+
+@dataclass(frozen=True, slots=True)
+class FenceTold:
+    """*node* reports the result of a fencing case that it carried out."""
+
+    node: int
+    result: FenceResult
+
+
+ControllerEvent = (
+    Stir | Came | OpCame | Answered | CaseOpened | CaseClosed | FenceTold | Planned | Tick
+)
+
+
+# --- effects --------------------------------------------------------------------------------------
+
+
+@dataclass(frozen=True, slots=True)
+class TellAll:
+    """Send *message* to all members, in the view's order."""
+
+    message: ViewMessage
+
+
+@dataclass(frozen=True, slots=True)
+class CommitFact:
+    """Commit *fact* if this node still leads the log."""
+
+    fact: Fact
+
+
+@dataclass(frozen=True, slots=True)
+class Release:
+    """Let *node* leave, as its resources are stopped. It first loses its vote if quorum remains."""
+
+    node: int
+
+
+@dataclass(frozen=True, slots=True)
+class RunProgress:
+    """The transition began the action *text*, for clients that wait for its end."""
+
+    text: str
+    done: int
+    of: int
+
+
+@dataclass(frozen=True, slots=True)
+class AtRest:
+    """Nothing is left to do. *blocked*: the resources that cannot run, each with its reason."""
+
+    blocked: tuple[tuple[str, str], ...]
+
+
+ControllerEffect = (
+    TellAll | CommitFact | Release | PlanTransition | KeepDecision | RunProgress | AtRest | Note
+)

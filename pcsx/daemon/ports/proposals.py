@@ -1,0 +1,187 @@
+"""Proposals of this node to the log: facts, changes of the ring's configuration, and fresh reads.
+
+Each proposal has a ticket, by which its result reaches the caller.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable
+from functools import partial
+
+from pcsx.daemon.effects import Effect
+from pcsx.daemon.ports.member import MemberContext, Then
+from pcsx.daemon.state import ledger
+from pcsx.daemon.state.cluster_state import ClusterState
+from pcsx.daemon.state.ledger import Fact, FencedAlone
+from pcsx.errors import PcsxError
+from pcsx.ring import port
+from pcsx.ring.config import RingConfig
+from pcsx.ring.ring import Ring
+from pcsx.values import Now
+
+Edit = Callable[[RingConfig], RingConfig]
+
+
+class Proposals:
+    """This node's open proposals and the functions that get their results."""
+
+    def __init__(self, cluster_state: ClusterState, machine: Ring, hands: MemberContext) -> None:
+        self._cluster_state, self._machine, self._hands = cluster_state, machine, hands
+        self._ticket = 0
+        self._proposed: dict[int, Then] = {}
+        self._followers: dict[int, list[Then]] = {}
+        self._barriers: dict[int, Callable[[port.Readable, Now], list[Effect]]] = {}
+        self._applied_waits: list[tuple[int, Callable[[], list[Effect]]]] = []
+        self._edits: deque[tuple[Edit, Then | None]] = deque()
+        self._editing = False
+
+    @property
+    def waiting(self) -> int:
+        """Return the number of open proposals."""
+        return len(self._proposed)
+
+    def decide(
+        self,
+        fact: Fact | bytes,
+        now: Now,
+        then: Then | None = None,
+        *,
+        awaited: bool = True,
+    ) -> list[Effect]:
+        """Propose *fact*, encoded or not. *then* gets the result; its index is 0 if refused.
+
+        *awaited*: another node waits for the result.
+        """
+        self._ticket += 1
+        if then is not None:
+            self._proposed[self._ticket] = then
+        payload = fact if isinstance(fact, bytes) else ledger.encode(fact)
+        return self._hands.ring(port.Propose(self._ticket, payload, awaited), now)
+
+    def prove(self, node: int, boot: int, fact: Fact, then: Then, now: Now) -> list[Effect]:
+        """Continue without *node*, whose boots up to *boot* are over, if the log accepts *fact*."""
+        self._ticket += 1
+        self._proposed[self._ticket] = then
+        return self._hands.ring(port.FenceProof(self._ticket, node, boot, ledger.encode(fact)), now)
+
+    def force_new(
+        self,
+        lineage: int,
+        facts: tuple[FencedAlone, ...],
+        by: str,
+        now: Now,
+        then: Then,
+    ) -> list[Effect]:
+        """Begin the cluster anew with this node alone, after the administrator *by* gave *facts*.
+
+        The *facts* state that all other nodes are powered off.
+        """
+        self._ticket += 1
+        self._proposed[self._ticket] = then
+        boots = tuple((fact.target, fact.boot) for fact in facts)
+        reformed = ledger.Reformed(by, lineage, int(now.wall.timestamp()))
+        payloads = (*(ledger.encode(fact) for fact in facts), ledger.encode(reformed))
+        return self._hands.ring(port.ForceNew(self._ticket, lineage, boots, payloads), now)
+
+    def when_fresh(
+        self, then: Callable[[port.Readable, Now], list[Effect]], now: Now
+    ) -> list[Effect]:
+        """Call *then* once all entries committed before this moment are applied, or cannot be."""
+        self._ticket += 1
+        self._barriers[self._ticket] = then
+        return self._hands.ring(port.ReadBarrier(self._ticket), now)
+
+    # --- the ring's configuration -----------------------------------------------------------------
+
+    def edit(
+        self,
+        edit: Edit,
+        now: Now,
+        then: Then | None = None,
+    ) -> list[Effect]:
+        """Have the log change the ring's configuration by *edit*.
+
+        Edits run one after the other, each on the newest configuration. *then* gets the result; its
+        index is 0 if the edit was refused or changed nothing.
+        """
+        self._edits.append((edit, then))
+        return self.next_edit(now)
+
+    def next_edit(self, now: Now) -> list[Effect]:
+        """Propose the next edit, unless one is running."""
+        effects: list[Effect] = []
+        while self._edits and not self._editing:
+            edit, then = self._edits[0]
+            base = self._machine.log.voters.newest
+            try:
+                config = edit(base)
+            except PcsxError as error:  # an earlier edit made this one invalid
+                self._edits.popleft()
+                effects += then(port.Proposed(0, 0, str(error)), now) if then is not None else []
+                continue
+            if config == base and self._cluster_state.leading:
+                self._edits.popleft()
+                effects += then(port.Proposed(0, 0), now) if then is not None else []
+                continue
+            self._editing = True
+            self._ticket += 1
+            self._proposed[self._ticket] = self._edited
+            effects += self._hands.ring(port.Reconfigure(self._ticket, config, base), now)
+            if self._edits and self._edits[0][0] is edit:
+                break  # it waits for the running change or for its own commit
+        return effects
+
+    def _edited(self, answer: port.Proposed, now: Now) -> list[Effect]:
+        self._editing = False
+        if answer.refusal == port.MOVED:
+            return []  # repeated once the running change is committed
+        _, then = self._edits.popleft()
+        return [*(then(answer, now) if then is not None else []), *self.next_edit(now)]
+
+    def refuse(self, node: int, boot: int, now: Now) -> list[Effect]:
+        """Have all hearts refuse the boots of *node* up to *boot*, which are over."""
+        return self.edit(lambda config: config.with_over(node, boot), now)
+
+    def refuse_all(self) -> None:
+        """Have all hearts refuse every boot that is over. A new leader does this."""
+        for node, boot in sorted(self._cluster_state.ledger.boots.over.items()):
+            self._edits.append((partial(RingConfig.with_over, id=node, boot=boot), None))
+
+    # --- results ----------------------------------------------------------------------------------
+
+    def proposed(self, answer: port.Proposed, now: Now) -> list[Effect]:
+        """Pass the result of a proposal to its caller."""
+        then = self._proposed.pop(answer.ticket, None)
+        waiting = [*([then] if then is not None else []), *self._followers.pop(answer.ticket, ())]
+        return [effect for each in waiting for effect in each(answer, now)]
+
+    def follow_last(self, then: Then) -> bool:
+        """Have *then* get the result of the last open proposal too; return whether one is open."""
+        if self._proposed:
+            self._followers.setdefault(max(self._proposed), []).append(then)
+        return bool(self._proposed)
+
+    def readable(self, answer: port.Readable, now: Now) -> list[Effect]:
+        """Pass the result of a read barrier to its caller."""
+        return self._barriers.pop(answer.ticket)(answer, now)
+
+    def after(self, index: int, then: Callable[[], list[Effect]]) -> list[Effect]:
+        """Call *then* once the log is applied here up to *index*."""
+        if index <= self._cluster_state.ledger.index:
+            return then()
+        self._applied_waits.append((index, then))
+        return []
+
+    def applied(self, index: int) -> list[Effect]:
+        """Run the functions that wait for the log to be applied up to *index*."""
+        ready = [then for at, then in self._applied_waits if at <= index]
+        if not ready:
+            return []
+        self._applied_waits = [each for each in self._applied_waits if each[0] > index]
+        return [effect for then in ready for effect in then()]
+
+    def release(self) -> list[Effect]:
+        """Run all of these functions: this node leaves, and applies no more entries."""
+        waits, self._applied_waits = self._applied_waits, []
+        return [effect for _, then in waits for effect in then()]

@@ -1,0 +1,118 @@
+"""Makes a machine in its lobby a remote node: a member calls it with the bootstrap key.
+
+First the machine stores the cluster's configuration. Then the log gets its public key, and only
+then the machine is told to begin. If the log refuses, the machine deletes everything and stays in
+its lobby. A machine that has this name in the cluster already is only asked whether it is there.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from typing import Final
+
+from pcsx.daemon.effects import Effect, ReadKey
+from pcsx.daemon.events import KeyRead
+from pcsx.daemon.ports.dialogue import Credentials, Dialogue, StreamEvent
+from pcsx.daemon.remote.seat import RemoteSeat
+from pcsx.errors import Failed
+from pcsx.lean import dataclass
+from pcsx.ring.config import Address
+from pcsx.values import Now
+
+ADOPT_MS: Final = 15_000
+
+
+@dataclass(frozen=True, slots=True)
+class Adopted:
+    """The machine with the public *key* has stored its credentials and waits for the log."""
+
+    key: bytes
+
+
+AdoptionAnswer = Callable[[Adopted | Failed, Now], list[Effect]]
+
+
+class Adoption:
+    """The dialogue by which a machine in its lobby becomes a remote node."""
+
+    def __init__(
+        self,
+        seat: RemoteSeat,
+        address: Address,
+        own: Credentials,
+        numbers: Iterator[int],
+        answer: AdoptionAnswer,
+        until_ms: int,
+        known: bytes = b"",
+    ) -> None:
+        """Prepare the dialogue. *known* is the key of the machine that has the name already."""
+        self.until_ms = until_ms
+        self._known = known
+        self._seat, self._address = seat, address
+        self._own, self._numbers, self._answer = own, numbers, answer
+        self._talk: Dialogue | None = None
+        self.is_over = False
+
+    def begin(self) -> list[Effect]:
+        """Call the machine that has the name already, or read the bootstrap key for a new one."""
+        if not self._known:
+            return [ReadKey(next(self._numbers))]
+        self._talk = Dialogue(
+            self._numbers, [self._address],
+            self._own.by_node_key(self._seat.config.cluster),
+            believes=self._known.__eq__, question={"ask": "present"},
+        )  # fmt: skip
+        return self._talk.connect()
+
+    def step(self, event: KeyRead | StreamEvent, now: Now) -> list[Effect]:
+        """Handle an event."""
+        if isinstance(event, KeyRead):
+            return self._key_read(event, now)
+        if self._talk is None:
+            return []
+        heard = self._talk.step(event)
+        if heard.end is not None and self._known and not self.is_over:
+            self._known, self._talk = b"", None  # another machine, or this one in its lobby
+            return [*heard.effects, *self.begin()]
+        if heard.end is not None:
+            return [*heard.effects, *self._lost(heard.reason, now)]
+        if heard.message is None or self.is_over:
+            return heard.effects
+        if "error" in heard.message:
+            return [*heard.effects, *self._fail(Failed(str(heard.message["error"])), now)]
+        self.is_over = True
+        return [*heard.effects, *self._answer(Adopted(self._talk.peer_key), now)]
+
+    def _key_read(self, event: KeyRead, now: Now) -> list[Effect]:
+        if event.key is None:
+            hint = "Copy /etc/pcsx/bootstrap.key from a cluster node to both machines."
+            return self._fail(
+                Failed(f"this node has no usable bootstrap key: {event.problem}", hint), now
+            )
+        self._talk = Dialogue(
+            self._numbers, [self._address], self._own.by_bootstrap(event.key),
+            question={"ask": "serve", "seat": self._seat.to_bytes().decode()},
+        )  # fmt: skip
+        return self._talk.connect()
+
+    def _lost(self, reason: str, now: Now) -> list[Effect]:
+        where = f"{self._address.host} port {self._address.port}"
+        hint = "Does pcsx run there, in its lobby, with the same bootstrap key? Is the port open?"
+        return self._fail(Failed(f"{where} cannot be added: {reason}", hint), now)
+
+    def late(self, now: Now) -> list[Effect]:
+        """Give up, because the time is over."""
+        return self._lost("it does not answer", now)
+
+    def _fail(self, error: Failed, now: Now) -> list[Effect]:
+        if self.is_over:
+            return []
+        self.is_over = True
+        return [*self.end(begins=False), *self._answer(error, now)]
+
+    def end(self, *, begins: bool) -> list[Effect]:
+        """Tell the machine whether it *begins* to serve or stays in its lobby."""
+        talk, self._talk = self._talk, None
+        if talk is None:
+            return []
+        return [*talk.ask({"ask": "begin" if begins else "release"}), *talk.close()]

@@ -1,0 +1,81 @@
+"""The leader's part in bundles: it adds an entry to the log for each node inside a container.
+
+Such a node has no key, because no daemon runs there. Its entry is removed once its bundle is
+deleted from the configuration and its container is not in use.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TYPE_CHECKING, Final
+
+from pcsx.cib.remote import ImpliedNode, NodeKind
+from pcsx.daemon.effects import Effect
+from pcsx.daemon.ports.controller import Stir
+from pcsx.daemon.state.remote_registry import RemoteAdded, RemoteRemoved
+from pcsx.ring.config import RingConfig
+from pcsx.ring.feature_levels import ON_DEMAND, REMOTE_NODES
+from pcsx.ring.port import Proposed
+from pcsx.values import Now
+
+if TYPE_CHECKING:
+    from pcsx.daemon.member.member import Member
+
+BY: Final = "the cluster"
+AGAIN_MS: Final = 2_000
+"""Time in ms after which a proposal without an answer is repeated."""
+
+
+def with_remote_nodes(config: RingConfig) -> RingConfig:
+    """Return *config* with the option by which all nodes change to the level of remote nodes."""
+    wish = (ON_DEMAND.get(REMOTE_NODES, "remote_nodes"), "yes")
+    if wish in config.options:
+        return config
+    return replace(config, options=tuple(sorted((*config.options, wish))))
+
+
+class BundleNodes:
+    """Adds and removes the log's entries for the nodes of bundles, as the leader."""
+
+    def __init__(self) -> None:
+        self._again_ms = 0
+        self._wanted: tuple[dict[str, ImpliedNode], list[str]] = ({}, [])
+        """Cache: the implied nodes, and the names of those in containers."""
+
+    def follow(self, member: Member, now: Now) -> list[Effect]:
+        """Propose the next entry that is missing, or the removal of one that is not needed."""
+        cluster_state, remotes = member.cluster_state, member.ledger.remotes
+        if (not cluster_state.implied and not remotes) or now.ms < self._again_ms:
+            return []
+        implied = cluster_state.implied
+        if self._wanted[0] is not implied:
+            inside = [name for name, each in implied.items() if each.kind is NodeKind.BUNDLE]
+            self._wanted = implied, inside
+        wanted = self._wanted[1]
+        missing = next((name for name in wanted if remotes.named(name) is None), None)
+
+        def then(answer: Proposed, later: Now) -> list[Effect]:
+            self._again_ms = 0
+            is_whole = all(remotes.named(name) is not None for name in wanted)
+            if not answer.index or not is_whole:
+                return []
+            return member.control(Stir("the nodes of bundles are known"), later)
+
+        if missing is not None:
+            if member.machine.log.committed_config.level >= REMOTE_NODES:
+                self._again_ms = now.ms + AGAIN_MS
+                return member.proposals.decide(RemoteAdded(missing, b"", BY), now, then)
+            if (
+                member.machine.held_back
+                or with_remote_nodes(cluster_state.config) == cluster_state.config
+            ):
+                return []
+            self._again_ms = now.ms + AGAIN_MS
+            return member.proposals.edit(with_remote_nodes, now, then)
+        for remote in remotes.inside if member.controller.at_rest else ():
+            node_state = cluster_state.node_table.nodes.get(remote.id)
+            is_used = node_state is not None and node_state.present
+            if remote.name not in wanted and not is_used:
+                self._again_ms = now.ms + AGAIN_MS
+                return member.proposals.decide(RemoteRemoved(remote.id, BY), now, then)
+        return []

@@ -1,0 +1,595 @@
+"""A member's connections to remote nodes: the resources of the agent `ocf:pacemaker:remote`.
+
+The executor starts, monitors and stops a connection like any resource; `Connections` takes the
+place of the agent. A broken connection is opened again at once, through another member if need be.
+After a silence of `GONE_MS` the resource fails, and the scheduler decides what follows.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import field, replace
+from functools import partial
+from typing import Any, Final
+
+from pcsx.agents.types import Exit
+from pcsx.cib.access import is_enabled
+from pcsx.cib.agents import agents_of, traced_of
+from pcsx.cib.left_alone import left_alone, nodes_left_alone
+from pcsx.cib.remote import CONNECTION, NodeKind
+from pcsx.cib.stop_time import stopping_of
+from pcsx.daemon.effects import Effect, RemoteAsks
+from pcsx.daemon.ports.dialogue import Credentials, Dialogue, StreamEvent
+from pcsx.daemon.remote.client_limits import fitting_answer
+from pcsx.daemon.remote.cluster_side.dialing import Dialer
+from pcsx.daemon.remote.cluster_side.relay import Relays
+from pcsx.daemon.remote.cluster_side.unconfirmed_orders import Unconfirmed
+from pcsx.daemon.remote.port import (
+    ConnectionEffect,
+    ConnectionEnded,
+    ConnectionFailed,
+    Numbers,
+    Report,
+)
+from pcsx.daemon.remote.words import PING_MS, Claim, RemoteRules, claim_of, report_of, wrapped
+from pcsx.daemon.state.cluster_state import ClusterState
+from pcsx.daemon.state.messages import (
+    AttributesChanged,
+    Declined,
+    NodeStatus,
+    Orders,
+    RemoteGone,
+    RemoteTold,
+    ViewMessage,
+    encode,
+)
+from pcsx.daemon.state.node_states import SHUTDOWN
+from pcsx.daemon.state.records import STARTS, ActionOrder
+from pcsx.daemon.state.remote_registry import RemoteEntry
+from pcsx.daemon.state.takeover_wait import Takeover
+from pcsx.lean import dataclass
+from pcsx.ring.codec import Malformed
+from pcsx.ring.config import Address
+from pcsx.ring.port import Note, Priority, ViewId
+from pcsx.ring.quorum import keep_ms
+from pcsx.ring.ring import Ring
+from pcsx.ring.transport.frames import Boot, ReachReason
+from pcsx.values import Now, count_of
+
+START_MS: Final = 3_000
+"""A start of a connection without an answer fails after this time, in ms."""
+GONE_MS: Final = 10_000
+"""A remote node that is silent for this long, in ms, counts as lost."""
+SILENT_MS: Final = 5_000
+"""After this silence, in ms, the stream is closed and opened again."""
+RELAY_MS: Final = 1_000
+"""Time in ms for which only the direct path is tried, unless that has fallen silent."""
+PORT: Final = 5450
+
+
+@dataclass(slots=True, eq=False)
+class _Line:
+    """The connection to one remote node."""
+
+    remote: RemoteEntry
+    dialer: Dialer = field(init=False)
+    claim: Claim
+    heard_ms: int
+    """When the remote node answered last, or the connection was started."""
+    child: int = 0
+    """The waiting start operation; 0: none."""
+    start_ms: int = START_MS
+    """Time in ms after which a start without an answer fails."""
+    is_probe: bool = False
+    """Whether a probe opened the connection. Without an answer, the probe finds it stopped."""
+    is_guest: bool = False
+    """Whether the cluster runs the node's machine, so that it can stop the machine."""
+    machine: str = ""
+    """The resource that is the machine or container of the node, for which a start waits."""
+    inside: ActionOrder | None = None
+    """The start of the connection, if the node is in a container on a remote node."""
+    talk: Dialogue | None = None
+    attends: bool = False
+    """Whether the remote node accepts orders over this connection now."""
+    boot: Boot = field(default_factory=lambda: Boot(0, 0))
+    due_ms: int = 0
+    """When to ping, or to check the silence, in ms. Set by `_wait`."""
+    opened_ms: int = 0
+    """When *talk* was authenticated."""
+    relay: str = ""
+    """The member that relayed the last stream; empty if that was direct."""
+    unconfirmed: Unconfirmed = field(default_factory=Unconfirmed)
+    rules: RemoteRules | None = None
+    has_ended: bool = False
+    """Whether the daemon was let end in maintenance, and has left its resources running."""
+    index: int = -1
+    """Log index of the ring configuration that the remote node has."""
+
+
+class Connections:
+    """The connections from this member to remote nodes."""
+
+    def __init__(
+        self,
+        cluster_state: ClusterState,
+        machine: Ring,
+        takeover: Takeover,
+        own: Credentials,
+        numbers: Numbers,
+        relays: Relays,
+        left_running: frozenset[str] = frozenset(),
+    ) -> None:
+        self._cluster_state, self._machine, self._takeover = cluster_state, machine, takeover
+        self._left_running = left_running
+        """Resources that an earlier boot of this daemon left running, guests' machines included."""
+        self._own, self._numbers, self._relays = own, numbers, relays
+        self._lines: dict[str, _Line] = {}
+        """The connections by id, which is also the name of the remote node."""
+        self._next_ms = 0
+        """Lower bound of all `due_ms`."""
+        self._rules: tuple[object, RemoteRules] = (None, RemoteRules())
+
+    @property
+    def deadline_ms(self) -> int | None:
+        """Return when to ping, call again, or give up a remote node."""
+        return self._next_ms if self._lines else None
+
+    def is_up(self, name: str) -> bool:
+        """Return whether this member is connected to the remote node *name* and may give orders."""
+        line = self._lines.get(name)
+        return line is not None and line.attends
+
+    def has(self, name: str) -> bool:
+        """Return whether the connection to *name* runs here, or is starting."""
+        return name in self._lines
+
+    def _wait(self, line: _Line, until_ms: int) -> None:
+        """Look at *line* again at *until_ms*, or earlier if its next call is due."""
+        call_ms = line.dialer.due_ms
+        line.due_ms = until_ms if call_ms is None else min(until_ms, call_ms)
+        self._next_ms = min(self._next_ms, line.due_ms)
+
+    # --- what the executor asks -------------------------------------------------------------------
+
+    def run(self, child: int, order: ActionOrder, now: Now) -> list[ConnectionEffect]:
+        """Carry out an operation of a connection instead of its agent."""
+        line = self._lines.get(order.resource)
+        match order.task:
+            case "start" | "migrate_from":
+                return self._start(child, order, now)
+            case "stop":
+                return [*self._stop(order.resource), ConnectionEnded(child, Exit(code=0))]
+            case "monitor" if line is None and self._may_serve(order):
+                return self._start(child, order, now)
+            case "monitor":
+                return [ConnectionEnded(child, Exit(code=0 if line and not line.child else 7))]
+        return [ConnectionEnded(child, Exit(code=0))]
+
+    def serves(self, order: ActionOrder) -> bool:
+        """Return whether *order* is for a connection over the network, not to a container here."""
+        remote = self._cluster_state.ledger.remotes.named(order.resource)
+        if remote is None or remote.key or order.resource in self._lines:
+            return True
+        return order.task in STARTS and remote.name in self._cluster_state.remote_hosts()
+
+    def _may_serve(self, order: ActionOrder) -> bool:
+        """Return whether *order* probes a guest node whose machine outlived the last boot.
+
+        The probe connects to the node, so that the cluster restarts neither it nor its resources.
+        """
+        implied = self._cluster_state.implied.get(order.resource)
+        if implied is None or implied.kind is not NodeKind.GUEST or order.interval_ms:
+            return False
+        return implied.resource in self._left_running
+
+    def kill(self, child: int) -> list[ConnectionEffect] | None:
+        """End the operation *child*; return None if it does not belong to a connection."""
+        line = next((line for line in self._lines.values() if line.child == child), None)
+        if line is None:
+            return None
+        return [*self._drop(line), ConnectionEnded(child, Exit(signal=9))]
+
+    def _start(self, child: int, order: ActionOrder, now: Now) -> list[ConnectionEffect]:
+        remote = self._cluster_state.ledger.remotes.named(order.resource)
+        if remote is None:
+            text = f"{order.resource} is unknown: pcsx cluster node add-remote".encode()
+            return [ConnectionEnded(child, Exit(code=6, stderr=text))]
+        old = self._lines.get(order.resource)
+        effects = self._drop(old) if old is not None else []
+        claim = (order.term, order.transition, order.action)
+        line = _Line(remote, claim, now.ms, child)
+        machine, params = remote, dict(order.params)
+        if not remote.key and (host := self._cluster_state.remote_hosts().get(remote.name)):
+            line.inside = order
+            machine, params = host, self._cluster_state.implied[host.name].params
+        call = partial(self._call, address_of(machine.name, params), machine.key)
+        line.dialer = Dialer(call, self._numbers, self._relays, partial(self._step, line))
+        line.dialer.begin(now, relays_ms=now.ms + RELAY_MS)
+        line.is_probe = order.task == "monitor"
+        line.is_guest = line.is_probe or bool(dict(order.meta).get("container"))
+        if line.is_guest and not line.is_probe:  # its machine was just started, and boots
+            line.start_ms = max(START_MS, order.timeout_ms)
+            line.machine = dict(order.meta)["container"]
+        self._lines[order.resource] = line
+        return [*effects, *self._look_at(line, now)]
+
+    def _stop(self, name: str) -> list[ConnectionEffect]:
+        line = self._lines.get(name)
+        if line is None:
+            return []
+        effects: list[ConnectionEffect] = []
+        id, why = line.remote.id, ReachReason.HEARD
+        if self._is_leaving(line):
+            assert line.talk is not None
+            effects += line.talk.ask({"ask": "bye", "recorded": True})
+            why = ReachReason.LEFT
+            if self._cluster_state.node_table.nodes[id].history.left_running:
+                effects.append(Report(AttributesChanged(id, ((SHUTDOWN, ""),))))  # it is not empty
+        if line.boot.counter:
+            effects.append(Report(RemoteGone(line.remote.id, line.boot, why)))
+        return [*effects, *self._drop(line)]
+
+    def _is_leaving(self, line: _Line) -> bool:
+        """Return whether the daemon at the other end of *line* waits for the consent to end."""
+        state = self._cluster_state.node_table.nodes.get(line.remote.id)
+        return line.attends and state is not None and SHUTDOWN in state.attributes
+
+    def _is_left_alone(self, line: _Line) -> bool:
+        return bool(nodes_left_alone(self._cluster_state.ledger.replica.cib, (line.remote.name,)))
+
+    def _let_end(self, line: _Line) -> list[ConnectionEffect]:
+        """Let the daemon of a node in maintenance end, and keep calling for its next boot.
+
+        The DC does not empty such a node, and would not start its connection again.
+        """
+        assert line.talk is not None
+        id, line.has_ended = line.remote.id, True
+        return [
+            *line.talk.ask({"ask": "bye"}),
+            Report(AttributesChanged(id, ((SHUTDOWN, ""),))),
+            Report(RemoteGone(id, line.boot, ReachReason.HEARD)),
+        ]
+
+    def _drop(self, line: _Line) -> list[ConnectionEffect]:
+        self._lines.pop(line.remote.name, None)
+        return [*self._close(line), *line.dialer.end()]
+
+    def _close(self, line: _Line) -> list[ConnectionEffect]:
+        talk, line.talk, line.attends = line.talk, None, False
+        return list(talk.close()) if talk is not None else []
+
+    # --- time -------------------------------------------------------------------------------------
+
+    def look(self, now: Now) -> list[ConnectionEffect]:
+        """Do what is due: ping, open a broken connection again, or give up a silent remote node."""
+        effects: list[ConnectionEffect] = []
+        for line in list(self._lines.values()):
+            if line.due_ms <= now.ms:
+                effects += self._look_at(line, now)
+        self._next_ms = min([line.due_ms for line in self._lines.values()], default=0)
+        return effects
+
+    def _look_at(self, line: _Line, now: Now) -> list[ConnectionEffect]:
+        silent_ms = now.ms - line.heard_ms
+        over = self._cluster_state.ledger.boots.over.get(line.remote.id, 0)
+        limit_ms = self._patience_ms(line)
+        if limit_ms is not None and silent_ms >= limit_ms:
+            return self._give_up(line, now)
+        if line.child and line.machine and silent_ms >= START_MS and self._is_off(line.machine):
+            line.dialer.fault = f"{line.machine} does not run"
+            return self._give_up(line, now)
+        if line.boot.counter and over >= line.boot.counter:
+            return self._give_up(line, now)
+        effects: list[ConnectionEffect] = []
+        if self._is_leaving(line) and not line.has_ended and self._is_left_alone(line):
+            effects += self._let_end(line)
+        if line.talk is not None and now.ms - max(line.heard_ms, line.opened_ms) >= self._silent_ms:
+            effects += self._close(line)
+            line.dialer.begin(now, relays_ms=now.ms)
+        effects += line.dialer.look(now)
+        if line.attends:
+            return [*effects, *self._ping(line, now)]
+        left_ms = PING_MS if limit_ms is None else limit_ms - silent_ms
+        self._wait(line, now.ms + min(PING_MS, left_ms))
+        return effects
+
+    def _is_off(self, machine: str) -> bool:
+        nodes = self._cluster_state.node_table.nodes.values()
+        return not any(node.history.may_run(machine) for node in nodes)
+
+    @property
+    def _silent_ms(self) -> int:
+        """Return after how much silence, in ms, other paths are tried.
+
+        Without fencing, one must be found before the remote node stops its resources.
+        """
+        if self._cluster_state.fencing:
+            return SILENT_MS
+        return min(SILENT_MS, keep_ms(self._cluster_state.config.timers) - 2 * PING_MS)
+
+    def _patience_ms(self, line: _Line) -> int | None:
+        """Return after how much silence, in ms, the remote node counts as lost; None: never.
+
+        Without fencing, its resources may start elsewhere only after it has stopped them by itself.
+        """
+        usual_ms = line.start_ms if line.child else GONE_MS
+        id = line.remote.id
+        if line.has_ended and (not self._cluster_state.fencing or self._is_left_alone(line)):
+            return None
+        if self._cluster_state.fencing or line.is_guest or self._cluster_state.is_clean_down(id):
+            return usual_ms
+        if line.dialer.is_refused:
+            return None  # the machine runs without its daemon: nothing there stops anything
+        state, beat_ms = (
+            self._cluster_state.node_table.nodes.get(id),
+            self._cluster_state.config.timers.beat_ms,
+        )
+        wait_ms = self._takeover.wait_for(id, state, beat_ms=beat_ms).wait_ms
+        return None if wait_ms is None else max(usual_ms, wait_ms)
+
+    def _give_up(self, line: _Line, now: Now) -> list[ConnectionEffect]:
+        """Report a remote node that does not answer as lost, and let its connection fail."""
+        remote = line.remote
+        if line.child and line.is_probe:
+            return [*self._drop(line), ConnectionEnded(line.child, Exit(code=7))]
+        gone = Report(RemoteGone(remote.id, line.boot, ReachReason.SILENCE))
+        effects = [*self._drop(line), gone]
+        text = f"the remote node {remote.name} is lost: {line.dialer.fault}"
+        effects.append(Note("remote", text, Priority.WARNING))
+        if line.child:
+            exit = Exit(code=1, stderr=line.dialer.fault.encode(), took_ms=line.start_ms)
+            return [*effects, ConnectionEnded(line.child, exit)]
+        return [*effects, ConnectionFailed(remote.name)]
+
+    def _call(self, address: Address, key: bytes, numbers: Iterator[int]) -> Dialogue:
+        channel = self._own.by_node_key(self._cluster_state.config.cluster)
+        return Dialogue(numbers, [address], channel, believes=key.__eq__)
+
+    def _ping(self, line: _Line, now: Now) -> list[ConnectionEffect]:
+        """Ping the remote node. Its answer has a stamp from which a lease is counted."""
+        assert line.talk is not None
+        # A lease lasts 80 % of `down_ms` at most, and must be renewed before it ends.
+        self._wait(line, now.ms + min(PING_MS, self._cluster_state.config.timers.down_ms // 4))
+        line.unconfirmed.pinged()
+        return list(line.talk.ask({"ask": "ping", **self._news(line)}))
+
+    def _lease(self, line: _Line, stamp: int, now: Now) -> list[ConnectionEffect]:
+        """Send the remaining time of the leader's lease, counted from the remote node's *stamp*."""
+        status = self._machine.log.status(now)
+        if line.talk is None or not self._cluster_state.quorum.quorate or not status.lease_ms:
+            return []
+        lease = {"ask": "lease", "term": status.term, "left_ms": status.lease_ms, "stamp": stamp}
+        return list(line.talk.ask(lease))
+
+    def _news(self, line: _Line) -> dict[str, Any]:
+        """Return the rules and the ring configuration, if the remote node has older ones."""
+        news: dict[str, Any] = {}
+        if line.inside is not None:
+            return news
+        if (rules := self._current_rules) != line.rules:
+            line.rules, news["rules"] = rules, rules.to_json()
+        log = self._machine.log
+        index = log.entries.voters_index
+        if line.index != index <= log.commit_index:
+            line.index = index
+            news |= {"index": index, "config": log.committed_config.to_bytes().decode()}
+        return news
+
+    @property
+    def _current_rules(self) -> RemoteRules:
+        cib = self._cluster_state.ledger.replica.cib
+        if self._rules[0] is not cib:
+            fatal = self._cluster_state.options.start_failure_is_fatal
+            agents = tuple(sorted(key for key in agents_of(cib) if key[0] != "stonith"))
+            traced = tuple(sorted(traced_of(cib)))
+            stops = stopping_of(cib)
+            self._rules = (
+                cib,
+                RemoteRules(
+                    self._cluster_state.fencing,
+                    fatal,
+                    agents,
+                    traced,
+                    stops.limits,
+                    stops.before,
+                    left_alone=left_alone(cib),
+                    in_maintenance=nodes_left_alone(cib, sorted(self._cluster_state.implied)),
+                    access_lists=is_enabled(cib),
+                ),
+            )
+        inside = tuple((each.name, each.id) for each in self._cluster_state.ledger.remotes.inside)
+        if inside != self._rules[1].inside:
+            self._rules = (cib, replace(self._rules[1], inside=inside))
+        return self._rules[1]
+
+    # --- streams ----------------------------------------------------------------------------------
+
+    def _step(self, line: _Line, event: StreamEvent, now: Now) -> list[ConnectionEffect]:
+        """Handle an event of the stream of *line*, or of one of its calls."""
+        if line.talk is None or event.stream != line.talk.stream:
+            called, talk = line.dialer.step(event, now)
+            self._wait(line, line.due_ms)
+            return [*called, *(self._use(line, talk, now) if talk is not None else ())]
+        heard = line.talk.step(event)
+        effects: list[ConnectionEffect] = list(heard.effects)
+        if heard.end is not None:
+            effects += self._call_again(line, heard.reason, now)
+        if heard.message is not None:
+            effects += self._heard(line, heard.message, now)
+        return effects
+
+    def _use(self, line: _Line, talk: Dialogue, now: Now) -> list[ConnectionEffect]:
+        """Go on with the stream of *talk*, and claim the remote node over it."""
+        effects, relay = self._close(line), self._relays.relay_of(talk.stream)
+        if relay != line.relay:
+            way = f"through {relay}" if relay else "directly again"
+            weight = Priority.WARNING if relay else Priority.NOTICE
+            effects.append(Note("remote", f"{line.remote.name} is reached {way}", weight))
+        line.talk, line.relay, line.opened_ms = talk, relay, now.ms
+        return [*effects, *talk.ask(self._greeting(line))]
+
+    def _call_again(self, line: _Line, fault: str, now: Now) -> list[ConnectionEffect]:
+        line.dialer.begin(now, relays_ms=now.ms + (0 if line.relay else RELAY_MS), fault=fault)
+        self._wait(line, line.due_ms)
+        return self._close(line)
+
+    def _greeting(self, line: _Line) -> dict[str, Any]:
+        line.rules, line.index = None, -1
+        over = self._cluster_state.ledger.boots.over.get(line.remote.id, 0)
+        repeated = [wrapped(message) for message in line.unconfirmed.new_stream()]
+        return {
+            "ask": "attend", "claim": line.claim, "over": over, "boot": line.boot.counter,
+            "repeated": repeated, **self._news(line), **self._container(line),
+        }  # fmt: skip
+
+    def _container(self, line: _Line) -> dict[str, Any]:
+        """Return what the host of a container needs to use the node inside, for the greeting."""
+        if line.inside is None:
+            return {}
+        start = Orders(line.inside.term, ViewId(0, 0), line.remote.id, (line.inside,))
+        boot, attributes = self._cluster_state.last_known(line.remote)
+        return {"inside": {"start": wrapped(start), "boot": boot, "attributes": attributes}}
+
+    def _heard(self, line: _Line, said: dict[str, Any], now: Now) -> list[ConnectionEffect]:
+        if "stale" in said:
+            return self._superseded(line)
+        if "ended" in said:
+            line.dialer.fault = "its container has ended"
+            return self._give_up(line, now)
+        if "over" in said or "error" in said:
+            fault = str(said.get("error", "its boot was fenced: it begins a new one"))
+            return self._call_again(line, fault, now)
+        line.heard_ms = now.ms
+        try:
+            if "attending" in said:
+                return self._attended(line, said, now)
+            if "pong" in said:
+                line.unconfirmed.ping_answered()
+                return self._lease(line, int(said["pong"]), now)
+            if "told" in said:
+                told = [report_of(text, line.remote.id) for text in said["told"]]
+                for report in told:
+                    line.unconfirmed.reported(report)
+                return [Report(self._told(line, told))]
+            if "leaving" in said:
+                stamp = str(int(now.wall.timestamp()))
+                return [Report(AttributesChanged(line.remote.id, ((SHUTDOWN, stamp),)))]
+            if "asks" in said:
+                asks = said["asks"]
+                groups = tuple(str(group) for group in asks["groups"])
+                ticket, user = int(asks["ticket"]), str(asks["user"])
+                request, container = dict(asks["request"]), str(asks.get("container", ""))
+                return [RemoteAsks(line.remote.id, ticket, request, user, groups, container)]
+        except (KeyError, TypeError, ValueError, Malformed) as error:
+            return self._call_again(line, f"its message is invalid: {error!r}", now)
+        return []
+
+    def _superseded(self, line: _Line) -> list[ConnectionEffect]:
+        """Close the connection, because another member has a higher claim.
+
+        This is not a failure.
+        """
+        effects = self._drop(line)
+        if line.child:
+            exit = Exit(code=1, stderr=b"another cluster node attends")
+            effects.append(ConnectionEnded(line.child, exit))
+        return effects
+
+    def _attended(self, line: _Line, said: dict[str, Any], now: Now) -> list[ConnectionEffect]:
+        """Report the whole status of a remote node that accepts this connection from now on."""
+        status = report_of(said["status"], line.remote.id)
+        if not isinstance(status, NodeStatus):
+            raise TypeError("its status is none")
+        if status.boot != line.boot:
+            line.unconfirmed = Unconfirmed()
+        lost = line.unconfirmed.lost_orders([claim_of(name) for name in said.get("running", ())])
+        line.attends, line.boot, line.dialer.failures = True, status.boot, 0
+        line.has_ended = False
+        effects: list[ConnectionEffect] = [Report(self._told(line, [status, *lost]))]
+        effects += self._lease(line, int(said["stamp"]), now)
+        effects += self._ping(line, now)
+        unsent, line.unconfirmed.unsent = line.unconfirmed.unsent, []
+        if unsent:
+            effects += self._send(line, unsent)
+        if line.child:
+            child, line.child = line.child, 0
+            effects.append(ConnectionEnded(child, Exit(code=0)))
+        return effects
+
+    def _told(self, line: _Line, told: list[ViewMessage]) -> RemoteTold:
+        return RemoteTold(line.remote.id, tuple(encode(message) for message in told))
+
+    # --- what goes to remote nodes ----------------------------------------------------------------
+
+    def order(self, name: str, orders: list[ActionOrder]) -> list[ConnectionEffect]:
+        """Send *orders* to the remote node *name*, or decline them if it is not connected here."""
+        line = self._lines.get(name)
+        if line is None or line.child:
+            why = f"{self._cluster_state.name} has no connection to {name}"
+            return [Report(Declined(o.term, o.transition, o.action, why)) for o in orders]
+        if not line.attends:
+            line.unconfirmed.unsent += orders
+            return []
+        return self._send(line, orders)
+
+    def _send(self, line: _Line, orders: list[ActionOrder]) -> list[ConnectionEffect]:
+        view = self._cluster_state.view
+        if view is None or line.talk is None:
+            return []
+        line.unconfirmed.ordered(orders)
+        message = Orders(orders[0].term, view.id, line.remote.id, tuple(orders))
+        wish = {"ask": "orders", "orders": wrapped(message), **self._news(line)}
+        return list(line.talk.ask(wish))
+
+    def tell(self, node: int, message: ViewMessage) -> list[ConnectionEffect]:
+        """Forward a message about the remote node *node*, if it is connected here."""
+        remote = self._cluster_state.ledger.remotes.by_id.get(node)
+        line = self._lines.get(remote.name) if remote is not None else None
+        if line is None or line.remote.id != node or line.child:
+            return []
+        line.unconfirmed.told(message)
+        if line.talk is None:
+            return []
+        # The status that answers the greeting is older than the message.
+        wish = {"ask": "tell", "message": wrapped(message), "status": not line.attends}
+        return list(line.talk.ask(wish))
+
+    def answer(self, node: int, ticket: int, reply: dict[str, Any], *, last: bool) -> list[Effect]:
+        """Answer a client on the remote node *node*, if it is still connected here."""
+        line = next((line for line in self._lines.values() if line.remote.id == node), None)
+        if line is None or line.talk is None:
+            return []
+        sent = fitting_answer(reply)
+        last = last or sent is not reply
+        return line.talk.ask({"ask": "answer", "ticket": ticket, "reply": sent, "last": last})
+
+    def view_changed(self, now: Now) -> list[ConnectionEffect]:
+        """Report the state of the connected remote nodes again, as new members do not have it."""
+        effects: list[ConnectionEffect] = []
+        for _, line in sorted(self._lines.items()):
+            line.unconfirmed.forget_orders()
+            state = self._cluster_state.node_table.nodes.get(line.remote.id)
+            if line.child or state is None:
+                continue
+            if line.attends and line.talk is not None:
+                effects += line.talk.ask({"ask": "anew"})  # its answer is the newest status
+            elif self._cluster_state.attended.get(line.remote.id) != self._cluster_state.me:
+                continue
+            status = NodeStatus(
+                state.boot, int(now.wall.timestamp()), tuple(sorted(state.attributes.items())),
+                state.history.records(), (), (), (), (), 0, 0, 0,
+            )  # fmt: skip
+            effects.append(Report(self._told(line, [status])))
+        return effects
+
+
+def is_connection(order: ActionOrder) -> bool:
+    """Return whether *order* is for the connection to a remote node."""
+    return order.agent == CONNECTION
+
+
+def address_of(name: str, params: dict[str, str]) -> Address:
+    """Return the address of the remote node *name*, from the parameters of its connection."""
+    port = params.get("port", "")
+    host = params.get("server") or params.get("addr") or name
+    return Address(host, count_of(port, PORT))

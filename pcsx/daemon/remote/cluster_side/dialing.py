@@ -1,0 +1,116 @@
+"""Calls to one remote node, directly and through relays, until one of them is authenticated."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from typing import Final
+
+from pcsx.daemon.effects import CloseStream, Effect
+from pcsx.daemon.events import StreamOpened
+from pcsx.daemon.ports.dialogue import Dialogue, StreamEvent
+from pcsx.daemon.remote.cluster_side.relay import Relays
+from pcsx.daemon.remote.port import Numbers, TakeEvent
+from pcsx.values import Now, earlier
+
+CALL_MS: Final = 3_000
+"""A call without an answer is replaced after this time, in ms."""
+RETRY_MS: Final = 500
+"""Longest time in ms until a direct call that has failed is repeated."""
+FIRST_RETRY_MS: Final = 25
+"""The same time after the first failure in a row. It doubles each time."""
+RELAYS: Final = 2
+"""Number of members that are asked to relay at the same time."""
+RETURN_MS: Final = 10_000
+"""Interval in ms at which the direct path is tried while a relay is in use."""
+REFUSED: Final = "ECONNREFUSED"
+
+
+class Dialer:
+    """Finds a path to a remote node. *call* makes a dialogue; *take* gets its stream's events."""
+
+    def __init__(
+        self,
+        call: Callable[[Iterator[int]], Dialogue],
+        numbers: Numbers,
+        relays: Relays,
+        take: TakeEvent,
+    ) -> None:
+        self._call, self._numbers, self._relays, self._take = call, numbers(take), relays, take
+        self._calls: dict[int, Dialogue] = {}
+        """The open calls by stream; those through relays have negative numbers."""
+        self._direct_ms: int | None = None
+        self._relays_ms: int | None = None
+        """When to call next on each kind of path; None: it is not needed."""
+        self._turn = 0
+        self.failures = 0
+        """Number of streams in a row that ended before the remote node accepted the connection."""
+        self.fault = "it does not answer"
+        self._relay_fault = ""
+
+    @property
+    def due_ms(self) -> int | None:
+        """Return when `look` is due."""
+        return earlier(self._direct_ms, self._relays_ms)
+
+    @property
+    def is_refused(self) -> bool:
+        """Return whether the machine runs without its daemon, as seen on any path."""
+        return REFUSED in self.fault or REFUSED in self._relay_fault
+
+    def begin(self, now: Now, *, relays_ms: int, fault: str = "") -> None:
+        """Call directly, and through relays from *relays_ms* on. *fault* ended the last stream."""
+        self._direct_ms = self._after(fault, now) if fault else now.ms
+        self._relays_ms = max(relays_ms, self._direct_ms)
+
+    def _after(self, fault: str, now: Now) -> int:
+        """Store the *fault* of a stream, and return when to call again."""
+        self.fault, self.failures = fault, self.failures + 1
+        return now.ms + min(RETRY_MS, FIRST_RETRY_MS << min(self.failures - 1, 9))
+
+    def look(self, now: Now) -> list[Effect]:
+        """Begin the calls that are due, in place of those without an answer."""
+        effects: list[Effect] = []
+        paths: list[Iterator[int]] = []
+        if self._direct_ms is not None and self._direct_ms <= now.ms:
+            self._direct_ms = now.ms + (RETURN_MS if self._relays_ms is None else CALL_MS)
+            effects += self._close([stream for stream in self._calls if stream > 0])
+            paths.append(self._numbers)
+        if self._relays_ms is not None and self._relays_ms <= now.ms:
+            self._relays_ms, self._turn = now.ms + CALL_MS, self._turn + 1
+            effects += self._close([stream for stream in self._calls if stream < 0])
+            paths += self._relays.paths(self._turn, RELAYS, self._take)
+        for numbers in paths:
+            call = self._call(numbers)
+            effects += call.connect()
+            self._calls[call.stream] = call
+        return effects
+
+    def step(self, event: StreamEvent, now: Now) -> tuple[list[Effect], Dialogue | None]:
+        """Handle an event of a call. Return the effects, and the call once it is authenticated."""
+        stream, call = event.stream, self._calls.get(event.stream)
+        if call is None:
+            return [CloseStream(stream)] if isinstance(event, StreamOpened) else [], None
+        heard = call.step(event)
+        if call.stream not in (stream, 0):
+            self._calls[call.stream] = self._calls.pop(stream)
+        if heard.proven:
+            del self._calls[stream]
+            effects = [*heard.effects, *self.end()]
+            self.fault, self._relay_fault = "it does not answer", ""
+            self._direct_ms = now.ms + RETURN_MS if stream < 0 else None
+            return effects, call
+        if heard.end is not None:
+            del self._calls[stream]
+            if stream < 0:
+                self._relay_fault = heard.reason
+            elif self._relays_ms is not None:
+                self._direct_ms = self._after(heard.reason, now)
+        return heard.effects, None
+
+    def end(self) -> list[Effect]:
+        """Stop calling."""
+        self._direct_ms = self._relays_ms = None
+        return self._close(list(self._calls))
+
+    def _close(self, streams: list[int]) -> list[Effect]:
+        return [effect for stream in streams for effect in self._calls.pop(stream).close()]

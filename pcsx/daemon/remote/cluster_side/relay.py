@@ -1,0 +1,133 @@
+"""Streams to remote nodes through another member, for a member whose own path is cut.
+
+The relay opens the TCP stream and passes its sealed bytes on as ordered messages of the view. It
+cannot read them. A relayed stream has a negative number, and ends with the view.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from functools import partial
+from itertools import count
+from typing import Final
+
+from pcsx.daemon.effects import CloseStream, OpenStream, SendStream
+from pcsx.daemon.events import StreamClosed, StreamData, StreamOpened
+from pcsx.daemon.ports.dialogue import StreamEvent
+from pcsx.daemon.remote.port import ConnectionEffect, Numbers, Report, TakeEvent
+from pcsx.daemon.state.cluster_state import ClusterState
+from pcsx.daemon.state.messages import Relayed, RelayStep
+from pcsx.ring.transport.frames import Boot
+from pcsx.values import Now
+
+PIECE: Final = 256 << 10
+"""Most bytes of a stream in one message of the view."""
+
+
+class Relays:
+    """The streams that others relay for this member, and those that it relays for others."""
+
+    def __init__(self, cluster_state: ClusterState, numbers: Numbers, boot: Boot) -> None:
+        self._cluster_state, self._numbers = cluster_state, numbers
+        self._next = count(-boot.first_request - 1, -1)
+        self._own: dict[int, tuple[int, TakeEvent]] = {}
+        """The relay and the owner of each of this member's streams."""
+        self._served: dict[tuple[int, int], int] = {}
+        """The TCP stream here for each stream of another member, by member and number."""
+        self._pieces: dict[tuple[int, int, bool], list[bytes]] = {}
+        """Incomplete data, by sender, stream and direction."""
+
+    def paths(self, turn: int, most: int, take: TakeEvent) -> list[Iterator[int]]:
+        """Return stream numbers for each of up to *most* relays. Each *turn* has the next ones."""
+        others = sorted(id for id in self._cluster_state.members if id != self._cluster_state.me)
+        places = range(turn * most, turn * most + min(most, len(others)))
+        return [self._through(others[place % len(others)], take) for place in places]
+
+    def _through(self, relay: int, take: TakeEvent) -> Iterator[int]:
+        for stream in self._next:
+            self._own[stream] = (relay, take)
+            yield stream
+
+    def relay_of(self, stream: int) -> str:
+        """Return the name of the member that relays *stream*; empty for a direct stream."""
+        return self._cluster_state.name_of(self._own[stream][0]) if stream in self._own else ""
+
+    def carry(self, effect: OpenStream | SendStream | CloseStream) -> list[ConnectionEffect]:
+        """Return the messages that have the relay carry out *effect*."""
+        stream = effect.stream
+        if stream not in self._own:
+            return []
+        relay = self._own[stream][0]
+        if isinstance(effect, SendStream):
+            return _data(relay, stream, effect.data, back=False)
+        if isinstance(effect, OpenStream):
+            address = f"{effect.host} {effect.port}".encode()
+            return [Report(Relayed(relay, stream, False, RelayStep.OPEN, address))]
+        del self._own[stream]
+        return [Report(Relayed(relay, stream, False, RelayStep.CLOSE, b""))]
+
+    def hear(self, sender: int, message: Relayed, now: Now) -> list[ConnectionEffect]:
+        """Handle a message about a relayed stream, if it is for this member."""
+        if message.node != self._cluster_state.me:
+            return []
+        key = (sender, message.stream, message.back)
+        if message.step is RelayStep.PIECE:
+            self._pieces.setdefault(key, []).append(message.data)
+            return []
+        data = b"".join((*self._pieces.pop(key, ()), message.data))
+        if message.back:
+            return self._answered(message.stream, message.step, data, now)
+        return self._serve((sender, message.stream), message.step, data)
+
+    def _answered(
+        self, stream: int, step: RelayStep, data: bytes, now: Now
+    ) -> list[ConnectionEffect]:
+        if stream not in self._own:
+            return []
+        take = self._own[stream][1]
+        if step is RelayStep.OPEN:
+            return take(StreamOpened(stream, data.decode(), False), now)
+        if step is RelayStep.DATA:
+            return take(StreamData(stream, data), now)
+        del self._own[stream]
+        return take(StreamClosed(stream, data.decode()), now)
+
+    def _serve(self, key: tuple[int, int], step: RelayStep, data: bytes) -> list[ConnectionEffect]:
+        if step is RelayStep.OPEN:
+            host, _, port = data.decode().rpartition(" ")
+            self._served[key] = next(self._numbers(partial(self._pass_back, key)))
+            return [OpenStream(self._served[key], host, int(port))]
+        if key not in self._served:
+            return []
+        if step is RelayStep.DATA:
+            return [SendStream(self._served[key], data)]
+        return [CloseStream(self._served.pop(key))]
+
+    def _pass_back(
+        self, key: tuple[int, int], event: StreamEvent, _now: Now
+    ) -> list[ConnectionEffect]:
+        if key not in self._served:
+            return [CloseStream(event.stream)] if isinstance(event, StreamOpened) else []
+        if isinstance(event, StreamData):
+            return _data(*key, event.data, back=True)
+        if isinstance(event, StreamOpened):
+            return [Report(Relayed(*key, True, RelayStep.OPEN, event.peer.encode()))]
+        del self._served[key]
+        return [Report(Relayed(*key, True, RelayStep.CLOSE, event.reason.encode()))]
+
+    def view_changed(self, now: Now) -> list[ConnectionEffect]:
+        """End all relayed streams, because their last messages may be lost."""
+        effects: list[ConnectionEffect] = [CloseStream(each) for each in self._served.values()]
+        self._served.clear()
+        self._pieces.clear()
+        for stream, (_, take) in list(self._own.items()):
+            effects += self.carry(CloseStream(stream))  # its request may arrive in the new view
+            effects += take(StreamClosed(stream, "the view has changed"), now)
+        return effects
+
+
+def _data(node: int, stream: int, data: bytes, *, back: bool) -> list[ConnectionEffect]:
+    """Return the messages that bring *data* to *node*."""
+    *first, last = (data[at : at + PIECE] for at in range(0, len(data) or 1, PIECE))
+    steps = [*((RelayStep.PIECE, piece) for piece in first), (RelayStep.DATA, last)]
+    return [Report(Relayed(node, stream, back, step, piece)) for step, piece in steps]

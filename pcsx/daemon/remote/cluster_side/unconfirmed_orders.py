@@ -1,0 +1,68 @@
+"""Orders and messages for a remote node that would be lost with their stream.
+
+An order is never sent twice. If its stream broke and the remote node is not carrying it out, it is
+declined, and the DC plans again from the node's whole status.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable
+
+from pcsx.daemon.remote.words import Claim
+from pcsx.daemon.state.messages import Acknowledged, Declined, Forgot, Ran, ViewMessage
+from pcsx.daemon.state.node_states import PENDING
+from pcsx.daemon.state.records import ActionOrder
+
+
+class Unconfirmed:
+    """The orders without a result, and the messages that no answer to a ping has followed."""
+
+    def __init__(self) -> None:
+        self.unsent: list[ActionOrder] = []
+        """Orders that wait for a stream."""
+        self._sent: set[Claim] = set()
+        self._messages: list[tuple[int, ViewMessage]] = []
+        """Each message with the number of pings that were sent before it."""
+        self._pings = self._pongs = 0
+
+    def ordered(self, orders: Iterable[ActionOrder]) -> None:
+        """Store that *orders* were sent."""
+        self._sent.update((order.term, order.transition, order.action) for order in orders)
+
+    def reported(self, report: ViewMessage) -> None:
+        """Drop the order whose result is *report*."""
+        if isinstance(report, Declined | Acknowledged | Forgot):
+            self._sent.discard((report.term, report.transition, report.action))
+        elif isinstance(report, Ran) and (record := report.record).status != PENDING:
+            self._sent.discard((record.term, record.transition, record.action))
+
+    def lost_orders(self, running: Collection[Claim]) -> list[Declined]:
+        """Return the answers to the sent orders that are not *running* on the remote node."""
+        lost = sorted(self._sent.difference(running))
+        self._sent.difference_update(lost)
+        return [Declined(*name, "the connection was interrupted") for name in lost]
+
+    def forget_orders(self) -> None:
+        """Drop all orders, because the DC does not wait for them any more."""
+        self.unsent.clear()
+        self._sent.clear()
+
+    def told(self, message: ViewMessage) -> None:
+        """Store a message until the next ping is answered."""
+        self._messages.append((self._pings, message))
+
+    def pinged(self) -> None:
+        """Count a ping."""
+        self._pings += 1
+
+    def ping_answered(self) -> None:
+        """Drop the messages that were sent before the answered ping."""
+        self._pongs += 1
+        if self._messages:
+            self._messages = [each for each in self._messages if each[0] >= self._pongs]
+
+    def new_stream(self) -> list[ViewMessage]:
+        """Return the messages that the next stream must repeat. They stay unconfirmed."""
+        self._pings = self._pongs = 0
+        self._messages = [(0, message) for _, message in self._messages]
+        return [message for _, message in self._messages]

@@ -1,0 +1,1 @@
+"""The daemon of a remote node, and the containers that it hosts."""

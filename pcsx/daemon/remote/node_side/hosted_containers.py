@@ -1,0 +1,186 @@
+"""The nodes inside containers on a remote node, and the members' connections to them.
+
+Each such node has a connection of its own, with its own claim, to this machine's daemon. A member
+uses it like that of a guest node. The node keeps its boot and its history while the connection
+moves.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from itertools import count
+from typing import Any
+
+from pcsx.cib.remote import containers_of
+from pcsx.daemon.effects import CloseStream, Effect, Kill, Spawn
+from pcsx.daemon.events import ChildExited
+from pcsx.daemon.executor.local_node import LocalNode
+from pcsx.daemon.owners import Take
+from pcsx.daemon.remote.containers import ContainerFacts, Containers, node_of
+from pcsx.daemon.remote.port import ConnectionEffect, ConnectionEnded, ConnectionFailed, Report
+from pcsx.daemon.remote.words import Claim, RemoteRules, claim_of, orders_of, unwrapped, wrapped
+from pcsx.daemon.state import messages
+from pcsx.daemon.state.messages import NodeStatus, Pairs, RemoteTold
+from pcsx.daemon.state.remote_registry import RemoteEntry
+from pcsx.lean import dataclass
+from pcsx.ring.transport.frames import Boot
+from pcsx.values import Now
+
+
+@dataclass(frozen=True, slots=True)
+class ContainerHost:
+    """The parts of a remote node that its containers use."""
+
+    local: LocalNode
+    boot: Boot
+    rules: Callable[[], RemoteRules]
+    sees_lease: Callable[[int, Now], bool]
+    numbers: Callable[[Take], Iterator[int]]
+    run: Callable[[ChildExited, Now], list[Effect]]
+    """Passes the end of an operation to the node's own executor."""
+    fail: Callable[[str, Now], list[Effect]]
+    """Reports one of the node's own resources as failed."""
+    say: Callable[[int, dict[str, Any]], list[Effect]]
+    """Sends a message on a stream."""
+
+
+@dataclass(slots=True)
+class _Line:
+    """The connection to the node in one container."""
+
+    node: int
+    claim: Claim = (0, 0, 0)
+    stream: int = 0
+    start: int = 0
+    """The number, below 0, of the running check whether the container can be used; 0: none."""
+    last: tuple[int, Pairs] = (0, ())
+    """The node's newest boot and its attributes, as the member has them."""
+
+
+class RemoteContainers:
+    """Serves the connections to the nodes in the containers of *host*."""
+
+    def __init__(self, host: ContainerHost) -> None:
+        self._host = host
+        self._lines: dict[str, _Line] = {}
+        self._starts = count(-1, -1)
+        self.containers = Containers(
+            ContainerFacts(
+                self._named, lambda node: self._lines[node.name].last,
+                lambda: host.rules().start_failure_is_fatal,
+            ),
+            host.local, host.sees_lease,
+            lambda take: host.numbers(lambda event, now: self._do(take(event, now), now)),
+            host.boot,
+        )  # fmt: skip
+
+    def _named(self, name: str) -> RemoteEntry | None:
+        id = dict(self._host.rules().inside).get(name)
+        return RemoteEntry(id, name, b"") if id is not None else None
+
+    def tick(self, now: Now) -> list[Effect]:
+        """Do what is due in the containers."""
+        return self._do(self.containers.look(now), now)
+
+    def run(self, effect: Spawn | Kill, now: Now) -> list[Effect]:
+        """Return the effects that carry out *effect* of the node's own executor."""
+        if isinstance(effect, Kill):
+            told = self.containers.kill(effect.child)
+        else:
+            order = self._host.local.executor.order_of(effect.child)
+            told = self.containers.prepared(order, effect, now) if order is not None else None
+            if told is not None and order is not None and order.task == "stop":
+                told = [*self.containers.drop(node_of(order.resource, order.agent)), *told]
+        return [effect] if told is None else self._do(told, now)
+
+    def name_of(self, stream: int) -> str:
+        """Return the node whose connection is *stream*; empty if there is none."""
+        return next((name for name, line in self._lines.items() if line.stream == stream), "")
+
+    def attend(self, stream: int, said: dict[str, Any], now: Now) -> list[Effect]:
+        """Accept *stream* as the connection to a container, unless another has a higher claim."""
+        inside, say = said["inside"], self._host.say
+        (order,), claim = orders_of(inside["start"]), claim_of(said["claim"])
+        node = self._named(order.resource)
+        if node is None:
+            return say(stream, {"error": f"its host does not know {order.resource} yet"})
+        line = self._lines.setdefault(node.name, _Line(node.id))
+        if claim < line.claim:
+            return say(stream, {"stale": True})
+        effects = say(line.stream, {"stale": True}) if claim > line.claim else []
+        effects += [CloseStream(line.stream)] if line.stream else []
+        line.node, line.claim, line.stream = node.id, claim, stream
+        pairs = tuple((str(name), str(value)) for name, value in inside["attributes"])
+        line.last = (int(inside["boot"]), pairs)
+        status = self.containers.status(node.name, now)
+        if status is None or status.boot.counter <= int(said["over"]):
+            if line.start:
+                return effects
+            line.start = next(self._starts)
+            return effects + self._do(self.containers.run(line.start, order, now), now)
+        told = self.containers.anew(node.name, now)
+        for text in said["repeated"] if said["boot"] == status.boot.counter else ():
+            told += self.containers.tell(node.id, unwrapped(text), now)
+        return [*effects, *self._do(told, now), *self._attending(node.name, now)]
+
+    def _attending(self, name: str, now: Now) -> list[Effect]:
+        line, status = self._lines[name], self.containers.status(name, now)
+        assert status is not None
+        answer = {"attending": line.claim, "status": wrapped(status), "stamp": now.ms}
+        return self._host.say(line.stream, answer | {"running": self.containers.running(name)})
+
+    def heard(self, name: str, said: dict[str, Any], now: Now) -> list[Effect]:
+        """Handle a message on the connection to *name*. Leases count only on the host's own."""
+        line, told = self._lines[name], list[ConnectionEffect]()
+        match said["ask"]:
+            case "ping":
+                answer = {"pong": now.ms} if self.containers.is_up(name) else {"ended": True}
+                return self._host.say(line.stream, answer)
+            case "orders":
+                told = self.containers.order(name, list(orders_of(said["orders"])), now)
+            case "tell":
+                told = self.containers.tell(line.node, unwrapped(said["message"]), now)
+            case "anew":
+                told = self.containers.anew(name, now)
+        effects = self._do(told, now)
+        is_wanted = said["ask"] == "anew" or said.get("status")
+        if is_wanted and (status := self.containers.status(name, now)) is not None:
+            effects += self._host.say(line.stream, {"told": [wrapped(status)]})
+        return effects
+
+    def _do(self, told: list[ConnectionEffect], now: Now) -> list[Effect]:
+        effects: list[Effect] = []
+        for effect in told:
+            match effect:
+                case ConnectionEnded(child, exit) if child > 0:
+                    effects += self._host.run(ChildExited(child, exit), now)
+                case ConnectionEnded():
+                    effects += self._started(effect, now)
+                case Report(RemoteTold() as report):
+                    effects += self._pass_on(report)
+                case ConnectionFailed(container) if container not in self._lines:
+                    effects += self._host.fail(container, now)
+                case ConnectionFailed(name):
+                    effects += self._host.say(self._lines[name].stream, {"ended": True})
+                case Report():
+                    pass  # the member itself reports a lost node, which ends its orders
+                case _:
+                    effects.append(effect)
+        return effects
+
+    def _started(self, ended: ConnectionEnded, now: Now) -> list[Effect]:
+        name, line = next(each for each in self._lines.items() if each[1].start == ended.child)
+        line.start = 0
+        if ended.exit.code == 0:
+            return self._attending(name, now)
+        reason = ended.exit.stderr.decode(errors="replace").strip()
+        # After a restart of this daemon, the member calls again until the container is probed.
+        is_probed = any(id in self._host.local.history.resources for id in containers_of(name))
+        return self._host.say(line.stream, {"ended" if is_probed else "error": reason})
+
+    def _pass_on(self, report: RemoteTold) -> list[Effect]:
+        """Send reports to the member. The first status goes with the answer to its claim."""
+        stream = next((each.stream for each in self._lines.values() if each.node == report.node), 0)
+        decoded = map(messages.decode, report.messages)
+        told = [wrapped(each) for each in decoded if not isinstance(each, NodeStatus)]
+        return self._host.say(stream, {"told": told}) if told else []

@@ -1,0 +1,567 @@
+"""The daemon of a remote node as a state machine: it runs resources that a cluster node orders.
+
+Cluster nodes connect over TCP. The remote node accepts orders from the connection with the highest
+claim and closes the others. Operations go on without a connection, and the next cluster node that
+connects gets the whole status. Starts and promotions begin only while the remote node sees the
+leader's lease over the connection.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable
+from dataclasses import replace
+from itertools import count
+from typing import Any, Final
+
+from pcsx.agents import AgentDescription, Host
+from pcsx.cib.left_alone import instances_of
+from pcsx.cib.subject import Subject
+from pcsx.daemon import events
+from pcsx.daemon.effects import (
+    CloseStream,
+    Effect,
+    ExitDaemon,
+    Kill,
+    Reply,
+    ResetMachine,
+    RunsHere,
+    SendStream,
+    Spawn,
+    StoreRemote,
+    TrustStream,
+)
+from pcsx.daemon.executor.agent_metadata import MetadataReader
+from pcsx.daemon.executor.executor import (
+    AllStopped,
+    Anew,
+    Executor,
+    ExecutorEvent,
+    Obey,
+    Resume,
+    StopAll,
+)
+from pcsx.daemon.executor.local_node import LocalEffect, LocalNode, TellStatus
+from pcsx.daemon.executor.throttle import THRESHOLD, jobs_at_once
+from pcsx.daemon.executor.unprobed import left_running
+from pcsx.daemon.joining.port import Me
+from pcsx.daemon.owners import Owners
+from pcsx.daemon.remote.client_limits import refusal_of
+from pcsx.daemon.remote.node_side.hosted_containers import ContainerHost, RemoteContainers
+from pcsx.daemon.remote.seat import RemoteSeat
+from pcsx.daemon.remote.words import Claim, RemoteRules, claim_of, orders_of, unwrapped, wrapped
+from pcsx.daemon.state.messages import AttributesChanged, Clean, NodeStatus
+from pcsx.errors import Failed, NoCluster, NotAuthorised, PcsxError
+from pcsx.json_input import json_object
+from pcsx.lean import dataclass
+from pcsx.ring.codec import Malformed
+from pcsx.ring.config import RingConfig
+from pcsx.ring.feature_levels import NOISE
+from pcsx.ring.port import Note, Priority
+from pcsx.ring.quorum import keep_ms
+from pcsx.ring.transport.first_trust import TrustChannel, TrustMethod, cluster_of
+from pcsx.ring.transport.frames import Boot
+from pcsx.values import Now, Tick, earlier
+
+EXIT_AGAIN: Final = 10
+"""Exit status after which the supervisor starts a new boot."""
+LEAVE_ALONE_MS: Final = 10_000
+"""How long a stopping daemon waits for a cluster node before it stops its resources, in ms."""
+ANSWER_MS: Final = 20_000
+"""How long a tool that an agent calls waits for an answer of a cluster node, in ms."""
+LONG_MS: Final = 3_600_000
+_FORGET: Final = 1
+"""The ticket of the write after which this daemon returns to its lobby."""
+
+
+@dataclass(slots=True)
+class _Caller:
+    """The machine at the other end of a stream."""
+
+    peer: str
+    channel: TrustChannel | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class _Question:
+    """A request of a local client that a cluster node must answer."""
+
+    client: int
+    id: int
+    message: dict[str, Any]
+    until_ms: int
+    """When to tell the client that no cluster node answers, in ms."""
+    caller: events.Caller
+    size: int
+
+    @property
+    def is_tool(self) -> bool:
+        """Return whether an agent's tool asks.
+
+        Such a request is repeated if a cluster node is lost.
+        """
+        return bool(self.message["asks"]["request"].get("do") == "tool")
+
+
+class RemoteNode:
+    """The daemon of a remote node. Call `begin` once, then `step` for each event."""
+
+    member = None
+    """A remote node is not a member of the ring."""
+
+    def __init__(
+        self, me: Me, seat: RemoteSeat, nonce: int, *, host: Host,
+        entropy: Callable[[int], bytes],
+    ) -> None:  # fmt: skip
+        self.me, self.seat, self.boot = me, seat, Boot(seat.boot, nonce)
+        self._entropy, host = entropy, replace(host, node=seat.name)
+        self._owners = Owners()
+        metadata: dict[tuple[str, str, str], AgentDescription] = {}
+        self.rules = RemoteRules(fencing=seat.fencing)
+        self.describer = MetadataReader(
+            host, metadata=metadata,
+            children=self._owners.numbers(lambda event, now: list(self.describer.step(event, now))),
+        )  # fmt: skip
+        self.local = LocalNode(
+            0,
+            Executor(
+                host,
+                children=self._owners.numbers(self._run),
+                sees_lease=self._sees_lease,
+                metadata=metadata,
+            ),
+            lambda: self.rules.start_failure_is_fatal,
+        )
+        self.inside = RemoteContainers(
+            ContainerHost(
+                self.local, self.boot, lambda: self.rules, self._sees_lease, self._owners.numbers,
+                self._run, lambda id, now: self._of_local(self.local.fail(id, now), now), self._say,
+            )
+        )  # fmt: skip
+        self.claim: Claim = (0, 0, 0)
+        self._line = 0
+        """The stream of the cluster node that gives orders; 0: none."""
+        self._callers: dict[int, _Caller] = {}
+        self._lease = (0, 0)
+        """The term of the leader whose lease is seen, and the end of the lease in ms."""
+        self._confirmed_ms = 0
+        """The latest time, by this node's clock, after which a quorum has confirmed the leader."""
+        self._stopped_alone = False
+        """Whether resources were stopped because no cluster node with quorum was heard."""
+        self._asked: dict[int, _Question] = {}
+        """Requests of local clients that wait for the answer of a cluster node."""
+        self._tickets = count(1)
+        self._quitting = False
+        self._quit_ms: int | None = None
+        """When a stopping daemon stops its resources by itself, in ms."""
+        self._ending: Callable[[tuple[str, ...]], list[Effect]] | None = None
+        """Called after all resources are stopped, with those that may still run."""
+
+    # --- the machine ------------------------------------------------------------------------------
+
+    @property
+    def deadline_ms(self) -> int | None:
+        """Return when this machine needs its next `Tick`; None: never."""
+        due_ms = earlier(self.local.executor.deadline_ms, self.describer.deadline_ms)
+        due_ms = earlier(
+            due_ms, min((each.until_ms for each in self._asked.values()), default=None)
+        )
+        due_ms = earlier(due_ms, self.inside.containers.deadline_ms)
+        return earlier(earlier(due_ms, self._alone_ms), self._quit_ms)
+
+    @property
+    def has_access_lists(self) -> bool:
+        """Return whether access lists may be enabled, so that the groups of a client matter."""
+        return self.rules.access_lists
+
+    @property
+    def _alone_ms(self) -> int | None:
+        """Return when the resources must stop, as others rely on that without fencing."""
+        if self.rules.fencing or self._stopped_alone or self.seat.left_running:
+            return None
+        return self._confirmed_ms + keep_ms(self.seat.config.timers)
+
+    def begin(self, now: Now) -> list[Effect]:
+        """Report that the remote node runs."""
+        self._confirmed_ms = now.ms
+        text = f"remote node {self.seat.name} of {self.seat.config.name}, boot {self.boot.counter}"
+        return [Note("remote", text), RunsHere(text, True)]
+
+    def step(self, event: events.Event, now: Now, *, more: bool = False) -> list[Effect]:
+        """Handle *event*; return the effects for the outside world."""
+        match event:
+            case events.StreamOpened(stream, peer):
+                self._callers[stream] = _Caller(peer)
+            case events.StreamClosed(stream):
+                self._callers.pop(stream, None)
+                return self._line_lost(now) if stream == self._line else []
+            case events.StreamData(stream, data) if stream in self._callers:
+                return self._data(stream, self._callers[stream], data, now)
+            case events.ChildExited():
+                take = self._owners.find(event)
+                return take(event, now) if take is not None else []
+            case events.UnitChanged():
+                return self._run(event, now)
+            case events.Load(percent, cores):
+                self.local.executor.parallel = jobs_at_once(
+                    cores=cores, limit=0, load=percent, threshold=THRESHOLD
+                )
+            case events.Requested():
+                return self._requested(event, now)
+            case events.ClientGone(client):
+                asked = self._asked.items()
+                self._asked = {ticket: each for ticket, each in asked if each.client != client}
+            case events.Stored(ticket, failure=failure):
+                if (take := self._owners.find(event)) is not None:
+                    return take(event, now)
+                if failure:
+                    return [Note("remote", f"the disk failed: {failure}", Priority.ERROR)]
+                return [ExitDaemon(EXIT_AGAIN)] if ticket == _FORGET else []
+            case events.Terminate():
+                return self._terminate(now)
+            case Tick():
+                return self._tick(now)
+        return []
+
+    def _tick(self, now: Now) -> list[Effect]:
+        effects: list[Effect] = [*self.describer.step(Tick(), now)]
+        effects += self._give_up(lambda question: question.until_ms <= now.ms)
+        if self._alone_ms is not None and self._alone_ms <= now.ms:
+            self._stopped_alone = True
+            why = "no cluster node with quorum answers, and nothing can fence this node"
+            effects += self._run(self._stop_all_event(why), now)
+        if self._quit_ms is not None and self._quit_ms <= now.ms:
+            self._quit_ms = None
+            effects += self._end_alone(now)
+        return [*effects, *self._run(Tick(), now), *self.inside.tick(now)]
+
+    def _run(self, event: ExecutorEvent, now: Now) -> list[Effect]:
+        return self._of_local(self.local.step(event, now), now)
+
+    def _of_local(self, told: list[LocalEffect], now: Now) -> list[Effect]:
+        effects: list[Effect] = []
+        reports: list[str] = []
+        calls: list[Spawn | Kill] = []
+        for effect in told:
+            match effect:
+                case TellStatus(message):
+                    reports.append(wrapped(message))
+                case AllStopped(failed):
+                    text = f"all stopped, except {' '.join(failed)}" if failed else "all stopped"
+                    effects.append(Note("remote", text))
+                    if self._ending is not None:
+                        effects += self._ending(failed)
+                case Spawn() | Kill():
+                    calls.append(effect)
+                case _:
+                    effects.append(effect)
+        effects += self._tell({"told": reports}) if reports else ()
+        # After the reports, because a call for a container may end at once, and report that.
+        return effects + [effect for call in calls for effect in self.inside.run(call, now)]
+
+    # --- lines ------------------------------------------------------------------------------------
+
+    def _data(self, stream: int, caller: _Caller, data: bytes, now: Now) -> list[Effect]:
+        is_first = caller.channel is None
+        channel = caller.channel = caller.channel or TrustChannel(
+            opener=False, identity=self.me.identity, shared=None, entropy=self._entropy,
+            allows_old=self.seat.config.level < NOISE,
+        )  # fmt: skip
+        answers, payload = channel.take(data)
+        if is_first and cluster_of(data) != bytes.fromhex(self.seat.config.cluster):
+            text = f"{self.me.name} is the remote node {self.seat.name} of the cluster "
+            answers = [channel.refuse(text + self.seat.config.name)]
+        effects: list[Effect] = [SendStream(stream, each) for each in answers]
+        if channel.failure or (channel.open and channel.way is not TrustMethod.NODE):
+            return [*effects, CloseStream(stream)]
+        is_known = channel.open and any(
+            node.key == channel.peer_key for node in self.seat.config.nodes
+        )
+        if payload is None:
+            return [*effects, TrustStream(stream)] if is_known else effects
+        if not is_known:
+            return self._say(stream, {"error": "this node does not know the caller's key"})
+        try:
+            return [*effects, *self._heard(stream, json_object(payload), now)]
+        except (ValueError, KeyError, TypeError, Malformed) as error:
+            text = f"a message from {caller.peer} is invalid: {error!r}"
+            return [*effects, Note("remote", text, Priority.WARNING), CloseStream(stream)]
+
+    def _heard(self, stream: int, said: dict[str, Any], now: Now) -> list[Effect]:
+        ask = said["ask"]
+        if "inside" in said:
+            return self.inside.attend(stream, said, now)
+        if name := self.inside.name_of(stream):
+            return self.inside.heard(name, said, now)
+        effects = self._learn(said)
+        if int(said.get("over", 0)) >= self.boot.counter:
+            return [*effects, *self._say(stream, {"over": True}), *self._over(now)]
+        match ask:
+            case "present":
+                return [*effects, *self._say(stream, {"present": self.boot.counter})]
+            case "attend":
+                return [*effects, *self._attend(stream, said, now)]
+            case "release":
+                return [*effects, *self._release(stream, now)]
+        if stream != self._line:
+            return [*effects, *self._say(stream, {"stale": True})]
+        match ask:
+            case "ping":
+                return [*effects, *self._ruled(said, now), *self._tell({"pong": now.ms})]
+            case "lease":
+                return [*effects, *self._leased(said, now)]
+            case "orders":
+                effects += self._ruled(said, now)
+                for order in orders_of(said["orders"]):
+                    effects += self._run(Obey(order), now)
+            case "tell":
+                effects += self._told(unwrapped(said["message"]), now)
+                if said.get("status"):
+                    effects += self._tell({"told": [wrapped(self._status(now))]})
+            case "anew":
+                effects += self._run(Anew(), now)
+                effects += self._tell({"told": [wrapped(self._status(now))]})
+            case "answer":
+                effects += self._answered(said)
+            case "bye":
+                effects += self._dismissed(is_recorded=said.get("recorded") is True)
+        return effects
+
+    def _learn(self, said: dict[str, Any]) -> list[Effect]:
+        """Store a newer ring configuration from a member that this node trusts."""
+        if "config" not in said or int(said["index"]) <= self.seat.index:
+            return []
+        config = replace(self.seat, index=int(said["index"]), config=_config_of(said))
+        if config.config.cluster != self.seat.config.cluster:
+            return []
+        self.seat = config
+        return [StoreRemote(0, self.seat.to_bytes())]
+
+    def _attend(self, stream: int, said: dict[str, Any], now: Now) -> list[Effect]:
+        claim = claim_of(said["claim"])
+        if claim < self.claim:
+            return self._say(stream, {"stale": True})
+        effects: list[Effect] = []
+        if self._line and self._line != stream:
+            # With the same claim this stream may be the older one, so its member must call again.
+            effects += self._say(self._line, {"stale": True}) if claim > self.claim else []
+            effects.append(CloseStream(self._line))
+        self.claim, self._line = claim, stream
+        effects += self._ruled(said, now)
+        effects += self._run(Anew(), now)
+        for text in said["repeated"] if said.get("boot") == self.boot.counter else ():
+            effects += self._told(unwrapped(text), now)
+        if self._quit_ms is not None:
+            self._quit_ms = None
+        status = {"attending": list(claim), "status": wrapped(self._status(now)), "stamp": now.ms}
+        effects += self._say(stream, status | {"running": self.local.executor.running})
+        if self._quitting:
+            effects += self._tell({"leaving": True})
+        effects += self._give_up(lambda question: not question.is_tool)
+        for question in self._asked.values():
+            effects += self._tell(question.message)
+        return effects
+
+    def _status(self, now: Now) -> NodeStatus:
+        return self.local.status(self.boot, now)
+
+    def _ruled(self, said: dict[str, Any], now: Now) -> list[Effect]:
+        if "rules" not in said:
+            return []
+        self.rules = RemoteRules.from_json(said["rules"])
+        self.local.executor.traced = frozenset(self.rules.traced)
+        effects: list[Effect] = [*self.describer.want(self.rules.agents, now)]
+        seat = replace(self.seat, fencing=self.rules.fencing, left_running=False)
+        if seat != self.seat and self._ending is None:
+            self.seat = seat
+            effects.append(StoreRemote(0, self.seat.to_bytes()))
+        return effects
+
+    def _leased(self, said: dict[str, Any], now: Now) -> list[Effect]:
+        """Store the end of the leader's lease, counted from a stamp of this node."""
+        self._confirmed_ms = int(said["stamp"])
+        self._lease = (int(said["term"]), self._confirmed_ms + int(said["left_ms"]))
+        if not self._stopped_alone or self._ending is not None:
+            return []
+        self._stopped_alone = False
+        return self._run(Resume(), now)
+
+    def _sees_lease(self, term: int, now: Now) -> bool:
+        return term == self._lease[0] and now.ms < self._lease[1]
+
+    def _told(self, message: Any, now: Now) -> list[Effect]:
+        """Handle a message about this node: changed attributes or a cleanup."""
+        match message:
+            case AttributesChanged(_, pairs):
+                self.local.set(pairs)
+            case Clean(_, resource, refresh, operation, interval_ms):
+                cleaned = self.local.clean(
+                    resource, refresh=refresh, operation=operation, interval_ms=interval_ms
+                )
+                return self._of_local(cleaned, now)
+        return []
+
+    def _line_lost(self, now: Now) -> list[Effect]:
+        self._line = 0
+        if self._quitting and self._ending is None:
+            self._quit_ms = now.ms + LEAVE_ALONE_MS
+        return self._give_up(lambda question: not question.is_tool)
+
+    def _give_up(self, which: Callable[[_Question], bool]) -> list[Effect]:
+        """Answer the requests that *which* selects with an error, as no cluster node answers."""
+        gone = [ticket for ticket, question in self._asked.items() if which(question)]
+        lost = NoCluster("no cluster node answers this remote node", "Try again.")
+        questions = [self._asked.pop(ticket) for ticket in gone]
+        return [Reply(each.client, each.id, {"error": lost.to_json()}, True) for each in questions]
+
+    def _say(self, stream: int, message: dict[str, Any]) -> list[Effect]:
+        caller = self._callers.get(stream)
+        if caller is None or caller.channel is None or not caller.channel.open:
+            return []
+        return [SendStream(stream, caller.channel.seal(json.dumps(message).encode()))]
+
+    def _tell(self, message: dict[str, Any]) -> list[Effect]:
+        """Send *message* to the cluster node that gives orders, if one is connected."""
+        return self._say(self._line, message) if self._line else []
+
+    # --- ends -------------------------------------------------------------------------------------
+
+    def _terminate(self, now: Now) -> list[Effect]:
+        """Ask the cluster to move the resources away; without a cluster, stop them here."""
+        if self._quitting:
+            return []
+        self._quitting = True
+        effects: list[Effect] = [RunsHere("stopping")]
+        if self._line:
+            return [*effects, *self._tell({"leaving": True})]
+        self._quit_ms = now.ms + (LEAVE_ALONE_MS if self.local.history.left_running else 0)
+        return effects
+
+    def _dismissed(self, *, is_recorded: bool) -> list[Effect]:
+        """End the daemon if it is stopping: the cluster has moved away what it may move.
+
+        *is_recorded*: the cluster's log gets the resources that run on.
+        """
+        if not self._quitting:
+            return []
+        return self._left(()) if is_recorded or self.rules.fencing else [ExitDaemon(0)]
+
+    def _end_alone(self, now: Now) -> list[Effect]:
+        """End without the cluster: stop the resources that are not unmanaged or in maintenance.
+
+        Without fencing all must stop, because the cluster relies on that.
+        """
+        if self.seat.left_running:
+            return [ExitDaemon(0)]
+        stop, rules = self._stop_all_event("this daemon ends"), self.rules
+        here = frozenset((*self.local.history.resources, *(o.resource for o in stop.unprobed)))
+        if self.seat.name not in rules.in_maintenance:
+            here = instances_of(rules.left_alone, here)
+        self._ending = self._left
+        return self._run(replace(stop, spared=here) if rules.fencing else stop, now)
+
+    def _left(self, failed: tuple[str, ...]) -> list[Effect]:
+        """End the daemon, once the disk knows whether resources run on."""
+        if failed or not self.local.history.left_running:
+            return [ExitDaemon(0)]
+        self._ending, self.seat = self._left, replace(self.seat, left_running=True)
+        ticket = self._owners.number(lambda _stored, _now: [ExitDaemon(0)])
+        return [StoreRemote(ticket, self.seat.to_bytes())]
+
+    def _stop_all(
+        self, why: str, then: Callable[[tuple[str, ...]], list[Effect]], now: Now
+    ) -> list[Effect]:
+        self._ending = then
+        return self._run(self._stop_all_event(why), now)
+
+    def _stop_all_event(self, why: str) -> StopAll:
+        found = left_running(self.local.executor.host.started, self.local.history.resources)
+        return StopAll(why, limits=self.rules.limits, before=self.rules.before, unprobed=found)
+
+    def _over(self, now: Now) -> list[Effect]:
+        """Stop all resources and begin a new boot, because this one is recorded as fenced."""
+        if self._ending is not None:
+            return []
+
+        def then(failed: tuple[str, ...]) -> list[Effect]:
+            if failed:
+                return [ResetMachine(f"it was fenced and still runs {' '.join(failed)}")]
+            return [ExitDaemon(EXIT_AGAIN)]
+
+        text = "this boot is over, as the cluster has recorded: stopping all resources"
+        note = Note("remote", text, Priority.WARNING)
+        return [note, *self._stop_all("this boot is over", then, now)]
+
+    def _release(self, stream: int, now: Now) -> list[Effect]:
+        """Stop all resources, delete the cluster's state, and return to the lobby."""
+        if self._ending is not None:
+            return []
+
+        def then(failed: tuple[str, ...]) -> list[Effect]:
+            return [
+                Note("remote", f"released from {self.seat.config.name}: back in the lobby"),
+                *self._say(stream, {"released": list(failed)}),
+                StoreRemote(_FORGET, b""),
+            ]
+
+        return self._stop_all("this node leaves the cluster", then, now)
+
+    # --- clients here -----------------------------------------------------------------------------
+
+    def _requested(self, event: events.Requested, now: Now) -> list[Effect]:
+        """Have the connected cluster node answer a client of this machine."""
+        request, caller = event.request, event.caller
+        if not isinstance(request, dict):
+            return self._refuse(event, Failed("groups are not served on a remote node"))
+        if request.get("do") == "destroy":
+            return self._destroy(event, now)
+        is_tool = request.get("do") == "tool"
+        if not self._line and not is_tool:
+            text = f"no cluster node is connected to the remote node {self.seat.name}"
+            return self._refuse(event, NoCluster(text, "On a cluster node: pcsx status"))
+        own = (
+            each.size
+            for each in self._asked.values()
+            if (each.caller.uid, each.caller.container) == (caller.uid, caller.container)
+        )
+        if refusal := refusal_of(request, event.size, own):
+            return self._refuse(event, refusal)
+        ticket = next(self._tickets)
+        user, groups = caller.user, list(caller.groups)
+        asks = {"ticket": ticket, "request": request, "user": user, "groups": groups}
+        asks["container"] = caller.container
+        until_ms = now.ms + (ANSWER_MS if is_tool else LONG_MS)
+        self._asked[ticket] = _Question(
+            event.client, event.id, {"asks": asks}, until_ms, caller, event.size
+        )
+        return self._tell({"asks": asks})
+
+    def _answered(self, said: dict[str, Any]) -> list[Effect]:
+        last = said["last"] is True
+        if not isinstance(said["reply"], dict):
+            raise TypeError("its answer is not an object")
+        asked = self._asked.pop(said["ticket"], None) if last else self._asked.get(said["ticket"])
+        return [Reply(asked.client, asked.id, said["reply"], last)] if asked is not None else []
+
+    def _refuse(self, event: events.Requested, error: PcsxError) -> list[Effect]:
+        return [Reply(event.client, event.id, {"error": error.to_json()}, True)]
+
+    def _destroy(self, event: events.Requested, now: Now) -> list[Effect]:
+        subject = Subject.of_account(event.caller.user)
+        if self.has_access_lists and not subject.is_privileged:  # the lists are not known here
+            return self._refuse(event, NotAuthorised(subject.name, "do this (destroy)"))
+        if self._line:
+            hint = f"On a cluster node: pcsx cluster node delete-remote {self.seat.name}"
+            return self._refuse(event, Failed("the cluster uses this remote node", hint))
+        if self._ending is not None:
+            return self._refuse(event, Failed("this daemon is ending already"))
+
+        def then(failed: tuple[str, ...]) -> list[Effect]:
+            done = Reply(event.client, event.id, {"ok": {"destroyed": self.seat.name}}, True)
+            return [done, StoreRemote(_FORGET, b"")]
+
+        return self._stop_all("this node leaves its cluster", then, now)
+
+
+def _config_of(said: dict[str, Any]) -> RingConfig:
+    return RingConfig.from_bytes(str(said["config"]).encode())

@@ -1,0 +1,112 @@
+"""The interface of a service for applications, and what it may use of the node.
+
+A service has a table that all members of a view hold, and changes it only by ordered messages. A
+client is a connection to the local socket. When it closes, everything that it has in a service
+ends.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Mapping
+from typing import Any, ClassVar, Final
+
+from pcsx.daemon.effects import Effect
+from pcsx.daemon.rights import Right
+from pcsx.errors import Failed, PcsxError
+from pcsx.protocol import Request
+from pcsx.ring.services.notify import Feed
+from pcsx.ring.services.service_messages import Process
+
+UNORDERED_MAX: Final = 512
+"""Most messages of this node's clients that may wait for their order; then clients must retry."""
+
+Answerer = Callable[[Any, bool], list[Effect]]
+"""Receives progress, then the answer or an error. The flag is true for the last call."""
+Say = Callable[[Any, bool], list[Effect]]
+"""Sends a message to all members in order. The flag asks for SAFE delivery."""
+
+
+def first_lines(
+    changes: Feed[dict[str, Any]], revision: str, state: Callable[[], dict[str, Any]]
+) -> list[dict[str, Any]]:
+    """Return what a new watcher gets: the changes after *revision*, or else the present state."""
+    missed = changes.since(revision) if revision else None
+    if missed is not None and not missed.resync:
+        return [{**line, "revision": at} for at, line in missed.events]
+    return [{**state(), "revision": changes.revision, "resync": bool(revision)}]
+
+
+class ServicePlace:
+    """This node's place in the view, and the requests that wait for the order of their message."""
+
+    def __init__(self, me: int, name_of: Callable[[int], str], say: Say) -> None:
+        self.me, self.name_of, self.say = me, name_of, say
+        self.epoch = 0
+        self.quorate = False
+        self._ticket = 0
+        self._waiting: dict[int, Answerer] = {}
+
+    def person(self, process: Process) -> dict[str, Any]:
+        """Return *process* in the form that clients receive."""
+        return {"node": self.name_of(process.node), "pid": process.pid, "key": process.key}
+
+    @property
+    def is_full(self) -> bool:
+        """Return whether too many messages of this node wait for their order."""
+        return len(self._waiting) >= UNORDERED_MAX
+
+    def check_room(self) -> None:
+        """Raise `Failed` if this place `is_full`."""
+        if self.is_full:
+            raise Failed("too many messages wait to be ordered here", "Try again in a moment.")
+
+    def wait(self, answer: Answerer) -> int:
+        """Return the ticket of a message. `delivered` answers when the message comes back."""
+        self._ticket += 1
+        self._waiting[self._ticket] = answer
+        return self._ticket
+
+    def delivered(self, sender: int, ticket: int) -> Answerer | None:
+        """Return the answerer of the request whose message of *sender* was delivered, or None."""
+        return self._waiting.pop(ticket, None) if sender == self.me else None
+
+    def end(self, error: PcsxError) -> list[Effect]:
+        """Answer all waiting requests with *error*."""
+        waiting, self._waiting = self._waiting, {}
+        return [effect for answer in waiting.values() for effect in answer(error, True)]
+
+
+class Service:
+    """One service. A subclass defines only the methods that it needs."""
+
+    MESSAGES: ClassVar[Mapping[int, type]] = {}
+    """Its ordered messages by type id. An id never changes, and no two services share one."""
+    REQUESTS: ClassVar[Mapping[type[Request], Right]] = {}
+    """Its requests, and the right that access lists must grant for each."""
+
+    def __init__(self, place: ServicePlace) -> None:
+        self._place = place
+
+    def ask(self, client: Process, request: Request, answer: Answerer) -> list[Effect]:
+        """Serve a request, or raise `PcsxError`."""
+        raise NotImplementedError
+
+    def hear(self, sender: int, message: Any, place: int) -> list[Effect]:
+        """Handle a message of the node *sender*, delivered at *place* in the view's order."""
+        return []
+
+    def view_changed(self, nodes: Collection[int]) -> list[Effect]:
+        """Continue with *nodes* as the members. A service reports its clients' state here."""
+        return []
+
+    def quorum_changed(self, quorum: dict[str, Any]) -> list[Effect]:
+        """Handle a new state of quorum. `ServicePlace.quorate` still has the old one."""
+        return []
+
+    def gone(self, client: Process) -> list[Effect]:
+        """End everything that *client* has in this service."""
+        return []
+
+    def ended(self, error: PcsxError) -> list[Effect]:
+        """Answer all open requests with *error*, because this node leaves the ring."""
+        return []

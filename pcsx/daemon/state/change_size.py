@@ -1,0 +1,58 @@
+"""The largest change of the configuration, and the nodes that can apply a large one.
+
+A change is one log entry, and a compressed entry must fit one message of the ring: `PAYLOAD_MAX`,
+about 10 MiB of XML. The first release crashes on a change over `OLD_MAX` bytes, so such a change is
+refused while a member runs that release. Later releases set a private attribute.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from pcsx.daemon.state.cluster_state import ClusterState
+from pcsx.daemon.state.compression import packed
+from pcsx.daemon.state.node_states import PRIVATE
+from pcsx.errors import Failed, Finding, Refused
+from pcsx.ring.ring import PAYLOAD_MAX
+
+LARGE: Final = (f"{PRIVATE}pcsx-large-changes", "1")
+"""The attribute that marks a node as able to apply changes of any size."""
+
+OLD_MAX: Final = 512 << 10
+"""The largest patch in bytes that nodes without that attribute can apply."""
+
+TEXT_MAX: Final = 32 << 20
+"""The largest change in bytes before compression, which would otherwise block the daemon."""
+
+
+def check_size(text: bytes) -> None:
+    """Raise `Refused` if *text*, a patch or an encoded entry, is too large for the log."""
+    if len(text) <= PAYLOAD_MAX:
+        return
+    if len(text) <= TEXT_MAX and len(packed(text)) <= PAYLOAD_MAX:
+        return
+    most = f"{PAYLOAD_MAX >> 10} KiB when compressed, and {TEXT_MAX >> 20} MiB before"
+    raise Refused(
+        [
+            Finding.error(
+                "change-too-large", "change", f"the change is too large: at most {most}",
+                hint="Nothing was changed. Make several smaller changes.",
+            )
+        ]
+    )  # fmt: skip
+
+
+def check_members(cluster_state: ClusterState, patch: bytes) -> None:
+    """Raise `Failed` if a member of the view runs a release that would crash on *patch*."""
+    if len(patch) <= OLD_MAX:
+        return
+    known = cluster_state.node_table.nodes
+    old = [
+        cluster_state.name_of(node)
+        for node in cluster_state.members
+        if node != cluster_state.me
+        and (node not in known or LARGE[0] not in known[node].attributes)
+    ]
+    if old:
+        text = f"{', '.join(old)}: this release of pcsx cannot apply a change over 512 KiB"
+        raise Failed(text, "Upgrade pcsx there first, or make several smaller changes.")

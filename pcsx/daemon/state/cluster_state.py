@@ -1,0 +1,517 @@
+"""The state of the cluster as one member knows it: view, quorum, ledger and node states."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import field, replace
+from typing import Final
+
+from pcsx.cib import Cib
+from pcsx.cib.cluster_options import ClusterOptions, QuorumPolicy, cluster_options
+from pcsx.cib.edit.properties import set_properties
+from pcsx.cib.remote import (
+    ImpliedNode,
+    NodeKind,
+    containers_of,
+    implied_nodes,
+    inactive_bundles,
+    local_part,
+    with_stopped,
+    without_connections,
+)
+from pcsx.cib.status import HELD, NodeStateRecord, Situation, left_alone
+from pcsx.daemon.member.cib_members import like_ring
+from pcsx.daemon.state.fence_limits import causes_of, go_on_without, may_be_fenced, with_limits
+from pcsx.daemon.state.ledger import Ledger
+from pcsx.daemon.state.left_running import covers, is_record, read
+from pcsx.daemon.state.node_states import LOG, WATCHDOG, NodeTable
+from pcsx.daemon.state.open_orders import OpenOrders
+from pcsx.daemon.state.remote_registry import RemoteEntry
+from pcsx.daemon.state.removed_replicas import with_containers
+from pcsx.lean import dataclass
+from pcsx.ring.config import RingConfig
+from pcsx.ring.port import PeerReach, Quorum, View
+from pcsx.ring.transport.frames import Boot, Reach, ReachReason
+from pcsx.values import NodeName
+
+GATHERED_AT_ONCE: Final = 400
+"""Most histories that one turn encodes. That takes a few milliseconds."""
+
+
+@dataclass(slots=True)
+class ClusterState:
+    """The state that all parts of a member share. Only `Member` changes it."""
+
+    me: int
+    config: RingConfig
+    ledger: Ledger
+    node_table: NodeTable = field(default_factory=NodeTable)
+    open_orders: OpenOrders = field(default_factory=OpenOrders)
+    view: View | None = None
+    term: int = 0
+    leader: int = 0
+    leading: bool = False
+    quorum: Quorum = field(default_factory=lambda: Quorum(False, 0, 0, 0, "not yet in a view"))
+    reach: dict[int, PeerReach] = field(default_factory=dict)
+    committed: dict[int, int] = field(default_factory=dict)
+    """The newest log index that each member had applied when it entered the view."""
+    order_terms: dict[int, int] = field(default_factory=dict)
+    """The highest term of orders that each member had seen when it entered the view."""
+    attended: dict[int, int] = field(default_factory=dict)
+    """The member that is connected to each remote node: the last to report its whole status."""
+    attended_by: dict[int, Boot] = field(default_factory=dict)
+    """The boot in which that member reported it."""
+    ordered: dict[int, int] = field(default_factory=dict)
+    """The member that got the order to fence, by case, in this view. Its status may be older."""
+    partner: int = 0
+    """The other voter, if the ring's newest configuration has exactly two voters of equal votes."""
+    held_out: dict[int, str] = field(default_factory=dict)
+    """Nodes that are heard but not yet in the view, with the reason."""
+    former: dict[int, str] = field(default_factory=dict)
+    """The names of the nodes that were removed since this node started."""
+    lost_ms: dict[int, int] = field(default_factory=dict)
+    """The time at which each lost node left this node's view."""
+    fencing: bool = True
+    """Whether fencing is required (`stonith-enabled`). Without fencing, a takeover waits."""
+    left_out: str = ""
+    """The reason why the other nodes form a view without this one; empty if they do not."""
+    diverged: bool = False
+    """Whether this node's state differs from the committed one. If so, it does not schedule."""
+    awaits_leader: bool = False
+    """Whether quorum lacks only a leader's confirmation. `no-quorum-policy` waits for it."""
+    halting: bool = False
+    """Whether this node stops its resources because quorum is lost and nothing can fence."""
+    skew_s: dict[int, int] = field(default_factory=dict)
+    """The difference of each member's clock to this node's when it entered the view, in seconds."""
+    _local: tuple[Cib, dict[str, str], frozenset[str], Cib] | None = None
+    """Cache of `_local_part`: committed configuration, member ids, remote nodes, and the result."""
+    _absent: tuple[Cib, tuple[str, ...], Cib] | None = None
+    _implied: tuple[Cib, dict[str, ImpliedNode]] | None = None
+    _bundles: list[str] = field(default_factory=list)
+    """Bundles that the scheduler does not use yet."""
+    _lowered: tuple[Cib, str, Cib] | None = None
+    _seen: tuple[View | None, tuple[int, ...]] = (None, ())
+    """Cache of `members`: the view and its node ids. One change reads them about thirty times."""
+    last_transition: int = 0
+    """The highest transition number whose orders any member has seen.
+
+    A new DC continues the numbers, so (term, number, action) identifies one order.
+    """
+
+    @property
+    def name(self) -> NodeName:
+        """Return this node's name."""
+        return self.config.node(self.me).name
+
+    def name_of(self, node: int) -> str:
+        """Return the name of *node*, also after its removal from the configuration."""
+        known = (str(each.name) for each in self.config.nodes if each.id == node)
+        remote = self.ledger.remotes.by_id.get(node)
+        return remote.name if remote is not None else next(known, _taken_out(node))
+
+    def id_of(self, name: str) -> int:
+        """Return the id of the cluster node or remote node called *name*, or 0."""
+        if (node := self.config.named(name)) is not None:
+            return node.id
+        remote = self.ledger.remotes.named(name)
+        return remote.id if remote is not None else 0
+
+    def knows(self, id: int) -> bool:
+        """Return whether *id* is a cluster node or a remote node of this cluster."""
+        return id in self.ledger.remotes.by_id or any(node.id == id for node in self.config.nodes)
+
+    def former_name(self, id: int) -> str:
+        """Return the name of a removed node, or "" if it is unknown."""
+        return self.former.get(id) or self.ledger.history.deleted_nodes().get(str(id), "")
+
+    @property
+    def members(self) -> tuple[int, ...]:
+        """Return the sorted ids of the view's members; empty before the first view."""
+        if self._seen[0] is not self.view:
+            self._seen = (self.view, self.view.nodes if self.view is not None else ())
+        return self._seen[1]
+
+    @property
+    def options(self) -> ClusterOptions:
+        """Return the options of the committed configuration."""
+        return cluster_options(self.ledger.replica.cib)
+
+    @property
+    def all_heard(self) -> bool:
+        """Return whether every member has sent its status in this view."""
+        return bool(self.members) and all(
+            (node := self.node_table.nodes.get(id)) is not None and node.present
+            for id in self.members
+        )
+
+    @property
+    def dc(self) -> int:
+        """Return the id of the node that schedules, or 0.
+
+        With quorum this is the leader, without quorum the local DC.
+        """
+        if self.quorum.quorate:
+            return self.leader if self.leader in self.members else 0
+        if not self.all_heard or self.view is None:
+            return 0
+        return min(self.members, key=lambda id: (-self.committed.get(id, 0), id))
+
+    @property
+    def order_term(self) -> int:
+        """Return the term for this node's orders. No member of the view has seen a higher one."""
+        return max([self.term, *(self.order_terms.get(id, 0) for id in self.members)])
+
+    @property
+    def in_charge(self) -> bool:
+        """Return whether this node schedules now."""
+        if self.diverged:
+            return False
+        if self.quorum.quorate:
+            return self.leading and self.view is not None
+        return self.dc == self.me
+
+    def is_online(self, id: int) -> bool:
+        """Return whether *id* may get work.
+
+        The node must be present in the view and, if there is quorum, admitted.
+        """
+        node = self.node_table.nodes.get(id)
+        if node is None or not node.present or id not in self.members:
+            return False
+        boots, boot = self.ledger.boots, node.boot.counter
+        if boots.is_over(id, boot):
+            return False
+        return not self.quorum.quorate or boots.is_admitted(id, boot)
+
+    def must_admit(self, id: int) -> bool:
+        """Return whether the DC has to admit the present boot of *id*."""
+        node = self.node_table.nodes.get(id)
+        return node is not None and self.ledger.boots.must_admit(
+            id, node.boot.counter, in_view=self._is_here(id), heard=node.present
+        )
+
+    def _is_here(self, id: int) -> bool:
+        return id in self.members or id in self.ledger.remotes.by_id
+
+    def newest_boot(self, id: int) -> int:
+        """Return the newest known boot of *id*."""
+        node = self.node_table.nodes.get(id)
+        return self.ledger.boots.newest(id, node.boot.counter if node is not None else 0)
+
+    def is_clean_down(self, id: int) -> bool:
+        """Return whether *id* is not present and all its known boots are over."""
+        node = self.node_table.nodes.get(id)
+        if node is not None and node.present:
+            return False
+        return self.ledger.boots.is_over(id, self.newest_boot(id))
+
+    def is_ghost(self, id: int) -> bool:
+        """Return whether *id* is still in the view with a boot that is over."""
+        node = self.node_table.nodes.get(id)
+        if node is None or not node.present:
+            return False
+        return self.ledger.boots.is_over(id, node.boot.counter)
+
+    def is_unseen(self, id: int) -> bool:
+        """Return whether *id* has never been heard here and is not known to be down."""
+        return id not in self.node_table.nodes and not self.is_clean_down(id)
+
+    def locks_may_move(self) -> tuple[bool, list[int]]:
+        """Return whether locks may be given away, and the ids of nodes whose own locks are free.
+
+        Locks wait until each voter outside this quorate view is known to be down: this node may not
+        know all locks of such a voter.
+        """
+        away = [node for node in self.config.nodes if node.id not in self.members]
+        over = [node.id for node in away if self.is_clean_down(node.id)]
+        missing = [node.id for node in away if node.votes and node.id not in over]
+        return self.quorum.quorate and self.all_heard and not missing, over
+
+    def holds_quorum(self, id: int) -> bool:
+        """Return whether the other members would have no quorum if the node *id* were fenced."""
+        if not self.quorum.quorate:
+            return True
+        nodes, ending = self.node_table.nodes, self.ledger.being_fenced
+        boots = {
+            each: nodes[each].boot.counter
+            for each in self.members
+            if self.is_online(each) and each not in ending and LOG not in nodes[each].attributes
+        }
+        own = sum(node.votes for node in self.config.nodes if node.id in self.members)
+        return not go_on_without(id, self.config, boots, self.quorum.votes - own)
+
+    def is_held(self, id: int) -> bool:
+        """Return whether the resources of the lost node *id* must wait before a takeover."""
+        if self.fencing or not self.quorum.quorate:
+            return False
+        node = self.node_table.nodes.get(id)
+        return node is not None and not node.present and not self.is_clean_down(id)
+
+    @property
+    def remotes(self) -> list[RemoteEntry]:
+        """Return the remote nodes that this partition schedules; without quorum, containers."""
+        return self.ledger.remotes.entries if self.quorum.quorate else self.ledger.remotes.inside
+
+    def remote_hosts(self) -> dict[str, RemoteEntry]:
+        """Return the remote node that runs the container of each node of a bundle, by name."""
+        names = {
+            id: each.name for each in self.ledger.remotes.inside for id in containers_of(each.name)
+        }
+        return {
+            names[id]: host
+            for host in (self.ledger.remotes.entries if names else ())
+            if host.name in self.implied and (known := self.node_table.nodes.get(host.id))
+            for id in known.history.active
+            if id in names
+        }
+
+    def _cut_off(self) -> set[str]:
+        """Return the nodes in containers on remote nodes whose connection has lost its member.
+
+        The container runs on, so the node is connected and probed anew, as in `_is_between_boots`.
+        Without quorum these are all such nodes, because remote nodes get no orders then.
+        """
+        if not self.quorum.quorate:
+            return set(self.remote_hosts())
+        names = {
+            each.name
+            for each in self.ledger.remotes.inside
+            if (node := self.node_table.nodes.get(each.id)) is not None
+            and not node.present
+            and node.why is ReachReason.HEARD
+        }
+        return names & self.remote_hosts().keys() if names else names
+
+    def last_known(self, remote: RemoteEntry) -> tuple[int, tuple[tuple[str, str], ...]]:
+        """Return the newest boot of *remote*, and its transient attributes."""
+        node = self.node_table.nodes.get(remote.id)
+        return self.newest_boot(remote.id), tuple(sorted(node.attributes.items())) if node else ()
+
+    def is_absent(self, remote: int) -> bool:
+        """Return whether the remote node *remote* is lost and has not answered since.
+
+        Its connection is not started until it answers, so no plan waits for a booting machine. A
+        guest node is absent only after it left in order: else the cluster restarts its machine.
+        """
+        node = self.node_table.nodes.get(remote)
+        if node is None or node.present or node.why is ReachReason.HEARD:
+            return False
+        implied = self.implied.get(self.name_of(remote))
+        if implied is None or implied.kind is NodeKind.BUNDLE:
+            return False
+        return implied.kind is NodeKind.REMOTE or node.why is ReachReason.LEFT
+
+    @property
+    def implied(self) -> dict[str, ImpliedNode]:
+        """Return the nodes that resources of the committed configuration imply, by name."""
+        cib = self.ledger.replica.cib
+        if self._implied is None or self._implied[0] is not cib:
+            self._implied = cib, implied_nodes(cib)
+        return self._implied[1]
+
+    def recall(self) -> None:
+        """Restore from the log the resources that run on without their daemon."""
+        for record in read(self.ledger.tickets):
+            if not self.ledger.boots.is_over(record.node, record.boot.counter):
+                self.node_table.left(record)
+
+    def document(self, *, as_committed: bool = False) -> Cib:
+        """Return the CIB with the status section of all nodes, as the scheduler reads it.
+
+        *as_committed*: with the configuration that users edit.
+        """
+        situation = self.situation()
+        if as_committed:
+            committed = self._with_watchdog(self.ledger.replica.cib)
+            situation = replace(situation, configuration=committed)
+        return situation.document()
+
+    def gather(self) -> bool:
+        """Encode some histories for `situation` in advance; return whether more are left.
+
+        A new DC of a large cluster has to encode the histories of all nodes.
+        """
+        left = GATHERED_AT_ONCE
+        for node in self.config.nodes:
+            known = self.node_table.nodes.get(node.id)
+            if known is not None:
+                left -= known.history.prepare(node.name, self.config.cluster, left)
+                if left <= 0:
+                    return True
+        return False
+
+    def situation(self) -> Situation:
+        """Return the parts of `document`, before the costly step of joining them."""
+        states: list[NodeStateRecord] = []
+        configuration, bundles = self._configuration(), self._bundles
+        remotes = self.remotes
+        if remotes:
+            configuration = self._without_absent(configuration)
+            remotes = [each for each in remotes if not self._is_idle_guest(each)]
+        connected, cut_off = {remote.name for remote in remotes}, self._cut_off()
+        for node in self.config.nodes:
+            state = self.node_table.state(
+                node.id,
+                node.name,
+                self.config.cluster,
+                clean_down=self.is_clean_down(node.id),
+                online=self.is_online(node.id),
+            )
+            if state is not None:
+                is_here = node.id in self.members and self.quorum.quorate
+                kept = connected if is_here else connected - cut_off
+                if self.is_held(node.id):  # a remote node stops its resources if nobody calls it
+                    kept = {name for name in kept if not self._is_machine(name)}
+                state = without_connections(state, bundles, kept)
+                states.append(left_alone(state) if self.is_held(node.id) else state)
+        states += [self._remote_state(remote, cut_off) for remote in remotes]
+        removed = [
+            each.name for each in self.ledger.remotes.inside if each.name not in self.implied
+        ]
+        return Situation(
+            configuration,
+            self._with_fence_limits(with_containers(states, removed)),
+            (
+                ("have_quorum", "1" if self.quorum.quorate else "0"),
+                ("dc_uuid", str(self.dc) if self.dc else ""),
+            ),
+            tuple(
+                (name, tuple(sorted(state.items())))
+                for name, state in sorted(self.ledger.tickets.items())
+                if not is_record(name)
+            ),
+        )
+
+    def _with_fence_limits(self, states: Iterable[NodeStateRecord]) -> tuple[NodeStateRecord, ...]:
+        causes = causes_of(self.ledger.failure_fencings, self.name_of)
+
+        def is_spared(state: NodeStateRecord) -> bool:
+            if state.remote or not self.fencing:
+                return False
+            has_failed = may_be_fenced(dict(state.attributes), self.ledger.replica.cib)
+            return has_failed and self.holds_quorum(int(state.id))
+
+        return tuple(with_limits(state, causes, holds_quorum=is_spared(state)) for state in states)
+
+    def _is_machine(self, name: str) -> bool:
+        """Return whether *name* is a remote node that the cluster does not run as a resource."""
+        return name in self.implied and self.implied[name].kind is NodeKind.REMOTE
+
+    def _is_idle_guest(self, remote: RemoteEntry) -> bool:
+        """Return whether only the machine of the guest node *remote* is used now."""
+        implied = self.implied.get(remote.name)
+        is_guest = implied is not None and implied.kind is NodeKind.GUEST
+        return is_guest and self.is_absent(remote.id)
+
+    def _remote_state(self, remote: RemoteEntry, cut_off: set[str]) -> NodeStateRecord:
+        """Return a remote node's entry of the status section. Its name is its id."""
+        name, fenced = NodeName(remote.name), self.is_clean_down(remote.id)
+        node = self.node_table.nodes.get(remote.id)
+        if node is None:
+            return NodeStateRecord(name, name, False, False, "", "", remote=True, fenced=fenced)
+        history = node.history.xml(name, self.config.cluster)
+        if name in cut_off or self._is_between_boots(remote.id):
+            history = ()
+        attributes = node.told_attributes
+        if self.is_held(remote.id) and covers(self.ledger.tickets, remote.id, node.boot):
+            attributes = tuple(sorted({**dict(attributes), **HELD}.items()))
+        return NodeStateRecord(
+            name, name, node.present, node.present, "", "", attributes, history,
+            remote=True, fenced=fenced,
+        )  # fmt: skip
+
+    def _is_between_boots(self, remote: int) -> bool:
+        """Return whether the daemon of a container's host is back, and has not looked inside yet.
+
+        The container runs on. Its old history would have the scheduler restart it; and without one
+        nothing else is promoted before the probes inside, since that comes after all starts.
+        """
+        host = self.attended.get(remote, 0)
+        known = self.node_table.nodes.get(host)
+        implied = self.implied.get(self.name_of(remote))
+        if implied is None or implied.kind is not NodeKind.BUNDLE or host not in self.members:
+            return False
+        return known is not None and known.present and known.boot != self.attended_by.get(remote)
+
+    def _without_absent(self, cib: Cib) -> Cib:
+        """Return *cib* with the connections of absent remote nodes stopped."""
+        absent = tuple(each.name for each in self.remotes if self.is_absent(each.id))
+        if not absent:
+            return cib
+        if self._absent is None or self._absent[0] is not cib or self._absent[1] != absent:
+            self._absent = (cib, absent, with_stopped(cib, absent))
+        return self._absent[2]
+
+    @property
+    def has_watchdog(self) -> bool:
+        """Return whether a member has an armed watchdog, so that fencing can rely on watchdogs."""
+        return any(
+            node.present and WATCHDOG in node.attributes for node in self.node_table.nodes.values()
+        )
+
+    def _configuration(self) -> Cib:
+        """Return the committed configuration with the ring's rules for lost quorum applied.
+
+        A lone node of a pair keeps its resources and starts nothing, whatever the policy says: the
+        other node may take them over once it has proof.
+        """
+        cib = self._with_watchdog(self._local_part())
+        if self.quorum.quorate:
+            return cib
+        policy = self.options.no_quorum_policy
+        if self.awaits_leader and policy in (QuorumPolicy.STOP, QuorumPolicy.DEMOTE):
+            return self._with_policy(cib, "freeze")
+        if not self.freezes_alone:
+            # No node fences without quorum, so under `fence` each node stops its own resources.
+            return self._with_policy(cib, "stop") if policy is QuorumPolicy.FENCE else cib
+        return self._with_policy(cib, "freeze")
+
+    @property
+    def freezes_alone(self) -> bool:
+        """Return whether a lone node of this pair keeps its resources and starts nothing."""
+        if not self.partner:
+            return False
+        options = self.options
+        return not (options.unsafe_two_node and options.no_quorum_policy is QuorumPolicy.IGNORE)
+
+    @property
+    def runs_alone(self) -> bool:
+        """Return whether this node of an unsafe pair starts resources although it has no quorum."""
+        is_alone = self.members == (self.me,) and not self.quorum.quorate
+        return is_alone and bool(self.partner) and not self.freezes_alone
+
+    def _with_watchdog(self, cib: Cib) -> Cib:
+        return set_properties(cib, {"have-watchdog": "true"}) if self.has_watchdog else cib
+
+    def _local_part(self) -> Cib:
+        """Return the committed configuration without remote nodes and nodes that are not members.
+
+        A node that was renamed has its new name already, although the CIB may follow a moment
+        later: else it would count as unknown, and its resources as free to start elsewhere. The
+        result is the same object while the configuration and the members do not change.
+        """
+        cib = self.ledger.replica.cib
+        members = {str(node.name): str(node.id) for node in self.config.nodes}
+        known, remotes = self._local, frozenset(remote.name for remote in self.remotes)
+        if known is None or known[0] is not cib or known[1:3] != (members, remotes):
+            self._bundles = inactive_bundles(cib, remotes)
+            local = local_part(like_ring(cib, members), frozenset(members.values()), remotes)
+            self._local = known = (cib, members, remotes, local)
+        return known[3]
+
+    def _with_policy(self, cib: Cib, policy: str) -> Cib:
+        """Return *cib* with `no-quorum-policy` set to *policy*, cached."""
+        if self._lowered is None or self._lowered[0] is not cib or self._lowered[1] != policy:
+            self._lowered = (cib, policy, set_properties(cib, {"no-quorum-policy": policy}))
+        return self._lowered[2]
+
+    def reaches(self, id: int) -> Reach:
+        """Return the failure detector's verdict on *id*. This node always reaches itself."""
+        if id == self.me:
+            return Reach.UP
+        known = self.reach.get(id)
+        return known.reach if known is not None else Reach.UNKNOWN
+
+
+def _taken_out(node: int) -> str:
+    return f"node {node}, which was removed,"

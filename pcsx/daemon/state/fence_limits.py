@@ -1,0 +1,53 @@
+"""The limits of fencing for failed resources, as the attributes that `pe/fence_limits.py` reads."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Mapping
+from dataclasses import replace
+
+from pcsx.cib import Cib
+from pcsx.cib.status import HOLDS_QUORUM, KEPT_OFF, NodeStateRecord
+from pcsx.daemon.state.failure_fencings import FailureFencings
+from pcsx.ring.config import WITNESS, RingConfig
+from pcsx.ring.quorum import Voters
+
+
+def go_on_without(target: int, config: RingConfig, boots: Mapping[int, int], votes: int) -> bool:
+    """Return whether the other nodes have quorum once *target* is fenced.
+
+    *boots* has the boot of each member that can vote. *votes* are those that this partition has
+    beside its members', which can only be the witness's.
+    """
+    voters, staying = Voters(config), {id for id in boots if id != target}
+    if target in voters.pair:  # the other node goes on alone, if both have admitted its boot
+        return any(config.node(id).boot == boots[id] for id in staying & {*voters.pair})
+    return voters.have_quorum(staying | {WITNESS} if votes > 0 else staying)
+
+
+def may_be_fenced(attributes: Collection[str], cib: Cib) -> bool:
+    """Return whether a failure that a node counts in its *attributes* may have it fenced."""
+    counts = [name for name in attributes if name.startswith("fail-count-")]
+    if not counts or any("#stop_" in name for name in counts):
+        return bool(counts)
+    return bool(cib.tree.xpath("configuration//@on-fail | configuration//*[@name='on-fail']"))
+
+
+def causes_of(fencings: FailureFencings, name_of: Callable[[int], str]) -> dict[str, str]:
+    """Return the attributes for the resources that are kept off. Each value is the cause."""
+    attributes = {}
+    for id, fenced in fencings.kept_off.items():
+        nodes = " and ".join(dict.fromkeys(name_of(node) for node, _ in fenced))
+        actions = " and ".join(dict.fromkeys(action for _, action in fenced))
+        twice = " twice" if len({node for node, _ in fenced}) == 1 else ""
+        attributes[KEPT_OFF + id] = f"its failed {actions} had {nodes} fenced{twice}"
+    return attributes
+
+
+def with_limits(
+    state: NodeStateRecord, causes: Mapping[str, str], *, holds_quorum: bool
+) -> NodeStateRecord:
+    """Return *state* with the attributes *causes* and that for quorum, if its node is online."""
+    added = {**causes, HOLDS_QUORUM: "true"} if holds_quorum else causes
+    if not added or not state.in_ccm:
+        return state
+    return replace(state, attributes=tuple(sorted({**dict(state.attributes), **added}.items())))

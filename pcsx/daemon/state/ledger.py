@@ -1,0 +1,466 @@
+"""Committed facts other than the ring's own: changes of the CIB, fencing, admitted and ended boots.
+
+Every log entry that is not the ring's own is one of these facts. `Ledger` applies them in order and
+is equal on every node. Its `snapshot` is part of the log's. It decides nothing: leaders decide and
+commit the results.
+"""
+
+from __future__ import annotations
+
+import base64
+import json
+from dataclasses import asdict, replace
+from typing import Any, Final
+
+from pcsx.cib import Cib
+from pcsx.cib.history import ChangeHistory, Record
+from pcsx.cib.history_names import history_ids
+from pcsx.cib.leader_checks import CHECKS
+from pcsx.cib.replica import Change, Replica
+from pcsx.cib.replica import ReplicaSnapshot as StillReplica
+from pcsx.cib.tickets import TicketChange
+from pcsx.daemon.state.boots import Boots
+from pcsx.daemon.state.compression import packed, unpacked
+from pcsx.daemon.state.failure_fencings import CausesForgotten, FailureFencings, FencingCause
+from pcsx.daemon.state.remote_registry import RemoteAdded, RemoteRegistry, RemoteRemoved
+from pcsx.daemon.state.tokens import (
+    KeyActive,
+    KeyPrepared,
+    KeyRetired,
+    TokenMade,
+    TokenUsed,
+    Trust,
+    TrustFact,
+)
+from pcsx.lean import dataclass
+from pcsx.ring.codec import Codec
+
+HISTORY_MAX: Final = 500
+CHANGES_MAX: Final = 1000
+CHANGES_BYTES: Final = 512 << 10
+"""Most bytes of older patches in the history, which is part of each snapshot."""
+_SLICE: Final = 256 * 1024
+"""Bytes encoded in one step. Longer steps would block the other threads of this process."""
+_NOTHING: Final = Cib.from_bytes(b"<cib/>")
+
+
+@dataclass(frozen=True, slots=True)
+class CibChange:
+    """A change of the CIB: `cib.Change` as bytes.
+
+    With *until_s* (since the epoch) the change is undone at that time unless it is confirmed.
+    *ends* names an unconfirmed change that this change undoes.
+    """
+
+    change: bytes
+    until_s: int = 0
+    ends: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class ChangeConfirmed:
+    """The change *name* is confirmed and stays. *why* names the user or the reason."""
+
+    name: str
+    why: str
+
+
+@dataclass(frozen=True, slots=True)
+class FenceIntent:
+    """A fencing *case* is open: *action* shall end the boots of *target* up to *boot*.
+
+    The entry's index is the case's number. *lost*: the node was lost, and the case is void if the
+    node is heard again before an agent starts. Otherwise a fault on the node or an operator, *by*,
+    is the reason.
+    """
+
+    target: int
+    boot: int
+    action: str
+    limit_ms: int
+    lost: bool
+    by: str
+    wall_s: int
+    delay_ms: int = 0
+    """Delay before this side fences, so that the side with more important resources wins."""
+
+
+@dataclass(frozen=True, slots=True)
+class FenceClosed:
+    """The result of fencing *case*: `done`, `failed` or `void`, by *device* on node *executor*."""
+
+    case: int
+    verdict: str
+    reason: str
+    device: str
+    executor: int
+    took_ms: int
+    wall_s: int
+
+
+LEFT: Final = "left"
+"""The reason of a boot that ended in an orderly way."""
+
+
+@dataclass(frozen=True, slots=True)
+class BootEnded:
+    """The boots of *node* up to *boot* are over without fencing. *why* is `left`, or a wait."""
+
+    node: int
+    boot: int
+    why: str
+
+
+@dataclass(frozen=True, slots=True)
+class Admitted:
+    """The boots of *node* up to *boot* are admitted, so the node gets work."""
+
+    node: int
+    boot: int
+
+
+@dataclass(frozen=True, slots=True)
+class FencedAlone:
+    """The survivor of a pair fenced *target*'s boots up to *boot* without quorum.
+
+    The intent was on the survivor's disk only, so this entry holds the whole case and its index is
+    the case's number. *device* is `a human` if *by* confirmed that the node is off.
+    """
+
+    target: int
+    boot: int
+    action: str
+    device: str
+    executor: int
+    took_ms: int
+    by: str
+    began_s: int
+    ended_s: int
+
+
+@dataclass(frozen=True, slots=True)
+class Unblocked:
+    """The administrator *by* ended the wait for all voters before this leader was elected."""
+
+    by: str
+    wall_s: int
+
+
+@dataclass(frozen=True, slots=True)
+class Reformed:
+    """The administrator *by* began the cluster anew as *lineage*, because quorum was lost."""
+
+    by: str
+    lineage: int
+    wall_s: int
+
+
+@dataclass(frozen=True, slots=True)
+class FencesForgotten:
+    """The administrator *by* deleted the closed fencings of *target* (0: of all nodes)."""
+
+    target: int
+    by: str
+    wall_s: int
+
+
+@dataclass(frozen=True, slots=True)
+class TicketDecided:
+    """*by* changed the state of a ticket at *wall_s*; see `cib.tickets`."""
+
+    ticket: str
+    put: tuple[tuple[str, str], ...]
+    dropped: tuple[str, ...]
+    forgotten: bool
+    by: str
+    wall_s: int
+
+    @property
+    def change(self) -> TicketChange:
+        """Return the change of the ticket's state."""
+        return TicketChange(self.ticket, self.put, self.dropped, self.forgotten)
+
+
+Fact = (
+    CibChange
+    | FenceIntent
+    | FenceClosed
+    | BootEnded
+    | Admitted
+    | ChangeConfirmed
+    | FencedAlone
+    | Unblocked
+    | Reformed
+    | FencesForgotten
+    | TicketDecided
+    | TrustFact
+    | RemoteAdded
+    | RemoteRemoved
+    | FencingCause
+    | CausesForgotten
+)
+
+_CODEC: Final[Codec[Fact]] = Codec(
+    1,
+    {
+        1: CibChange,
+        2: FenceIntent,
+        3: FenceClosed,
+        4: BootEnded,
+        5: Admitted,
+        6: ChangeConfirmed,
+        7: FencedAlone,
+        8: Unblocked,
+        9: Reformed,
+        10: FencesForgotten,
+        11: TicketDecided,
+        20: TokenMade,
+        21: TokenUsed,
+        22: KeyPrepared,
+        23: KeyActive,
+        24: KeyRetired,
+        # Committed from feature level 2 on (`ring/feature_levels.py`):
+        30: RemoteAdded,
+        31: RemoteRemoved,
+        # From level 3 on:
+        50: FencingCause,
+        51: CausesForgotten,
+    },
+)
+
+
+def encode(fact: Fact) -> bytes:
+    """Return *fact* as the payload of a log entry."""
+    return packed(_CODEC.encode(fact))
+
+
+def decode(data: bytes) -> Fact:
+    """Return the fact in the payload of a log entry."""
+    return _CODEC.decode(unpacked(data))
+
+
+@dataclass(frozen=True, slots=True)
+class Fencing:
+    """A fencing case, from its intent to its result. An empty *verdict* means that it is open."""
+
+    case: int
+    target: int
+    boot: int
+    action: str
+    limit_ms: int
+    lost: bool
+    by: str
+    began_s: int
+    verdict: str = ""
+    reason: str = ""
+    device: str = ""
+    executor: int = 0
+    took_ms: int = 0
+    ended_s: int = 0
+    delay_ms: int = 0
+
+
+class LedgerSnapshot:
+    """A frozen copy of a ledger, to be encoded in `slices` and then in a thread.
+
+    Most of it is `cib.replica.Still`, which works the same way.
+    """
+
+    def __init__(
+        self,
+        plain: dict[str, Any],
+        cases: tuple[Fencing, ...],
+        changes: tuple[Change, ...],
+        replica: StillReplica,
+    ) -> None:
+        self._plain, self._cases, self._changes = plain, cases, changes
+        self._replica = replica
+        self.slices = replica.slices
+        """Encodes the copy step by step; see `cib.replica.Still`."""
+
+    def to_bytes(self) -> bytes:
+        """Return the bytes that `Ledger.restored` reads. All `slices` must be done."""
+        plain = self._plain | {
+            "fencings": [asdict(case) for case in self._cases],
+            "history": [change.to_bytes().decode() for change in self._changes],
+        }
+        before = json.dumps({k: v for k, v in plain.items() if k < "replica"}, sort_keys=True)
+        after = json.dumps({k: v for k, v in plain.items() if k > "replica"}, sort_keys=True)
+        data = self._replica.to_bytes()
+        parts = range(0, len(data), _SLICE // 4 * 3)
+        text = b"".join(base64.b64encode(data[at : at + _SLICE // 4 * 3]) for at in parts)
+        return packed(
+            b"".join((before[:-1].encode(), b', "replica": "', text, b'", ', after[1:].encode()))
+        )
+
+
+class Ledger:
+    """The state that all entries up to `index` produce."""
+
+    def __init__(self, replica: Replica) -> None:
+        self.replica = replica
+        self.history = ChangeHistory(limit=CHANGES_MAX, bytes_max=CHANGES_BYTES)
+        self.trials: dict[str, int] = {}
+        """Unconfirmed changes, and when each is undone (seconds since the epoch)."""
+        self.trust = Trust()
+        self.index = 0
+        self.boots = Boots()
+        self.tickets: dict[str, dict[str, str]] = {}
+        """The state of each ticket known at this site."""
+        self.remotes = RemoteRegistry()
+        self.fencings: dict[int, Fencing] = {}
+        """Cases by number: the open ones, and the newest `HISTORY_MAX` closed ones."""
+        self.failure_fencings = FailureFencings()
+
+    def apply(self, index: int, fact: Fact) -> None:
+        """Apply the *fact* at *index*. Each fact is applied once, in order."""
+        assert index > self.index, f"entry {index} after {self.index}"
+        self.index = index
+        match fact:
+            case CibChange(change, until_s, ends):
+                self._change(Change.from_bytes(change), until_s, ends)
+            case ChangeConfirmed(name):
+                self.trials.pop(name, None)
+            case TokenMade() | TokenUsed() | KeyPrepared() | KeyActive() | KeyRetired():
+                self.trust.apply(fact)
+            case FenceIntent():
+                self.fencings[index] = Fencing(
+                    index, fact.target, fact.boot, fact.action, fact.limit_ms, fact.lost, fact.by,
+                    fact.wall_s, delay_ms=fact.delay_ms,
+                )  # fmt: skip
+            case FenceClosed():
+                self._close(fact)
+            case BootEnded(node, boot, _):
+                self.boots.end(node, boot)
+            case FencedAlone():
+                self._fenced_alone(index, fact)
+            case FencesForgotten(target):
+                for number, known in list(self.fencings.items()):
+                    if known.verdict and target in (0, known.target):
+                        del self.fencings[number]
+            case FencingCause() | CausesForgotten():
+                self.failure_fencings.apply(fact)
+                self._forget_deleted()
+            case TicketDecided():
+                self._change_ticket(fact)
+            case RemoteAdded() | RemoteRemoved():
+                self.remotes.apply(index, fact)
+            case Unblocked() | Reformed():
+                pass  # only recorded
+            case Admitted(node, boot):
+                self.boots.admit(node, boot)
+
+    def _change(self, change: Change, until_s: int, ends: str) -> None:
+        self.replica.apply(change)
+        self.history.add(change)
+        self.trials.pop(ends, None)
+        self._forget_deleted()
+        if until_s:
+            self.trials[Record(change).name] = until_s
+
+    def _forget_deleted(self) -> None:
+        if self.failure_fencings.resources:
+            self.failure_fencings.keep(history_ids(self.replica.cib))
+
+    def _change_ticket(self, fact: TicketDecided) -> None:
+        new = fact.change.applied(self.tickets.get(fact.ticket), fact.wall_s)
+        if new is None:
+            self.tickets.pop(fact.ticket, None)
+        else:
+            self.tickets[fact.ticket] = new
+
+    def _fenced_alone(self, index: int, fact: FencedAlone) -> None:
+        self.fencings[index] = Fencing(
+            index, fact.target, fact.boot, fact.action, 0, True, fact.by, fact.began_s,
+        )  # fmt: skip
+        self._close(
+            FenceClosed(index, "done", "", fact.device, fact.executor, fact.took_ms, fact.ended_s)
+        )
+        for case in self.open_cases():
+            if case.target == fact.target and case.boot <= fact.boot and case.action != "on":
+                again = f"done by case {index}"
+                self._close(
+                    FenceClosed(
+                        case.case, "done", again, fact.device, fact.executor, 0, fact.ended_s
+                    )
+                )
+
+    def _close(self, fact: FenceClosed) -> None:
+        case = self.fencings.get(fact.case)
+        if case is None or case.verdict:
+            return
+        self.fencings[fact.case] = replace(
+            case, verdict=fact.verdict, reason=fact.reason, device=fact.device,
+            executor=fact.executor, took_ms=fact.took_ms, ended_s=fact.wall_s,
+        )  # fmt: skip
+        if fact.verdict == "done" and case.action != "on":
+            self.boots.end(case.target, case.boot)
+            self.failure_fencings.fenced(case.target, case.boot, fact.wall_s)
+        closed = [number for number, known in self.fencings.items() if known.verdict]
+        for number in closed[:-HISTORY_MAX]:
+            del self.fencings[number]
+
+    def open_cases(self) -> list[Fencing]:
+        """Return the open fencing cases, the oldest first."""
+        return [case for _, case in sorted(self.fencings.items()) if not case.verdict]
+
+    @property
+    def being_fenced(self) -> set[int]:
+        """Return the nodes that an open case switches off."""
+        return {case.target for case in self.open_cases() if case.action != "on"}
+
+    def fenced_since(self, wall_s: int) -> bool:
+        """Return whether a node was being fenced at *wall_s* or later."""
+        return any(
+            case.action != "on" and (not case.verdict or case.ended_s >= wall_s)
+            for case in self.fencings.values()
+        )
+
+    def open_case(self, target: int) -> Fencing | None:
+        """Return the open fencing case of *target*, or None."""
+        return next((case for case in self.open_cases() if case.target == target), None)
+
+    def still(self) -> LedgerSnapshot:
+        """Return a frozen copy of the ledger."""
+        plain = {
+            "index": self.index,
+            "over": sorted(self.boots.over.items()),
+            "admitted": sorted(self.boots.admitted.items()),
+            "trials": sorted(self.trials.items()),
+            "trust": self.trust.to_json(),
+            "tickets": [(name, dict(state)) for name, state in sorted(self.tickets.items())],
+        }
+        if self.remotes:
+            plain["remotes"] = self.remotes.to_json()
+        if self.failure_fencings.resources:
+            plain["failure_fencings"] = self.failure_fencings.to_json()
+        cases = tuple(case for _, case in sorted(self.fencings.items()))
+        changes = tuple(record.change for record in reversed(self.history.newest()))
+        return LedgerSnapshot(plain, cases, changes, self.replica.still())
+
+    def snapshot(self) -> bytes:
+        """Return the ledger as bytes."""
+        still = self.still()
+        for _ in still.slices():
+            pass
+        return still.to_bytes()
+
+    @classmethod
+    def restored(cls, data: bytes) -> Ledger:
+        """Return the ledger that `snapshot` encoded."""
+        plain: dict[str, Any] = json.loads(unpacked(data))
+        text, replica = plain["replica"], Replica(_NOTHING, checks=CHECKS)
+        parts = range(0, len(text), _SLICE)
+        replica.restore(b"".join(base64.b64decode(text[at : at + _SLICE]) for at in parts))
+        ledger = cls(replica)
+        ledger.index = plain["index"]
+        for text in plain["history"]:
+            ledger.history.add(Change.from_bytes(text.encode()))
+        ledger.trials = dict(plain["trials"])
+        ledger.trust = Trust.from_json(plain.get("trust", {}))
+        ledger.tickets = {name: dict(state) for name, state in plain.get("tickets", ())}
+        ledger.remotes = RemoteRegistry.from_json(plain.get("remotes", ()))
+        ledger.failure_fencings = FailureFencings(plain.get("failure_fencings", ()))
+        ledger.boots = Boots(plain["admitted"], plain["over"])
+        ledger.fencings = {case["case"]: Fencing(**case) for case in plain["fencings"]}
+        return ledger

@@ -1,0 +1,104 @@
+"""Resources that keep running after their daemon was stopped, as recorded in the log.
+
+A node that leaves in maintenance mode keeps its resources running. The record survives a new DC and
+a restart of all nodes. It ends when the node is admitted again or is known to be down. It is stored
+as the state of a ticket with a reserved name, which earlier releases store too and ignore.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Final
+
+from pcsx.daemon.state.ledger import TicketDecided
+from pcsx.daemon.state.records import OpRecord
+from pcsx.lean import dataclass
+from pcsx.ring.transport.frames import Boot
+
+_NAME: Final = "#left-running:"
+_PROMOTED: Final = 8
+_FOUND_PROMOTED: Final = frozenset((("monitor", _PROMOTED), ("monitor", 9), ("monitor", 191)))
+
+
+@dataclass(frozen=True, slots=True)
+class LeftRunning:
+    """The resources that run on *node* since the boot *boot* ended, as operation records."""
+
+    node: int
+    boot: Boot
+    since_s: int
+    records: tuple[OpRecord, ...]
+
+
+def is_record(ticket: str) -> bool:
+    """Return whether *ticket* holds such a record and is not a real ticket."""
+    return ticket.startswith(_NAME)
+
+
+def recorded(
+    node: int, boot: Boot, records: Iterable[OpRecord], *, by: str, wall_s: int
+) -> TicketDecided:
+    """Return the fact that *records* describe what runs on *node* without its daemon."""
+    newest: dict[str, OpRecord] = {}
+    for record in records:
+        known = newest.get(record.resource)
+        if record.task != "notify" and (known is None or known.call < record.call):
+            newest[record.resource] = record
+    runs = [[id, *record.agent, _role_after(record)] for id, record in sorted(newest.items())]
+    put = (("life", _spelled(boot)), ("runs", json.dumps(runs)), ("since", str(wall_s)))
+    return TicketDecided(f"{_NAME}{node}", put, (), False, by, wall_s)
+
+
+def ended(node: int, *, by: str, wall_s: int) -> TicketDecided:
+    """Return the fact that deletes the record of *node*."""
+    return TicketDecided(f"{_NAME}{node}", (), (), True, by, wall_s)
+
+
+def told(fact: TicketDecided) -> str:
+    """Return a journal line about *fact*, a record or its end."""
+    node = fact.ticket.removeprefix(_NAME)
+    if fact.forgotten:
+        return f"no services run without their daemon on node {node} any more"
+    names = " ".join(entry[0] for entry in json.loads(dict(fact.put)["runs"]))
+    return f"services keep running without their daemon on node {node}: {names}"
+
+
+def covers(tickets: Mapping[str, Mapping[str, str]], node: int, boot: Boot) -> bool:
+    """Return whether *tickets* hold a record for *boot* of *node*."""
+    state = tickets.get(f"{_NAME}{node}")
+    return state is not None and state["life"] == _spelled(boot)
+
+
+def _spelled(boot: Boot) -> str:
+    return f"{boot.counter}:{boot.nonce}"
+
+
+def read(tickets: Mapping[str, Mapping[str, str]]) -> Iterator[LeftRunning]:
+    """Yield the records in *tickets*."""
+    for name, state in sorted(tickets.items()):
+        if not is_record(name):
+            continue
+        counter, _, nonce = state["life"].partition(":")
+        since_s = int(state["since"])
+        records = tuple(
+            _record(number, id, (kind, provider, type_), role, since_s)
+            for number, (id, kind, provider, type_, role) in enumerate(json.loads(state["runs"]), 1)
+        )
+        node = int(name.removeprefix(_NAME))
+        yield LeftRunning(node, Boot(int(counter), int(nonce)), since_s, records)
+
+
+def _role_after(record: OpRecord) -> str:
+    promoted = record.task == "promote" or (record.task, record.rc) in _FOUND_PROMOTED
+    return "Promoted" if promoted else "Started"
+
+
+def _record(number: int, id: str, agent: tuple[str, str, str], role: str, since_s: int) -> OpRecord:
+    """Return the record of a probe that found the resource *id* running in *role*."""
+    code = _PROMOTED if role == "Promoted" else 0
+    return OpRecord(
+        resource=id, agent=agent, key=f"{id}_monitor_0", task="monitor", interval_ms=0,
+        call=number, rc=code, status=0, reason="", term=0, transition=0, action=0, target_rc=code,
+        changed_s=since_s, exec_ms=0, queue_ms=0, digest="",
+    )  # fmt: skip

@@ -1,0 +1,105 @@
+"""Makes the record of an operation: its result, and digests of its parameters.
+
+From the digests the scheduler later sees whether a definition was changed, and whether a reload is
+enough.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from pcsx.agents import AgentDescription, OperationStatus, Outcome
+from pcsx.agents.outcome import NOT_RUNNING, OK
+from pcsx.daemon.state.records import ActionOrder, OpRecord
+from pcsx.pe.digests import compared_parameters, digest_of, restart_digest_of
+from pcsx.pe.transition import MOVES
+
+
+def record_of(
+    order: ActionOrder,
+    outcome: Outcome,
+    metadata: AgentDescription | None,
+    *,
+    call: int,
+    changed_s: int,
+    exec_ms: int,
+    queue_ms: int,
+) -> OpRecord:
+    """Return the record of *order* with the result *outcome*.
+
+    If the agent's *metadata* is unknown, the record has no digests for reloads and private
+    parameters. Then every change causes a restart, which is safe.
+    """
+    task, key = order.task, order.key
+    if task in ("reload-agent", "reload"):
+        # A successful reload counts as a new start, a failed one as a failed monitor.
+        task = (
+            "start" if outcome.rc == OK or outcome.status == OperationStatus.PENDING else "monitor"
+        )
+        key = f"{order.resource}_{task}_0"
+    meta = dict(order.meta)
+    moves = order.task in MOVES
+    compared = compared_parameters(
+        dict(order.params), interval_ms=order.interval_ms, timeout_ms=order.timeout_ms
+    )
+    restart = secure = ("", "")
+    if metadata is not None:
+        restart = _of_restart(order, compared, metadata)
+        secure = _of_public(compared, metadata)
+    return OpRecord(
+        resource=order.resource,
+        agent=order.agent,
+        key=key,
+        task=task,
+        interval_ms=order.interval_ms,
+        call=call,
+        rc=outcome.rc,
+        status=int(outcome.status),
+        reason=outcome.reason,
+        term=order.term,
+        transition=order.transition,
+        action=order.action,
+        target_rc=order.target_rc or 0,
+        changed_s=changed_s,
+        exec_ms=exec_ms,
+        queue_ms=queue_ms,
+        digest=digest_of(compared),
+        restart_params=restart[0],
+        restart_digest=restart[1],
+        secure_params=secure[0],
+        secure_digest=secure[1],
+        migrate_source=meta.get("migrate_source", "") if moves else "",
+        migrate_target=meta.get("migrate_target", "") if moves else "",
+        lock_s=order.lock_s if _leaves_stopped(task, outcome) else 0,
+    )
+
+
+def _leaves_stopped(task: str, outcome: Outcome) -> bool:
+    """Return whether *task* certainly leaves the resource stopped. Shutdown locks need that."""
+    if outcome.status != OperationStatus.DONE:
+        return False
+    return (task == "stop" and outcome.rc == OK) or (
+        task == "monitor" and outcome.rc == NOT_RUNNING
+    )
+
+
+def _of_restart(
+    order: ActionOrder, compared: Mapping[str, str], metadata: AgentDescription
+) -> tuple[str, str]:
+    """Return the parameters that force a restart and their digest, if a reload is possible."""
+    names = metadata.restarting
+    if names is None or order.interval_ms:
+        return "", ""
+    return _listed(names), restart_digest_of(compared, names)
+
+
+def _of_public(compared: Mapping[str, str], metadata: AgentDescription) -> tuple[str, str]:
+    """Return the private parameters and the digest of the others, if any are private."""
+    if not metadata.private:
+        return "", ""
+    public = [name for name in compared if name not in metadata.private]
+    return _listed(metadata.private), restart_digest_of(compared, public)
+
+
+def _listed(names: tuple[str, ...]) -> str:
+    return f" {' '.join(names)} "

@@ -1,0 +1,400 @@
+"""The messages between members in the view plane, and their encoding.
+
+Most are ordered messages, so every member has the same cluster state. Each node sends its whole
+status first in a view, then changes. The other messages are the DC's orders, fencing, and the
+requests that a node forwards for its clients.
+"""
+
+from __future__ import annotations
+
+from enum import IntEnum
+from typing import Final
+
+from pcsx.daemon.state.compression import packed, unpacked
+from pcsx.daemon.state.records import ActionOrder, OpRecord
+from pcsx.lean import dataclass
+from pcsx.ring.codec import Codec, Malformed
+from pcsx.ring.port import ViewId
+from pcsx.ring.services.service_messages import is_sent
+from pcsx.ring.transport.frames import Boot, ReachReason
+
+Pairs = tuple[tuple[str, str], ...]
+
+
+@dataclass(frozen=True, slots=True)
+class LostNode:
+    """A node outside the view, with its last known state. *since_s* is wall time."""
+
+    node: int
+    boot: Boot
+    why: ReachReason
+    since_s: int
+    attributes: Pairs
+    records: tuple[OpRecord, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class NodeStatus:
+    """A node's whole status, sent when it enters a view, and its knowledge of lost nodes."""
+
+    boot: Boot
+    wall_s: int
+    attributes: Pairs
+    records: tuple[OpRecord, ...]
+    lost: tuple[LostNode, ...]
+    fencing: tuple[int, ...]
+    """Fencing cases that the node is carrying out."""
+    fenced: tuple[FenceResult, ...]
+    """Results of cases that are still open in the log."""
+    devices: tuple[str, ...]
+    """Ids of the fence devices that run on the node, which has verified access to them."""
+    applied: int
+    """The last log index that the node has applied."""
+    term: int
+    """The highest term whose orders the node has seen. It refuses lower ones."""
+    transition: int
+    """The highest transition number whose orders the node has seen.
+
+    The next DC continues the numbers from there.
+    """
+
+
+@dataclass(frozen=True, slots=True)
+class ShortStatus:
+    """A node's *status* in *view*, without records and lost nodes: all members have those.
+
+    It is sent if all members come from one view, in which each had sent its status.
+    """
+
+    view: ViewId
+    status: NodeStatus
+
+
+@dataclass(frozen=True, slots=True)
+class Ran:
+    """The result of an operation on the sender, with the attributes that it changed."""
+
+    record: OpRecord
+    attributes: Pairs = ()
+    """(name, value) pairs. An empty value deletes the attribute."""
+
+
+@dataclass(frozen=True, slots=True)
+class AttributesChanged:
+    """Changed transient attributes of *node*. An empty value deletes an attribute."""
+
+    node: int
+    attributes: Pairs
+
+
+@dataclass(frozen=True, slots=True)
+class Forgot:
+    """The sender has deleted its history of *resource*, or of all resources if that is empty."""
+
+    resource: str
+    term: int = 0
+    transition: int = 0
+    action: int = 0
+
+
+@dataclass(frozen=True, slots=True)
+class Orders:
+    """The DC's orders to *node* in *term*. Members ignore them outside of *view*.
+
+    A message that a view could not order is sent again in the next view, when the DC has already
+    given up its orders.
+    """
+
+    term: int
+    view: ViewId
+    node: int
+    orders: tuple[ActionOrder, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Declined:
+    """The sender did not carry out an order: STALE (no lease, or an old term) or another reason."""
+
+    term: int
+    transition: int
+    action: int
+    why: str
+
+
+@dataclass(frozen=True, slots=True)
+class Acknowledged:
+    """An order without an operation record is done: a notify, or the end of a recurring operation.
+
+    *key* names the recurring operation of *resource* that has ended.
+    """
+
+    term: int
+    transition: int
+    action: int
+    resource: str = ""
+    key: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Clean:
+    """An operator's cleanup of *resource* on *node*: its failures, or with *refresh* its history.
+
+    An empty *resource* means all resources. With *operation*, only its failures are deleted, and
+    only those at *interval_ms* unless that is below zero.
+    """
+
+    node: int
+    resource: str
+    refresh: bool
+    operation: str = ""
+    interval_ms: int = -1
+
+
+@dataclass(frozen=True, slots=True)
+class FenceOrder:
+    """The DC orders *executor* to carry out the committed fencing *case*."""
+
+    term: int
+    case: int
+    executor: int
+    target: str
+    action: str
+    timeout_ms: int
+    delay_ms: int = 0
+
+
+@dataclass(frozen=True, slots=True)
+class FenceResult:
+    """The result of fencing *case*, repeated until the log has closed the case."""
+
+    case: int
+    ok: bool
+    reason: str
+    device: str
+    took_ms: int
+
+
+@dataclass(frozen=True, slots=True)
+class GoAway:
+    """The DC releases *node*, which runs nothing any more."""
+
+    node: int
+
+
+@dataclass(frozen=True, slots=True)
+class UnblockQuorum:
+    """The administrator *by* ends the wait for all voters, for the boots in this view."""
+
+    by: str
+
+
+@dataclass(frozen=True, slots=True)
+class AskedToStop:
+    """An administrator asks *node* to stop and leave the ring (`cluster stop NODE`)."""
+
+    node: int
+
+
+@dataclass(frozen=True, slots=True)
+class Forward:
+    """A request of the sender's client to the leader: JSON, with the sender's *ticket*."""
+
+    leader: int
+    ticket: int
+    request: bytes
+    caller: str
+
+
+@dataclass(frozen=True, slots=True)
+class ForwardReply:
+    """The leader's reply (JSON) to the `Forward` (*node*, *ticket*).
+
+    The receiver first applies the log up to *index*.
+    """
+
+    node: int
+    ticket: int
+    reply: bytes
+    index: int
+    last: bool
+
+
+@dataclass(frozen=True, slots=True)
+class Errand:
+    """A request of the sender's client to the receiver alone, as JSON.
+
+    *boot* and *ticket* are the sender's. The sender repeats the request until it is answered.
+    """
+
+    boot: int
+    ticket: int
+    request: bytes
+    caller: str
+
+
+@dataclass(frozen=True, slots=True)
+class ErrandDone:
+    """The reply (JSON) to an `Errand`. The receiver first applies the log up to *index*."""
+
+    boot: int
+    ticket: int
+    reply: bytes
+    index: int
+
+
+@dataclass(frozen=True, slots=True)
+class Served:
+    """A message of the services for applications, encoded by `daemon.services`."""
+
+    word: bytes
+
+
+@dataclass(frozen=True, slots=True)
+class KeyHeld:
+    """The sender has stored the key with this *sha256*. *used*: it opens connections with it."""
+
+    sha256: bytes
+    used: bool
+
+
+@dataclass(frozen=True, slots=True)
+class KeyOffer:
+    """The leader sends the cluster's next *key* to the receiver alone."""
+
+    key: bytes
+
+
+@dataclass(frozen=True, slots=True)
+class KeyWish:
+    """The sender asks the leader to put *public* into the configuration as the sender's key."""
+
+    public: bytes
+
+
+@dataclass(frozen=True, slots=True)
+class RemoteTold:
+    """Reports of the remote node *node*: messages encoded by `encode`."""
+
+    node: int
+    messages: tuple[bytes, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class RemoteGone:
+    """The remote node *node* has stopped answering in this *boot*, or has LEFT."""
+
+    node: int
+    boot: Boot
+    why: ReachReason
+
+
+@dataclass(frozen=True, slots=True)
+class RemoteBack:
+    """The lost remote node *node* answers again, so its connection may be started."""
+
+    node: int
+
+
+class RelayStep(IntEnum):
+    """The events of a relayed stream. A PIECE is joined with the next DATA."""
+
+    OPEN = 1
+    PIECE = 2
+    DATA = 3
+    CLOSE = 4
+
+
+@dataclass(frozen=True, slots=True)
+class Relayed:
+    """A *step* of a relayed *stream* for *node*: the relay, or, on the way *back*, its owner.
+
+    *data* has the address, the sealed bytes, or the reason of the end.
+    """
+
+    node: int
+    stream: int
+    back: bool
+    step: RelayStep
+    data: bytes
+
+
+ViewMessage = (
+    NodeStatus
+    | ShortStatus
+    | Ran
+    | AttributesChanged
+    | Forgot
+    | Orders
+    | Declined
+    | Acknowledged
+    | Clean
+    | FenceOrder
+    | FenceResult
+    | GoAway
+    | AskedToStop
+    | UnblockQuorum
+    | Forward
+    | ForwardReply
+    | Errand
+    | ErrandDone
+    | Served
+    | KeyHeld
+    | KeyOffer
+    | KeyWish
+    | RemoteTold
+    | RemoteGone
+    | RemoteBack
+    | Relayed
+)
+
+_CODEC: Final[Codec[ViewMessage]] = Codec(
+    1,
+    {
+        1: NodeStatus,
+        2: Ran,
+        3: AttributesChanged,
+        4: Forgot,
+        5: Orders,
+        6: Declined,
+        7: Clean,
+        8: FenceOrder,
+        9: FenceResult,
+        10: GoAway,
+        11: AskedToStop,
+        12: Forward,
+        13: ForwardReply,
+        14: Acknowledged,
+        15: Served,
+        16: UnblockQuorum,
+        17: Errand,
+        18: ErrandDone,
+        30: KeyHeld,
+        31: KeyOffer,
+        32: KeyWish,
+        # Sent from feature level 2 on (`ring/feature_levels.py`):
+        40: RemoteTold,
+        41: RemoteGone,
+        42: RemoteBack,
+        43: Relayed,
+        # Sent if all members speak that level:
+        44: ShortStatus,
+    },
+)
+
+
+def encode(message: ViewMessage) -> bytes:
+    """Return *message* as bytes. A message to a group has no envelope."""
+    if message.__class__ is Served and is_sent(message.word):
+        return packed(message.word)
+    return packed(_CODEC.encode(message))
+
+
+def decode(data: bytes) -> ViewMessage:
+    """Return the message in *data*, or raise `Malformed`."""
+    data = unpacked(data)
+    if is_sent(data):
+        return Served(data)
+    message = _CODEC.decode(data)
+    if message.__class__ is Served and is_sent(message.word):
+        raise Malformed("a message to a group in a cover that it needs not")
+    return message

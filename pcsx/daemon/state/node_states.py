@@ -1,0 +1,764 @@
+"""The state of each node as the node itself reported it: attributes and operation history.
+
+`NodeHistory` holds one node's operations in the slots of the CIB. `NodeTable` holds all nodes and
+becomes the status section. Each node is the only source of its own state, so a later report
+replaces the earlier one.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from dataclasses import field, replace
+from typing import Final
+
+from pcsx.agents import OperationStatus, Outcome, plain
+from pcsx.agents.outcome import UNKNOWN
+from pcsx.cib.status import NodeStateRecord, OperationRecord, ResourceHistory
+from pcsx.daemon.state.left_running import LeftRunning
+from pcsx.daemon.state.make_record import record_of
+from pcsx.daemon.state.messages import LostNode, NodeStatus, Pairs
+from pcsx.daemon.state.records import STARTS, ActionOrder, OpRecord
+from pcsx.daemon.state.under_way import UNDER_WAY
+from pcsx.lean import dataclass
+from pcsx.pe.transition import MOVES, UNPROBED
+from pcsx.ring.transport.frames import Boot, ReachReason
+from pcsx.values import NodeName, Now, parse_count
+
+FEATURE_SET: Final = "3.17.4"
+"""The CIB feature set that our documents require: that of the oldest supported Pacemaker."""
+
+WATCHDOG: Final = "#watchdog"
+"""The node attribute with the timeout in ms of its armed watchdog.
+
+The suffix `:quorum` means that the watchdog resets the machine when quorum is lost.
+"""
+
+SHUTDOWN: Final = "shutdown"
+"""The node attribute with the time since which the node wants to leave the ring."""
+
+LOG: Final = "#log"
+"""The node attribute with the reason why the node does not fully take part in the log."""
+
+PRIVATE: Final = "#private:"
+"""The prefix of attributes that only the daemons use among themselves.
+
+All members store them, but they are not in the CIB, not reported, and do not start a transition.
+"""
+
+FENCE_FAULTS: Final = f"{PRIVATE}fence-faults"
+"""The attribute of the member that asks fence devices, with those that answer wrongly or not.
+
+Each is a line: device, node, and `off` (though the node runs) or `silent`.
+"""
+
+SKEW_S: Final = 2
+"""Clocks that differ by less are taken as equal, because a status takes time to arrive."""
+DONE: Final = 0
+PENDING: Final = -1
+_ENDS: Final = ("stop", "demote", "migrate_to")
+
+
+def failed(record: OpRecord) -> bool:
+    """Return whether *record* is a failure: its result is not the expected one.
+
+    A probe (a monitor at interval 0) fails only if the agent could not determine the state. A
+    resource found in an unexpected state is not a failure.
+    """
+    if record.status == PENDING or record.task == "notify":
+        return False
+    if record.task == "monitor" and record.interval_ms == 0:
+        return record.status not in (DONE, 7) or record.rc not in (0, 7, 8, 190, 191, 5)
+    return record.status != DONE or plain(record.rc) != record.target_rc
+
+
+class NodeHistory:
+    """The operations of one node, in the slots of the CIB."""
+
+    def __init__(self, records: Iterable[OpRecord] = ()) -> None:
+        self._slots: dict[str, dict[str, OpRecord]] = {}
+        self.moves: dict[str, OpRecord] = {}
+        """Resource -> its last operation here, if that is a migration without a known end.
+
+        Either it is running, or the resource has left this node, and may have come to the other.
+        """
+        self.stops: dict[str, OpRecord] = {}
+        """Resource -> its stop that runs here, if only that tells that the resource may run here.
+
+        The resource has migrated here, or its history was deleted.
+        """
+        for record in records:
+            self._put(record)
+        self._xml: dict[str, ResourceHistory] = {}
+        self._told: tuple[ResourceHistory, ...] | None = None
+
+    def _put(self, record: OpRecord) -> dict[str, OpRecord]:
+        """Store *record* in its slot, and a failure in the slot for failures too.
+
+        While a stop, demote or `migrate_to` runs, the previous record stays beside it, because the
+        resource keeps its old role until the operation has ended.
+        """
+        slots = self._slots.setdefault(record.resource, {})
+        slot, before = _slot(record), f"{record.resource}_before_0"
+        if not record.interval_ms:
+            self.moves.pop(record.resource, None)
+            earlier = self.stops.pop(record.resource, None)
+            others = (each for each in slots.values() if each != earlier)
+            if record.status == PENDING and record.task == "stop" and not _may_run(others):
+                self.stops[record.resource] = record
+            has_left = record.task == "migrate_to" and not failed(record)
+            if has_left or (record.status == PENDING and record.task in MOVES):
+                self.moves[record.resource] = record
+            known = slots.get(slot)
+            if record.status != PENDING:
+                slots.pop(before, None)
+            elif record.task in _ENDS and known is not None and known.status != PENDING:
+                slots[before] = known
+        slots[slot] = record
+        if failed(record):
+            slots[f"{record.resource}_last_failure_0"] = record
+        return slots
+
+    def take(self, record: OpRecord) -> None:
+        """Store *record*. A successful stop also deletes the recurring operations."""
+        slots = self._put(record)
+        if not failed(record) and record.status != PENDING and record.task == "stop":
+            # Recurring operations end with the instance that they watched.
+            for slot in [s for s, old in slots.items() if old.interval_ms]:
+                if not slot.endswith("_last_failure_0"):
+                    del slots[slot]
+        self._forget_xml(record.resource)
+
+    def timed(self, record: OpRecord, wall_s: int) -> OpRecord:
+        """Return *record* with the time at which its result was first received, at most
+        *wall_s*.
+        """
+        known = self._slots.get(record.resource, {}).get(_slot(record))
+        if known is not None and _is_same_outcome(known, record):
+            wall_s = known.changed_s
+        return record if record.changed_s == wall_s else replace(record, changed_s=wall_s)
+
+    def merge(self, records: Iterable[OpRecord]) -> None:
+        """Store those of *records* that are newer than the record in their slot.
+
+        *records* come from another member, for the same boot of the same node. A record that only
+        one of the two members has is kept, because the resource may still run.
+        """
+        for record in sorted(records, key=_age):
+            known = self._slots.get(record.resource, {}).get(_slot(record))
+            if known is None or _age(known) < _age(record):
+                self.take(record)
+
+    def drop(self, resource: str, key: str) -> None:
+        """Delete the cancelled recurring operation *key* of *resource*."""
+        slots = self._slots.get(resource, {})
+        slots.pop(key, None)
+        if not slots:
+            self._slots.pop(resource, None)
+        self._forget_xml(resource)
+
+    def forget(self, resource: str) -> None:
+        """Delete the history of *resource*, or of all resources if that is empty."""
+        if resource:
+            self._slots.pop(resource, None)
+            self.moves.pop(resource, None)
+            self.stops.pop(resource, None)
+            self._forget_xml(resource)
+        else:
+            self._slots.clear()
+            self.moves.clear()
+            self.stops.clear()
+            self._xml.clear()
+            self._told = None
+
+    def sent_away(self, resource: str = "") -> Iterator[OpRecord]:
+        """Yield the last operations on *resource* (empty: all) that sent it to another node.
+
+        One that failed may have done so, too.
+        """
+        for id in self._with(lambda record: record.task == "migrate_to"):
+            done = [record for record in self._slots[id].values() if not record.interval_ms]
+            last = max(done, key=lambda record: record.call, default=None)
+            if resource in ("", id) and last is not None and last.task == "migrate_to":
+                yield last
+
+    def _with(self, fits: Callable[[OpRecord], object]) -> list[str]:
+        """Return the resources with a record that *fits*. Few have one, so this comes first."""
+        found = [each for slots in self._slots.values() for each in slots.values() if fits(each)]
+        return list(dict.fromkeys(record.resource for record in found))
+
+    def locked(self) -> tuple[OpRecord, ...]:
+        """Return the records that lock resources to this node, as if from an earlier boot."""
+        locking = self._with(lambda record: record.lock_s)
+        newest = (max(self._slots[id].values(), key=lambda r: r.call) for id in locking)
+        return tuple(replace(record, call=0) for record in newest if record.lock_s)
+
+    def take_locks(self, records: Iterable[OpRecord]) -> None:
+        """Store the locks among *records*, of an earlier boot, for resources without history."""
+        for record in NodeHistory(records).locked():
+            if record.resource not in self._slots:
+                self.take(record)
+
+    def reuse(self, other: NodeHistory) -> None:
+        """Use what *other* has encoded for `xml`, for the resources whose records are equal."""
+        for id, slots in self._slots.items():
+            if id in other._xml and other._slots[id] == slots:
+                self._xml[id] = other._xml[id]
+
+    def _forget_xml(self, resource: str) -> None:
+        self._xml.pop(resource, None)
+        self._told = None
+
+    def has_failed(self, id: str) -> bool:
+        """Return whether an operation of the resource *id* has failed, according to its history."""
+        return any(failed(record) for record in self._slots.get(id, {}).values())
+
+    def newest(self, id: str) -> OpRecord | None:
+        """Return the record of the last operation on the resource *id*, or None."""
+        return max(self._slots.get(id, {}).values(), key=lambda each: each.call, default=None)
+
+    def is_pending(self, order: ActionOrder) -> bool:
+        """Return whether the operation of *order* has begun and has no result yet."""
+        name = (PENDING, order.term, order.transition, order.action)
+        records = self._slots.get(order.resource, {}).values()
+        return any(
+            (each.status, each.term, each.transition, each.action) == name for each in records
+        )
+
+    def pop_unprobed(self) -> list[OpRecord]:
+        """Delete and return the records of resources that may run and were not probed."""
+        found = [
+            each for slots in self._slots.values() for each in slots.values() if is_unprobed(each)
+        ]
+        for record in found:
+            self.forget(record.resource)
+        return found
+
+    def count(self) -> int:
+        """Return the number of resources with a history."""
+        return len(self._slots)
+
+    @property
+    def resources(self) -> list[str]:
+        """Return the ids of the resources with a history, sorted."""
+        return sorted(self._slots)
+
+    @property
+    def active(self) -> list[str]:
+        """Return the ids of the resources that may run according to their history, sorted."""
+        return sorted(id for id in self._slots if self.may_run(id))
+
+    def may_run(self, id: str) -> bool:
+        """Return whether the resource *id* may run according to its history."""
+        return _may_run(self._slots.get(id, {}).values())
+
+    @property
+    def left_running(self) -> list[str]:
+        """Return the ids of the resources that run on after the daemon has ended, sorted.
+
+        Fence devices never do: they run only inside the daemon.
+        """
+        return sorted(id for id, slots in self._slots.items() if _runs_on(slots.values()))
+
+    def without_devices(self) -> NodeHistory:
+        """Return this history without fence devices."""
+        return NodeHistory(record for record in self.records() if record.agent[0] != "stonith")
+
+    def records(self) -> tuple[OpRecord, ...]:
+        """Return every record, so that `NodeHistory(records)` equals this history."""
+        return tuple(
+            record
+            for _, slots in sorted(self._slots.items())
+            for slot, record in sorted(slots.items(), key=lambda item: item[1].call)
+            if not (slot.endswith("_last_failure_0") and slots.get(_slot(record)) == record)
+        )
+
+    def xml(self, name: NodeName, cluster: str) -> tuple[ResourceHistory, ...]:
+        """Return the history for the status section. Unchanged parts are the same objects."""
+        if self._told is not None:
+            return self._told
+        self.prepare(name, cluster, len(self._slots))
+        self._told = tuple(self._xml[id] for id in sorted(self._xml))
+        return self._told
+
+    def prepare(self, name: NodeName, cluster: str, most: int) -> int:
+        """Encode at most *most* resources for `xml` in advance; return how many were encoded."""
+        if self._told is not None:
+            return 0
+        missing = list(self._slots.keys() - self._xml.keys())[:most]
+        for id in missing:
+            slots = self._slots[id]
+            newest = max(slots.values(), key=lambda record: record.call)
+            operations = tuple(
+                OperationRecord(slot, _attributes(record, name, cluster))
+                for slot, record in sorted(slots.items())
+            )
+            self._xml[id] = ResourceHistory(id, newest.agent, operations, newest.lock_s)
+        return len(missing)
+
+
+def _may_run(records: Iterable[OpRecord]) -> bool:
+    """Return whether a resource may run, according to its newest record."""
+    told = [record for record in records if record.task != "notify"]
+    newest = max(told, key=lambda record: record.call, default=None)
+    if newest is None or (newest.task == "stop" and newest.rc == 0 and newest.status == DONE):
+        return False
+    return not (newest.task == "monitor" and newest.rc in (5, 7))
+
+
+def _is_same_outcome(one: OpRecord, other: OpRecord) -> bool:
+    return (one.call, one.task, one.rc, one.status) == (
+        other.call,
+        other.task,
+        other.rc,
+        other.status,
+    )
+
+
+def _is_moment(attribute: str) -> bool:
+    """Return whether *attribute* holds the time of a resource's last failure."""
+    return attribute.startswith("last-failure-")
+
+
+def _in_time(status: NodeStatus, known: NodeStatusTable | None, wall_s: int) -> NodeStatus:
+    """Return *status* with its times converted to the clock that shows *wall_s*.
+
+    Results that are already in *known*, the state of the same boot, keep their times.
+    """
+    ahead_s = status.wall_s - wall_s
+    if abs(ahead_s) <= SKEW_S:
+        ahead_s = 0
+
+    def dated(attributes: Pairs) -> Pairs:
+        return tuple(
+            (name, _shifted(value, ahead_s, wall_s) if _is_moment(name) else value)
+            for name, value in attributes
+        )
+
+    attributes = dated(status.attributes)
+    if known is not None:
+        counts, old = dict(status.attributes), known.attributes
+        attributes = tuple(
+            (name, old[name] if _is_known_failure(name, counts, old) else value)
+            for name, value in attributes
+        )
+    records = tuple(_shifted_record(record, ahead_s, wall_s) for record in status.records)
+    if known is not None:
+        records = tuple(known.history.timed(record, record.changed_s) for record in records)
+    lost = status.lost
+    if ahead_s:
+        lost = tuple(
+            replace(
+                each, attributes=dated(each.attributes),
+                records=tuple(_shifted_record(record, ahead_s, wall_s) for record in each.records),
+            )
+            for each in lost
+        )  # fmt: skip
+    return replace(status, attributes=attributes, records=records, lost=lost)
+
+
+def _shifted_record(record: OpRecord, ahead_s: int, wall_s: int) -> OpRecord:
+    moment = min(record.changed_s - ahead_s, wall_s)
+    return record if moment == record.changed_s else replace(record, changed_s=moment)
+
+
+def _shifted(moment: str, ahead_s: int, wall_s: int) -> str:
+    moment_s = parse_count(moment)
+    return moment if moment_s is None else str(min(moment_s - ahead_s, wall_s))
+
+
+def _is_known_failure(name: str, counts: Mapping[str, str], old: Mapping[str, str]) -> bool:
+    """Return whether *name* is the time of a failure that was already received and counted."""
+    if not _is_moment(name) or name not in old:
+        return False
+    count = name.replace("last-failure-", "fail-count-", 1)
+    return counts.get(count) == old.get(count)
+
+
+def _runs_on(records: Iterable[OpRecord]) -> bool:
+    """Return whether a resource runs according to its *records*, as the scheduler reads them."""
+    told = [record for record in records if record.task != "notify"]
+    newest = max(told, key=lambda record: record.call, default=None)
+    if newest is None or newest.agent[0] == "stonith" or not _may_run(told):
+        return False
+    # A probe that still runs, or cannot work on the node, has found nothing.
+    is_probe = newest.task == "monitor" and not newest.interval_ms
+    return not (is_probe and (newest.status == PENDING or newest.rc == 2))
+
+
+def _is_probe(order: ActionOrder) -> bool:
+    return order.task == "monitor" and not order.interval_ms
+
+
+def is_unprobed(record: OpRecord) -> bool:
+    """Return whether *record* only tells that its resource may run, and was not probed yet."""
+    return record.status == PENDING and record.reason == UNPROBED
+
+
+def _as_start(record: OpRecord) -> OpRecord:
+    return replace(record, task="start", key=f"{record.resource}_start_0", reason="")
+
+
+def _slot(record: OpRecord) -> str:
+    if record.interval_ms:
+        return record.key
+    return f"{record.resource}_last_0"
+
+
+def _age(record: OpRecord) -> tuple[int, bool]:
+    """Return the sort key of a record: its call number, then whether the operation has ended."""
+    return record.call, record.status != PENDING
+
+
+def _attributes(record: OpRecord, name: str, cluster: str) -> Pairs:
+    uuid = f"{cluster[:8]}-{cluster[8:12]}-{cluster[12:16]}-{cluster[16:20]}-{cluster[20:32]}"
+    key = f"{record.action}:{record.transition}:{record.target_rc}:{uuid}"
+    pairs = [
+        ("operation_key", record.key),
+        ("operation", record.task),
+        ("crm-debug-origin", "pcsx"),
+        ("crm_feature_set", FEATURE_SET),
+        ("transition-key", key),
+        ("transition-magic", f"{record.status}:{record.rc};{key}"),
+        ("exit-reason", record.reason),
+        ("on_node", name),
+        ("call-id", str(record.call)),
+        ("rc-code", str(record.rc)),
+        ("op-status", str(record.status)),
+        ("interval", str(record.interval_ms)),
+        ("last-rc-change", str(record.changed_s)),
+        ("exec-time", str(record.exec_ms)),
+        ("queue-time", str(record.queue_ms)),
+        ("op-digest", record.digest),
+    ]
+    if record.restart_digest:
+        pairs.append(("op-force-restart", record.restart_params))
+        pairs.append(("op-restart-digest", record.restart_digest))
+    if record.secure_digest:
+        pairs.append(("op-secure-params", record.secure_params))
+        pairs.append(("op-secure-digest", record.secure_digest))
+    if record.migrate_source:
+        pairs.append(("migrate_source", record.migrate_source))
+        pairs.append(("migrate_target", record.migrate_target))
+    return tuple(pairs)
+
+
+@dataclass(slots=True)
+class NodeStatusTable:
+    """A node's last known state. *present*: it is in the view and has sent its status."""
+
+    boot: Boot
+    history: NodeHistory = field(default_factory=NodeHistory)
+    attributes: dict[str, str] = field(default_factory=dict)
+    present: bool = False
+    why: ReachReason = ReachReason.HEARD
+    """The reason why the node is not present."""
+    since_s: int = 0
+    fencing: tuple[int, ...] = ()
+    devices: tuple[str, ...] = ()
+    earlier: tuple[OpRecord, ...] = ()
+    """Records of an earlier boot whose resources may run until this boot has probed them."""
+    sent_away: tuple[OpRecord, ...] = ()
+    """Migrations of which this history tells no more, although the resource may have arrived."""
+    recalled: bool = False
+    """Whether the state comes from the log, because no member here has heard this boot."""
+    _unanswered: dict[tuple[int, int, int], ActionOrder] = field(default_factory=dict)
+    """Starts and probes ordered without an answer yet, by term, transition and action."""
+
+    def told(self, orders: Iterable[ActionOrder]) -> None:
+        """Remember that *orders* were sent to the node, which may start resources from now on."""
+        for order in orders:
+            if order.task in STARTS or _is_probe(order):
+                self._unanswered[(order.term, order.transition, order.action)] = order
+
+    @property
+    def starting(self) -> list[str]:
+        """Return the ids of the resources whose start was ordered, and has no result yet."""
+        return [order.resource for order in self._unanswered.values() if order.task in STARTS]
+
+    def hear(self, record: OpRecord, changed: Pairs, wall_s: int) -> None:
+        """Store a result and the attributes that it *changed*, received at *wall_s*.
+
+        The receiving member's clock gives the time, whatever the node's own clock shows.
+        """
+        record = self.history.timed(record, wall_s)
+        self.history.take(record)
+        at = str(record.changed_s)
+        self.set(
+            tuple((name, at if _is_moment(name) and value else value) for name, value in changed)
+        )
+
+    def look_elsewhere(self, resource: str = "") -> None:
+        """Note where *resource* (empty: any) was sent, as the node cannot tell what came of it."""
+        known = {(each.resource, each.migrate_target) for each in self.sent_away}
+        self.sent_away += tuple(
+            each
+            for each in self.history.sent_away(resource)
+            if (each.resource, each.migrate_target) not in known
+        )
+
+    def forget(self, resource: str) -> None:
+        """Delete the history of *resource*, or of all resources if that is empty."""
+        self.look_elsewhere(resource)
+        self.history.forget(resource)
+
+    def shift(self, ahead_s: int, wall_s: int) -> None:
+        """Subtract *ahead_s* from each time. No time becomes later than *wall_s*."""
+        records = (_shifted_record(each, ahead_s, wall_s) for each in self.history.records())
+        self.history = NodeHistory(records)
+        for name, value in self.attributes.items():
+            if _is_moment(name):
+                self.attributes[name] = _shifted(value, ahead_s, wall_s)
+
+    def answered(self, term: int, transition: int, action: int) -> None:
+        """Remember that the node has answered an order."""
+        self._unanswered.pop((term, transition, action), None)
+
+    @property
+    def left_running(self) -> list[str]:
+        """Return the ids of the resources that run on without their stopped daemon.
+
+        A node with the attribute `shutdown` was emptied first, and its last reports of stops may be
+        lost. Unmanaged resources that run on there are recorded in the log.
+        """
+        if self.present or self.why is not ReachReason.LEFT or SHUTDOWN in self.attributes:
+            return []
+        return self.history.left_running
+
+    def recall(self) -> None:
+        """Add the resources that an earlier boot left running and this boot has not probed."""
+        known = set(self.history.resources)
+        for record in self.earlier:
+            if record.resource not in known:
+                self.history.take(record)
+        self.earlier = ()
+
+    def give_up(self, wall_s: int, runs_elsewhere: Callable[[str], bool]) -> None:
+        """Treat unanswered orders as started, because the node will not report their results.
+
+        Even a resource that was only being probed may run there, because an earlier daemon may have
+        left it running. That is impossible if the node has left in order, or if the resource runs
+        elsewhere. Also a resource that was migrating to the node may run there.
+        """
+        records = self.history.records() if self._unanswered else ()
+        last = max((record.call for record in records), default=0)
+        for call, order in enumerate(self._unanswered.values(), last + 1):
+            if _is_probe(order):
+                if self.why is ReachReason.LEFT or runs_elsewhere(order.resource):
+                    continue
+                if self.history.may_run(order.resource):
+                    continue  # the record may show the promoted role
+                key = f"{order.resource}_start_0"
+                order = replace(order, task="start", key=key)
+            self.history.take(
+                record_of(
+                    order, Outcome(UNKNOWN, OperationStatus.PENDING), None,
+                    call=call, changed_s=wall_s, exec_ms=0, queue_ms=0,
+                )
+            )  # fmt: skip
+        for record in list(self.history.moves.values()):
+            if record.task == "migrate_from":
+                self.history.take(_as_start(record))
+        self._unanswered.clear()
+
+    def set(self, pairs: Pairs) -> None:
+        """Store changed attributes. An empty value deletes an attribute."""
+        for name, value in pairs:
+            if value:
+                self.attributes[name] = value
+            else:
+                self.attributes.pop(name, None)
+
+    @property
+    def told_attributes(self) -> Pairs:
+        """Return the attributes for the status section, by name."""
+        every = sorted(self.attributes.items())
+        return tuple(pair for pair in every if not pair[0].startswith(PRIVATE))
+
+
+class NodeTable:
+    """The last known state of each node, by id."""
+
+    def __init__(self) -> None:
+        self.nodes: dict[int, NodeStatusTable] = {}
+        self.has_unshared_records = False
+        """Whether a lost node has records here that other members may lack: of an earlier boot."""
+        self._booted_s: int | None = None
+        """The boot time of this machine, by the clock with which the times here were written."""
+
+    def keep_time(self, now: Now) -> None:
+        """Correct all stored times if this machine's clock was set."""
+        booted_s = int(now.wall.timestamp()) - now.ms // 1000
+        if self._booted_s is None:
+            self._booted_s = booted_s
+        ahead_s = self._booted_s - booted_s
+        if abs(ahead_s) <= SKEW_S:
+            return
+        self._booted_s = booted_s
+        for node in self.nodes.values():
+            node.shift(ahead_s, int(now.wall.timestamp()))
+
+    def take(self, node: int, status: NodeStatus, wall_s: int | None = None) -> None:
+        """Store the whole status of *node*, and its knowledge of lost nodes that is new here.
+
+        With *wall_s*, this member's time, the times in the status are converted to this clock.
+        """
+        before = self.nodes.get(node)
+        if wall_s is not None:
+            same_boot = before is not None and before.boot == status.boot
+            status = _in_time(status, before if same_boot else None, wall_s)
+        history = NodeHistory(status.records)
+        if before is not None and before.boot < status.boot:
+            history.take_locks(before.history.records())
+        elif before is not None:
+            history.reuse(before.history)
+        earlier = before.earlier if before is not None else ()
+        if before is not None and before.boot < status.boot:
+            before.look_elsewhere()
+            # The daemon alone may have ended: its services run on until this boot has probed them.
+            before.history.pop_unprobed()
+            earlier = (*earlier, *before.history.records())
+        self.nodes[node] = NodeStatusTable(
+            status.boot,
+            history,
+            {name: value for name, value in status.attributes if name != UNDER_WAY},
+            present=True,
+            fencing=status.fencing,
+            devices=status.devices,
+            earlier=earlier,
+            sent_away=before.sent_away if before is not None else (),
+        )
+        for lost in status.lost:
+            known = self.nodes.get(lost.node)
+            if known is not None and not known.present and known.boot == lost.boot:
+                known.history.merge(lost.records)
+            elif known is not None and known.present and lost.boot < known.boot:
+                known.history.take_locks(lost.records)
+            elif known is None or (not known.present and known.boot < lost.boot):
+                # A boot that was lost before it was probed may run what an earlier one started.
+                earlier = known.history.records() if known is not None else ()
+                self.has_unshared_records |= bool(earlier)
+                self.nodes[lost.node] = NodeStatusTable(
+                    lost.boot,
+                    NodeHistory((*earlier, *lost.records)),
+                    dict(lost.attributes),
+                    why=lost.why,
+                    since_s=lost.since_s,
+                )
+                self.nodes[lost.node].look_elsewhere()
+
+    def renew(self, node: int, status: NodeStatus, wall_s: int) -> None:
+        """Store the *status* of *node*, which has no records: those that are known still hold."""
+        history = self.nodes[node].history
+        self.take(node, status, wall_s)
+        self.nodes[node].history = history
+
+    def gone(self, node: int, boot: Boot, why: ReachReason, wall_s: int) -> None:
+        """Mark *node* as outside the view. Its state stays until the boot is known to be over."""
+        known = self.nodes.setdefault(node, NodeStatusTable(boot))
+        if boot >= known.boot:
+            known.boot = boot
+            known.present, known.why, known.since_s = False, why, wall_s
+            known.fencing = ()
+            known.look_elsewhere()
+            unprobed = known.history.pop_unprobed()
+            count = known.history.count()
+            known.recall()
+            self.has_unshared_records |= known.history.count() > count or bool(
+                known.history.locked()
+            )
+            for record in unprobed if why is not ReachReason.LEFT else ():
+                if not known.history.may_run(record.resource):
+                    known.history.take(_as_start(record))
+            known.give_up(wall_s, self._runs)
+            if why is ReachReason.LEFT:
+                known.history = known.history.without_devices()
+
+    def _runs(self, resource: str) -> bool:
+        """Return whether *resource* may run on a node that is present."""
+        return any(each.present and each.history.may_run(resource) for each in self.nodes.values())
+
+    def left(self, record: LeftRunning) -> None:
+        """Store a record from the log about resources that run on without their daemon."""
+        known = self.nodes.get(record.node)
+        if known is not None and known.present:
+            if known.boot.counter > record.boot.counter:
+                known.earlier = record.records
+        elif known is None or known.boot.counter < record.boot.counter:
+            self.nodes[record.node] = NodeStatusTable(
+                record.boot,
+                NodeHistory(record.records),
+                why=ReachReason.LEFT,
+                since_s=record.since_s,
+                recalled=True,
+            )
+        elif known.boot.counter == record.boot.counter and SHUTDOWN in known.attributes:
+            known.history = NodeHistory((*known.history.locked(), *record.records))
+            del known.attributes[SHUTDOWN]
+
+    def over(self, node: int, boot_counter: int, *, fenced: bool = False) -> None:
+        """Delete the state of *node*'s boots up to *boot_counter*, which are over.
+
+        Shutdown locks stay unless the node was *fenced*: their resources wait for the node.
+        """
+        known = self.nodes.get(node)
+        if known is not None and not known.present and known.boot.counter <= boot_counter:
+            known.history = NodeHistory(() if fenced else known.history.locked())
+            known.attributes.clear()
+
+    def is_locked(self, node: int, resource: str) -> bool:
+        """Return whether *resource*, or any resource if empty, waits for the absent *node*."""
+        known = self.nodes.get(node)
+        return (
+            known is not None
+            and not known.present
+            and any(resource in ("", record.resource) for record in known.history.locked())
+        )
+
+    def unlock(self, node: int, resource: str) -> bool:
+        """Delete the locks of *resource* (empty: all) to *node* (0: any).
+
+        Return whether any lock existed.
+        """
+        found = False
+        for id, known in self.nodes.items():
+            if node in (0, id) and self.is_locked(id, resource):
+                found = True
+                for record in known.history.locked():
+                    if resource in ("", record.resource):
+                        known.history.forget(record.resource)
+        return found
+
+    def lost(self) -> tuple[LostNode, ...]:
+        """Return the nodes outside the view, in the form in which members report them."""
+        return tuple(
+            LostNode(
+                id,
+                node.boot,
+                node.why,
+                node.since_s,
+                tuple(sorted(node.attributes.items())),
+                node.history.records(),
+            )
+            for id, node in sorted(self.nodes.items())
+            if not node.present
+        )
+
+    def state(
+        self, id: int, name: NodeName, cluster: str, *, clean_down: bool, online: bool
+    ) -> NodeStateRecord | None:
+        """Return *node*'s entry of the status section, or None if it was never heard.
+
+        *online*: it may get work. *clean_down*: its last boot is certainly over.
+        """
+        node = self.nodes.get(id)
+        if node is None:
+            if not clean_down:
+                return None
+            return NodeStateRecord(str(id), name, False, False, "down", "down")
+        attributes = node.told_attributes
+        history = node.history.xml(name, cluster)
+        if node.present:
+            join = "member" if online else "down"
+            return NodeStateRecord(str(id), name, True, online, join, "member", attributes, history)
+        expected = "down" if clean_down or node.why is ReachReason.LEFT else "member"
+        return NodeStateRecord(str(id), name, False, False, "down", expected, attributes, history)

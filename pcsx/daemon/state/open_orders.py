@@ -1,0 +1,86 @@
+"""The DC's orders to any node that have no result yet, as each member hears them.
+
+A new DC reads here which operations are under way, and so does any DC after a change of the view.
+A leaving node reads whether the DC is still at work.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, ValuesView
+from typing import Final
+
+from pcsx.daemon.state.messages import NodeStatus
+from pcsx.daemon.state.node_states import NodeHistory
+from pcsx.daemon.state.records import ActionOrder
+from pcsx.daemon.state.under_way import UNDER_WAY, decoded
+from pcsx.lean import dataclass
+from pcsx.values import Now
+
+KEPT_MS: Final = 600_000
+"""Time in ms after its timeout for which an order without a result is kept."""
+
+
+@dataclass(frozen=True, slots=True)
+class OpenOrder:
+    """An order that *node* has had since *began_ms*."""
+
+    node: int
+    order: ActionOrder
+    began_ms: int
+
+    @property
+    def until_ms(self) -> int:
+        """Return the end of its timeout."""
+        return self.began_ms + self.order.timeout_ms
+
+
+class OpenOrders:
+    """Orders without a result."""
+
+    def __init__(self) -> None:
+        self._open: dict[tuple[int, int, int], OpenOrder] = {}
+        """The orders by term, transition and action."""
+        self._transition = (0, 0)
+        self._answered_ms = 0
+
+    @property
+    def orders(self) -> ValuesView[OpenOrder]:
+        """Return all orders, including those of lost nodes and those that are overdue."""
+        return self._open.values()
+
+    @property
+    def idle_from_ms(self) -> int:
+        """Return the time of the last result, or the latest timeout of an order without one."""
+        return max([self._answered_ms, *(each.until_ms for each in self._open.values())])
+
+    def add(self, node: int, orders: Iterable[ActionOrder], now: Now) -> None:
+        """Store *orders* to *node*. The first of a transition drops those that are long overdue."""
+        for order in orders:
+            if (order.term, order.transition) != self._transition:
+                self._transition = (order.term, order.transition)
+                self._open = {
+                    name: each
+                    for name, each in self._open.items()
+                    if each.until_ms + KEPT_MS > now.ms
+                }
+            self._open[*self._transition, order.action] = OpenOrder(node, order, now.ms)
+
+    def answered(self, term: int, transition: int, action: int, now: Now) -> None:
+        """Drop an order, because its result has come."""
+        if self._open.pop((term, transition, action), None) is not None:
+            self._answered_ms = now.ms
+
+    def reported(self, node: int, status: NodeStatus, history: NodeHistory, now: Now) -> None:
+        """Replace the orders of *node* by the operations that run according to its *status*.
+
+        A node of release 0.2.0 does not list them, so those that are pending in *history* stay.
+        """
+        running = decoded(dict(status.attributes).get(UNDER_WAY, ""))
+        self._open = {
+            name: each
+            for name, each in self._open.items()
+            if each.node != node or (running is None and history.is_pending(each.order))
+        }
+        for order, age_ms in running or ():
+            name = (order.term, order.transition, order.action)
+            self._open.setdefault(name, OpenOrder(node, order, now.ms - age_ms))

@@ -1,0 +1,151 @@
+"""The waiting time before a lost node's services start elsewhere without fencing, and its reason.
+
+`Takeover` keeps, for each node, the worst of the configurations that it may still have, and the
+longest stops seen. `wait_for` computes the wait by docs/RING.md 7.23 to 7.29. `unfenced_takeover`
+decides when the wait begins and what is committed at its end.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from pcsx.cib.stop_time import Stopping, worst_of
+from pcsx.daemon.state.node_states import WATCHDOG, NodeStatusTable
+from pcsx.lean import dataclass
+from pcsx.ring.transport.frames import ReachReason
+from pcsx.values import parse_count
+
+PARALLEL: Final = 8
+"""How many stops a node runs at once."""
+SEEN_FACTOR: Final = 3
+SEEN_MS_MIN: Final = 1000
+
+
+@dataclass(frozen=True, slots=True)
+class Wait:
+    """How long after a node's loss its resources may start elsewhere; *wait_ms* None: never."""
+
+    kind: str
+    wait_ms: int | None
+    row: str
+    why: str
+
+
+class Takeover:
+    """Computes how long a lost node's services wait before they start elsewhere without fencing."""
+
+    def __init__(self) -> None:
+        self._now: Stopping | None = None
+        self._worst: dict[int, Stopping] = {}
+        self._seen: dict[str, int] = {}
+        self._keep_ms = 0
+        self._keeps: dict[int, int] = {}
+        self.changes = 0
+        """Number of changes of the configuration and timers; waits computed before are outdated."""
+
+    def configured(self, stopping: Stopping) -> None:
+        """Store a new configuration, which no node is known to have yet."""
+        self._now = stopping
+        self.changes += 1
+        for node, worst in self._worst.items():
+            if worst != stopping:
+                self._worst[node] = worst_of((worst, stopping))
+
+    def timed(self, keep_ms: int) -> None:
+        """Store *keep_ms*: how long a node keeps quorum after its leader was last confirmed."""
+        self._keep_ms = keep_ms
+        self.changes += 1
+        self._keeps = {node: max(keep_ms, known) for node, known in self._keeps.items()}
+
+    def heard(self, node: int, *, up_to_date: bool) -> None:
+        """Note that the status of *node* has come, and whether it has the newest configuration."""
+        if self._now is not None and (up_to_date or node not in self._worst):
+            self._worst[node] = self._now
+            self._keeps[node] = self._keep_ms
+
+    def stopped(self, resource: str, took_ms: int) -> None:
+        """Note how long a stop of *resource* took."""
+        base = resource.partition(":")[0]
+        self._seen[base] = max(took_ms, self._seen.get(base, 0))
+
+    def wait_for(self, node: int, node_state: NodeStatusTable | None, *, beat_ms: int) -> Wait:
+        """Return how long to wait for *node*. *node_state* is the last status that it sent."""
+        worst, keep_ms = self._worst.get(node, self._now), self._keeps.get(node, self._keep_ms)
+        assert worst is not None, "no configuration"
+        watchdog_ms, bites = watchdog_of(node_state)
+        kind = worst.takeover
+        if kind == "never":
+            return Wait("never", None, "", "unfenced-takeover=never")
+        if node_state is not None and node_state.left_running:
+            why = "its daemon was stopped while services ran, so they are not stopped there"
+            return Wait("never", None, "", why)
+        if watchdog_ms and bites:
+            wait_ms = keep_ms + 2 * watchdog_ms
+            row = "an armed watchdog that resets the node on loss of quorum"
+            return Wait(kind, _slow_clocks(wait_ms), row, "its watchdog resets it")
+        if not worst.stops_on(node):
+            why = "its configuration lets it continue without quorum"
+            return Wait("never", None, "", why)
+        died = node_state is not None and node_state.why in (ReachReason.DIED, ReachReason.BRAIN)
+        if died and not watchdog_ms:
+            return Wait(
+                "never", None, "", "its daemon has ended, so its services are not stopped there"
+            )
+        stop_ms = self._stop_ms(worst, node_state)
+        why = (
+            "three times the longest stops seen"
+            if kind == "likely"
+            else "the longest chain of stop timeouts"
+        )
+        if watchdog_ms:
+            wait_ms = keep_ms + stop_ms + 2 * watchdog_ms
+            return Wait(kind, _slow_clocks(wait_ms), "an armed watchdog", why)
+        return Wait(kind, _slow_clocks(keep_ms + stop_ms + beat_ms), "no watchdog", why)
+
+    def stop_ms(self, node: int, node_state: NodeStatusTable | None) -> int:
+        """Return how many ms the stops on *node* may take, as computed by the nodes that wait."""
+        worst = self._worst.get(node, self._now)
+        return self._stop_ms(worst, node_state) if worst is not None else 0
+
+    def _stop_ms(self, worst: Stopping, node_state: NodeStatusTable | None) -> int:
+        limits = dict(worst.limits)
+        if worst.takeover == "proven":
+            return worst.chain_ms(limits, parallel=PARALLEL)
+        names = set(limits)
+        if node_state is not None:
+            names = {id.partition(":")[0] for id in node_state.history.active}
+        times = {
+            name: max(SEEN_MS_MIN, SEEN_FACTOR * self._seen.get(name, 0)) for name in sorted(names)
+        }
+        return worst.chain_ms(times, parallel=PARALLEL)
+
+
+def watchdog_wait_ms(
+    node_state: NodeStatusTable | None, *, wanted_ms: int, keep_ms: int
+) -> int | None:
+    """Return how long after its loss, in ms, a node's watchdog must have reset it; None: never.
+
+    *wanted_ms* is `stonith-watchdog-timeout` (below 0: choose). Only a watchdog counts that is
+    known to be armed and to reset the node on loss of quorum. With a timeout no longer than the
+    watchdog's own, the reset might come later than assumed, so the result is None.
+    """
+    watchdog_ms, bites = watchdog_of(node_state)
+    if not wanted_ms or not watchdog_ms or not bites or 0 < wanted_ms <= watchdog_ms:
+        return None
+    return _slow_clocks(keep_ms + max(wanted_ms, 2 * watchdog_ms))
+
+
+def watchdog_of(node_state: NodeStatusTable | None) -> tuple[int, bool]:
+    """Return the timeout (ms) of a node's armed watchdog, and whether loss of quorum triggers it.
+
+    The timeout is 0 if no watchdog is armed.
+    """
+    text = node_state.attributes.get(WATCHDOG, "") if node_state is not None else ""
+    limit, _, when = text.partition(":")
+    limit_ms = parse_count(limit)
+    return (0, False) if limit_ms is None else (limit_ms, when == "quorum")
+
+
+def _slow_clocks(wait_ms: int) -> int:
+    """Return *wait_ms* with 1 % added, as this node's clock may be faster than the other's."""
+    return (wait_ms * 101 + 99) // 100

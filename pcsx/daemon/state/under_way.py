@@ -1,0 +1,48 @@
+"""The operations that run on a node when it reports its whole status, as a private attribute.
+
+The history does not show them all: probes and notifications are never recorded as pending. Release
+0.2.0 stores the attribute and ignores it.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterable
+from typing import Final
+
+from pcsx.daemon.state.records import ActionOrder
+
+UNDER_WAY: Final = "#private:under-way"
+"""The attribute's name. It belongs to one status, so it is not stored with the others."""
+
+Running = tuple[ActionOrder, int]
+"""The order of a running operation, and for how long it has run, in ms."""
+
+
+def encoded(running: Iterable[Running]) -> str:
+    """Return the attribute's value. It has no parameters, which may be secret."""
+    rows = [
+        [each.term, each.transition, each.action, each.resource, each.task, each.timeout_ms, age_ms]
+        for each, age_ms in running
+    ]
+    return json.dumps(rows, separators=(",", ":"))
+
+
+def decoded(text: str) -> list[Running] | None:
+    """Return the operations in the attribute's value *text*; None if it is empty or invalid."""
+    try:
+        rows = json.loads(text)
+    except (ValueError, RecursionError):
+        return None
+    found: list[Running] = []
+    for row in rows if isinstance(rows, list) else [None]:
+        match row:
+            case [int(term), int(number), int(action), str(id), str(task), int(limit), int(age_ms)]:
+                order = ActionOrder(
+                    term, number, action, id, task, key="", agent=("", "", ""), params=(), meta=(),
+                    interval_ms=0, timeout_ms=limit,
+                )  # fmt: skip
+                found.append((order, age_ms))
+            case _:
+                return None
+    return found

@@ -1,0 +1,52 @@
+"""The state that a member gives to a newcomer fits the entry that it is said to follow."""
+
+from __future__ import annotations
+
+import pytest
+
+from pcsx.daemon.state.ledger import Ledger
+from pcsx.protocol import QuorumUpdate
+from tests.sim.cluster import Cluster, set_property
+
+
+@pytest.mark.parametrize("leads", [True, False])
+def test_whole_state_asked_for_between_entries_that_were_committed_together(leads: bool):
+    made = Cluster(1, 3)
+    made.boot()
+    made.until(made.at_rest, 60_000)
+    members = [machine.node.member for machine in made.machines.values()]
+    member = next(each for each in members if each.cluster_state.leading is leads)
+    given, first = [], member.machine.log.commit_index + 1
+
+    def give() -> list:
+        return member.whole_state(lambda state, _: given.append(state) or [])
+
+    for index in range(first, first + 5):
+        member.proposals.after(index, give)
+    lead = made.machine_of(member.cluster_state.leader).id
+    calls = [
+        made.commit(lead, lambda tree, n=n: set_property(tree, f"x-{n}", "1")) for n in range(5)
+    ]
+    made.until(lambda: all(call.done for call in calls) and len(given) == 5, 10_000)
+    assert [state.index for state in given] == list(range(first, first + 5))
+    assert all(Ledger.restored(state.state).index == state.index for state in given)
+
+
+def test_no_whole_state_is_given_while_the_voters_change():
+    made = Cluster(1, 3)
+    made.boot()
+    made.until(made.at_rest, 60_000)
+    leader = next(m for m in made.members() if m.node.member.cluster_state.leading)
+    member, given = leader.node.member, []
+
+    made.ask(leader.id, QuorumUpdate((("votes.n3", "2"),)))
+    made.until(lambda: member.machine.log.voters.joint is not None, 5000, 1)
+    for index in range(member.ledger.index, member.ledger.index + 3):
+        member.proposals.after(
+            index, lambda: member.whole_state(lambda state, _: given.append(state) or [])
+        )
+    made.commit(leader.id, lambda tree: set_property(tree, "x", "1"))
+    made.until(lambda: bool(given), 5000)
+    made.run(1000)
+    entries = member.machine.log.entries
+    assert all(entries.voters_at(state.index).joint is None for state in given)

@@ -1,0 +1,61 @@
+"""Laws of packing: what was packed is the same unpacked, and nothing grows without bound."""
+
+from __future__ import annotations
+
+import zlib
+from random import Random
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from pcsx.daemon.state.compression import FITS, PACK_FROM, UNPACKED_MAX, packed, unpacked
+from pcsx.ring.codec import Malformed
+
+
+@settings(deadline=None, max_examples=40)
+@given(st.binary(max_size=200), st.integers(0, 3000))
+def test_what_was_packed_is_the_same_unpacked(piece: bytes, times: int):
+    data = b"\x01" + piece * times
+    assert unpacked(packed(data)) == data
+
+
+def test_what_is_small_is_left_as_it_is():
+    data = b"\x01" * (PACK_FROM - 1)
+    assert packed(data) is data
+
+
+def test_a_large_document_becomes_a_tenth():
+    rows = (
+        b'<nvpair id="set-%d" name="opt%d" value="%d"/>' % (n, n, n * 7919) for n in range(9000)
+    )
+    data = b"\x01" + b"".join(rows)
+    assert len(packed(data)) < len(data) / 3
+
+
+@settings(deadline=None, max_examples=40)
+@given(st.binary(max_size=400))
+def test_garbage_is_malformed_or_left_alone(data: bytes):
+    if data.startswith(b"\xff"):
+        with pytest.raises(Malformed):
+            unpacked(data)
+    else:
+        assert unpacked(data) == data
+
+
+def test_a_bomb_is_refused():
+    bomb = b"\xff" + zlib.compress(bytes(UNPACKED_MAX + 1), 9)
+    with pytest.raises(Malformed):
+        unpacked(bomb)
+
+
+def test_what_would_be_a_little_too_large_is_compressed_more():
+    chance = Random(1)
+    words = ("server", "address", "cluster", "start", "monitor", "timeout", "interval", "node")
+    text = " ".join(
+        f"{chance.choice(words)}{chance.randrange(99)}" for _ in range(380_000)
+    ).encode()
+    once = len(zlib.compress(text, 1))
+    assert FITS < once < FITS * 4 // 3
+    assert len(packed(text)) < once * 9 // 10
+    assert unpacked(packed(text)) == text

@@ -1,0 +1,129 @@
+"""Laws of what counts as a failure, and of the slots of the history."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from pcsx.daemon.state.messages import LostNode, NodeStatus
+from pcsx.daemon.state.node_states import NodeHistory, NodeStatusTable, NodeTable, failed
+from pcsx.daemon.state.records import ActionOrder, OpRecord
+from pcsx.ring.transport.frames import Boot, ReachReason
+from pcsx.values import NodeName
+
+
+def record(task: str, rc: int, *, interval_ms: int = 0, wanted: int = 0, status: int = 0):
+    agent = ("ocf", "pcsx", "dummy")
+    return OpRecord(
+        "r", agent, f"r_{task}_{interval_ms}", task, interval_ms, 1, rc, status, "", 1, 1, 1,
+        wanted, 0, 0, 0, "",
+    )  # fmt: skip
+
+
+def status(boot: Boot, *records: OpRecord):
+    return NodeStatus(boot, 0, (), records, (), (), (), (), 0, 0, 0)
+
+
+@pytest.mark.parametrize(("rc", "wanted"), [(0, 0), (190, 0), (8, 8), (191, 8)])
+def test_degraded_is_running_and_no_failure(rc: int, wanted: int):
+    assert not failed(record("monitor", rc, interval_ms=10_000, wanted=wanted))
+
+
+@pytest.mark.parametrize(("rc", "wanted"), [(191, 0), (190, 8), (1, 0), (7, 0)])
+def test_another_role_than_wanted_is_a_failure(rc: int, wanted: int):
+    assert failed(record("monitor", rc, interval_ms=10_000, wanted=wanted))
+
+
+def test_a_probe_fails_only_where_the_agent_could_not_tell():
+    assert not any(failed(record("monitor", rc, wanted=7)) for rc in (0, 7, 8, 190, 191, 5))
+    assert failed(record("monitor", 1, wanted=7))
+
+
+def test_histories_written_share_by_share_are_those_written_at_once():
+    names = [f"r{n}" for n in range(10)]
+    records = [replace(record("start", 0), resource=name) for name in names]
+    whole, shares = NodeHistory(records), NodeHistory(records)
+    done = []
+    while count := shares.prepare(NodeName("a"), "0" * 32, 4):
+        done.append(count)
+    assert done == [4, 4, 2]
+    assert shares.xml(NodeName("a"), "0" * 32) == whole.xml(NodeName("a"), "0" * 32)
+    assert shares.xml(NodeName("a"), "0" * 32) is shares.xml(NodeName("a"), "0" * 32)
+
+
+def test_a_resource_of_which_nothing_is_known_any_more_has_no_history():
+    history = NodeHistory([record("monitor", 0, interval_ms=10_000)])
+    history.drop("r", "r_monitor_10000")
+    assert history.xml(NodeName("a"), "0" * 32) == ()
+
+
+def test_a_running_stop_is_known_where_nothing_else_tells_that_the_resource_may_run():
+    probe = replace(record("monitor", 7, wanted=7), key="r_monitor_0")
+    stop = replace(record("stop", 193, status=-1), call=2)
+    history = NodeHistory([probe, stop])
+    assert list(history.stops) == ["r"], "it has migrated here"
+    assert list(NodeHistory(history.records()).stops) == ["r"]
+    history.take(replace(stop, call=3))
+    assert list(history.stops) == ["r"], "it was told to stop twice"
+    history.take(replace(stop, call=4, rc=0, status=0))
+    assert not history.stops
+    assert not NodeHistory([record("start", 0), stop]).stops
+
+
+def test_what_a_lost_node_was_told_to_begin_and_never_answered_for_may_run_there():
+    agent, boot = ("ocf", "pcsx", "dummy"), Boot(1, 1)
+    node_state = NodeTable()
+    node_state.gone(2, boot, ReachReason.SILENCE, 0)
+    node = node_state.nodes[2]
+    for action, task in enumerate(("start", "start", "stop", "monitor"), 1):
+        name = f"r{action}"
+        node.told(
+            [ActionOrder(3, 4, action, name, task, f"{name}_{task}_0", agent, (), (), 0, 1000)]
+        )
+    node.answered(3, 4, 2)
+    assert node.history.active == []
+    node_state.gone(2, boot, ReachReason.SILENCE, 0)
+    assert node.history.active == ["r1", "r4"], "a probe may have found what it was to find"
+
+
+def test_what_was_probed_on_a_lost_node_and_runs_elsewhere_is_not_held_for_it():
+    agent, boot = ("ocf", "pcsx", "dummy"), Boot(1, 1)
+    node_state = NodeTable()
+    node_state.take(1, status(boot, record("start", 0)))
+    node_state.take(2, status(boot))
+    order = ActionOrder(3, 4, 1, "r", "monitor", "r_monitor_0", agent, (), (), 0, 1000)
+    node_state.nodes[2].told([order])
+    node_state.gone(2, boot, ReachReason.SILENCE, 0)
+    assert node_state.nodes[2].history.active == []
+
+
+def test_a_boot_lost_before_it_was_probed_may_run_what_the_one_before_it_ran():
+    node_state = NodeTable()
+    node_state.take(2, status(Boot(1, 1), record("start", 0)))
+    node_state.gone(2, Boot(1, 1), ReachReason.SILENCE, 0)
+    node_state.take(2, status(Boot(2, 1)))
+    assert node_state.nodes[2].history.active == []
+    node_state.gone(2, Boot(2, 1), ReachReason.SILENCE, 0)
+    assert node_state.nodes[2].history.active == ["r"]
+
+
+def test_of_a_lost_node_what_another_member_has_heard_later_is_taken_and_nothing_earlier():
+    boot = Boot(7, 1)
+    started, stopped = replace(record("start", 0), call=4), replace(record("stop", 0), call=9)
+    elsewhere = replace(started, resource="s", key="s_start_0", call=5)
+
+    def told(mine: list[OpRecord], theirs: list[OpRecord], *, boot_of_theirs: Boot = boot):
+        node_state = NodeTable()
+        node_state.nodes[1] = NodeStatusTable(boot, NodeHistory(mine))
+        lost = LostNode(1, boot_of_theirs, ReachReason.SILENCE, 0, (), tuple(theirs))
+        node_state.take(3, NodeStatus(Boot(1, 1), 0, (), (), (lost,), (), (), (), 0, 0, 0))
+        return node_state.nodes[1].history.active
+
+    assert told([], [started]) == told([started], []) == ["r"]
+    assert told([started], [stopped]) == told([stopped], [started]) == []
+    assert told([started], [elsewhere]) == ["r", "s"]
+    assert told([started], [stopped], boot_of_theirs=Boot(6, 1)) == ["r"]
+    probed = replace(record("monitor", 7, wanted=7), call=1)
+    assert told([started], [], boot_of_theirs=Boot(8, 1)) == ["r"]
+    assert told([started], [probed], boot_of_theirs=Boot(8, 1)) == []

@@ -1,0 +1,117 @@
+"""Laws of the wait without fencing: no shorter than what the lost node may need, by its row."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+import pytest
+
+from pcsx.cib.stop_time import Stopping
+from pcsx.daemon.state.node_states import WATCHDOG, NodeHistory, NodeStatusTable
+from pcsx.daemon.state.records import OpRecord
+from pcsx.daemon.state.takeover_wait import Takeover, Wait, watchdog_wait_ms
+from pcsx.ring.transport.frames import Boot, ReachReason
+
+LIKELY = Stopping(True, "likely", (("a", 20_000), ("b", 40_000)), (("b", "a"),))
+PROVEN = replace(LIKELY, takeover="proven")
+
+
+def started(
+    *names: str, why: ReachReason = ReachReason.SILENCE, **attributes: str
+) -> NodeStatusTable:
+    blank = OpRecord("", ("ocf", "pcsx", "dummy"), "", "start", 0, 1, 0, 0, "", 1, 1, 1, 0, 0, 5,
+                     0, "")  # fmt: skip
+    records = [replace(blank, resource=name, key=f"{name}_start_0") for name in names]
+    return NodeStatusTable(
+        Boot(3, 3), NodeHistory(records), {f"#{k}": v for k, v in attributes.items()}, why=why
+    )
+
+
+def wait(*configured: Stopping, node_state: NodeStatusTable | None = None, stops: int = 0) -> Wait:
+    takeover = Takeover()
+    takeover.timed(6000)
+    for number, stopping in enumerate(configured):
+        takeover.configured(stopping)
+        if number == 0:
+            takeover.heard(2, up_to_date=True)
+    if stops:
+        takeover.stopped("a", stops)
+    return takeover.wait_for(2, node_state, beat_ms=100)
+
+
+def test_likely_waits_three_times_the_longest_stop_seen_and_at_least_a_second_each():
+    node_state = started("a", "b")
+    assert wait(LIKELY, node_state=node_state).wait_ms == (6000 + 1000 + 1000 + 100) * 101 / 100
+    assert (
+        wait(LIKELY, node_state=node_state, stops=2000).wait_ms == (6000 + 7000 + 100) * 101 / 100
+    )
+
+
+def test_likely_counts_only_what_may_run_there():
+    assert wait(LIKELY, node_state=started("a")).wait_ms == (6000 + 1000 + 100) * 101 / 100
+
+
+def test_proven_waits_for_all_timeouts_of_the_longest_chain():
+    assert wait(PROVEN, node_state=started("a")).wait_ms == (6000 + 60_000 + 100) * 101 / 100
+
+
+def test_never_is_never():
+    assert wait(replace(LIKELY, takeover="never")).wait_ms is None
+
+
+def test_one_that_may_go_on_without_quorum_is_never_taken_over():
+    assert wait(replace(LIKELY, stops=False), node_state=started("a")).wait_ms is None
+
+
+def test_the_worst_of_all_configurations_counts_that_it_may_still_go_by():
+    shorter = replace(PROVEN, limits=(("a", 1000), ("b", 1000)))
+    assert wait(PROVEN, shorter, node_state=started("a")) == wait(PROVEN, node_state=started("a"))
+    assert wait(replace(LIKELY, stops=False), LIKELY, node_state=started("a")).wait_ms is None
+    assert wait(PROVEN, LIKELY, node_state=started("a")).kind == "proven"
+
+
+def test_one_that_is_up_to_date_has_the_newest_configuration_alone():
+    takeover = Takeover()
+    takeover.timed(6000)
+    takeover.configured(replace(LIKELY, stops=False))
+    takeover.heard(2, up_to_date=True)
+    takeover.configured(LIKELY)
+    assert takeover.wait_for(2, started("a"), beat_ms=100).wait_ms is None
+    takeover.heard(2, up_to_date=True)
+    assert takeover.wait_for(2, started("a"), beat_ms=100).wait_ms is not None
+
+
+def test_a_dead_or_hung_daemon_stops_nothing_so_without_a_watchdog_nobody_takes_over():
+    for why in (ReachReason.DIED, ReachReason.BRAIN):
+        assert wait(LIKELY, node_state=started("a", why=why)).wait_ms is None
+        armed = wait(LIKELY, node_state=started("a", why=why, watchdog="10000"))
+        assert armed.wait_ms == (6000 + 1000 + 20_000) * 101 / 100
+
+
+def test_a_watchdog_that_bites_on_loss_of_quorum_makes_stops_needless():
+    node_state = started("a", "b", watchdog="5000:quorum")
+    found = wait(PROVEN, node_state=node_state)
+    assert found.wait_ms == (6000 + 10_000) * 101 / 100
+    assert found.row == "an armed watchdog that resets the node on loss of quorum"
+
+
+@pytest.mark.parametrize(
+    ("armed", "wanted_ms", "waits"),
+    [
+        ("5000:quorum", -1, True),
+        ("5000:quorum", 12_000, True),
+        ("5000:quorum", 0, False),
+        ("5000:quorum", 5000, False),
+        ("5000", 12_000, False),
+        ("", 12_000, False),
+    ],
+)
+def test_only_an_armed_watchdog_that_bites_on_loss_of_quorum_stands_in_for_fencing(
+    armed: str, wanted_ms: int, waits: bool
+):
+    node_state = NodeStatusTable(Boot(1, 1), attributes={WATCHDOG: armed} if armed else {})
+    found = watchdog_wait_ms(node_state, wanted_ms=wanted_ms, keep_ms=3000)
+    assert (found is not None) == waits
+    if found is not None:
+        assert found >= 3000 + max(wanted_ms, 10_000)
+    assert watchdog_wait_ms(None, wanted_ms=wanted_ms, keep_ms=3000) is None
