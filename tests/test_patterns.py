@@ -8,7 +8,8 @@ from random import Random
 import pytest
 
 from pcsx import patterns
-from pcsx.patterns import BadPattern, Pattern, compiled
+from pcsx.pattern_syntax import parse
+from pcsx.patterns import BadPattern, compiled
 
 LONG = "production_database_server_primary_address1"
 
@@ -65,4 +66,20 @@ def test_both_matchers_find_the_same():
         text = "".join(chance.choices("aab-", k=chance.randrange(9)))
         match = re.search(pattern, text)
         wanted = match and (match[0], *match.groups(""))
-        assert patterns._Program(Pattern(pattern)._tree).search(text) == wanted, (pattern, text)
+        assert slowly(pattern, text) == wanted, (pattern, text)
+
+
+def slowly(pattern: str, text: str) -> tuple[str, ...] | None:
+    return patterns._Program(parse(pattern), re.compile(pattern)).search(text)
+
+
+@pytest.mark.parametrize(
+    "pattern",
+    [r"[]a]+b", r"[^]a]+", r"[\](|]+", r"\(a\|\)", r"a{,2}b{,}{", r"a{}b{x}", r"a(?#(\)|)+b",
+     "(?x) a + # (|\n b", r"(?x)[ #]\ (?-x: b)", "(?x:a #)\n) b", r"(?i:A(?-i:B)+)", r"\x61\142+",
+     r"\N{DIGIT ONE}\u0061+\0?", r"(?P<n>a)(b)?|(1)", r"(?<=a)b(?!a)", r"(?>a|ab)b", r"a?+a", ""],
+)  # fmt: skip
+def test_syntax_is_read_as_re_reads_it(pattern):
+    for text in ("aab", "ab]ab", "](|", "(a|)", "aabb{", "a{}b{x}", "#  b", "a b", "aBBb", "1aa"):
+        match = re.search(pattern, text)
+        assert slowly(pattern, text) == (match and (match[0], *match.groups(""))), text

@@ -1,0 +1,155 @@
+"""The structure of a regular expression: its groups, choices and repetitions.
+
+`re` does not publish its parser. This one leaves to `re` whether a pattern is valid, and what a
+single character, class or escape matches.
+"""
+
+from __future__ import annotations
+
+import re
+from enum import Enum, auto
+from typing import Final
+
+from pcsx.lean import dataclass
+
+DEPTH_MAX: Final = 50
+"""Most groups inside of each other."""
+ENDLESS: Final = 1 << 32
+"""The upper count of a repetition that has none."""
+_RANGES_MAX: Final = 1 << 21
+"""Most characters in all ranges such as `a-z`, because `re` visits each when it compiles."""
+
+_TOKEN: Final = r"""(?xs)
+      (?P<comment>   \(\?\#(?:\\.|[^)\\])*+\)? )
+    | (?P<flags>     \(\?[a-zA-Z]+\) )
+    | (?P<atom>      \\(?:N\{[^{}]*\}|x..|u.{4}|U.{8}|0[0-7]{0,2}|[0-7]{3}|[^1-9]) )
+    | (?P<reference> \\[1-9][0-9]? | \(\?P=[^()]*\) )
+    | (?P<set>       \[\^?\]?(?:\\.|[^\]\\])*+\]? )
+    | (?P<group>     \((?:\?(?:P<[^()>]*>|<?[=!]|>|\([^()]*\)|[a-zA-Z-]*:))? )
+    | (?P<repeat>    (?P<count>[*+?]|\{(?:[0-9]*,[0-9]*|[0-9]+)\})(?P<mode>[?+]?) )
+    | .
+"""
+_COUNTS: Final = {"*": "0,", "+": "1,", "?": "0,1"}
+
+
+class BadPattern(ValueError):
+    """A pattern is invalid or beyond a limit. The text is a clause that says why."""
+
+
+class PartKind(Enum):
+    """The kinds of part in a pattern."""
+
+    ATOM = auto()
+    """One character, a class of characters, or an anchor."""
+    GROUP = auto()
+    GREEDY = auto()
+    LAZY = auto()
+    POSSESSIVE = auto()
+    ATOMIC = auto()
+    """A group that matches in one way at most: `(?>…)`, a lookahead or a lookbehind."""
+    REFERENCE = auto()
+    """The text of an earlier group, or a choice that depends on such a group."""
+
+
+REPEATS: Final = (PartKind.GREEDY, PartKind.LAZY, PartKind.POSSESSIVE)
+
+
+@dataclass(frozen=True, slots=True)
+class PatternPart:
+    """A part of a pattern. Its *source* is a pattern too, with the flags of the groups around."""
+
+    kind: PartKind
+    source: str = ""
+    choices: tuple[tuple[PatternPart, ...], ...] = ()
+    """The alternatives of a group, or the one part that is repeated."""
+    group: int = 0
+    """The number of a group that captures."""
+    counts: tuple[int, int] = (1, 1)
+    """The least and the most repetitions."""
+
+
+def parse(text: str) -> PatternPart:
+    """Return the pattern *text* as a group; raise `BadPattern` if it is beyond a limit.
+
+    The result has a meaning only if `re` accepts *text*.
+    """
+    return PatternPart(PartKind.GROUP, choices=_Parser(text).choices((), 0, is_verbose=False))
+
+
+class _Parser:
+    def __init__(self, text: str) -> None:
+        self._text, self._token = text, re.compile(_TOKEN)
+        self._at = self._groups = self._ranges = 0
+
+    def choices(
+        self, scopes: tuple[str, ...], depth: int, *, is_verbose: bool
+    ) -> tuple[tuple[PatternPart, ...], ...]:
+        """Read up to the closing bracket. *scopes* open the groups around that set flags."""
+        if depth > DEPTH_MAX:
+            raise BadPattern(f"it is nested more than {DEPTH_MAX} levels deep")
+        choices: list[list[PatternPart]] = [[]]
+        while (token := self._token.match(self._text, self._at)) is not None:
+            self._at, parts = token.end(), choices[-1]
+            if token[0] == ")":
+                break
+            if token[0] == "|":
+                choices.append([])
+            elif token["flags"]:
+                is_verbose = is_verbose or "x" in token[0]
+            elif is_verbose and token[0] == "#":
+                self._skip_line()
+            elif token["comment"] or (is_verbose and token[0] in " \t\n\r\v\f"):
+                continue
+            elif token["repeat"] and parts and parts[-1].kind not in REPEATS:
+                parts.append(_repeated(parts.pop(), token))
+            elif token["group"]:
+                parts.append(self._group(token, scopes, depth, is_verbose=is_verbose))
+            else:
+                self._count_ranges(token["set"] or "")
+                kind = PartKind.REFERENCE if token["reference"] else PartKind.ATOM
+                parts.append(PatternPart(kind, _within(scopes, token[0])))
+        return tuple(map(tuple, choices))
+
+    def _group(
+        self, token: re.Match[str], scopes: tuple[str, ...], depth: int, *, is_verbose: bool
+    ) -> PatternPart:
+        opening, kind, number, inner = token[0], PartKind.GROUP, 0, scopes
+        if opening == "(" or opening.startswith("(?P"):
+            number = self._groups = self._groups + 1
+        elif opening.startswith("(?("):
+            kind = PartKind.REFERENCE
+        elif not opening.endswith(":"):
+            kind = PartKind.ATOMIC
+        elif opening != "(?:":
+            added, _, removed = opening.partition("-")
+            inner = (*scopes, opening)
+            is_verbose = "x" in added or (is_verbose and "x" not in removed)
+        choices = self.choices(inner, depth + 1, is_verbose=is_verbose)
+        source = _within(scopes, self._text[token.start() : self._at])
+        return PatternPart(kind, source, choices, number)
+
+    def _skip_line(self) -> None:
+        line = re.compile(r"(?s)(?:\\.|[^\n\\])*+").match(self._text, self._at)
+        assert line is not None
+        self._at = line.end()
+
+    def _count_ranges(self, characters: str) -> None:
+        """Count the ranges in the class *characters*, each as if it began at the first code."""
+        ends = r"(?s)-(?=\\[uU]([0-9a-fA-F]{8}(?<=U.{8})|[0-9a-fA-F]{4})|(\\N)|\\?(.))"
+        for digits, named, plain in re.findall(ends, characters) if characters else ():
+            end = int(digits, 16) if digits else 0xFFFF if named else ord(plain)
+            self._ranges += min(end, 0xFFFF)  # `re` visits no higher codes
+        if self._ranges > _RANGES_MAX:
+            raise BadPattern("its ranges of characters are too large")
+
+
+def _within(scopes: tuple[str, ...], source: str) -> str:
+    return "".join(scopes) + source + ")" * len(scopes)
+
+
+def _repeated(part: PatternPart, token: re.Match[str]) -> PatternPart:
+    """Return *part* with the repetition *token*."""
+    kind = {"": PartKind.GREEDY, "?": PartKind.LAZY, "+": PartKind.POSSESSIVE}[token["mode"]]
+    least, comma, most = _COUNTS.get(token["count"], token["count"][1:-1]).partition(",")
+    counts = (int(least or 0), int((most if comma else least) or ENDLESS))
+    return PatternPart(kind, part.source + token[0], ((part,),), counts=counts)
