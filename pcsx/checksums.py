@@ -1,22 +1,19 @@
 """Checksums that name contents. No secret depends on them.
 
-They come from Python's own modules, because `hashlib` also loads OpenSSL, which slows each command.
-Red Hat builds Python without its own MD5, and has no BLAKE2 in FIPS mode.
+`hashlib` is imported late, because it loads OpenSSL, which slows each command. In FIPS mode it may
+have no BLAKE2.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable
 
-try:
-    from _md5 import md5  # type: ignore[import-not-found]
-except ImportError:
-    from hashlib import md5
-
 
 def md5_of(data: bytes) -> str:
     """Return the MD5 of *data* in hex digits, as Pacemaker's digests need it."""
-    return str(md5(data, usedforsecurity=False).hexdigest())
+    from hashlib import md5
+
+    return md5(data, usedforsecurity=False).hexdigest()
 
 
 def checksum_of(pieces: Iterable[bytes]) -> str:
@@ -24,13 +21,12 @@ def checksum_of(pieces: Iterable[bytes]) -> str:
 
     All machines that can run the daemon give the same ones.
     """
-    try:
-        from _blake2 import blake2s
-    except ImportError:
-        from hashlib import sha256
+    import hashlib
 
-        return sha256(b"".join(pieces)).hexdigest()[:32]
-    state = blake2s(digest_size=16)
+    try:
+        state = hashlib.blake2s(digest_size=16, usedforsecurity=False)
+    except (AttributeError, ValueError):
+        return hashlib.sha256(b"".join(pieces)).hexdigest()[:32]
     for piece in pieces:
         state.update(piece)
     return state.hexdigest()

@@ -22,6 +22,7 @@ LAYERS = {
     "pcsx.redact": 1,
     "pcsx.json_input": 1,
     "pcsx.patterns": 1,
+    "pcsx.pattern_syntax": 1,
     "pcsx.plain_text": 1,
     "pcsx.cib": 2,
     "pcsx.ring": 2,
@@ -203,6 +204,12 @@ def test_libraries_stay_in_their_rooms(library: str):
         if any(name.split(".")[0] == library for name in imports_of(file)):
             rooms = LIBRARIES[library]
             assert module.startswith(rooms), f"{module} imports {library}"
+
+
+def test_no_private_module_of_python_is_imported():
+    private = re.compile(r"""(?m)(^ *from |^ *import |import_module\(["'])(\w+\.)*(_[a-z]|sre_)""")
+    found = [file.name for file in FILES if private.search(file.read_text())]
+    assert found == ["launcher.py"]  # it prefers two, and works without them
 
 
 def test_only_main_opens_the_windows():

@@ -7,9 +7,15 @@ itself.
 """
 
 import sys
-from _json import encode_basestring_ascii, scanstring
-from _socket import AF_UNIX, SOCK_STREAM, socket
 from posix import _exit, environ
+
+try:
+    from _json import encode_basestring_ascii, scanstring
+    from _socket import AF_UNIX, SOCK_STREAM, socket
+except ImportError:  # the public modules serve too, but double the time of a call
+    from json.decoder import scanstring  # type: ignore[attr-defined,no-redef]
+    from json.encoder import encode_basestring_ascii
+    from socket import AF_UNIX, SOCK_STREAM, socket  # type: ignore[assignment]
 
 NO_INPUT = 66
 DISCONNECTED = 102

@@ -77,6 +77,19 @@ def test_the_daemons_answer_is_the_tools(tmp_path: Path, daemon: Daemon):
     )
 
 
+def test_a_call_needs_no_private_module(tmp_path: Path, daemon: Daemon):
+    daemon.reply = {"ok": {"status": 7, "stdout": 'a "b"\n', "stderr": ""}}
+    program = (
+        "import runpy, socket, sys; sys.modules.update(_json=None, _socket=None); "
+        f"runpy.run_path({launcher.__file__!r}, run_name='__main__')"
+    )
+    done = subprocess.run(
+        [sys.executable, "-c", program, "crm_attribute", "-n", "x"],
+        env={"PCSX_RUN_DIR": str(tmp_path)}, capture_output=True, text=True, timeout=30,
+    )  # fmt: skip
+    assert (done.returncode, done.stdout, done.stderr) == (7, 'a "b"\n', "")
+
+
 def test_success_is_status_0(tmp_path: Path, daemon: Daemon):
     daemon.reply = {"ok": {"status": 0, "stdout": "", "stderr": ""}}
     assert call(tmp_path, "attrd_updater", "-R").returncode == 0
