@@ -10,6 +10,7 @@ from collections.abc import Sequence
 
 from pcsx.cib.check import check, new_findings
 from pcsx.cib.document import Cib
+from pcsx.cib.pattern_checks import check_patterns
 from pcsx.cib.touched import Touched
 from pcsx.errors import Finding
 
@@ -18,20 +19,26 @@ def check_cib(cib: Cib) -> list[Finding]:
     """Return all findings of *cib*, from the schema and from the other checks."""
     from pcsx.cib.schema import check_shape  # the schema is not loaded to show a configuration
 
-    return [*check_shape(cib), *check(cib)]
+    return [*check_shape(cib), *check(cib), *check_patterns(cib)]
 
 
 def check_change(
-    old: Cib, new: Cib, touched: Sequence[Touched] | None = None, *, schema: bool = True
+    old: Cib,
+    new: Cib,
+    touched: Sequence[Touched] | None = None,
+    *,
+    schema: bool = True,
+    patterns: bool = True,
 ) -> list[Finding]:
     """Return the findings of *new* that *old* does not have.
 
     *touched* are the only children that differ, if they are known. Without *schema*, the schema is
-    not checked: the functions of `cib.edit` always produce valid elements.
+    not checked: the functions of `cib.edit` always produce valid elements. A daemon checks
+    without *patterns*.
     """
     if touched is None and new == old:
         return []
-    found = new_findings(old, new, touched)
+    found = [*new_findings(old, new, touched), *(check_patterns(new, old) if patterns else ())]
     if not schema:
         return found
     from pcsx.cib.schema import new_shape_findings

@@ -29,7 +29,6 @@ from pcsx.cib.resource_structure import ordered_groups, promotables
 from pcsx.cib.touched import Touched
 from pcsx.cib.unsupported_agents import missing_for
 from pcsx.errors import Finding, Severity
-from pcsx.patterns import BadPattern, compiled
 from pcsx.values import RoleName, parse_bool, parse_duration_ms, parse_role, parse_score
 
 VALUE_MAX: Final = 120 << 10
@@ -664,13 +663,6 @@ def _check_location(index: _Index, constraint: etree._Element, name: str) -> Ite
     discovery = constraint.get("resource-discovery")
     if discovery is not None and discovery not in _DISCOVERIES:
         yield _value(name, "resource-discovery", discovery, _DISCOVERIES)
-    if (pattern := constraint.get("rsc-pattern")) is not None:
-        try:
-            compiled(pattern.removeprefix("!"))
-        except BadPattern as error:
-            yield Finding.warning(
-                "pattern", name, f"{name}: /{pattern}/ is not a valid regular expression: {error}"
-            )
 
 
 def _check_order(constraint: etree._Element, name: str) -> Iterator[Finding]:

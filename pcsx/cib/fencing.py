@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import field
 from datetime import UTC, datetime
+from functools import lru_cache
 from typing import Final
 
 from lxml import etree
@@ -84,11 +85,17 @@ class DeviceLevel:
         if self.target:
             return self.target == node
         if self.pattern:
-            try:
-                return compiled(self.pattern).search(node) is not None
-            except BadPattern:
-                return False
+            return _matches(self.pattern, node)
         return self.attribute[0] != "" and self.attribute in attributes
+
+
+@lru_cache(maxsize=1 << 14)
+def _matches(pattern: str, node: str) -> bool:
+    """Return whether *pattern* matches *node*. The daemon's loop asks this again and again."""
+    try:
+        return compiled(pattern).search(node) is not None
+    except BadPattern:
+        return False
 
 
 @dataclass(frozen=True, slots=True)

@@ -17,7 +17,7 @@ from pcsx.errors import Finding
 def _check_proposed(
     old: Cib, new: Cib, proposal: Proposal, touched: Sequence[Touched] | None = None
 ) -> list[Finding]:
-    return check_change(old, new, touched)
+    return check_change(old, new, touched, patterns=False)
 
 
 CHECKS: Final[tuple[Check, ...]] = (check_members, check_remote, _check_proposed)

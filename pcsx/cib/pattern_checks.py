@@ -1,0 +1,37 @@
+"""Warnings about invalid patterns in location constraints and fencing levels.
+
+A daemon does not check these, because compiling many patterns would hold up its loop.
+"""
+
+from __future__ import annotations
+
+from pcsx.cib.document import Cib
+from pcsx.errors import Finding
+from pcsx.patterns import BadPattern, compiled
+
+_ATTRIBUTES = {"constraints": "rsc-pattern", "fencing-topology": "target-pattern"}
+
+
+def check_patterns(cib: Cib, old: Cib | None = None) -> list[Finding]:
+    """Return a warning for each invalid pattern in *cib* that *old* does not have."""
+    found = _patterns_in(cib)
+    known = set(_patterns_in(old)) if found and old is not None else set()
+    findings = []
+    for name, pattern in (each for each in found if each not in known):
+        try:
+            compiled(pattern.removeprefix("!"))
+        except BadPattern as error:
+            text = f"{name}: /{pattern}/ is not a valid regular expression: {error}"
+            findings.append(Finding.warning("pattern", name, text))
+    return findings
+
+
+def _patterns_in(cib: Cib) -> list[tuple[str, str]]:
+    """Return the id of each element that has a pattern, and the pattern."""
+    texts = cib.sections
+    return [
+        (each.get("id", ""), each.get(attribute, ""))
+        for section, attribute in _ATTRIBUTES.items()
+        if not texts or attribute.encode() in texts.get(section, b"")  # the tree is built on demand
+        for each in cib.tree.iterfind(f"configuration/{section}/*[@{attribute}]")
+    ]
