@@ -132,6 +132,8 @@ def score_text(score: int) -> str:
 
 TIMER_MS_MAX: Final = 4_294_967_295
 """The longest interval or timeout, about 49 days. Pacemaker has the same limit."""
+OPERATION_MS_MAX: Final = 2_147_483_647
+"""The longest timeout or start delay of an operation, about 24 days, as in Pacemaker."""
 FOR_EVER_MS: Final = 1000 * 31_536_000_000
 """The duration `INFINITY`, and the longest one: a thousand years."""
 

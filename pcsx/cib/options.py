@@ -19,6 +19,8 @@ from pcsx.errors import Finding, Severity
 from pcsx.lean import dataclass
 from pcsx.values import (
     FOR_EVER_MS,
+    OPERATION_MS_MAX,
+    TIMER_MS_MAX,
     parse_bool,
     parse_duration_ms,
     parse_role,
@@ -63,6 +65,8 @@ class Option:
     aliases: tuple[str, ...] = ()
     minimum: int | None = None
     maximum: int | None = None
+    longest_ms: int = TIMER_MS_MAX
+    """A longer duration is valid, but counts as this one."""
     advanced: bool = False
     internal: bool = False
     own: bool = False
@@ -171,8 +175,10 @@ def _flag(name: str, default: str, text: str, *aliases: str) -> Option:
     return Option(name, Kind.BOOLEAN, default, text, aliases=aliases)
 
 
-def _time(name: str, default: str, text: str, *aliases: str) -> Option:
-    return Option(name, Kind.DURATION, default, text, aliases=aliases)
+def _time(
+    name: str, default: str, text: str, *aliases: str, longest_ms: int = TIMER_MS_MAX
+) -> Option:
+    return Option(name, Kind.DURATION, default, text, aliases=aliases, longest_ms=longest_ms)
 
 
 def _number(
@@ -243,7 +249,10 @@ CLUSTER: Final = _table((
         "shutdown-lock", "false",
         "Keep resources on a node that was shut down cleanly, and wait for it to return",
     ),
-    _time("shutdown-lock-limit", "0", "Maximum duration of a shutdown-lock; 0: no limit"),
+    _time(
+        "shutdown-lock-limit", "0", "Maximum duration of a shutdown-lock; 0: no limit",
+        longest_ms=FOR_EVER_MS,
+    ),
     _clockless(_flag(
         "stonith-enabled", "true",
         "Whether nodes may be fenced; without fencing, data is not safe when a node is lost",
@@ -288,6 +297,7 @@ CLUSTER: Final = _table((
     _time(
         "node-pending-timeout", "0",
         "How long a node may take to join before it is fenced; 0: no limit",
+        longest_ms=FOR_EVER_MS,
     ),
     _number(
         "batch-limit", "0",
@@ -399,7 +409,10 @@ META: Final = _table((
         "migration-threshold", "INFINITY",
         "Failures on a node after which the resource leaves it; 0: never", 0,
     ),
-    _time("failure-timeout", "0", "Time after which failures are ignored; 0: never"),
+    _time(
+        "failure-timeout", "0", "Time after which failures are ignored; 0: never",
+        longest_ms=FOR_EVER_MS,
+    ),
     _choice(
         "multiple-active", "stop_start", "block stop_only stop_start stop_unexpected",
         "Reaction if this resource runs on more than one node",
@@ -419,7 +432,10 @@ META: Final = _table((
     _text("remote-node", "", "Name of the guest node that this resource runs"),
     _text("remote-addr", "", "Address of the guest node"),
     _number("remote-port", "3121", "Port of the guest node", 1, 65535),
-    _time("remote-connect-timeout", "60s", "Timeout of the connection to the guest node"),
+    _time(
+        "remote-connect-timeout", "60s", "Timeout of the connection to the guest node",
+        longest_ms=OPERATION_MS_MAX,
+    ),
     _flag(
         "remote-allow-migrate", "true", "Whether the connection to the guest node can migrate live",
     ),
@@ -458,7 +474,7 @@ OPERATION: Final = _table((
     _text("id", "", "Id of the operation"),
     _text("name", "", "The action: start, stop, monitor, …"),
     _time("interval", "0", "Time between two runs; 0: not recurring"),
-    _time("timeout", "20s", "Timeout of the operation"),
+    _time("timeout", "20s", "Timeout of the operation", longest_ms=OPERATION_MS_MAX),
     _choice("on-fail", "", _ON_FAIL, "Reaction to a failure"),
     _flag("enabled", "true", "Whether the operation runs"),
     _flag("record-pending", "true", "Whether the operation is recorded while it is running"),
@@ -467,7 +483,7 @@ OPERATION: Final = _table((
         _choice("requires", "", "nothing quorum fencing unfencing", ""),
         "use the meta attribute requires of the resource",
     ),
-    _time("start-delay", "0", "Delay before the first run"),
+    _time("start-delay", "0", "Delay before the first run", longest_ms=OPERATION_MS_MAX),
     _text("interval-origin", "", "Time from which the intervals are counted"),
     _text("description", "", "Description"),
     _without_effect(_time("trace", "", ""), _OF_OTHERS),
@@ -491,7 +507,7 @@ FENCING: Final = _table((
         "pcmk_host_check", "dynamic-list", "dynamic-list static-list status none",
         "How to determine which nodes this device can fence",
     ),
-    _time("pcmk_delay_max", "0s", "Maximum random delay before fencing"),
+    _time("pcmk_delay_max", "0s", "Maximum random delay before fencing", longest_ms=FOR_EVER_MS),
     _text(
         "pcmk_delay_base", "0s",
         "Delay before fencing, or for each node: node1:1s;node2:5s",
@@ -543,7 +559,7 @@ def names_of(table: Table) -> list[str]:
 
 
 def check_value(option: Option, value: str, subject: str) -> Iterator[Finding]:
-    """Yield an error if *value* is invalid for *option*, and a warning if that has no effect."""
+    """Yield an error if *value* is invalid for *option*, and a warning if it is not obeyed."""
     if not option.accepts(value):
         yield Finding.error(
             "option-value", subject, f"{option.name}={value}: expected {option.expected}",
@@ -552,6 +568,9 @@ def check_value(option: Option, value: str, subject: str) -> Iterator[Finding]:
     elif not option.has_effect:
         why = option.text.partition(": ")[2]
         yield Finding.warning("option-no-effect", subject, f"{option.name} has no effect: {why}")
+    elif option.kind is Kind.DURATION and int(option.value_of(value)) > option.longest_ms:
+        text = f"{option.name}={value} counts as {option.longest_ms / 86_400_000:.1f} days"
+        yield Finding.warning("option-too-long", subject, f"{text}, the longest possible value")
 
 
 def check_options(

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
 _WARNINGS: Final = frozenset(
     (
         "never-promoted", "against-group", "order-loop", "fence-host", "option-no-effect",
-        "option-overridden", "option-rule",
+        "option-overridden", "option-rule", "option-too-long",
     )
 )  # fmt: skip
 """Warnings that every command prints. `verify` prints those about the whole configuration."""

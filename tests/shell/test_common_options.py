@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 from pathlib import Path
 
 import click
@@ -37,6 +38,13 @@ def test_a_dry_run_starts_nothing(
     assert ran.status == 0, ran.err
     assert "Would" in ran.out
     assert not (tmp_path / "made").exists()
+
+
+@pytest.mark.parametrize("line", ["simulate", "simulate -u nowhere", "simulate -x /no/such/file"])
+def test_simulate_leaves_the_garbage_collector_on(shell: Shell, line: str):
+    frozen = gc.get_freeze_count()
+    shell(line)
+    assert gc.isenabled() and gc.get_freeze_count() <= frozen
 
 
 def test_simulate_writes_its_result_back(shell: Shell):

@@ -9,9 +9,9 @@ from pcsx.cib.objects import Operation
 from pcsx.pe.model import Node, OnFail, Resource, Role, WorkingSet
 from pcsx.pe.read.meta import role_of
 from pcsx.pe.read.parameters import circumstances, params_of
+from pcsx.values import OPERATION_MS_MAX
 
 _DEFAULT_TIMEOUT_MS: Final = 20_000
-_LONGEST_MS: Final = 2_147_483_647
 _ON_FAIL: Final = {
     "ignore": OnFail.IGNORE,
     "nothing": OnFail.IGNORE,
@@ -94,7 +94,7 @@ def op_options(
 def timeout_ms_of(text: str | None) -> int:
     """Return a timeout in ms; Pacemaker's default if it is missing or invalid."""
     ms = duration_ms_of(text, _DEFAULT_TIMEOUT_MS)
-    return min(ms, _LONGEST_MS) if ms > 0 else _DEFAULT_TIMEOUT_MS
+    return min(ms, OPERATION_MS_MAX) if ms > 0 else _DEFAULT_TIMEOUT_MS
 
 
 def _probe_timeout(rsc: Resource) -> str | None:
@@ -111,7 +111,7 @@ def _probe_timeout(rsc: Resource) -> str | None:
 def _apply_delay(work: WorkingSet, options: dict[str, str], interval_ms: int) -> None:
     """Convert `start-delay`, or else `interval-origin`, to a delay in ms."""
     if "start-delay" in options:
-        delay_ms = min(duration_ms_of(options["start-delay"]), _LONGEST_MS)
+        delay_ms = min(duration_ms_of(options["start-delay"]), OPERATION_MS_MAX)
         options["start-delay"] = str(delay_ms)
     elif "interval-origin" in options and interval_ms >= 1000:
         origin = moment_of(options["interval-origin"], work.wall.tzinfo, work.wall)

@@ -89,8 +89,11 @@ def command(**given: Any) -> None:
         pcsx simulate -x cib.xml -s
     """
     _refuse(given)
-    gc.disable()  # All objects are needed until the process ends, soon.
-    run = click.get_current_context().obj
+    context = click.get_current_context()
+    if gc.isenabled():
+        gc.disable()  # nearly all objects are needed until the command ends
+        context.call_on_close(gc.enable)
+    run = context.obj
     this = run if isinstance(run, Run) else Run([])
     if given["as_json"]:
         this.given["json"] = True
@@ -111,7 +114,6 @@ def command(**given: Any) -> None:
         this.give(_as_json(played))
     if this is not run and this.as_json:
         this.finish(None)
-    gc.freeze()  # nor does Python search them for cycles when it ends
     if not played.complete:
         raise click.exceptions.Exit(1)
 

@@ -270,6 +270,8 @@ rule. With --force the rule is stored, and counts only towards the safer value.
 option-no-effect: pcsx accepts this option because Pacemaker has it, and does not use it.
 option-overridden: The option has another value in a set that prevails, or under its newer name. \
 pcsx property set keeps one value.
+option-too-long: Timers hold 49.7 days, and the timeout or start delay of an operation 24.9 days. \
+A longer duration is stored, and counts as that limit.
 option-twice: An option is set twice in the same set; only one of the values is used.
 option-value: The value is invalid for this option.
 property-unknown: The cluster property does not exist. pcsx property describe lists all properties.
