@@ -68,11 +68,11 @@ class BootRecord:
 class Stored:
     """A change of the stored state is done, or has failed with *failure*.
 
-    `Reopen` returns the new boot in *life*.
+    `Reopen` returns the new boot in *boot_record*.
     """
 
     ticket: int
-    life: BootRecord | None = None
+    boot_record: BootRecord | None = None
     failure: str = ""
 
 

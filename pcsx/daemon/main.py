@@ -234,12 +234,12 @@ def run_brain(
         host=host,
         random=random.Random(os.urandom(16)),
         entropy=os.urandom,
-        life=stored.life,
+        boot_record=stored.boot_record,
         away=stored.away,
         away_cib=state.last_cib(state.cluster()) if stored.away is not None else None,
         discovery=settings.discovery,
     )
-    return _run(world, node, state.cluster() if stored.life is not None else "")
+    return _run(world, node, state.cluster() if stored.boot_record is not None else "")
 
 
 def _run(world: World, node: Brain | RemoteNode, cluster: str) -> int:

@@ -80,13 +80,18 @@ class Brain:
         host: Host,
         random: Random,
         entropy: Callable[[int], bytes],
-        life: events.BootRecord | None = None,
+        boot_record: events.BootRecord | None = None,
         away: RingConfig | None = None,
         away_cib: Cib | None = None,
         discovery: bool = True,
     ) -> None:
-        """Start in the cluster of *life*, or stopped in that of *away*, or else in the lobby."""
-        self.host, self._random, self._life, self._discovery = host, random, life, discovery
+        """Start in the cluster of *boot_record*, stopped in that of *away*, or in the lobby."""
+        self.host, self._random, self._boot_record, self._discovery = (
+            host,
+            random,
+            boot_record,
+            discovery,
+        )
         self.own = Credentials(me, entropy, self._level)
         self._lobby_name = me.name
         """The name by the settings or the host. In a cluster, the node has its name there."""
@@ -168,8 +173,8 @@ class Brain:
         """Enter the cluster, or report that this node is stopped or waits in the lobby."""
         self.now = now
         self._follow_name()
-        if self._life is not None:
-            return self._outside(self._enter(self._life, now), now)
+        if self._boot_record is not None:
+            return self._outside(self._enter(self._boot_record, now), now)
         text = f"stopped, in cluster {self.stopped}" if self.stopped else "waiting in the lobby"
         work = [*self.announce(on=not self.stopped), Note("node", text), RunsHere(text, True)]
         return self._outside(work, now)
@@ -189,16 +194,14 @@ class Brain:
         member = self.member
         if member is not None:
             member.wake(now)
-            member.machine.out.batching = more and event.__class__ is not Tick
+            member.ring.out.batching = more and event.__class__ is not Tick
         if event.__class__ is events.HeartSays and member is not None:
             work = member.step(event, now)
         else:
             work = self._take(event, now)
         is_due = event.__class__ is Tick and now.ms >= self._look_ms
         if member is not None and member.unmoved and not is_due and self._is_calm:
-            if not member.services.groups.table.is_empty and (
-                order := member.machine.settled_order
-            ):
+            if not member.services.groups.table.is_empty and (order := member.ring.settled_order):
                 self.shortcut = Shortcut(member, order)
             return work
         self._calm, self._look_ms = None, now.ms + LOOK_MS
@@ -370,29 +373,29 @@ class Brain:
 
     # --- entering a cluster -----------------------------------------------------------------------
 
-    def _enter(self, life: events.BootRecord, now: Now) -> list[Effect]:
+    def _enter(self, boot_record: events.BootRecord, now: Now) -> list[Effect]:
         self.member = Member(
-            life.me,
-            life.boot,
-            life.recovered,
+            boot_record.me,
+            boot_record.boot,
+            boot_record.recovered,
             identity=self.own.me.identity,
-            former=life.former,
-            coming=life.coming,
-            psks=life.psks,
+            former=boot_record.former,
+            coming=boot_record.coming,
+            psks=boot_record.psks,
             host=self.host,
             metadata=self.metadata,
             owners=self.owners,
             random=self._random,
-            decisions=life.decisions,
+            decisions=boot_record.decisions,
             features=self.own.me.features,
-            ledger=life.ledger,
+            ledger=boot_record.ledger,
             own=self.own,
         )
         self.away, self.superseded, self.misfit, self.is_copy = None, "", "", False
         config, lobby = self.member.cluster_state.config, self.visitors.lobby
         self.cluster = config.cluster
         lobby.cluster = "" if lobby.adopted else config.name
-        text = f"member of {config.name}, boot {life.boot.counter}"
+        text = f"member of {config.name}, boot {boot_record.boot.counter}"
         entering = [*self.announce(on=False), Note("node", text), RunsHere(text, True)]
         return entering + self.member.begin(now)
 
@@ -401,10 +404,13 @@ class Brain:
 
         def then(stored: events.Stored, later: Now) -> list[Effect]:
             self._opening = False
-            if stored.life is None:
+            if stored.boot_record is None:
                 text = f"cannot enter the cluster: {stored.failure}"
                 return [Note("node", text), *answer(Failed(f"{self.own.me.name} {text}"), True)]
-            return [*self._enter(stored.life, later), *answer({"started": self.own.me.name}, True)]
+            return [
+                *self._enter(stored.boot_record, later),
+                *answer({"started": self.own.me.name}, True),
+            ]
 
         self._opening = True
         return [Reopen(self.owners.number(then), cluster)]
@@ -449,7 +455,7 @@ class Brain:
             return [*out, *answer(stop_result(name, self._not_stopped), True)]
 
         self._when_left = then
-        return self.member.halting.go(now)
+        return self.member.shutdown.go(now)
 
     def destroy(self, answer: Answerer, now: Now) -> list[Effect]:
         """Stop the resources here, leave the ring, and move the cluster's state away."""
@@ -472,7 +478,7 @@ class Brain:
         if self.member is None:
             return forget(now)
         self._when_left = forget
-        return self.member.halting.go(now)
+        return self.member.shutdown.go(now)
 
     def _terminate(self, _event: events.Event, now: Now) -> list[Effect]:
         """Handle SIGTERM: leave the ring, then end the daemon."""
@@ -481,7 +487,7 @@ class Brain:
         self._quitting = True
         if self.member is None:
             return [*self.announce(on=False), ExitDaemon(EXIT_OK)]
-        return [RunsHere("stopping"), *self.member.halting.go(now)]
+        return [RunsHere("stopping"), *self.member.shutdown.go(now)]
 
     def _quit_if_asked(self) -> list[Effect]:
         """End the daemon if SIGTERM came while this node was leaving for another reason."""
@@ -494,7 +500,7 @@ class Brain:
             return []
         member.gone, self._away_cib = True, member.ledger.replica.cib
         ended = member.fences.fencer.end_agents()
-        return [*ended, *member.halting.dismiss_watchdog(), TellHeart(Unconfigure())]
+        return [*ended, *member.shutdown.dismiss_watchdog(), TellHeart(Unconfigure())]
 
     def _left_ring(self, effect: LeftRing, now: Now) -> list[Effect]:
         """Continue outside of the ring: stopped, in the lobby, or in a new boot of the daemon."""
@@ -502,7 +508,7 @@ class Brain:
         if member is None:
             return []
         member.gone, self._away_cib = True, member.ledger.replica.cib
-        self._not_stopped = member.halting.failed
+        self._not_stopped = member.shutdown.failed
         ended: list[Effect] = [*member.services.ended(NoCluster("this node has left the ring"))]
         ended += member.forwards.end()
         ended += self.requests.member_gone()
@@ -518,7 +524,7 @@ class Brain:
 
     def _disk_returned(self, _effect: DiskReturned, _now: Now) -> list[Effect]:
         """Begin a new boot, which votes again. A node that is leaving ends this boot anyway."""
-        if self._quitting or self._when_left or self.member is None or self.member.halting.verdict:
+        if self._quitting or self._when_left or self.member is None or self.member.shutdown.verdict:
             return []
         return [
             Note("node", "the disk works again: restarting the daemon"),
@@ -548,13 +554,13 @@ class Brain:
                 return [RememberStopped(True, lasting=True), Note("node", text), RunsHere(text)]
             case "COPY":
                 self.away, self.visitors.lobby.cluster = config, config.name
-                self.misfit = f"{member.halting.reason}: this machine is a copy, and stays out"
+                self.misfit = f"{member.shutdown.reason}: this machine is a copy, and stays out"
                 self.is_copy = True
                 note = Note("node", f"{self.misfit}. {COPY_CURE}", Priority.ERROR)
                 return [RememberStopped(True, lasting=True), note, RunsHere(self.misfit)]
             case "VERSION":
                 self.away, self.visitors.lobby.cluster = config, config.name
-                self.misfit = f"{config.name} refuses this node: {member.halting.reason}"
+                self.misfit = f"{config.name} refuses this node: {member.shutdown.reason}"
                 return [Note("node", self.misfit), RunsHere(self.misfit)]
         return [Note("node", f"ending this boot: {verdict}"), ExitDaemon(EXIT_REFUSED)]
 

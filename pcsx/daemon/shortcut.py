@@ -59,7 +59,7 @@ class Shortcut:
         self.other_deadline_ms = member.other_deadline_ms
         """When the node needs a `Tick` for anything but *order*."""
         self._member, self._me = member, member.me
-        self._views, self._out = member.machine.views, member.machine.out
+        self._views, self._out = member.ring.views, member.ring.out
         self._place = member.services.place
         self._data_head = head_of(DATA, order.view.id)
         self._ordered_head = head_of(ORDERED, order.view.id)

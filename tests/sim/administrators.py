@@ -56,7 +56,7 @@ class _Asked:
 
     call: Call
     machine: Machine
-    life: int
+    boots: int
     at_ms: int
 
 
@@ -118,7 +118,7 @@ class Administrators:
         return call
 
     def _remember(self, call: Call, machine: Machine) -> None:
-        self._asked.append(_Asked(call, machine, machine.life, self.cluster.now_ms))
+        self._asked.append(_Asked(call, machine, machine.boots, self.cluster.now_ms))
 
     def then(self, call: Call | None, act: Callable[[Call], None], within_ms: int = 60_000) -> None:
         """Do *act* once *call* has its last answer, unless that takes too long."""
@@ -140,7 +140,7 @@ class Administrators:
 
     def _waiting(self) -> list[_Asked]:
         """Return the requests without a last answer whose daemons still run."""
-        return [e for e in self._asked if not e.call.done and e.machine.life == e.life]
+        return [e for e in self._asked if not e.call.done and e.machine.boots == e.boots]
 
     @property
     def all_answered(self) -> bool:

@@ -276,11 +276,11 @@ class Chaos:
         if chance is not None and up and chance.random() < 0.7:
             id = chance.choice(up)
             cluster.kill(id)
-            life = cluster.machines[id].life
+            boots = cluster.machines[id].boots
             machine = cluster.machines[id]
             cluster.at(
                 chance.choice((50, 500, 3000)),
-                lambda: cluster.boot(id) if machine.powered and machine.life == life else None,
+                lambda: cluster.boot(id) if machine.powered and machine.boots == boots else None,
             )
 
     def _hang_workers(self, number: int) -> None:
@@ -410,7 +410,7 @@ class Chaos:
             return False
         nodes = [machine.node for machine in cluster.members()]
         levels = {
-            node.member.machine.log.committed_config.level for node in nodes if node and node.member
+            node.member.ring.log.committed_config.level for node in nodes if node and node.member
         }
         if self.upgrades and levels != {NEW[1]}:
             return False

@@ -17,8 +17,8 @@ Fail = Callable[[str, str], None]
 
 
 @dataclass
-class _Life:
-    """What one life of a node said and was told."""
+class _Boot:
+    """What one boot of a node said and was told."""
 
     view: View | None = None
     place: int = 0
@@ -34,23 +34,23 @@ class Chronicle:
 
     def __init__(self, fail: Fail) -> None:
         self._fail = fail
-        self._lives: dict[int, tuple[Ring, _Life]] = {}
+        self._boots: dict[int, tuple[Ring, _Boot]] = {}
         self._places: dict[tuple[View, int], tuple[int, bytes]] = {}
         self._moves: dict[tuple[View, View, tuple[int, ...]], int] = {}
         self._safe: set[bytes] = set()
 
     def follow(self, machine: Machine) -> None:
-        """Listen to the life that *machine* has begun."""
+        """Listen to the boot that *machine* has begun."""
         node = machine.node
         if node is None or node.member is None:
             return
-        ring, life = node.member.machine, _Life()
-        life.said = [payload for _, payload in ring.views._waiting]
-        self._lives[machine.node_id] = (ring, life)
+        ring, boot = node.member.ring, _Boot()
+        boot.said = [payload for _, payload in ring.views._waiting]
+        self._boots[machine.node_id] = (ring, boot)
         honest_multicast, honest_take = ring.views.multicast, ring.out.take
 
         def multicast(payload: bytes, *, safe: bool, now_ms: int) -> None:
-            life.said.append(payload)
+            boot.said.append(payload)
             if safe:
                 self._safe.add(payload)
             honest_multicast(payload, safe=safe, now_ms=now_ms)
@@ -60,33 +60,33 @@ class Chronicle:
             for effect in effects:
                 match effect:
                     case Deliver():
-                        self._delivered(machine.node_id, life, effect)
+                        self._delivered(machine.node_id, boot, effect)
                     case Transitional(together):
-                        life.together = together
+                        boot.together = together
                     case Regular(view):
-                        self._entered(machine.node_id, life, view)
+                        self._entered(machine.node_id, boot, view)
             return effects
 
         # Not `ring.step`, which the shortcut of groups' messages does not call.
         ring.views.multicast, ring.out.take = multicast, take  # type: ignore[method-assign]
-        self._follow_handling(machine.node_id, node.member.hearing)
+        self._follow_handling(machine.node_id, node.member.message_dispatch)
 
     def follow_shortcut(self, machine: Machine) -> None:
         """Listen to the shortcut of *machine*, if it has a new one: it delivers without effects."""
         shortcut = getattr(machine.node, "shortcut", None)
-        if shortcut is None or "deliver" in vars(shortcut) or machine.node_id not in self._lives:
+        if shortcut is None or "deliver" in vars(shortcut) or machine.node_id not in self._boots:
             return
-        (_, life), honest_deliver = self._lives[machine.node_id], shortcut.deliver
+        (_, boot), honest_deliver = self._boots[machine.node_id], shortcut.deliver
 
         def deliver(first: int, items: Any) -> None:
             for place, (sender, _, _, payload) in enumerate(items, first):
                 told = Deliver(shortcut.order.view.id, place, sender, payload)
-                self._delivered(machine.node_id, life, told)
+                self._delivered(machine.node_id, boot, told)
             honest_deliver(first, items)
 
         shortcut.deliver = deliver
 
-    def _follow_handling(self, me: int, hearing: MessageDispatch) -> None:
+    def _follow_handling(self, me: int, message_dispatch: MessageDispatch) -> None:
         """Judge that the node handles the messages of a view in their order."""
         last: tuple[View | None, int] = (None, 0)
 
@@ -102,58 +102,58 @@ class Chronicle:
 
         # It has slots, so that no attribute can hide the method.
         watched = type("Watched", (MessageDispatch,), {"__slots__": (), "deliver": deliver})
-        hearing.__class__ = watched  # type: ignore[assignment]
+        message_dispatch.__class__ = watched  # type: ignore[assignment]
 
     def forget(self, machine: Machine) -> None:
         """Listen no more to the node that *machine* was."""
-        self._lives.pop(machine.node_id, None)
+        self._boots.pop(machine.node_id, None)
 
-    def _delivered(self, me: int, life: _Life, told: Deliver) -> None:
-        if life.view is None or told.view != life.view.id:
-            self._fail("E4 in the view it was sent in", f"n{me} in {life.view}: {told}")
+    def _delivered(self, me: int, boot: _Boot, told: Deliver) -> None:
+        if boot.view is None or told.view != boot.view.id:
+            self._fail("E4 in the view it was sent in", f"n{me} in {boot.view}: {told}")
             return
-        if told.gseq != life.place + 1:
-            self._fail("E1 no place is left out", f"n{me} after {life.place}: {told}")
-        life.place = told.gseq
+        if told.gseq != boot.place + 1:
+            self._fail("E1 no place is left out", f"n{me} after {boot.place}: {told}")
+        boot.place = told.gseq
         what = (told.sender, told.payload)
-        if self._places.setdefault((life.view, told.gseq), what) != what:
+        if self._places.setdefault((boot.view, told.gseq), what) != what:
             self._fail("E1 one message at a place", f"n{me}: {told}")
         if told.sender == me:
-            life.heard.append(told.payload)
-        if told.payload in self._safe and life.together is None:
-            self._is_held_by_all(life.view, told)
+            boot.heard.append(told.payload)
+        if told.payload in self._safe and boot.together is None:
+            self._is_held_by_all(boot.view, told)
 
     def _is_held_by_all(self, view: View | None, told: Deliver) -> None:
         assert view is not None
         for member in view.members:
-            if member.node not in self._lives:  # removed meanwhile
+            if member.node not in self._boots:  # removed meanwhile
                 continue
-            ring, life = self._lives[member.node]
+            ring, boot = self._boots[member.node]
             order = ring.views.order
-            lives_on = life.view == view and ring._boot == member.boot and order is not None
+            lives_on = boot.view == view and ring._boot == member.boot and order is not None
             if lives_on and order.view == view and order.upto < told.gseq:  # type: ignore[union-attr]
                 self._fail("E6 what is safe is held by all", f"not by n{member.node}: {told}")
 
-    def _entered(self, me: int, life: _Life, view: View) -> None:
-        if life.view is not None and life.together is not None:
-            if view.id <= life.view.id:
-                self._fail("E5 view ids rise", f"n{me}: {view.id} after {life.view.id}")
-            move = (life.view, view, life.together)
-            if self._moves.setdefault(move, life.place) != life.place:
-                self._fail("E2 who moves together saw the same", f"n{me}: {move} at {life.place}")
-        life.view, life.place, life.together = view, 0, None
+    def _entered(self, me: int, boot: _Boot, view: View) -> None:
+        if boot.view is not None and boot.together is not None:
+            if view.id <= boot.view.id:
+                self._fail("E5 view ids rise", f"n{me}: {view.id} after {boot.view.id}")
+            move = (boot.view, view, boot.together)
+            if self._moves.setdefault(move, boot.place) != boot.place:
+                self._fail("E2 who moves together saw the same", f"n{me}: {move} at {boot.place}")
+        boot.view, boot.place, boot.together = view, 0, None
 
     def at_rest(self) -> None:
-        """Judge, when nothing is under way, that each life was told all that it said itself."""
-        for me, (ring, life) in self._lives.items():
-            if life.view is None or ring._left:
+        """Judge, when nothing is under way, that each boot was told all that it said itself."""
+        for me, (ring, boot) in self._boots.items():
+            if boot.view is None or ring._left:
                 continue
-            if life.heard != life.said[: len(life.heard)]:
+            if boot.heard != boot.said[: len(boot.heard)]:
                 self._fail("E3 own messages in their order", f"n{me}")
-            if len(life.said) > len(life.heard) + _on_its_way(ring):
+            if len(boot.said) > len(boot.heard) + _on_its_way(ring):
                 self._fail(
                     "E3 own messages come back",
-                    f"n{me}: {len(life.said)} said, {len(life.heard)} came back",
+                    f"n{me}: {len(boot.said)} said, {len(boot.heard)} came back",
                 )
 
 

@@ -166,7 +166,7 @@ class Cluster:
         self.looks_ms = 0
         """How often daemons look whether to ask for the power of nodes, if not as they do."""
         self._heap: list[tuple[int, int, Machine | None, int, str, Take, Any]] = []
-        """When, in which order, in which life of which machine's part, and what is to happen."""
+        """When, in which order, in which boot of which machine's part, and what is to happen."""
         self._order = 0
         self._clients = 0
         self._ticks: dict[str, dict[int, int]] = {"heart": {}, "node": {}}
@@ -206,14 +206,14 @@ class Cluster:
         until_ms = self.now_ms + for_ms
         heap = self._heap
         while heap and heap[0][0] <= until_ms:
-            at_ms, order, machine, life, who, take, event = heapq.heappop(heap)
+            at_ms, order, machine, boots, who, take, event = heapq.heappop(heap)
             self.now_ms = at_ms
             if machine is None:
                 event()
-            elif machine.life == life and machine.powered and machine.node is not None:
+            elif machine.boots == boots and machine.powered and machine.node is not None:
                 held_ms = machine.held_ms(who)
                 if held_ms > at_ms:  # it keeps its place among all that waits
-                    heapq.heappush(heap, (held_ms, order, machine, life, who, take, event))
+                    heapq.heappush(heap, (held_ms, order, machine, boots, who, take, event))
                 else:
                     take(machine, event)
         self.now_ms = until_ms
@@ -288,7 +288,7 @@ class Cluster:
             self._start(machine)
 
     def _start(self, machine: Machine) -> None:
-        machine.life += 1
+        machine.boots += 1
         self.disturbed += 1
         if machine.disk.failing:
             self._later_start(machine, 1000)
@@ -315,7 +315,7 @@ class Cluster:
             host=self._host(machine),
             random=Random(self.random.getrandbits(64)),
             entropy=chance.randbytes,
-            life=machine.disk.open(machine.node_id, PSK, nonce) if is_in else None,
+            boot_record=machine.disk.open(machine.node_id, PSK, nonce) if is_in else None,
             away=machine.disk.newest_config if machine.out else None,
             discovery=False,
         )
@@ -341,10 +341,10 @@ class Cluster:
         self._later(machine, 1000, lambda: self._pulse(machine))
 
     def _later_start(self, machine: Machine, delay_ms: int) -> None:
-        life = machine.life
+        boots = machine.boots
 
         def again() -> None:
-            if machine.powered and machine.life == life:
+            if machine.powered and machine.boots == boots:
                 self._start(machine)
 
         self.at(delay_ms, again)
@@ -392,7 +392,7 @@ class Cluster:
 
     def _end(self, machine: Machine) -> None:
         machine.heart = machine.node = None
-        machine.life += 1
+        machine.boots += 1
         self.disturbed += 1
         machine.pending.clear()
         machine.children.clear()
@@ -551,13 +551,13 @@ class Cluster:
             case out.ExitDaemon(status):
                 machine.quits.append(status)
                 self.tell(machine, "sim", f"daemon quits with {status}")
-                life = machine.life
-                self.at(0, lambda: self._end(machine) if machine.life == life else None)
+                boots = machine.boots
+                self.at(0, lambda: self._end(machine) if machine.boots == boots else None)
                 if status:
-                    self.at(500, lambda: self._again(machine, life + 1))
+                    self.at(500, lambda: self._again(machine, boots + 1))
 
-    def _again(self, machine: Machine, life: int) -> None:
-        if machine.powered and machine.life == life:
+    def _again(self, machine: Machine, boots: int) -> None:
+        if machine.powered and machine.boots == boots:
             self._start(machine)
 
     def _give(
@@ -565,7 +565,7 @@ class Cluster:
     ) -> None:
         """Let *take* have *event* in *delay_ms*, or when *who* of the machine moves again."""
         self._order += 1
-        item = (self.now_ms + delay_ms, self._order, machine, machine.life, who, take, event)
+        item = (self.now_ms + delay_ms, self._order, machine, machine.boots, who, take, event)
         heapq.heappush(self._heap, item)
 
     def _later(
@@ -630,7 +630,7 @@ class Cluster:
         if before is not None and machine.node.member is not before:
             self.judge.left(machine, before)
         # It may have entered and been refused at once.
-        if enters or (isinstance(event, events.Stored) and event.life is not None):
+        if enters or (isinstance(event, events.Stored) and event.boot_record is not None):
             machine.entered += 1
             self.disturbed += 1
         if enters:
@@ -790,11 +790,11 @@ class Cluster:
             delay_ms = chance.randint(*faults.fence_late_ms)
             target = self.switch.target_of(invocation)
             node = target.node_id
-            life = machine.life
+            boots = machine.boots
 
             def switched() -> None:
                 self.switch.act(machine, invocation, target, node)
-                if machine.life != life:  # whoever would have switched it on again is gone
+                if machine.boots != boots:  # whoever would have switched it on again is gone
                     self.at(OPERATOR_MS, lambda: self.power_on(target.id))
 
             self.at(delay_ms, switched)

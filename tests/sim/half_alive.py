@@ -58,8 +58,8 @@ def _who_uses(cluster: Cluster, host: str) -> list[str]:
     found = []
     for machine in cluster.members():
         if (member := machine.node.member) is not None:
-            nodes = member.machine.log.voters.nodes
-            places = [*member.machine.new_addresses.values(), *(node.addresses for node in nodes)]
+            nodes = member.ring.log.voters.nodes
+            places = [*member.ring.new_addresses.values(), *(node.addresses for node in nodes)]
             found += [machine.name] * any(each[0].host == host for each in places)
     return found
 
@@ -100,9 +100,9 @@ def _judge_pair(run: Scene, sick: Machine) -> None:
     cluster = run.cluster
     sound = next((each for each in cluster.members() if each is not sick), None)
     member = sound.node.member if sound is not None else None
-    if member is None or member.machine.log.solo.partner != sick.node_id:
+    if member is None or member.ring.log.solo.partner != sick.node_id:
         return
-    log, disturbed, began_ms = member.machine.log, cluster.disturbed, cluster.now_ms
+    log, disturbed, began_ms = member.ring.log, cluster.disturbed, cluster.now_ms
 
     def is_all_else_well() -> bool:
         held_ms = max(m.held_ms(who) for m in (sound, sick) for who in ("node", "heart"))

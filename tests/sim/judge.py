@@ -59,7 +59,7 @@ class Judge:
         self._decided: dict[int, int] = {}
         """The term of each entry that any node has counted as decided."""
         self._commits: dict[int, tuple[tuple[int, int], int]] = {}
-        """In which life each machine counted up to where."""
+        """In which boot each machine counted up to where."""
         self._entries: dict[int, tuple[int, bytes]] = {}
         self._epochs: dict[int, tuple[int, int]] = {}
         self._held: dict[str, tuple[int, int]] = {}
@@ -81,7 +81,7 @@ class Judge:
         raise Violation(f"{law}: {text}\n{self.cluster.tail(80)}")
 
     def born(self, machine: Machine) -> None:
-        """Take notice of a new life; what a failed disk could not keep does not bind it."""
+        """Take notice of a new boot; what a failed disk could not keep does not bind it."""
         if machine.disk.failed:
             machine.disk.failed = False
             self._epochs.pop(machine.id, None)
@@ -90,13 +90,13 @@ class Judge:
 
     def _count_decided(self, machine: Machine, member: Member) -> None:
         """Keep what is decided, and judge that it is the same for all, and for all lives."""
-        log = member.machine.log
-        life, upto = self._commits.get(machine.id, ((0, 0), 0))
-        if life == machine.era and upto == log.commit_index:
+        log = member.ring.log
+        era, upto = self._commits.get(machine.id, ((0, 0), 0))
+        if era == machine.era and upto == log.commit_index:
             return
         self._commits[machine.id] = (machine.era, log.commit_index)
         first = upto + 1
-        if life != machine.era:
+        if era != machine.era:
             first = log.snapshot.index + 1
             for index in range(first, log.committed_at_start + 1):
                 if self._decided.get(index) != log.entries.term_at(index):
@@ -130,7 +130,7 @@ class Judge:
             self.fail("S15 a copy is never its original", f"{machine.name}: {cluster_state.view}")
         self._count_decided(machine, member)
         if cluster_state.leading:
-            lineage = member.machine.log.voters.newest.lineage
+            lineage = member.ring.log.voters.newest.lineage
             known = self._leaders.setdefault((lineage, cluster_state.term), machine.id)
             if known != machine.id:
                 self.fail(
@@ -153,7 +153,7 @@ class Judge:
             epoch = (cluster_state.view.id.epoch, cluster_state.view.id.coordinator)
             if epoch < self._epochs.get(machine.id, (0, 0)):
                 self.fail("E5 view ids rise", f"{machine.name}: {epoch}")
-            if not member.machine.log.out.failed:  # a hung disk that was given up stores no view
+            if not member.ring.log.out.failed:  # a hung disk that was given up stores no view
                 self._epochs[machine.id] = epoch
 
     def forgotten(self, machine: Machine) -> None:
@@ -171,7 +171,7 @@ class Judge:
         if machine.held_ms("node") > now_ms or _stood(machine, now_ms):
             return False
         cluster_state = member.cluster_state
-        return cluster_state.leading and member.machine.log.sees_lease(
+        return cluster_state.leading and member.ring.log.sees_lease(
             cluster_state.term, machine.clock.now(now_ms)
         )
 
@@ -190,8 +190,8 @@ class Judge:
 
     def asked(self, machine: Machine, order: Persist) -> None:
         """Judge that a disk is asked in the order of tickets: who has one has all before it."""
-        life, last = self._tickets.get(machine.id, ((0, 0), 0))
-        if machine.era == life and order.ticket <= last:
+        era, last = self._tickets.get(machine.id, ((0, 0), 0))
+        if machine.era == era and order.ticket <= last:
             self.fail("S2 written in order", f"{machine.name}: {order.ticket} after {last}")
         self._tickets[machine.id] = (machine.era, order.ticket)
 
@@ -239,14 +239,14 @@ class Judge:
         """Judge that no order is older than what its node has seen, and that a lease was seen."""
         member = _member(machine)
         assert member is not None
-        if term < member.machine.log.term and member.cluster_state.quorum.quorate:
+        if term < member.ring.log.term and member.cluster_state.quorum.quorate:
             self.fail(
                 "S9 orders of an old term are refused",
-                f"{machine.name}: {what} of term {term}, in term {member.machine.log.term}",
+                f"{machine.name}: {what} of term {term}, in term {member.ring.log.term}",
             )
 
     def _is_recovered_in_time(self, machine: Machine, resource: str) -> None:
-        """Judge that the life which ran *resource* last is known to be over, or has stopped it."""
+        """Judge that the boot which ran *resource* last is known to be over, or has stopped it."""
         where, boot = self._held.get(resource, (machine.node_id, 0))
         if where == machine.node_id:
             return
@@ -294,7 +294,7 @@ class Judge:
                 member = _member(machine)
                 known = member is not None and member.cluster_state.quorum.quorate
                 if held is None or held[0] != machine.node_id or known:
-                    # Of a later life that is cut off nobody can know; what ends it ends both.
+                    # Of a later era that is cut off nobody can know; what ends it ends both.
                     self._held[resource] = (machine.node_id, machine.disk.hard.boot_counter)
             elif held is not None and held[0] == machine.node_id and machine.powered:
                 del self._held[resource]
@@ -360,7 +360,7 @@ class Judge:
         member = _member(machine)
         if member is None:
             return
-        known = (*member.cluster_state.config.nodes, *member.machine.log.voters.nodes)
+        known = (*member.cluster_state.config.nodes, *member.ring.log.voters.nodes)
         if frame.node not in {node.id for node in known}:
             self.fail("S11 a removed node's keys open nothing", f"{machine.name}: {frame}")
 
@@ -379,10 +379,10 @@ class Judge:
         told = call.replies[-1].get("progress")
         if told is None:
             return
-        life, _, number = told["revision"].rpartition(":")
-        seen_life, _, seen = self._watched.get(id(call), "").rpartition(":")
+        boot, _, number = told["revision"].rpartition(":")
+        seen_boot, _, seen = self._watched.get(id(call), "").rpartition(":")
         self._watched[id(call)] = told["revision"]
-        if seen and (life != seen_life or int(number) != int(seen) + 1):
+        if seen and (boot != seen_boot or int(number) != int(seen) + 1):
             self.fail("S12 without gap, once", f"{machine.name}: {seen} then {told}")
 
     # --- at rest ----------------------------------------------------------------------------------
@@ -414,7 +414,7 @@ class Judge:
             "proposals": (member.proposals.waiting, 8),
             "requests passed on": (member.forwards.waiting, 8),
             "fence results": (len(member.fences.results), peers),
-            "messages to send": (len(member.machine.views._waiting), 8),
+            "messages to send": (len(member.ring.views._waiting), 8),
         }
         for name, (count, most) in kept.items():
             if count > most:

@@ -62,7 +62,7 @@ class Liveness:
         if cluster.disturbed != self._disturbed or len(known) < len(members):
             self._disturbed, self._since_ms = cluster.disturbed, cluster.now_ms
             self._views.clear()
-        if any(member.halting.verdict for member in known):
+        if any(member.shutdown.verdict for member in known):
             self._since_ms = cluster.now_ms  # it begins anew once slow agents have stopped all
         if self._fencing_hung and any(_awaits_fencing(m, cluster) for m in known):
             self._since_ms = cluster.now_ms
@@ -121,7 +121,7 @@ class Liveness:
 
         It may have ended since the last look.
         """
-        peers, clock = member.machine.views.peers, self.cluster.machine_of(member.me).clock
+        peers, clock = member.ring.views.peers, self.cluster.machine_of(member.me).clock
         waits = [record.until_ms for record in peers.damping._records.values()]
         waits += [until_ms for until_ms, _ in peers._invite_again.values()]
         return max((clock.when(until_ms) for until_ms in waits if until_ms is not None), default=0)
@@ -155,12 +155,12 @@ def _unexplained(member: Member, cluster: Cluster) -> str:
     if member.cluster_state.view is None:
         return ""
     now = machine.clock.now(cluster.now_ms)
-    if member.machine.log.status(now).role == "amnesiac" and not member.local.attributes.get(LOG):
+    if member.ring.log.status(now).role == "amnesiac" and not member.local.attributes.get(LOG):
         return "it lost its log, and does not say so"
     quorum = member.cluster_state.quorum
     if not quorum.quorate and not quorum.reason:
         return "it has no quorum, and does not say why"
-    if member.machine.log.blocked and not quorum.quorate and "wait" not in quorum.reason:
+    if member.ring.log.blocked and not quorum.quorate and "wait" not in quorum.reason:
         return f"it waits for all, and says {quorum.reason}"
     return ""
 

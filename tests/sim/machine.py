@@ -43,7 +43,7 @@ class Disk:
     failing: str = ""
     """Why it takes nothing now (`no space left on device`): no daemon can start on it either."""
     failed: bool = False
-    """It failed in this life, and is not written to again before the next."""
+    """It failed in this boot, and is not written to again before the next."""
     slow_ms: int = 0
     """How much longer each sync takes."""
     decisions: dict[int, tuple[bytes, bytes]] = field(default_factory=dict)
@@ -95,7 +95,7 @@ class Disk:
         self.hard = replace(self.hard, boot_counter=max(boot, self.hard.boot_counter))
 
     def open(self, me: int, psk: bytes, nonce: int) -> BootRecord:
-        """Begin a life: the boot counter rises first."""
+        """Begin a boot: the boot counter rises first."""
         self.hard = replace(self.hard, boot_counter=self.hard.boot_counter + 1)
         recovered = Recovered(
             self.hard, self.snapshot, tuple(self.entries), self.damage, tuple(self.intents),
@@ -126,7 +126,7 @@ class Machine:
     heart: Heart | None = None
     direct: DirectPath = field(default_factory=DirectPath)
     node: Brain | None = None
-    life: int = 0
+    boots: int = 0
     """Rises with each start of the daemon: what was under way for an earlier one is lost."""
     clock: Clock = field(default_factory=Clock)
     paused_until_ms: int = 0
@@ -137,7 +137,7 @@ class Machine:
     fence_metadata: bytes = b""
     """Metadata of the fence agent. With `on` and `off`, a reboot is these two orders."""
     hung_ms: dict[str, int] = field(default_factory=dict)
-    """Until when the `heart` or the brain (`node`) of this life alone stands still."""
+    """Until when the `heart` or the brain (`node`) of this boot alone stands still."""
     services: dict[str, str] = field(default_factory=dict)
     """Resource -> `started` or `promoted`."""
     pending: deque[Persist] = field(default_factory=deque)
@@ -148,7 +148,7 @@ class Machine:
     bites_ms: int | None = None
     """When the watchdog ends this machine, unless it is petted; None: it is not armed."""
     notices: StoreDeathNotices | None = None
-    """What the heart of this life has left for its supervisor, and for a crash kernel."""
+    """What the heart of this boot has left for its supervisor, and for a crash kernel."""
     quits: list[int] = field(default_factory=list)
     prepared: PrepareLoss | None = None
     """The last loss of a leader that was planned in advance."""
@@ -162,8 +162,8 @@ class Machine:
 
     @property
     def era(self) -> tuple[int, int]:
-        """Return which life as a member this is: a daemon may have several."""
-        return (self.life, self.entered)
+        """Return which boot as a member this is: a daemon may have several."""
+        return (self.boots, self.entered)
 
     @property
     def is_up(self) -> bool:

@@ -32,7 +32,7 @@ class Registers:
         """Have a client on machine *id* read *key* and set it to *value*, if it may read."""
         node = self._cluster.machines[id].node
         assert node is not None and node.member is not None
-        if not node.member.machine.log.caught_up:
+        if not node.member.ring.log.caught_up:
             return
         old = self._seen(id, key)
         call = self._cluster.commit(id, lambda tree: set_property(tree, key, value))

@@ -25,7 +25,7 @@ class Storage:
 
     def act(self, machine: Machine, order: Order) -> None:
         """Do what the daemon of *machine* asks for, and answer it."""
-        disk, life, failure = machine.disk, None, machine.disk.failing
+        disk, boot_record, failure = machine.disk, None, machine.disk.failing
         if isinstance(order, out.RememberStopped):
             machine.out = ("ever" if order.lasting else "boots") if order.on else ""
             return
@@ -50,8 +50,8 @@ class Storage:
             case out.Reopen():
                 machine.out = ""
                 chance = self._cluster.random.getrandbits(56)
-                life = disk.open(machine.node_id, self._cluster.psk, chance)
-        stored = events.Stored(order.ticket, life, failure)
+                boot_record = disk.open(machine.node_id, self._cluster.psk, chance)
+        stored = events.Stored(order.ticket, boot_record, failure)
         self._cluster._give(machine, STORED_MS, self._cluster._node, stored)
 
     def _begin(

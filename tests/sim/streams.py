@@ -22,7 +22,7 @@ AGAIN_MS: Final = 200
 
 Stream = out.OpenStream | out.SendStream | out.CloseStream
 End = tuple[int, int, int]
-"""A machine, its life, and the number that the stream has there."""
+"""A machine, its boot, and the number that the stream has there."""
 
 
 @dataclass
@@ -41,7 +41,7 @@ class Streams:
 
     def act(self, machine: Machine, effect: Stream) -> None:
         """Do what the daemon of *machine* asks for."""
-        here = (machine.id, machine.life, effect.stream)
+        here = (machine.id, machine.boots, effect.stream)
         match effect:
             case out.OpenStream(_, host, _, timeout_ms):
                 self._open(here, host, self.cluster.now_ms + timeout_ms)
@@ -64,7 +64,7 @@ class Streams:
                 cluster.at(AGAIN_MS, lambda: self._open(here, host, until_ms))
             return
         self._next += 1
-        end = (there.id, there.life, self._next)
+        end = (there.id, there.boots, self._next)
         self._other[here], self._other[end] = end, here
         source = cluster.hosts_of(here[0])[0]
         self._later(here, end, events.StreamOpened(end[2], source, True))
@@ -96,7 +96,7 @@ class Streams:
 
     def _lives(self, end: End) -> bool:
         machine = self.cluster.machines[end[0]]
-        return machine.is_up and machine.life == end[1]
+        return machine.is_up and machine.boots == end[1]
 
     def _give(self, end: End, event: events.Event) -> None:
         if self._lives(end):

@@ -50,7 +50,7 @@ class Switch:
         self.habits: dict[str, str] = {}
         """How each device reports power, by its parameter `side`."""
         self._waiting: dict[tuple[int, int, int], LoadAgent] = {}
-        """Agents that were loaded and have no options yet, by machine, life and child."""
+        """Agents that were loaded and have no options yet, by machine, boot and child."""
         self.loaded = 0
         """How many of them got their options."""
         self._past: deque[dict[int, bool]] = deque(maxlen=LATE_S)
@@ -58,21 +58,21 @@ class Switch:
 
     def load(self, machine: Machine, agent: LoadAgent) -> None:
         """Have an agent wait on *machine*. It must get its options or be ended in time."""
-        key, cluster = (machine.id, machine.life, agent.child), self._cluster
+        key, cluster = (machine.id, machine.boots, agent.child), self._cluster
         if key in self._waiting or agent.child in machine.children:
             cluster.judge.fail("each child is loaded once", f"{machine.name}: {agent.child}")
         self._waiting[key] = agent
 
         def look() -> None:
             moves = machine.held_ms("node") + LOOK_MS < cluster.now_ms
-            if key in self._waiting and machine.life == key[1] and machine.is_up and moves:
+            if key in self._waiting and machine.boots == key[1] and machine.is_up and moves:
                 cluster.judge.fail("no agent waits for ever", f"{machine.name}: {agent.child}")
 
         cluster.at(WAIT_MS + LOOK_MS, look)
 
     def begin(self, machine: Machine, child: int, invocation: Invocation) -> None:
         """Give a loaded agent its options, if *child* is one."""
-        agent = self._waiting.pop((machine.id, machine.life, child), None)
+        agent = self._waiting.pop((machine.id, machine.boots, child), None)
         if agent is not None:
             self.loaded += 1
             if (agent.argv, agent.env) != (invocation.argv, invocation.env):
@@ -80,7 +80,7 @@ class Switch:
 
     def end(self, machine: Machine, child: int) -> None:
         """End a loaded agent, if *child* is one."""
-        self._waiting.pop((machine.id, machine.life, child), None)
+        self._waiting.pop((machine.id, machine.boots, child), None)
 
     def is_switching(self, invocation: Invocation) -> bool:
         """Return whether *invocation* cuts the power of somebody whose switch answers."""

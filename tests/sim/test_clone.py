@@ -77,6 +77,6 @@ def test_a_node_whose_later_boots_have_ended_begins_beyond_them():
     )
     config = replace(member.cluster_state.config, nodes=nodes)
     effects = member._configured(config, machine.clock.now(cluster.now_ms))
-    assert member.halting.verdict == "CLONED"
+    assert member.shutdown.verdict == "CLONED"
     left = machine.node._barred("CLONED", member)
     assert effects and isinstance(left[0], Disown) and left[0].boot >= ended

@@ -348,9 +348,9 @@ def test_what_is_said_to_a_group_moves_no_other_part_of_a_node():
             assert machine.node is not None and machine.node.member is not None
             member = machine.node.member
             quiet += member.unmoved
-            log_due_ms = member.machine.log.deadline_ms
-            due_ms = earlier(log_due_ms, member.machine._quorum_until_ms)
-            assert member.machine.deadline_ms == earlier(member.machine.views.deadline_ms, due_ms)
+            log_due_ms = member.ring.log.deadline_ms
+            due_ms = earlier(log_due_ms, member.ring._quorum_until_ms)
+            assert member.ring.deadline_ms == earlier(member.ring.views.deadline_ms, due_ms)
             if member._parts_known:
                 assert member._parts_ms == member._find_parts_deadline_ms()
     assert quiet > 200

@@ -72,7 +72,7 @@ def test_messages_arrive_although_the_path_loses_everything(monkeypatch):
         talkers.made.run(5)
     talkers.made.run(2000)
     talkers.check(1, 2, 3)
-    orders = [machine.node.member.machine.views.order for machine in talkers.made.members()]
+    orders = [machine.node.member.ring.views.order for machine in talkers.made.members()]
     assert [order.deadline_ms for order in orders] == [None] * 3
 
 

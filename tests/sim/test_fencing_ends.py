@@ -247,5 +247,5 @@ def test_a_fenced_boot_that_runs_on_enters_no_view_and_has_no_quorum_again():
     made.faults = replace(made.faults, agent_ms=(2000, 2000))
     made.partition()
     made.until(lambda: not made.machines[3].is_up, 20_000)
-    assert fenced.halting.verdict == "FENCED"
+    assert fenced.shutdown.verdict == "FENCED"
     assert not [line for line in made.story[told:] if "has quorum" in line or "n1 n2 n3" in line]

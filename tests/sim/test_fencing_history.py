@@ -78,12 +78,12 @@ def test_who_was_told_to_fence_in_this_view_does_so_though_its_status_is_older()
     now = made.machines[1].clock.now(made.now_ms)
     older = executor._my_status(now, whole=True)
     order = messages.FenceOrder(dc.cluster_state.term, 999, 2, "n3", "reboot", 60_000)
-    MessageDispatch.deliver(dc.hearing, 1, messages.encode(order), 0, now)
-    MessageDispatch.deliver(dc.hearing, 2, messages.encode(older), 1, now)
+    MessageDispatch.deliver(dc.message_dispatch, 1, messages.encode(order), 0, now)
+    MessageDispatch.deliver(dc.message_dispatch, 2, messages.encode(older), 1, now)
     assert 999 in dc.cluster_state.node_table.nodes[2].fencing
     result = messages.FenceResult(999, False, "void", "", 0)
-    MessageDispatch.deliver(dc.hearing, 2, messages.encode(result), 2, now)
-    MessageDispatch.deliver(dc.hearing, 2, messages.encode(older), 3, now)
+    MessageDispatch.deliver(dc.message_dispatch, 2, messages.encode(result), 2, now)
+    MessageDispatch.deliver(dc.message_dispatch, 2, messages.encode(older), 3, now)
     assert 999 not in dc.cluster_state.node_table.nodes[2].fencing
 
 
@@ -100,7 +100,7 @@ def test_a_success_whose_word_was_lost_is_told_again_to_who_orders_the_case_agai
     executor.fences._results[999] = done  # told before the other was in charge
     order = messages.FenceOrder(executor.cluster_state.term, 999, 2, "n3", "reboot", 60_000)
     told: list[messages.ViewMessage] = []
-    monkeypatch.setattr(executor, "tell", lambda message, now: told.append(message) or [])
+    monkeypatch.setattr(executor, "multicast", lambda message, now: told.append(message) or [])
     executor.fences.order(order, now)
     assert told == [done]
 
@@ -118,7 +118,7 @@ def test_a_case_that_is_closed_twice_ends_once():
         assert node is not None and node.member is not None
         (case,) = node.member.ledger.fencings.values()
         again = FenceClosed(case.case, "failed", "late word", "", 0, 0, 0)
-        assert node.member.applying.committed(10_000, 1, encode(again), now) == []
+        assert node.member.decided_facts.committed(10_000, 1, encode(again), now) == []
         assert node.member.ledger.fencings[case.case].verdict == "done"
 
 

@@ -33,9 +33,7 @@ def member_of(made: Cluster, id: int) -> Member:
 
 def levels(made: Cluster) -> set[int]:
     nodes = [machine.node for machine in made.members()]
-    return {
-        node.member.machine.log.committed_config.level for node in nodes if node and node.member
-    }
+    return {node.member.ring.log.committed_config.level for node in nodes if node and node.member}
 
 
 def install(made: Cluster, id: int, features: Range) -> None:
@@ -72,7 +70,7 @@ def test_steps_are_made_one_at_a_time() -> None:
         made.until(made.at_rest, 20_000)
     made.until(lambda: levels(made) == {3}, 5000)
     for machine in made.members():
-        entries = member_of(made, machine.id).machine.log.entries
+        entries = member_of(made, machine.id).ring.log.entries
         seen += [voters.newest.level for voters in entries.voters_after(1)]
     assert 2 in seen and seen.index(2) < seen.index(3)
 
@@ -152,7 +150,7 @@ def test_who_refuses_one_that_missed_the_step_tells_why() -> None:
     made.boot(3)
     made.until(lambda: _is_told(made, 3), 20_000)
     made.run(5000)
-    held_out = [member_of(made, id).machine.held_out.get(3, "") for id in (1, 2)]
+    held_out = [member_of(made, id).ring.held_out.get(3, "") for id in (1, 2)]
     text = "refused: its pcsx speaks feature level 1 at most, and the cluster is at 3"
     assert any(each.startswith(text) for each in held_out)
     assert f"n3 is {text}" in made.tail(60)

@@ -83,7 +83,7 @@ def test_a_node_that_lags_makes_the_change_that_its_old_copy_has(typed, by):
         assert typed(made, slow, "maintenance on").status == 0
     else:
         assert succeeds(answered(made, slow, Tool("crm_attribute", ON)))
-    assert made.machines[leader].node.member.halting.is_maintenance
+    assert made.machines[leader].node.member.shutdown.is_maintenance
 
 
 def test_a_change_waits_for_an_election_even_if_it_changes_nothing(typed):
@@ -97,7 +97,7 @@ def test_a_leader_whose_lease_is_over_does_not_answer_that_nothing_changed():
     made = in_maintenance()
     leader = leader_of(made)
     made.partition((leader,), tuple(id for id in made.machines if id != leader))
-    log = made.machines[leader].node.member.machine.log
+    log = made.machines[leader].node.member.ring.log
     log.role.rounds.lease_until_ms = 0
     wishes = (TicketSet("t", forgotten=True), QuorumUpdate((("votes.n1", "1"),)))
     calls = [made.ask(leader, wish) for wish in wishes]

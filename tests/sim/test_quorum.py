@@ -98,7 +98,7 @@ def test_last_man_standing_goes_down_step_by_step():
     made = cluster(4, options=(("last_man_standing", "1"), ("last_man_standing_window", "1000")))
     for lost in (4, 3):
         made.power_off(lost)
-        made.machines[lost].life += 1
+        made.machines[lost].boots += 1
         made.faults.fence_fails = 1.0
         made.run(8000)
     assert asked(made, 1, QuorumInfo())["ok"]["quorate"]

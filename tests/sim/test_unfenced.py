@@ -194,7 +194,7 @@ def lose_at(made: Cluster, moment: str) -> None:
     made.judge.spawned = spawned  # type: ignore[method-assign]
     for machine in made.machines.values() if moment == "order" else ():
         member = machine.node.member
-        told = member.tell
+        told = member.multicast
 
         def tell(message, now, *, told=told, id=machine.id, **how):
             if isinstance(message, Orders) and any(
@@ -203,7 +203,7 @@ def lose_at(made: Cluster, moment: str) -> None:
                 mute(id)
             return told(message, now, **how)
 
-        member.tell = tell
+        member.multicast = tell
 
 
 @pytest.mark.parametrize("moment", ["order", "start"])

@@ -404,7 +404,7 @@ def _are_voters_changing(run: Scene) -> bool:
 
 
 def _is_changing(member: Member) -> bool:
-    return member.machine.log.voters.joint is not None
+    return member.ring.log.voters.joint is not None
 
 
 # --- operators ------------------------------------------------------------------------------------
@@ -530,7 +530,7 @@ def begin_anew(run: Scene) -> None:
     nodes = {node.id for member in here.values() for node in member.cluster_state.config.nodes}
     if run.anew or not here or nodes != {member.me for member in here.values()}:
         return  # who waits in a lobby is not missing
-    states = {id: member.machine.log.report for id, member in here.items()}
+    states = {id: member.ring.log.report for id, member in here.items()}
     damaged = [id for id, state in states.items() if state.amnesiac]
     if any(member.cluster_state.leader for member in here.values()) or len(damaged) != 1:
         run.at_loss = 0
@@ -570,7 +570,7 @@ def begin_anew(run: Scene) -> None:
         if member is None or not member.cluster_state.quorum.quorate:
             run.cluster.at(1000, come_over)
             return
-        log = member.machine.log
+        log = member.ring.log
         snapshot = log.snapshots.of(log.commit_index, member.ledger.snapshot())
         for machine in lost:
             if not member.cluster_state.config.has(machine.node_id):

@@ -99,7 +99,7 @@ class Contacts:
 
     def look(self, member: Member | None, now: Now) -> list[Effect]:
         """Start what is due. If *member* is leaving the ring, close the witness's connection."""
-        self._is_over = member is None or member.halting.leaving or bool(member.halting.verdict)
+        self._is_over = member is None or member.shutdown.leaving or bool(member.shutdown.verdict)
         if member is None or self._is_over:
             return list(self.line.drop())
         cluster_state, config = member.cluster_state, member.cluster_state.config
@@ -114,10 +114,10 @@ class Contacts:
         # Without quorum, the others may be in a view without this node because its key is old.
         out = deaf or not cluster_state.quorum.quorate
         effects += self._recovery.look(config, member.me, deaf=out, now=now)
-        effects += self._unknown.look(member.machine.unknown_callers, config, now)
+        effects += self._unknown.look(member.ring.unknown_callers, config, now)
         effects += self._fetched(self._fetcher.look(now), now)
         # An uncommitted entry may name a witness, and need that witness's vote to commit.
-        voters = member.machine.log.voters
+        voters = member.ring.log.voters
         named = voters.newest if voters.newest.witness is not None else voters.config
         committed = (member.config_index, config)
         return effects + self._of_line(
@@ -139,7 +139,7 @@ class Contacts:
                 case Barred() if self._recovery.lineage != member.cluster_state.config.lineage:
                     pass  # the question was asked before this node began the cluster anew
                 case Barred(verdict, reason):
-                    effects += member.halting.refused(verdict, reason, now)
+                    effects += member.shutdown.refused(verdict, reason, now)
                 case Whereabouts(addresses):
                     effects += self.move(member, addresses)
                 case NotFollowed(reason) if reason != member.cluster_state.left_out:
@@ -169,7 +169,7 @@ class Contacts:
 
     def move(self, member: Member, addresses: Addresses) -> list[Effect]:
         """Have the heart use new *addresses* of nodes before the log has them."""
-        frame = member.machine.use_addresses(addresses)
+        frame = member.ring.use_addresses(addresses)
         return [Note("node", "nodes have moved to other addresses"), frame] if frame else []
 
     def asked_to_move(
@@ -177,11 +177,11 @@ class Contacts:
     ) -> tuple[list[Effect], str]:
         """Follow the node in *new*, asked by its boot with *nonce*; or return why not as well."""
         ((id, addresses),) = new.items()
-        if member.machine.new_addresses.get(id) == addresses:
+        if member.ring.new_addresses.get(id) == addresses:
             return [], ""
         state, name = member.cluster_state, member.cluster_state.name_of(id)
         reason = why_not_followed(
-            state, member.machine.log, id, nonce=nonce,
+            state, member.ring.log, id, nonce=nonce,
             can_fence=state.fencing and bool(member.fences.fencer.known.somebodys(name)),
             moving={id, *(n for n, (ms, _) in self._moving.items() if now.ms < ms + MOVING_MS)},
         )  # fmt: skip
@@ -203,12 +203,12 @@ class Contacts:
             self._places_ms = now.ms + PROPOSE_MS
             member.stats_waits.append(lambda stats, _last: self._check_own(member, stats))
             return [TellHeart(AskStats())]
-        if not member.machine.new_addresses or not member.cluster_state.quorum.quorate:
+        if not member.ring.new_addresses or not member.cluster_state.quorum.quorate:
             return []
         self._places_ms = now.ms + PROPOSE_MS
         effects: list[Effect] = []
-        for id, addresses in member.machine.new_addresses.items():
-            known = member.machine.log.voters.newest.node(id)
+        for id, addresses in member.ring.new_addresses.items():
+            known = member.ring.log.voters.newest.node(id)
             for link, (old, new) in enumerate(zip(known.addresses, addresses, strict=True)):
                 if old == new:
                     continue
@@ -221,8 +221,8 @@ class Contacts:
 
     def _check_own(self, member: Member, stats: Any) -> list[Effect]:
         """Test which of its addresses this machine still has, if there is a reason to doubt."""
-        log, me = member.machine.log, member.me
-        own = member.machine.new_addresses.get(me, log.voters.newest.node(me).addresses)
+        log, me = member.ring.log, member.me
+        own = member.ring.new_addresses.get(me, log.voters.newest.node(me).addresses)
         # A copy that needs no other node for quorum must know what it is before it leads.
         is_urgent = self._checked != member.boot and member.boot.counter > 1
         is_urgent = is_urgent and log.voters.have_quorum({me, WITNESS})
@@ -257,8 +257,8 @@ class Contacts:
                 effects.append(each)
             elif member is not None and each.host:
                 reason = f"another machine at {each.host} is the node {member.cluster_state.name}"
-                effects += member.ring(Mistrust(), now)  # it must not lead while it stops
-                effects += member.halting.refused("COPY", reason, now)
+                effects += member.step_ring(Mistrust(), now)  # it must not lead while it stops
+                effects += member.shutdown.refused("COPY", reason, now)
             elif member is not None:
                 self._recovery.has_lost(tuple(self._lacking), member.boot.nonce)
         return effects

@@ -203,7 +203,7 @@ class Visitors:
             return self._say(asks.stream, {original.ASK: False})
         text = f"has a copy at {asks.host}, which was told to stay out. Switch the copy off"
         note = Note("node", f"this node {text}", Priority.WARNING)
-        shown = member.crashes.show(text, now) if member is not None else []
+        shown = member.crash_news.show(text, now) if member is not None else []
         return [*self._say(asks.stream, {original.ASK: True}), note, *shown]
 
     def _start(self, asks: port.Returning, now: Now) -> list[Effect]:
@@ -233,7 +233,7 @@ class Visitors:
             config=cluster_state.config,
             keys=member.keys.rotation.keys,
             quorate=cluster_state.quorum.quorate and not cluster_state.diverged,
-            offered=lambda: member.machine.log.snapshot,
+            offered=lambda: member.ring.log.snapshot,
         )
 
         def say(reply: dict[str, Any] | Snapshot | None) -> list[Effect]:
@@ -252,13 +252,13 @@ class Visitors:
         if isinstance(reply, Snapshot) or "keys" not in reply:
             return say(reply)
         effects: list[Effect] = []
-        config = member.machine.log.voters.newest
+        config = member.ring.log.voters.newest
         came = next((each for each in config.nodes if each.key == asks.key), None)
         if came is not None and (new := moved(config, came, asks.said, asks.host)):
             nonce = asks.said.get("nonce")
             effects, reason = self._node.contacts.asked_to_move(member, new, nonce, now)
             reply |= {"not_followed": reason} if reason else {}
-        places = {each.id: each.addresses for each in config.nodes} | member.machine.new_addresses
+        places = {each.id: each.addresses for each in config.nodes} | member.ring.new_addresses
         reply |= {"addresses": addresses_as_json(places)}
         # A committed configuration stays valid: it may name a node that is needed for quorum.
         reply |= {"index": member.config_index, "config": cluster_state.config.to_bytes().hex()}

@@ -295,7 +295,7 @@ class Controller:
         busy = (self._planning and not self.faults.is_plan_obsolete) or self.run is not None
         unsettled = self._admitting or self._ending or self._intending
         may = self._dirty and not busy and not unsettled and self.cluster_state.all_heard
-        return may and not self.cluster_state.halting
+        return may and not self.cluster_state.stops_resources
 
     def _plan(self, now: Now) -> list[ControllerEffect]:
         if not self._may_plan:

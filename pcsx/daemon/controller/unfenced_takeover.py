@@ -69,8 +69,8 @@ class UnfencedTakeover:
             why = "it may still count as one of a pair, which keeps its services without quorum"
             return Wait("never", None, "", why)
         view = cluster_state.view.id if cluster_state.view is not None else None
-        life = (node_state.boot, node_state.why) if node_state is not None else None
-        key = (view, cluster_state.all_heard, life, self._takeover.changes, beat_ms)
+        boot_state = (node_state.boot, node_state.why) if node_state is not None else None
+        key = (view, cluster_state.all_heard, boot_state, self._takeover.changes, beat_ms)
         known = self._known.get(id)
         if known is None or known[0] != key:
             known = key, self._takeover.wait_for(id, node_state, beat_ms=beat_ms)

@@ -71,7 +71,7 @@ class LocalNode:
     ) -> None:
         self.executor = executor
         self.history = NodeHistory()
-        self.diary = OperationLog()
+        self.operation_log = OperationLog()
         self.attributes: dict[str, str] = {}
         if executor.host.compat_fault:
             self.attributes[TOOLS] = executor.host.compat_fault
@@ -86,7 +86,7 @@ class LocalNode:
         for effect in self.executor.step(event, now):
             match effect:
                 case AgentCallEnded(order, exit, outcome, traced):
-                    self.diary.take(order, exit, outcome, now, traced=traced)
+                    self.operation_log.take(order, exit, outcome, now, traced=traced)
                 case OperationReport(record):
                     effects += self._take(record)
                 case Notified(order):
@@ -103,7 +103,7 @@ class LocalNode:
                         TellStatus(Acknowledged(*name, resource=order.resource, key=key))
                     )
                 case Forgotten(order):
-                    self.diary.forget(order.resource)
+                    self.operation_log.forget(order.resource)
                     effects += self.forget(
                         order.resource, name=(order.term, order.transition, order.action)
                     )

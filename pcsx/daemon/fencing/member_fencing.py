@@ -19,7 +19,7 @@ from pcsx.daemon.fencing.unfencing import unfencers
 from pcsx.daemon.member.alert_events import AlertEvents
 from pcsx.daemon.member.answers import fencing_of
 from pcsx.daemon.ports import controller as dc
-from pcsx.daemon.ports.member import Answerer, MemberContext, Then
+from pcsx.daemon.ports.member import Answerer, MemberPort, Then
 from pcsx.daemon.ports.proposals import Proposals
 from pcsx.daemon.state import messages
 from pcsx.daemon.state.cluster_state import ClusterState
@@ -37,20 +37,20 @@ class Fences:
     def __init__(
         self,
         cluster_state: ClusterState,
-        machine: Ring,
+        ring: Ring,
         fencer: Fencer,
         pair: Pair,
-        telling: AlertEvents,
+        alert_events: AlertEvents,
         proposals: Proposals,
-        hands: MemberContext,
+        member_port: MemberPort,
     ) -> None:
-        self._cluster_state, self._machine, self._hands = cluster_state, machine, hands
-        self._telling, self._proposals = telling, proposals
+        self._cluster_state, self._ring, self._member_port = cluster_state, ring, member_port
+        self._alert_events, self._proposals = alert_events, proposals
         self.fencer, self.pair = fencer, pair
         self._results: dict[int, FenceResult] = {}
         """Results of the cases that this node carried out, until the log has closed the cases."""
         self._waits: dict[int, list[Answerer]] = {}
-        self.silent = SilentNodes(cluster_state, machine, fencer, proposals, hands, self)
+        self.silent = SilentNodes(cluster_state, ring, fencer, proposals, member_port, self)
         self._left_off = LeftOff(cluster_state, fencer, proposals)
         self.asked: dict[int, tuple[str, list[Answerer]]] = {}
         """Target -> the action whose commit was proposed, and the clients that wait for it."""
@@ -114,7 +114,7 @@ class Fences:
         known = self._cluster_state.ledger.fencings.get(case)
         lost = (known.target, known.boot) if known is not None and known.lost else None
         if self.pair.solo.owns(case):
-            lost = self._machine.log.solo.target
+            lost = self._ring.log.solo.target
         reach = self._cluster_state.reach.get(self._cluster_state.id_of(target))
         if lost is None or reach is None or reach.reach is not Reach.UP:
             return 0
@@ -154,7 +154,7 @@ class Fences:
             return self.step(Cede(order.case), now)
         if (result := self._results.get(order.case)) is not None:
             # The DC that repeats the order was not in charge yet when the result was reported.
-            return self._hands.tell(result, now)
+            return self._member_port.multicast(result, now)
         case = self._cluster_state.ledger.fencings.get(order.case)
         target = self._cluster_state.config.named(order.target)
         if (
@@ -164,7 +164,7 @@ class Fences:
             and self._cluster_state.is_online(target.id)
             and self._cluster_state.reaches(target.id) is not Reach.DOWN
         ):
-            return self._hands.tell(FenceResult(order.case, False, "void", "", 0), now)
+            return self._member_port.multicast(FenceResult(order.case, False, "void", "", 0), now)
         boot = case.boot if case is not None else 0
         if target is not None:
             is_member = target.id in self._cluster_state.members
@@ -208,12 +208,12 @@ class Fences:
                     known = self._cluster_state.ledger.fencings.get(case)
                     if ok and (known is None or not known.verdict):
                         self._results[case] = result
-                    effects += self._hands.tell(result, now)
+                    effects += self._member_port.multicast(result, now)
                     if self.silent.is_early(case):
                         # The lost node may be the coordinator that would have to order this
                         # message.
                         told = dc.FenceTold(self._cluster_state.me, result)
-                        effects += self._hands.control(told, now)
+                        effects += self._member_port.control(told, now)
                     if ok:
                         effects += self._prove_by_case(result, now)
                 case Spawn() | LoadAgent() | Kill() | port.Note():
@@ -224,7 +224,7 @@ class Fences:
         """Use a successful case as proof for the solo rule: a pair's log cannot close the case."""
         case = self._cluster_state.ledger.fencings.get(result.case)
         usable = case is not None and not case.verdict and case.action != "on"
-        if case is None or not usable or self._machine.log.solo.partner != case.target:
+        if case is None or not usable or self._ring.log.solo.partner != case.target:
             return []
         fact = FenceClosed(
             case.case, "done", result.reason, result.device, self._cluster_state.me, result.took_ms,
@@ -243,7 +243,7 @@ class Fences:
         if case is None:
             return []
         self._left_off.closed(case, now)
-        effects: list[Effect] = self._telling.of_fencing(case, now)
+        effects: list[Effect] = self._alert_events.of_fencing(case, now)
         if number in self.fencer.cases:
             # The case was closed by another proof while it waited here, and the target may be up
             # again.
@@ -255,7 +255,7 @@ class Fences:
         effects += self._also_closed(now)
         for answer in self._waits.pop(number, ()):
             effects += answer(fencing_of(case, self._cluster_state), True)
-        return effects + self._hands.control(dc.CaseClosed(number), now)
+        return effects + self._member_port.control(dc.CaseClosed(number), now)
 
     def _also_closed(self, now: Now) -> list[Effect]:
         """Drop the cases that the log closed together with another one for the same node."""
@@ -287,7 +287,7 @@ class Fences:
         for effect in told:
             match effect:
                 case port.Intend():
-                    effects += self._hands.ring(effect, now)
+                    effects += self._member_port.step_ring(effect, now)
                 case FenceTarget():
                     effects += self.step(self._heard_by_none(effect), now)
                 case Withdraw():

@@ -39,13 +39,13 @@ class Pair:
     def __init__(
         self,
         cluster_state: ClusterState,
-        machine: Ring,
+        ring: Ring,
         fencer: Fencer,
         intents: Iterable[SoloIntent] = (),
     ) -> None:
         self.solo = Solo()
         self._switch_on = SwitchOn(intents)
-        self._cluster_state, self._machine, self._fencer = cluster_state, machine, fencer
+        self._cluster_state, self._ring, self._fencer = cluster_state, ring, fencer
         self._doubt_until_ms = 0
         self._looked_ms = 0
         self._alone_since_ms = 0
@@ -70,14 +70,14 @@ class Pair:
     @property
     def concerned(self) -> bool:
         """Return whether the solo rule may have anything to do: in a pair, or until it is done."""
-        return bool(self._machine.log.solo.partner) or self.solo.busy or self._switch_on.is_needed
+        return bool(self._ring.log.solo.partner) or self.solo.busy or self._switch_on.is_needed
 
     def deadline_ms(self) -> int | None:
         """Return when to look again, if time alone may change the facts."""
         if not self.concerned:
             return None
         due = [self.solo.deadline_ms, self._switch_on.deadline_ms]
-        target = self._machine.log.solo.target
+        target = self._ring.log.solo.target
         if target is not None and self.solo.deadline_ms is None and not self.solo.busy:
             seen_ms = max(self._lost_at_ms(target[0]) or 0, self._doubt_until_ms)
             # Facts that were checked at that time and led to nothing do not change by time any
@@ -88,9 +88,9 @@ class Pair:
     def look(self, now: Now) -> Look:
         """Return the present facts about the pair."""
         self._looked_ms = now.ms
-        target = self._machine.log.solo.target
+        target = self._ring.log.solo.target
         cib = self._cluster_state.ledger.replica.cib
-        partner = target[0] if target is not None else self._machine.log.solo.partner
+        partner = target[0] if target is not None else self._ring.log.solo.partner
         name = self._cluster_state.name_of(partner) if partner else ""
         if target is None:
             return Look(None, name)
@@ -116,7 +116,7 @@ class Pair:
 
         If the other node had gone on alone, the newest configuration would not be a pair any more.
         """
-        log = self._machine.log
+        log = self._ring.log
         known = {node.id: node.boot for node in log.voters.newest.nodes}
         node = self._switch_on.target(known)
         if not node or node in self._cluster_state.members or self._cluster_state.quorum.quorate:
@@ -193,13 +193,13 @@ class Pair:
 
     def words(self, now: Now) -> str:
         """Return why a lone node of a pair does not go on, or what it does about that."""
-        partner = self._machine.log.solo.partner
+        partner = self._ring.log.solo.partner
         if not partner or self._cluster_state.quorum.quorate:
             return ""
         name = self._cluster_state.name_of(partner)
         if partner in self._cluster_state.members:
             return ""
-        if not self._machine.log.solo.is_admitted:
+        if not self._ring.log.solo.is_admitted:
             return (
                 f"this node started while {name} was away, and may not fence it: start {name}, or "
                 f"if it is gone for good `pcsx cluster force-new --accept-loss {name} --yes`"

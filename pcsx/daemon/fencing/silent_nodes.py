@@ -12,7 +12,7 @@ from typing import Final, Protocol
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.fencing.fencer import Fencer, FencerEvent, FenceTarget
 from pcsx.daemon.fencing.power_watch import PATIENCE_MS, LostNodes, WellNodes
-from pcsx.daemon.ports.member import MemberContext
+from pcsx.daemon.ports.member import MemberPort
 from pcsx.daemon.ports.proposals import Proposals
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.ledger import FenceIntent
@@ -43,14 +43,14 @@ class SilentNodes:
     def __init__(
         self,
         cluster_state: ClusterState,
-        machine: Ring,
+        ring: Ring,
         fencer: Fencer,
         proposals: Proposals,
-        hands: MemberContext,
+        member_port: MemberPort,
         fences: FencesNodes,
     ) -> None:
-        self._cluster_state, self._machine, self._fencer = cluster_state, machine, fencer
-        self._proposals, self._hands, self._fences = proposals, hands, fences
+        self._cluster_state, self._ring, self._fencer = cluster_state, ring, fencer
+        self._proposals, self._member_port, self._fences = proposals, member_port, fences
         self._looked: dict[int, tuple[int, port.View | None, int]] = {}
         """For each lost node, its boot, view and leader when it was last decided who asks."""
         self._told_faults: tuple[port.View | None, str] = (None, "")
@@ -89,7 +89,9 @@ class SilentNodes:
         if self._told_faults == news or text == me.attributes.get(FENCE_FAULTS, ""):
             return []
         self._told_faults = news
-        return self._hands.tell(AttributesChanged(cluster_state.me, ((FENCE_FAULTS, text),)), now)
+        return self._member_port.multicast(
+            AttributesChanged(cluster_state.me, ((FENCE_FAULTS, text),)), now
+        )
 
     def _hasten(self, now: Now) -> list[Effect]:
         """End the wait for nodes that have no power and that no member hears.
@@ -103,7 +105,7 @@ class SilentNodes:
             del self._early[name]
         for name, boot in list(power.lost.items()) if cluster_state.config.profile != "vm" else ():
             node = cluster_state.id_of(name)
-            known, is_pair = cluster_state.reach.get(node), self._machine.log.solo.partner == node
+            known, is_pair = cluster_state.reach.get(node), self._ring.log.solo.partner == node
             may = is_pair or (cluster_state.leading and cluster_state.quorum.quorate)
             if not may or known is None or node not in cluster_state.members:
                 continue

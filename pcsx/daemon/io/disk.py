@@ -116,7 +116,7 @@ def recover(path: Path) -> Recovered:
     return Recovered(hard, snapshot, entries, damage, held.intents, decided)
 
 
-def begin_life(path: Path) -> Recovered:
+def begin_boot(path: Path) -> Recovered:
     """Return the stored state, with the counter of a new boot, which is already durable.
 
     Raise `Failed` if *path* holds no cluster, and OSError if the disk cannot be written.

@@ -218,7 +218,7 @@ class StateDirectory:
         if (place / _FOUNDING).exists():
             (place / _FOUNDING).unlink()
             sync_directories((place,))
-        recovered = disk.begin_life(place)
+        recovered = disk.begin_boot(place)
         nonce = int.from_bytes(os.urandom(7), "big")
         boot = Boot(recovered.hard.boot_counter, nonce)
         return BootRecord(

@@ -19,10 +19,10 @@ from pcsx.ring.transport.first_trust import public_of
 
 @dataclass(frozen=True, slots=True)
 class StoredNode:
-    """At most one of a remote node's *seat*, a member's *life*, and a stopped node's cluster."""
+    """At most one of: a remote node's *seat*, a *boot_record*, a stopped node's cluster."""
 
     seat: RemoteSeat | None = None
-    life: BootRecord | None = None
+    boot_record: BootRecord | None = None
     away: RingConfig | None = None
 
 
@@ -40,22 +40,22 @@ def read(state: StateDirectory, log: Callable[[str, str, Priority], None]) -> St
         return StoredNode()
     if state.is_stopped(cluster):
         return StoredNode(away=state.last_config(cluster))
-    life = state.open(cluster)
-    if not _is_known_by(identity, life):
+    boot_record = state.open(cluster)
+    if not _is_known_by(identity, boot_record):
         file = state.path / "identity.key"
         text = f"this node's identity {file} is not the one by which its cluster knows it"
         raise disk.unusable(text, state.path / cluster)
-    return StoredNode(life=life)
+    return StoredNode(boot_record=boot_record)
 
 
-def _is_known_by(identity: bytes, life: BootRecord) -> bool:
+def _is_known_by(identity: bytes, boot_record: BootRecord) -> bool:
     """Return whether the cluster may know this node by *identity*, or by a key beside it.
 
     With another key the other nodes would answer that this node was removed. A damaged log does
     not say which key is valid.
     """
-    config = newest_config(life.recovered)
-    if life.recovered.damage is Damage.AMNESIAC or not config.has(life.me):
+    config = newest_config(boot_record.recovered)
+    if boot_record.recovered.damage is Damage.AMNESIAC or not config.has(boot_record.me):
         return True
-    keys = (public_of(key) for key in (identity, life.former, life.coming) if key)
-    return config.node(life.me).key in keys
+    keys = (public_of(key) for key in (identity, boot_record.former, boot_record.coming) if key)
+    return config.node(boot_record.me).key in keys

@@ -97,7 +97,7 @@ class ProcessGroupNames:
 
 
 @dataclass(slots=True)
-class _Life:
+class _Boot:
     """The processes of one boot, and the data that they gave to the supervisor."""
 
     heart: int
@@ -140,12 +140,12 @@ def supervise(
             if not end_recorded(groups_dir, group_wait_s):
                 _note(_STUCK)
                 return EXIT_STUCK
-            life = _begin(run_heart, run_brain, watch)
-            code = _live(life, watch, keeper)
+            boot = _begin(run_heart, run_brain, watch)
+            code = _live(boot, watch, keeper)
             if code == 0 or (watch.stopping and code == -signal.SIGTERM):
-                _end_heart(life)
+                _end_heart(boot)
                 return 0
-            if not _bury(life, group_wait_s):
+            if not _bury(boot, group_wait_s):
                 _note(_STUCK)
                 return EXIT_STUCK
             now = time.monotonic()
@@ -155,7 +155,7 @@ def supervise(
             if code != EXIT_ANEW and not stays_out:
                 crashed = [*crash_records.recent(crashed, now), now]
             too_many = len(crashed) >= crash_records.CRASHES_MAX
-            _send_wills(life, EXIT_TOO_OFTEN if too_many else code)
+            _send_wills(boot, EXIT_TOO_OFTEN if too_many else code)
             if stays_out:
                 _note("the daemon is not started again: it cannot run here")
                 return code
@@ -206,7 +206,7 @@ def _replace() -> int:
 # --- a boot ---------------------------------------------------------------------------------------
 
 
-def _begin(run_heart: RunHeart, run_brain: RunBrain, watch: _Signals) -> _Life:
+def _begin(run_heart: RunHeart, run_brain: RunBrain, watch: _Signals) -> _Boot:
     """Start heart and brain, with a socket between them and one from each to the supervisor."""
     faults.begin()
     heart_end, brain_end = frame_socket.pair()
@@ -219,7 +219,7 @@ def _begin(run_heart: RunHeart, run_brain: RunBrain, watch: _Signals) -> _Life:
     brain = _fork(lambda: run_brain(brain_end, brain_groups), sockets, (1, 5), watch)
     for end in (heart_end, brain_end, heart_wills, brain_groups):
         end.close()
-    return _Life(heart, brain, notices, groups)
+    return _Boot(heart, brain, notices, groups)
 
 
 def _pair() -> tuple[socket.socket, socket.socket]:
@@ -278,36 +278,36 @@ def _be_child(
         os._exit(code & 0xFF)
 
 
-def _live(life: _Life, watch: _Signals, keeper: _Keeper) -> int:
+def _live(boot: _Boot, watch: _Signals, keeper: _Keeper) -> int:
     """Wait until heart or brain ends, and return its status.
 
     0 means that the brain left in an orderly way.
     """
     poll = select.poll()
-    for end in (life.notices, life.groups, watch.wakeup):
+    for end in (boot.notices, boot.groups, watch.wakeup):
         poll.register(end, select.POLLIN)
-    sources = {life.notices.fileno(): life.notices, life.groups.fileno(): life.groups}
+    sources = {boot.notices.fileno(): boot.notices, boot.groups.fileno(): boot.groups}
     limit: float | None = None
     while True:
         for fd, _ in poll.poll(None if limit is None else 50):
             if fd not in sources:
                 watch.drain()
-            elif not _take(life, sources[fd]):
+            elif not _take(boot, sources[fd]):
                 poll.unregister(fd)
                 del sources[fd]
-        if watch.stop_asked and life.brain not in life.statuses:
+        if watch.stop_asked and boot.brain not in boot.statuses:
             watch.stop_asked = False
-            os.kill(life.brain, signal.SIGTERM)
-        _reap(life)
-        keeper.keep(life)
-        if life.brain in life.statuses:
-            code = life.statuses[life.brain]
+            os.kill(boot.brain, signal.SIGTERM)
+        _reap(boot)
+        keeper.keep(boot)
+        if boot.brain in boot.statuses:
+            code = boot.statuses[boot.brain]
             if code == 0:
                 return 0
             _note(f"the brain ended, status {code}")
             return code
-        if life.heart in life.statuses:
-            code = life.statuses[life.heart]
+        if boot.heart in boot.statuses:
+            code = boot.statuses[boot.heart]
             if code in (
                 0,
                 EXIT_NO_BRAIN,
@@ -319,7 +319,7 @@ def _live(life: _Life, watch: _Signals, keeper: _Keeper) -> int:
             return code or 1
 
 
-def _take(life: _Life, source: socket.socket) -> bool:
+def _take(boot: _Boot, source: socket.socket) -> bool:
     """Store the messages of a child; return whether more may come."""
     while True:
         try:
@@ -330,23 +330,23 @@ def _take(life: _Life, source: socket.socket) -> bool:
             return False
         if not message:
             return False
-        if source is life.notices:
-            life.death_notices = message
+        if source is boot.notices:
+            boot.death_notices = message
             continue
         if not message[1:].isdigit():
             continue
         group = int(message[1:])
         if message[:1] == b"+":
-            life.named[group] = start_of(group)
+            boot.named[group] = start_of(group)
         else:
-            life.named.pop(group, None)
+            boot.named.pop(group, None)
 
 
-def _reap(life: _Life) -> None:
-    for pid in life.living:
+def _reap(boot: _Boot) -> None:
+    for pid in boot.living:
         found, status = os.waitpid(pid, os.WNOHANG)
         if found:
-            life.statuses[pid] = os.waitstatus_to_exitcode(status)
+            boot.statuses[pid] = os.waitstatus_to_exitcode(status)
 
 
 class _Keeper:
@@ -358,24 +358,24 @@ class _Keeper:
         """The death notices in the file, or those being written."""
         self._writer = 0
 
-    def keep(self, life: _Life) -> None:
-        """Store the newest death notices of *life*. Call this again after a child ended."""
+    def keep(self, boot: _Boot) -> None:
+        """Store the newest death notices of *boot*. Call this again after a child ended."""
         if not self._path:
             return
         if self._writer and os.waitpid(self._writer, os.WNOHANG)[0]:
             self._writer = 0
-        if self._writer or life.death_notices == self._kept:
+        if self._writer or boot.death_notices == self._kept:
             return
-        self._kept = life.death_notices
+        self._kept = boot.death_notices
 
         def write() -> int:
             try:
-                panic.keep(self._path, panic.lines_of(DEATH_NOTICES.decode(life.death_notices)))
+                panic.keep(self._path, panic.lines_of(DEATH_NOTICES.decode(boot.death_notices)))
             except (OSError, Malformed) as error:
                 _note(f"cannot write the death notice for a crash kernel: {error}")
             return 0
 
-        self._writer = _fork(write, (life.notices, life.groups), (-1, -1), self._watch)
+        self._writer = _fork(write, (boot.notices, boot.groups), (-1, -1), self._watch)
 
     def close(self) -> None:
         """Delete the file, which is useless once this daemon has ended."""
@@ -389,47 +389,47 @@ class _Keeper:
 # --- the end of a boot ----------------------------------------------------------------------------
 
 
-def _end_heart(life: _Life) -> None:
+def _end_heart(boot: _Boot) -> None:
     """Let the heart finish its leave notice after an orderly leave, then end it."""
-    _close(life)
+    _close(boot)
     limit = time.monotonic() + HEART_WAIT_S
-    _reap(life)
-    while life.living and time.monotonic() < limit:
+    _reap(boot)
+    while boot.living and time.monotonic() < limit:
         time.sleep(0.01)
-        _reap(life)
-    _kill(life)
+        _reap(boot)
+    _kill(boot)
 
 
-def _kill(life: _Life) -> None:
+def _kill(boot: _Boot) -> None:
     """Kill and reap the processes that still run."""
-    for pid in life.living:
+    for pid in boot.living:
         with contextlib.suppress(ProcessLookupError):
             os.kill(pid, signal.SIGKILL)
         _, status = os.waitpid(pid, 0)
-        life.statuses[pid] = os.waitstatus_to_exitcode(status)
+        boot.statuses[pid] = os.waitstatus_to_exitcode(status)
 
 
-def _close(life: _Life) -> None:
-    life.notices.close()
-    life.groups.close()
+def _close(boot: _Boot) -> None:
+    boot.notices.close()
+    boot.groups.close()
 
 
-def _bury(life: _Life, group_wait_s: float) -> bool:
+def _bury(boot: _Boot, group_wait_s: float) -> bool:
     """End both processes and all their operations; return whether all have certainly ended."""
-    _kill(life)
-    _take(life, life.groups)
-    _take(life, life.notices)
-    _close(life)
-    return end_groups(life.named, group_wait_s)
+    _kill(boot)
+    _take(boot, boot.groups)
+    _take(boot, boot.notices)
+    _close(boot)
+    return end_groups(boot.named, group_wait_s)
 
 
-def _send_wills(life: _Life, status: int) -> None:
+def _send_wills(boot: _Boot, status: int) -> None:
     """Send the death notices to the peers. Both processes must have ended."""
-    assert not life.living, "a death notice of running processes"
-    if not life.death_notices:
+    assert not boot.living, "a death notice of running processes"
+    if not boot.death_notices:
         return
     try:
-        death_notices = DEATH_NOTICES.decode(life.death_notices)
+        death_notices = DEATH_NOTICES.decode(boot.death_notices)
     except Malformed:
         return
     with Sender() as sender:

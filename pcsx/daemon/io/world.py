@@ -579,7 +579,7 @@ class World:
     async def _store_now(
         self, order: out.StoreFounding | out.Forget | out.Disown | out.Reopen
     ) -> None:
-        life = None
+        boot_record = None
         failure = ""
         try:
             match order:
@@ -594,14 +594,16 @@ class World:
                 case out.Reopen(_, cluster):
                     await self._close_disk()
                     await asyncio.to_thread(self._state.set_stopped, cluster, on=False)
-                    life = await asyncio.to_thread(self._state.open, cluster)
-                    life = replace(life, ledger=await states.read(life.recovered.snapshot.state))
+                    boot_record = await asyncio.to_thread(self._state.open, cluster)
+                    boot_record = replace(
+                        boot_record, ledger=await states.read(boot_record.recovered.snapshot.state)
+                    )
                     self._open_disk(cluster)
         except PcsxError as error:
             failure = f"{error}. {error.hint}" if error.hint else f"{error}"
         except (OSError, ValueError) as error:
             failure = f"{error}" or type(error).__name__
-        self.feed(events.Stored(order.ticket, life, failure))
+        self.feed(events.Stored(order.ticket, boot_record, failure))
 
     async def _store_remote(self, order: out.StoreRemote) -> None:
         failure = ""

@@ -9,7 +9,7 @@ from pcsx.daemon.effects import Effect, KeepIdentity, KeepKeys, TellHeart, UseId
 from pcsx.daemon.keys import cluster_key, node_key
 from pcsx.daemon.keys.cluster_key import Rotation
 from pcsx.daemon.keys.node_key import Rekeying
-from pcsx.daemon.ports.member import MemberContext
+from pcsx.daemon.ports.member import MemberPort
 from pcsx.daemon.ports.proposals import Proposals
 from pcsx.daemon.state import messages
 from pcsx.daemon.state.cluster_state import ClusterState
@@ -26,13 +26,13 @@ class Keys:
         rekeying: Rekeying,
         rotation: Rotation,
         cluster_state: ClusterState,
-        machine: Ring,
+        ring: Ring,
         proposals: Proposals,
-        hands: MemberContext,
+        member_port: MemberPort,
     ) -> None:
         self.rekeying, self.rotation = rekeying, rotation
-        self._cluster_state, self._machine = cluster_state, machine
-        self._proposals, self._hands = proposals, hands
+        self._cluster_state, self._ring = cluster_state, ring
+        self._proposals, self._member_port = proposals, member_port
         self._key_changed: Callable[[], list[Effect]] = list
         self.led_ms = 0
         """Since when the present leader is known, in ms."""
@@ -131,18 +131,18 @@ class Keys:
             match effect:
                 case cluster_key.OfferKey(node, key):
                     offer = messages.encode(messages.KeyOffer(key))
-                    effects += self._hands.ring(port.SendTo(node, offer), now)
+                    effects += self._member_port.step_ring(port.SendTo(node, offer), now)
                 case cluster_key.Keep(keys):
                     effects.append(KeepKeys(self._cluster_state.config.cluster, keys))
                 case cluster_key.Use(keys):
                     effects.append(port.Note("keys", f"{len(keys)} keys open sessions now"))
                     effects += [
                         TellHeart(said.frame)
-                        for said in self._machine.use_keys(keys)
+                        for said in self._ring.use_keys(keys)
                         if isinstance(said, port.SendFrame)
                     ]
                 case cluster_key.Held(digest, used):
-                    effects += self._hands.tell(messages.KeyHeld(digest, used), now)
+                    effects += self._member_port.multicast(messages.KeyHeld(digest, used), now)
                 case cluster_key.CommitKeyFact(fact):
                     effects += self._proposals.decide(fact, now, self._proposed)
         return effects
@@ -176,13 +176,13 @@ class Keys:
                     effects.append(UseIdentity(identities[0]))
                     effects += [
                         TellHeart(said.frame)
-                        for said in self._machine.use_identities(identities)
+                        for said in self._ring.use_identities(identities)
                         if isinstance(said, port.SendFrame)
                     ]
                 case node_key.AskForKey(public):
                     if (leader := self._cluster_state.leader) in self._cluster_state.members:
                         wish = messages.encode(messages.KeyWish(public))
-                        effects += self._hands.ring(port.SendTo(leader, wish), now)
+                        effects += self._member_port.step_ring(port.SendTo(leader, wish), now)
         return effects
 
     def wished(self, sender: int, key: bytes, now: Now) -> list[Effect]:

@@ -13,7 +13,7 @@ from pcsx.daemon.effects import Effect
 from pcsx.daemon.events import Crashed
 from pcsx.daemon.executor.local_node import LocalNode
 from pcsx.daemon.member.state_repair import StateRepair
-from pcsx.daemon.ports.member import MemberContext
+from pcsx.daemon.ports.member import MemberPort
 from pcsx.daemon.state import messages
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.crash_records import CRASHES_MAX, WITHIN_S
@@ -35,14 +35,14 @@ class CrashNews:
         self,
         cluster_state: ClusterState,
         local: LocalNode,
-        mending: StateRepair,
-        hands: MemberContext,
+        state_repair: StateRepair,
+        member_port: MemberPort,
     ) -> None:
-        self._cluster_state, self._local, self._mending, self._hands = (
+        self._cluster_state, self._local, self._state_repair, self._member_port = (
             cluster_state,
             local,
-            mending,
-            hands,
+            state_repair,
+            member_port,
         )
         self._until_ms = 0
         self.away: dict[int, str] = {}
@@ -55,7 +55,7 @@ class CrashNews:
         self._local.set(pairs)
         effects: list[Effect] = []
         if self._cluster_state.view is not None:
-            effects += self._hands.tell(
+            effects += self._member_port.multicast(
                 messages.AttributesChanged(self._cluster_state.me, pairs), now
             )
         news = f"crashed {times} in the last hour and runs again: {event.cause}"
@@ -63,15 +63,15 @@ class CrashNews:
 
     def show(self, news: str, now: Now) -> list[Effect]:
         """Have `pcsx status` show *news* after this node's name, for an hour."""
-        self._mending.news, self._until_ms = news, now.ms + SHOWN_MS
-        return self._mending.say_log(now)
+        self._state_repair.news, self._until_ms = news, now.ms + SHOWN_MS
+        return self._state_repair.say_log(now)
 
     def look(self, now: Now) -> list[Effect]:
         """Stop showing this node's news after an hour. Called every few seconds."""
         if not self._until_ms or now.ms < self._until_ms:
             return []
-        self._until_ms, self._mending.news = 0, ""
-        return self._mending.say_log(now)
+        self._until_ms, self._state_repair.news = 0, ""
+        return self._state_repair.say_log(now)
 
     def view_changed(self, members: Iterable[int], left: Iterable[Departed]) -> None:
         """Remember the nodes that *left* because their daemon died, until they are back."""

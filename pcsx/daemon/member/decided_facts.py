@@ -24,7 +24,7 @@ from pcsx.daemon.member.state_bytes import States
 from pcsx.daemon.member.state_repair import StateRepair
 from pcsx.daemon.member.unconfirmed_changes import UnconfirmedChanges, taken_back
 from pcsx.daemon.ports import controller as dc
-from pcsx.daemon.ports.member import MemberContext
+from pcsx.daemon.ports.member import MemberPort
 from pcsx.daemon.ports.proposals import Proposals
 from pcsx.daemon.state import ledger, left_running, tokens
 from pcsx.daemon.state.cluster_state import ClusterState
@@ -55,19 +55,19 @@ class DecidedFacts:
     """Applies committed entries, and has each part follow the configuration."""
 
     cluster_state: ClusterState
-    machine: Ring
+    ring: Ring
     local: LocalNode
-    describer: MetadataReader
+    metadata_reader: MetadataReader
     takeover: Takeover
     trials: UnconfirmedChanges
-    telling: AlertEvents
+    alert_events: AlertEvents
     proposals: Proposals
     keys: Keys
     fences: Fences
-    halting: Shutdown
-    mending: StateRepair
+    shutdown: Shutdown
+    state_repair: StateRepair
     states: States
-    hands: MemberContext
+    member_port: MemberPort
     told: int = 0
     """The newest entry on disk at the start. An earlier boot has written the notes up to it."""
     moved: bool = False
@@ -80,7 +80,7 @@ class DecidedFacts:
         try:
             fact = ledger.decode(payload)
         except Exception as error:
-            return self.mending.mistrust(index, term, error, now)
+            return self.state_repair.mistrust(index, term, error, now)
         # The end of a case may be proposed twice, as its executor reports repeatedly.
         old = (
             self.cluster_state.ledger.fencings.get(fact.case)
@@ -91,7 +91,7 @@ class DecidedFacts:
         try:
             self.cluster_state.ledger.apply(index, fact)
         except Exception as error:  # `Diverged`, or an unforeseen error
-            return [*effects, *self.mending.mistrust(index, term, error, now)]
+            return [*effects, *self.state_repair.mistrust(index, term, error, now)]
         match fact:
             case CibChange():
                 self.moved = True
@@ -106,7 +106,7 @@ class DecidedFacts:
                 self.trials.follow(self.cluster_state.ledger.trials, now)
                 effects.append(port.Note("cib", f"change {name} is confirmed: {why}"))
             case FenceIntent():
-                effects += self.hands.control(dc.CaseOpened(index), now)
+                effects += self.member_port.control(dc.CaseOpened(index), now)
             case FenceClosed(case) if old is None or not old.verdict:
                 effects += self.fences.closed(case, now)
             case FenceClosed():
@@ -117,7 +117,7 @@ class DecidedFacts:
                 effects += self._ticketed(fact, now)
             case CausesForgotten(resources):
                 text = f"fencings do not count against {' '.join(resources)} any more"
-                effects += [port.Note("node", text), *self.hands.control(dc.Stir(text), now)]
+                effects += [port.Note("node", text), *self.member_port.control(dc.Stir(text), now)]
             case ledger.Unblocked(by):
                 effects.append(port.Note("node", f"{by} ended the wait for all voters"))
             case ledger.Reformed(by):
@@ -126,9 +126,11 @@ class DecidedFacts:
                 self.cluster_state.node_table.over(node, boot)
                 if why != LEFT and self.cluster_state.leading:
                     effects += self.proposals.refuse(node, boot, now)
-                effects += self.hands.control(dc.Stir(f"node {node} is confirmed down: {why}"), now)
+                effects += self.member_port.control(
+                    dc.Stir(f"node {node} is confirmed down: {why}"), now
+                )
             case ledger.Admitted(node):
-                effects += self.hands.control(dc.Stir(f"node {node} was admitted"), now)
+                effects += self.member_port.control(dc.Stir(f"node {node} was admitted"), now)
         if index <= self.told:
             effects = [effect for effect in effects if not isinstance(effect, port.Note)]
         return effects + self.proposals.applied(index)
@@ -145,33 +147,36 @@ class DecidedFacts:
         self.moved = False
         self.trials.follow(self.cluster_state.ledger.trials, now)
         effects = self.read_configuration()
-        effects += self.describer.want(agents_of(self.cluster_state.ledger.replica.cib), now)
-        effects += self.halting.guard(now)
+        effects += self.metadata_reader.want(agents_of(self.cluster_state.ledger.replica.cib), now)
+        effects += self.shutdown.guard(now)
         why = dc.Stir("the configuration changed", paced=True, anew=True)
-        return effects + self.hands.control(why, now)
+        return effects + self.member_port.control(why, now)
 
     def _ticketed(self, fact: ledger.TicketDecided, now: Now) -> list[Effect]:
         """Note a changed ticket, and have the cluster scheduled again at once."""
         if left_running.is_record(fact.ticket):
             text = left_running.told(fact)
-            return [port.Note("cib", text), *self.hands.control(dc.Stir(text, anew=True), now)]
+            return [
+                port.Note("cib", text),
+                *self.member_port.control(dc.Stir(text, anew=True), now),
+            ]
         pairs = " ".join(f"{name}={value}" for name, value in fact.put)
         what = "is forgotten" if fact.forgotten else pairs or f"loses {' '.join(fact.dropped)}"
         text = f"ticket {fact.ticket} {what}"
-        stirred = self.hands.control(dc.Stir(text, anew=True), now)
+        stirred = self.member_port.control(dc.Stir(text, anew=True), now)
         return [port.Note("cib", f"{fact.by}: {text}"), *stirred]
 
     def restore(self, state: bytes, now: Now) -> list[Effect]:
         """Replace the ledger by the one in *state*, a snapshot's."""
         restored = self.states.restored(state)
         self.cluster_state.ledger = restored
-        mended = self.mending.restored(now)
+        mended = self.state_repair.restored(now)
         self.trials.follow(restored.trials, now)
         turned = self.keys.decided(now)
         unread = self.read_configuration()
-        asked = self.describer.want(agents_of(restored.replica.cib), now)
-        guarded = self.halting.guard(now)
-        stirred = self.hands.control(dc.Stir("a snapshot was taken over"), now)
+        asked = self.metadata_reader.want(agents_of(restored.replica.cib), now)
+        guarded = self.shutdown.guard(now)
+        stirred = self.member_port.control(dc.Stir("a snapshot was taken over"), now)
         waited = self.proposals.applied(restored.index)
         return [*mended, *turned, *unread, *asked, *guarded, *stirred, *waited]
 
@@ -199,20 +204,20 @@ class DecidedFacts:
     def _read_fencing(self, cib: Cib) -> None:
         self.fences.fencer.known.follow(partial(devices_of, cib))
         self.cluster_state.fencing = is_fencing_required(cib)
-        self.machine.require_fencing(self.cluster_state.fencing)
+        self.ring.require_fencing(self.cluster_state.fencing)
 
     def _read_traces(self, cib: Cib) -> None:
         self.local.executor.traced = traced_of(cib)
 
     def _read_alerts(self, cib: Cib) -> None:
         listed = cib.section("alerts")  # `tree` would first have to be built as a whole
-        self.telling.alerts.wanted = listed is not None and listed.find("alert") is not None
+        self.alert_events.alerts.wanted = listed is not None and listed.find("alert") is not None
 
     def _read_stopping(self, cib: Cib) -> None:
         policy = self.cluster_state.options.no_quorum_policy
         if not self.cluster_state.fencing or policy is QuorumPolicy.FENCE:
-            self.halting.rules = stopping_of(cib)
-            self.takeover.configured(self.halting.rules)
+            self.shutdown.rules = stopping_of(cib)
+            self.takeover.configured(self.shutdown.rules)
 
     def end_trials(self, now: Now) -> list[Effect]:
         """Undo, as the leader, the changes that were not confirmed in time."""

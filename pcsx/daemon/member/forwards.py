@@ -13,8 +13,8 @@ from pcsx.daemon.member.leader_requests import LeaderRequests
 from pcsx.daemon.ports.member import (
     AGAIN,
     Answerer,
-    MemberContext,
     MemberLost,
+    MemberPort,
     NotLeading,
     carried,
 )
@@ -31,13 +31,13 @@ class Forwards:
     """Forwards requests of this node's clients, and answers requests that others forward."""
 
     def __init__(
-        self, boot: Boot, cluster_state: ClusterState, proposals: Proposals, hands: MemberContext
+        self, boot: Boot, cluster_state: ClusterState, proposals: Proposals, member_port: MemberPort
     ) -> None:
-        self._boot, self._cluster_state, self._proposals, self._hands = (
+        self._boot, self._cluster_state, self._proposals, self._member_port = (
             boot,
             cluster_state,
             proposals,
-            hands,
+            member_port,
         )
         self._ticket = boot.first_request
         self._waiting: dict[int, tuple[Answerer, int, Boot | None]] = {}
@@ -59,7 +59,7 @@ class Forwards:
         """Repeat the requests that are not answered yet, and send those that waited."""
         effects: list[Effect] = self.to_leader.tick(now)
         for to, errand in self._errands.again(now):
-            effects += self._hands.ring(port.SendTo(to, messages.encode(errand)), now)
+            effects += self._member_port.step_ring(port.SendTo(to, messages.encode(errand)), now)
         return effects
 
     def asked(self, sender: int, errand: messages.Errand, now: Now) -> list[Effect]:
@@ -67,7 +67,7 @@ class Forwards:
         if self._errands.begin(sender, errand):
             return [ServeForward(sender, errand)]
         if (done := self._errands.answer_to(sender, errand)) is not None:
-            return self._hands.ring(port.SendTo(sender, messages.encode(done)), now)
+            return self._member_port.step_ring(port.SendTo(sender, messages.encode(done)), now)
         return []
 
     def send(
@@ -89,9 +89,11 @@ class Forwards:
             errand = messages.Errand(self._boot.counter, self._ticket, request, caller)
             sent = carried(messages.encode(errand))
             self._errands.send(to, errand, now)
-            effects = self._hands.ring(port.SendTo(to, sent), now)
+            effects = self._member_port.step_ring(port.SendTo(to, sent), now)
         else:
-            effects = self._hands.tell(messages.Forward(to, self._ticket, request, caller), now)
+            effects = self._member_port.multicast(
+                messages.Forward(to, self._ticket, request, caller), now
+            )
         self._waiting[self._ticket] = (answer, to, self._boot_of(to))
         return effects
 
@@ -117,15 +119,15 @@ class Forwards:
                 done = replace(done, reply=json.dumps({"error": error.to_json()}).encode())
                 sent = messages.encode(done)
             self._errands.keep(node, done)
-            return self._hands.ring(port.SendTo(node, sent), now)
+            return self._member_port.step_ring(port.SendTo(node, sent), now)
         answer = messages.ForwardReply(
             node, asked.ticket, text, self._cluster_state.ledger.index, last
         )
         try:
-            return self._hands.tell(answer, now)
+            return self._member_port.multicast(answer, now)
         except Failed as error:
             effects = json.dumps({"error": error.to_json()}).encode()
-            return self._hands.tell(replace(answer, reply=effects), now)
+            return self._member_port.multicast(replace(answer, reply=effects), now)
 
     def answered(self, ticket: int, text: bytes, index: int, *, last: bool) -> list[Effect]:
         """Pass a reply to the client with *ticket*, once the log is applied here up to *index*."""

@@ -53,7 +53,7 @@ from pcsx.daemon.member.forwards import Forwards
 from pcsx.daemon.member.leader_wait import LeaderWait
 from pcsx.daemon.member.message_dispatch import MessageDispatch
 from pcsx.daemon.member.message_size import in_parts
-from pcsx.daemon.member.rest_waiters import Waiters
+from pcsx.daemon.member.rest_waiters import RestWaiters
 from pcsx.daemon.member.shutdown import Shutdown
 from pcsx.daemon.member.state_bytes import States
 from pcsx.daemon.member.state_repair import StateRepair
@@ -117,17 +117,17 @@ class Member:
             return owners.numbers(partial(self.turn, take))
 
         rekeying = Rekeying(me, identity, former=former, coming=coming)
-        self.machine = Ring(
+        self.ring = Ring(
             me, boot, recovered, random,
             identity=identity, others=rekeying.identities[1:], psks=psks, features=features,
         )  # fmt: skip
         state, config = recovered.snapshot.state, recovered.snapshot.config
         self.cluster_state = ClusterState(me, config, ledger or Ledger.restored(state))
         self.states = States(self.cluster_state, state, lambda take: next(numbers(take)))
-        self.proposals = Proposals(self.cluster_state, self.machine, self)
+        self.proposals = Proposals(self.cluster_state, self.ring, self)
         self.forwards = Forwards(boot, self.cluster_state, self.proposals, self)
         self.keys = Keys(
-            rekeying, Rotation(me, psks), self.cluster_state, self.machine, self.proposals, self
+            rekeying, Rotation(me, psks), self.cluster_state, self.ring, self.proposals, self
         )
         self.local = LocalNode(
             me,
@@ -135,7 +135,7 @@ class Member:
                 host,
                 children=numbers(self.run),
                 sees_lease=lambda term, now: (
-                    self.machine.log.sees_lease(term, now) or self.cluster_state.runs_alone
+                    self.ring.log.sees_lease(term, now) or self.cluster_state.runs_alone
                 ),
                 metadata=metadata,
                 fenced_since=lambda wall_s: self.ledger.fenced_since(wall_s),
@@ -144,30 +144,30 @@ class Member:
         )
         self.local.set((LARGE,))
         alerts = Alerts(host, children=numbers(lambda event, _: list(alerts.step(event))))
-        self.telling = AlertEvents(alerts, self.cluster_state)
+        self.alert_events = AlertEvents(alerts, self.cluster_state)
         self.takeover = Takeover()
         fencer = Fencer(
             host,
             children=numbers(lambda event, now: self.fences.step(event, now)),
             metadata=metadata,
-            sees_lease=self.machine.log.sees_lease,
+            sees_lease=self.ring.log.sees_lease,
             is_heard=lambda case, target: self.fences.is_heard(case, target),
             is_elsewhere=lambda case, target: self.fences.is_elsewhere(case, target),
             later_boot=lambda case, target: self.fences.later_boot(case, target),
-            is_described_soon=lambda agent: self.describer.is_coming(("stonith", "", agent)),
+            is_described_soon=lambda agent: self.metadata_reader.is_coming(("stonith", "", agent)),
         )
         fencer.silence_ms = 2 * self.cluster_state.config.timers.down_ms
-        pair = Pair(self.cluster_state, self.machine, fencer, recovered.intents)
+        pair = Pair(self.cluster_state, self.ring, fencer, recovered.intents)
         self.fences = Fences(
-            self.cluster_state, self.machine, fencer, pair, self.telling, self.proposals, self
+            self.cluster_state, self.ring, fencer, pair, self.alert_events, self.proposals, self
         )
-        self.halting = Shutdown(
-            self.cluster_state, self.machine, self.local, fencer, self.takeover, self
+        self.shutdown = Shutdown(
+            self.cluster_state, self.ring, self.local, fencer, self.takeover, self
         )
-        self.mending = StateRepair(self.cluster_state, self.machine, self.local, self)
-        self.crashes = CrashNews(self.cluster_state, self.local, self.mending, self)
-        self.describer = MetadataReader(
-            host, children=numbers(lambda event, now: list(self.describer.step(event, now))),
+        self.state_repair = StateRepair(self.cluster_state, self.ring, self.local, self)
+        self.crash_news = CrashNews(self.cluster_state, self.local, self.state_repair, self)
+        self.metadata_reader = MetadataReader(
+            host, children=numbers(lambda event, now: list(self.metadata_reader.step(event, now))),
             metadata=metadata,
         )  # fmt: skip
         self.attributes = attrs.Attributes()
@@ -178,23 +178,24 @@ class Member:
         )
         self.succession = Succession(self.cluster_state)
         self.cib_members = CibMembers()
-        self.waiters = Waiters(self.cluster_state, self.controller)
+        self.rest_waiters = RestWaiters(self.cluster_state, self.controller)
         self.leader_wait = LeaderWait(self.cluster_state)
         self.services = Services(me, boot, self._name_of, self._say_served)
-        self.machine.views.readers_of = self.services.readers_of
-        self.applying = DecidedFacts(
-            self.cluster_state, self.machine, self.local, self.describer, self.takeover,
-            self.trials, self.telling, self.proposals, self.keys, self.fences, self.halting,
-            self.mending, self.states, self,
+        self.ring.views.readers_of = self.services.readers_of
+        self.decided_facts = DecidedFacts(
+            self.cluster_state, self.ring, self.local, self.metadata_reader, self.takeover,
+            self.trials, self.alert_events, self.proposals, self.keys, self.fences, self.shutdown,
+            self.state_repair, self.states, self,
             told=recovered.entries[-1].index if recovered.entries else recovered.snapshot.index,
         )  # fmt: skip
-        self.applying.read_configuration()
+        self.decided_facts.read_configuration()
         self.remotes = MemberRemotes(
-            self.cluster_state, self.machine, self.local, self.takeover, own, numbers, self, boot
+            self.cluster_state, self.ring, self.local, self.takeover, own, numbers, self, boot
         )
-        self.hearing = MessageDispatch(
+        self.message_dispatch = MessageDispatch(
             boot.counter, self.cluster_state, self.local, self.controller, self.services,
-            self.takeover, self.telling, self.forwards, self.keys, self.fences, self.halting, self,
+            self.takeover, self.alert_events, self.forwards, self.keys,
+            self.fences, self.shutdown, self,
             self.remotes,
         )  # fmt: skip
         self.stats_waits: list[Answerer] = []
@@ -225,22 +226,22 @@ class Member:
 
     def begin(self, now: Now) -> list[Effect]:
         """Configure the heart and start the ring's machine."""
-        self.halting.began_ms = now.ms
-        work: list[Effect] = [TellHeart(self.machine.heart_config(self.cluster_state.config))]
+        self.shutdown.began_ms = now.ms
+        work: list[Effect] = [TellHeart(self.ring.heart_config(self.cluster_state.config))]
         work += self.keys.configured(now)
         self.trials.follow(self.ledger.trials, now)
-        work += self.describer.want(agents_of(self.ledger.replica.cib), now)
-        return work + self.ring(Tick(), now)
+        work += self.metadata_reader.want(agents_of(self.ledger.replica.cib), now)
+        return work + self.step_ring(Tick(), now)
 
     @property
     def deadline_ms(self) -> int | None:
         """Return when the next part wants a `Tick`."""
-        return earlier(self.machine.deadline_ms, self._parts_deadline_ms)
+        return earlier(self.ring.deadline_ms, self._parts_deadline_ms)
 
     @property
     def other_deadline_ms(self) -> int | None:
         """Return when a `Tick` is due for anything but the order of messages."""
-        return earlier(self.machine.other_deadline_ms, self._parts_deadline_ms)
+        return earlier(self.ring.other_deadline_ms, self._parts_deadline_ms)
 
     @property
     def _parts_deadline_ms(self) -> int | None:
@@ -262,19 +263,19 @@ class Member:
         for moment_ms in (
             self.local.executor.deadline_ms,
             self.fences.fencer.deadline_ms,
-            self.describer.deadline_ms,
+            self.metadata_reader.deadline_ms,
             self.attributes.deadline_ms,
             self.forwards.deadline_ms,
             self.controller.deadline_ms,
             self.succession.deadline_ms,
             self.trials.deadline_ms,
             self.fences.deadline_ms,
-            self.halting.deadline_ms,
-            self.mending.deadline_ms,
+            self.shutdown.deadline_ms,
+            self.state_repair.deadline_ms,
             self.keys.deadline_ms,
-            self.waiters.deadline_ms,
+            self.rest_waiters.deadline_ms,
             self.leader_wait.deadline_ms,
-            self.applying.deadline_ms,
+            self.decided_facts.deadline_ms,
             self.remotes.deadline_ms,
         ):
             if moment_ms is not None and (due_ms is None or moment_ms < due_ms):
@@ -301,11 +302,11 @@ class Member:
         if locks.table.count() and self.cluster_state.leading:
             may, over = self.cluster_state.locks_may_move()
             effects += locks.arbitrate(may_grant=may, over=over)
-        if self.cluster_state.leading and not self.halting.leaving:
+        if self.cluster_state.leading and not self.shutdown.leaving:
             effects += self.keys.lead(now)
             effects += self.cib_members.follow(self, now)
             effects += self.remotes.bundles.follow(self, now)
-        if not (self.halting.leaving or self.cluster_state.diverged):
+        if not (self.shutdown.leaving or self.cluster_state.diverged):
             effects += self.fences.look(now)
             effects += self.succession.look(now)
         return effects
@@ -315,26 +316,26 @@ class Member:
 
         A `Tick`, due at once, does the same later, so that answers are sent first.
         """
-        return self.applying.follow_configuration(now)
+        return self.decided_facts.follow_configuration(now)
 
     def _step(self, event: events.Event, now: Now) -> list[Effect]:
         if event.__class__ is events.HeartSays and event.frame.__class__ is PeerMessage:
-            return self._quietly(self.machine.step(event, now), now)  # by far the most frequent
+            return self._quietly(self.ring.step(event, now), now)  # by far the most frequent
         match event:
             case events.HeartSays(Doubt(silent_until_ms=until_ms)):
                 self.fences.pair.doubts(until_ms)
                 return []
             case events.HeartSays(Armed(timeout_ms)):
-                self.halting.watchman.timeout_ms = timeout_ms
-                return self.halting.guard(now)
+                self.shutdown.watchdog_policy.timeout_ms = timeout_ms
+                return self.shutdown.guard(now)
             case events.HeartSays(HeartStats(text=text)):
                 return self._stats(json.loads(text))
             case events.HeartSays():
-                return self._quietly(self.machine.step(event, now), now)
+                return self._quietly(self.ring.step(event, now), now)
             case events.DiskPersisted(ticket):
-                return self.ring(port.Persisted(ticket), now)
+                return self.step_ring(port.Persisted(ticket), now)
             case events.DiskFailed(ticket, reason):
-                return self.ring(port.PersistFailed(ticket, reason), now)
+                return self.step_ring(port.PersistFailed(ticket, reason), now)
             case events.IdentityKept():
                 return self.keys.identity_kept(event, now)
             case events.KeysKept():
@@ -346,9 +347,9 @@ class Member:
                     load=percent,
                     threshold=self.cluster_state.options.load_threshold,
                 )
-                return self.crashes.look(now)
+                return self.crash_news.look(now)
             case events.Crashed():
-                return self.crashes.happened(event, now)
+                return self.crash_news.happened(event, now)
             case events.UnitChanged():
                 return self.run(event, now)
             case events.Planned():
@@ -389,17 +390,17 @@ class Member:
 
     def _tick(self, now: Now) -> list[Effect]:
         if self._parts_known and not _due(self._parts_ms, now):
-            effects = self._quietly(self.machine.step(Tick(), now), now)
-            return effects if self.unmoved else [*effects, *self.waiters.serve(now)]
+            effects = self._quietly(self.ring.step(Tick(), now), now)
+            return effects if self.unmoved else [*effects, *self.rest_waiters.serve(now)]
         effects = []
-        if _due(self.machine.deadline_ms, now):
-            effects += self.ring(Tick(), now)
+        if _due(self.ring.deadline_ms, now):
+            effects += self.step_ring(Tick(), now)
         if _due(self.local.executor.deadline_ms, now):
             effects += self.run(Tick(), now)
         if _due(self.fences.fencer.deadline_ms, now):
             effects += self.fences.step(Tick(), now)
-        if _due(self.describer.deadline_ms, now):
-            effects += self.describer.step(Tick(), now)
+        if _due(self.metadata_reader.deadline_ms, now):
+            effects += self.metadata_reader.step(Tick(), now)
         if _due(self.attributes.deadline_ms, now):
             effects += self.set_attributes(Tick(), now)
         if _due(self.controller.deadline_ms, now):
@@ -408,22 +409,22 @@ class Member:
             effects += self.control(dc.Stir("no leader was confirmed in time"), now)
         effects += self.remotes.tick(now)
         effects += self.forwards.tick(now)
-        effects += self.halting.tick(now)
-        if _due(self.mending.deadline_ms, now):
-            effects += self.mending.fetch(now)
+        effects += self.shutdown.tick(now)
+        if _due(self.state_repair.deadline_ms, now):
+            effects += self.state_repair.fetch(now)
         if _due(self.trials.deadline_ms, now):
-            effects += self.applying.end_trials(now)
-        return [*effects, *self.keys.tick(now), *self.waiters.serve(now)]
+            effects += self.decided_facts.end_trials(now)
+        return [*effects, *self.keys.tick(now), *self.rest_waiters.serve(now)]
 
     # --- the ring ---------------------------------------------------------------------------------
 
-    def ring(self, event: port.MachineEvent, now: Now) -> list[Effect]:
+    def step_ring(self, event: port.MachineEvent, now: Now) -> list[Effect]:
         """Have the ring's machine handle *event*, and carry out its effects."""
-        return self._rung(self.machine.step(event, now), now)
+        return self._rung(self.ring.step(event, now), now)
 
     def learn(self, index: int, config: RingConfig, now: Now) -> list[Effect]:
         """Use the *config* that the cluster committed at *index* while this node was away."""
-        return self._rung(self.machine.use_config(index, config, now), now)
+        return self._rung(self.ring.use_config(index, config, now), now)
 
     def _rung(self, did: list[port.MachineEffect], now: Now) -> list[Effect]:
         """Carry out the effects of the ring's machine.
@@ -445,11 +446,11 @@ class Member:
     def _carry_out(self, pending: deque[port.MachineEffect], now: Now) -> list[Effect]:
         effects: list[Effect] = []
         self.cluster_state.partner, self.cluster_state.held_out = (
-            self.machine.log.solo.partner,
-            self.machine.held_out,
+            self.ring.log.solo.partner,
+            self.ring.held_out,
         )
-        if self.crashes.away:
-            self.cluster_state.held_out = self.crashes.away | self.cluster_state.held_out
+        if self.crash_news.away:
+            self.cluster_state.held_out = self.crash_news.away | self.cluster_state.held_out
         while pending:
             effect = pending.popleft()
             match effect:
@@ -475,18 +476,18 @@ class Member:
                 case port.Examine(snapshot):
                     effects += self.snapshot_fetched(snapshot.index, snapshot, now)
                 case port.Restore(_, state):
-                    effects += self.applying.restore(state, now)
+                    effects += self.decided_facts.restore(state, now)
                 case port.Transitional(together):
-                    self.hearing.view_ends, self._together = True, together
+                    self.message_dispatch.view_ends, self._together = True, together
                 case port.Regular():
-                    self.hearing.view_ends = False
+                    self.message_dispatch.view_ends = False
                     effects += self._regular(effect, now)
                 case port.Deliver(_, place, sender, payload):
-                    effects += self.hearing.deliver(sender, payload, place, now)
+                    effects += self.message_dispatch.deliver(sender, payload, place, now)
                 case port.Received(sender, payload):
-                    effects += self.hearing.received(sender, payload, now)
+                    effects += self.message_dispatch.received(sender, payload, now)
                 case port.Committed(index, term, payload):
-                    effects += self.applying.committed(index, term, payload, now)
+                    effects += self.decided_facts.committed(index, term, payload, now)
                 case port.ConfigCommitted(index, config):
                     self.config_index = index
                     effects += self._configured(config, now)
@@ -506,12 +507,12 @@ class Member:
                 case port.PeerReach(node):
                     self.cluster_state.reach[node] = effect
                 case port.Verdict(kind, reason):
-                    effects += self.halting.refused(kind, reason, now)
+                    effects += self.shutdown.refused(kind, reason, now)
                 case port.DiskTrouble():
-                    effects += self.mending.disk_changed(effect, now)
+                    effects += self.state_repair.disk_changed(effect, now)
                 case port.Left():
                     effects += [
-                        *self.halting.dismiss_watchdog(),
+                        *self.shutdown.dismiss_watchdog(),
                         TellHeart(Unconfigure()),
                         LeftRing(),
                     ]
@@ -519,22 +520,22 @@ class Member:
 
     def of_witness(self, payload: bytes, now: Now) -> list[Effect]:
         """Pass a message of the witness to the log."""
-        return self.ring(port.FromWitness(payload), now)
+        return self.step_ring(port.FromWitness(payload), now)
 
     def snapshot_fetched(
         self, index: int, snapshot: port.Snapshot | None, now: Now
     ) -> list[Effect]:
         """Pass a fetched *snapshot* to the log once it is decoded; None if the fetch failed."""
         if snapshot is None:
-            return self.ring(port.SnapshotFetched(index, None), now)
+            return self.step_ring(port.SnapshotFetched(index, None), now)
 
         def then(sound: bool, later: Now) -> list[Effect]:
-            return self.ring(port.SnapshotFetched(index, snapshot if sound else None), later)
+            return self.step_ring(port.SnapshotFetched(index, snapshot if sound else None), later)
 
         return self.states.read(snapshot.state, then)
 
     def _snapshot_taken(self, index: int, state: bytes, now: Now) -> list[Effect]:
-        return self.ring(port.SnapshotTaken(index, state), now)
+        return self.step_ring(port.SnapshotTaken(index, state), now)
 
     def state_fetched(self, snapshot: port.Snapshot | None, now: Now) -> list[Effect]:
         """Replace this node's wrong state by the fetched one, once that is decoded."""
@@ -542,7 +543,7 @@ class Member:
             return []
 
         def then(sound: bool, later: Now) -> list[Effect]:
-            return self.mending.take(snapshot, later) if sound else []
+            return self.state_repair.take(snapshot, later) if sound else []
 
         return self.states.read(snapshot.state, then)
 
@@ -552,7 +553,7 @@ class Member:
         The log may have committed later entries that the ledger does not have yet. A snapshot
         cannot say that two configurations hold at once, so it waits for the end of such a change.
         """
-        log = self.machine.log
+        log = self.ring.log
         index = max(self.ledger.index, log.snapshot.index)
         while index < log.commit_index and log.entries.at(index + 1).kind is not port.EntryKind.APP:
             index += 1  # the ledger keeps nothing of it
@@ -566,7 +567,7 @@ class Member:
         """Note whether the witness answers."""
         word = "answers" if here else "does not answer"
         note = port.Note("node", f"the witness {word}")
-        return [note, *self.ring(port.WitnessReach(here), now)]
+        return [note, *self.step_ring(port.WitnessReach(here), now)]
 
     def _regular(self, regular: port.Regular, now: Now) -> list[Effect]:
         cluster_state, wall_s = self.cluster_state, int(now.wall.timestamp())
@@ -578,7 +579,7 @@ class Member:
             cluster_state.lost_ms[id] = now.ms
         for id in regular.view.nodes:
             cluster_state.lost_ms.pop(id, None)
-        self.crashes.view_changed(regular.view.nodes, regular.left)
+        self.crash_news.view_changed(regular.view.nodes, regular.left)
         for gone in regular.left:
             cluster_state.node_table.gone(gone.node, gone.boot, gone.why, wall_s)
         for id in regular.view.nodes:
@@ -593,18 +594,18 @@ class Member:
         if old and apart:
             effects += self.forwards.lost(now, apart)
         effects += self.run(executor.Anew(), now)
-        effects += self.mending.say_log(now)
+        effects += self.state_repair.say_log(now)
         self.remotes.disconnect({gone.node for gone in regular.left})
         is_short = were_heard and self._may_be_short(regular.view)
         cluster_state.node_table.has_unshared_records = False
         status = self._my_status(now, whole=not is_short)
-        effects += self.tell(ShortStatus(regular.view.id, status) if is_short else status, now)
+        effects += self.multicast(ShortStatus(regular.view.id, status) if is_short else status, now)
         effects += self.remotes.view_changed(now)
         effects += self.keys.view_changed(now)
         together = [*self._together, self.me]
         effects += self.services.view_begins(regular.view.id, regular.view.nodes, set(together))
         effects += self.services.quorum_changed(quorum_of(cluster_state))
-        effects += self.telling.of_view(old, regular.view.nodes, now)
+        effects += self.alert_events.of_view(old, regular.view.nodes, now)
         return effects + self.control(dc.Came("the view changed", view=True), now)
 
     def _may_be_short(self, view: port.View) -> bool:
@@ -612,9 +613,9 @@ class Member:
 
         The records of a node that is leaving may be replaced from the log, so it sends them again.
         """
-        if self.cluster_state.node_table.has_unshared_records or self.halting.is_going:
+        if self.cluster_state.node_table.has_unshared_records or self.shutdown.is_going:
             return False
-        together, spoken = {*self._together, self.me}, self.machine.log.spoken
+        together, spoken = {*self._together, self.me}, self.ring.log.spoken
         return all(
             id in together and id in spoken and speaks(spoken[id], SHORT_STATUS)
             for id in view.nodes
@@ -651,7 +652,7 @@ class Member:
         self.fences.pair.led(leader)
         by = ""
         if mine:
-            by, self.hearing.unblocked_by = self.hearing.unblocked_by, ""
+            by, self.message_dispatch.unblocked_by = self.message_dispatch.unblocked_by, ""
             self.proposals.refuse_all()
         name = cluster_state.name_of(leader) if leader else "nobody"
         weight = port.Priority.NOTICE if leader else port.Priority.INFO
@@ -674,16 +675,18 @@ class Member:
             effects.append(port.Note("node", f"this partition {word}: {quorum.reason}", weight))
             effects.append(RunsHere(f"{self.cluster_state.config.name}: {word}"))
             effects += (
-                self.halting.quorum_lost(now) if before.quorate else self.halting.quorum_found(now)
+                self.shutdown.quorum_lost(now)
+                if before.quorate
+                else self.shutdown.quorum_found(now)
             )
-            effects += self.halting.guard(now)
+            effects += self.shutdown.guard(now)
             self.keys.rotation.quorum_changed(quorate=quorum.quorate, now=now)
         return effects + self.control(dc.Came("quorum changed"), now)
 
     def _configured(self, config: RingConfig, now: Now) -> list[Effect]:
         if not config.has(self.me):
             text = f"this node was removed from {config.name}"
-            return self.halting.refused("REMOVED", text, now)
+            return self.shutdown.refused("REMOVED", text, now)
         before, self.cluster_state.config = self.cluster_state.config, config
         removed = (node for node in before.nodes if not config.has(node.id))
         self.cluster_state.former |= {node.id: str(node.name) for node in removed}
@@ -691,12 +694,12 @@ class Member:
         self._use_name(str(config.node(self.me).name))
         self.takeover.timed(keep_ms(config.timers))
         again = self.keys.configured(now)
-        again += [*self.proposals.next_edit(now), *self.halting.guard(now)]
+        again += [*self.proposals.next_edit(now), *self.shutdown.guard(now)]
         over = config.node(self.me).over
         if over > self.boot.counter:  # this node's state is a copy from before that boot
-            again += self.halting.refused("CLONED", f"its boot {over} has ended already", now)
+            again += self.shutdown.refused("CLONED", f"its boot {over} has ended already", now)
         elif over == self.boot.counter:
-            again += self.halting.refused("FENCED", "the log records this boot as fenced", now)
+            again += self.shutdown.refused("FENCED", "the log records this boot as fenced", now)
         if _without_over(config) == _without_over(before):
             return again  # the controller already knows the end of a fencing by its case
         return again + self.control(dc.Stir("the ring's configuration changed"), now)
@@ -713,7 +716,7 @@ class Member:
 
         def edit(config: RingConfig) -> RingConfig:
             changed = without_leaver(config, node, boot)
-            staying = self.machine.log.able_to_vote(self.cluster_state.members) - {node}
+            staying = self.ring.log.able_to_vote(self.cluster_state.members) - {node}
             # Without quorum among those that stay, the change could never be committed.
             return changed if Voters(changed).have_quorum(staying) else config
 
@@ -725,19 +728,19 @@ class Member:
                 note.append(
                     port.Note("node", f"{node} leaves and keeps its vote: {answer.refusal}")
                 )
-            return note + self.tell(messages.GoAway(node), later)
+            return note + self.multicast(messages.GoAway(node), later)
 
         if not self.cluster_state.leading:
-            return self.tell(messages.GoAway(node), now)
+            return self.multicast(messages.GoAway(node), now)
         return self.proposals.edit(edit, now, then)
 
     # --- the view plane ---------------------------------------------------------------------------
 
-    def tell(self, message: ViewMessage, now: Now, *, safe: bool = False) -> list[Effect]:
+    def multicast(self, message: ViewMessage, now: Now, *, safe: bool = False) -> list[Effect]:
         """Multicast *message* to all members, this one included, in total order."""
         effects: list[Effect] = []
         for payload in in_parts(message):
-            effects += self.ring(port.Multicast(payload, safe), now)
+            effects += self.step_ring(port.Multicast(payload, safe), now)
         return effects
 
     def fail_resource(self, resource: str, now: Now) -> list[Effect]:
@@ -750,7 +753,7 @@ class Member:
         for changed in self.attributes.step(event, now):
             if changed.node == self.me:
                 self.local.set(changed.pairs)
-            effects += self.tell(messages.AttributesChanged(changed.node, changed.pairs), now)
+            effects += self.multicast(messages.AttributesChanged(changed.node, changed.pairs), now)
         return effects
 
     # --- services for applications ----------------------------------------------------------------
@@ -763,7 +766,7 @@ class Member:
 
     def _say_served(self, message: bytes, safe: bool) -> list[Effect]:
         payload = carried(messages.encode(messages.Served(message)))
-        pending = self.machine.step(port.Multicast(payload, safe), self._now)
+        pending = self.ring.step(port.Multicast(payload, safe), self._now)
         if is_sent(message):  # which is all that comes of its request
             return self._quietly(pending, self._now)
         return self._rung(pending, self._now)
@@ -774,7 +777,7 @@ class Member:
 
     def _stats(self, stats: dict[str, Any]) -> list[Effect]:
         """Send the heart's counters to the clients that asked, and to the store."""
-        stats["ring"] = {"not_taken": self.machine.dropped}
+        stats["ring"] = {"not_taken": self.ring.dropped}
         effects: list[Effect] = []
         for entry in entries_of(stats):
             shown = replace(entry, key=f"stats.{_shown_as(entry.key)}")
@@ -804,9 +807,9 @@ class Member:
                     connected = self.remotes.run(effect, now)
                     effects += [effect] if connected is None else connected
                 case LocalTell(message):
-                    effects += self.tell(message, now)
+                    effects += self.multicast(message, now)
                 case executor.AllStopped(failed):
-                    effects += self.halting.all_stopped(failed, now)
+                    effects += self.shutdown.all_stopped(failed, now)
                 case _:
                     effects.append(effect)
         return effects
@@ -821,15 +824,15 @@ class Member:
                 case dc.TellAll(message):
                     # Without fencing, nothing starts before all members know of it.
                     safe = isinstance(message, messages.Orders) and not self.cluster_state.fencing
-                    effects += self.tell(message, now, safe=safe)
+                    effects += self.multicast(message, now, safe=safe)
                 case dc.Release(node):
                     effects += self._release(node, now)
                 case dc.CommitFact(fact):
                     effects += self.proposals.decide(fact, now)
                 case dc.RunProgress(text, done, of):
-                    effects += self.waiters.told(text, done, of)
+                    effects += self.rest_waiters.told(text, done, of)
                 case dc.AtRest():
-                    effects += self.waiters.serve(now)
+                    effects += self.rest_waiters.serve(now)
                 case PlanTransition() | KeepDecision() | port.Note():
                     effects.append(effect)
         return effects

@@ -14,7 +14,7 @@ from pcsx.daemon.member.alert_events import AlertEvents
 from pcsx.daemon.member.forwards import Forwards
 from pcsx.daemon.member.shutdown import Shutdown
 from pcsx.daemon.ports import controller as dc
-from pcsx.daemon.ports.member import MemberContext
+from pcsx.daemon.ports.member import MemberPort
 from pcsx.daemon.remote.cluster_side.member_remotes import MemberRemotes
 from pcsx.daemon.services.services import Services
 from pcsx.daemon.state import messages
@@ -39,12 +39,12 @@ class MessageDispatch:
     controller: Controller
     services: Services
     takeover: Takeover
-    telling: AlertEvents
+    alert_events: AlertEvents
     forwards: Forwards
     keys: Keys
     fences: Fences
-    halting: Shutdown
-    hands: MemberContext
+    shutdown: Shutdown
+    member_port: MemberPort
     remotes: MemberRemotes
     view_ends: bool = False
     """Whether the transitional configuration has come, but not the next view."""
@@ -93,7 +93,7 @@ class MessageDispatch:
                 effects = self.remotes.tell(sender, node, message, now)
                 if refresh and self.cluster_state.node_table.unlock(node, resource):
                     why = f"{resource or 'all'} is not locked to a node any more"
-                    effects += self.hands.control(dc.Stir(why), now)
+                    effects += self.member_port.control(dc.Stir(why), now)
                 if node not in (0, self.cluster_state.me):
                     return effects
                 cleaned = self.local.clean(
@@ -102,7 +102,7 @@ class MessageDispatch:
                 )  # fmt: skip
                 if self.local.attributes.get("shutdown"):
                     cleaned += self.local.report_unrecorded(now)  # a leaving node is not probed
-                return effects + self.hands.of_local(cleaned, now)
+                return effects + self.member_port.of_local(cleaned, now)
             case messages.Declined(term, transition, action, why):
                 if known is not None:
                     known.answered(term, transition, action)
@@ -119,11 +119,11 @@ class MessageDispatch:
                 return self.fences.order(message, now)
             case messages.UnblockQuorum(by):
                 self.unblocked_by = by
-                return self.hands.ring(port.Unblock(by), now)
+                return self.member_port.step_ring(port.Unblock(by), now)
             case messages.GoAway(node):
-                return self.halting.released(now) if node == self.cluster_state.me else []
+                return self.shutdown.released(now) if node == self.cluster_state.me else []
             case messages.AskedToStop(node):
-                return self.halting.go(now) if node == self.cluster_state.me else []
+                return self.shutdown.go(now) if node == self.cluster_state.me else []
             case messages.Forward():
                 return (
                     [ServeForward(sender, message)]
@@ -141,7 +141,9 @@ class MessageDispatch:
             case Ran(record, changed):
                 known.hear(record, changed, int(now.wall.timestamp()))
                 if is_unprobed(record):
-                    return self.hands.control(dc.Stir(f"{record.resource} must be probed"), now)
+                    return self.member_port.control(
+                        dc.Stir(f"{record.resource} must be probed"), now
+                    )
                 known.answered(record.term, record.transition, record.action)
                 if record.status != PENDING:
                     claim = (record.term, record.transition, record.action)
@@ -149,17 +151,17 @@ class MessageDispatch:
                 if record.task == "stop" and record.status == DONE:
                     self.takeover.stopped(record.resource, record.exec_ms)
                 alerted = (
-                    self.telling.of_operation(record, now)
+                    self.alert_events.of_operation(record, now)
                     if sender == self.cluster_state.me
                     else []
                 )
-                return [*alerted, *self.hands.control(dc.OpCame(sender, record), now)]
+                return [*alerted, *self.member_port.control(dc.OpCame(sender, record), now)]
             case messages.Forgot(resource, term, transition, action):
                 known.forget(resource)
                 name = self.cluster_state.name_of(sender)
                 if not action and not term:
                     why = f"history of {resource or 'all'} on {name} forgotten"
-                    return self.hands.control(dc.Stir(why), now)
+                    return self.member_port.control(dc.Stir(why), now)
                 return self._answered(dc.Answered(term, transition, action), now)
             case messages.Acknowledged(term, transition, action, resource, key):
                 if key:
@@ -169,7 +171,7 @@ class MessageDispatch:
                 if self.cluster_state.ordered.get(case) == sender:
                     del self.cluster_state.ordered[case]
                 known.fencing = tuple(number for number in known.fencing if number != case)
-                return self.hands.control(dc.FenceTold(sender, message), now)
+                return self.member_port.control(dc.FenceTold(sender, message), now)
         return []
 
     @property
@@ -184,7 +186,7 @@ class MessageDispatch:
 
     def _answered(self, answer: dc.Answered, now: Now) -> list[Effect]:
         self.cluster_state.open_orders.answered(answer.term, answer.transition, answer.action, now)
-        return self.hands.control(answer, now)
+        return self.member_port.control(answer, now)
 
     def _obey(self, sender: int, orders: tuple[ActionOrder, ...], now: Now) -> list[Effect]:
         """Carry out *orders*, but start nothing between two views.
@@ -198,9 +200,9 @@ class MessageDispatch:
         for order in orders:
             if (led and order.term <= state.term) or (self.view_ends and order.task in STARTS):
                 no = messages.Declined(order.term, order.transition, order.action, "STALE")
-                effects += self.hands.tell(no, now)
+                effects += self.member_port.multicast(no, now)
             else:
-                effects += self.hands.run(executor.Obey(order), now)
+                effects += self.member_port.run(executor.Obey(order), now)
         return effects
 
     def _short_status(self, sender: int, short: messages.ShortStatus, now: Now) -> list[Effect]:
@@ -224,7 +226,7 @@ class MessageDispatch:
             if carrier == sender:
                 self.fences.is_at(sender, number)
         if sender == self.cluster_state.me:
-            self.halting.watchman.told(dict(status.attributes).get(WATCHDOG, ""))
+            self.shutdown.watchdog_policy.told(dict(status.attributes).get(WATCHDOG, ""))
         self.cluster_state.skew_s[sender] = status.wall_s - int(now.wall.timestamp())
         self.cluster_state.committed[sender] = status.applied
         self.takeover.heard(sender, up_to_date=status.applied >= self.cluster_state.ledger.index)
@@ -241,14 +243,14 @@ class MessageDispatch:
             if case.lost and case.target == sender and case.case in self.fences.fencer.cases:
                 effects += self.fences.withdraw(case.case, now)
         for result in status.fenced:
-            effects += self.hands.control(dc.FenceTold(sender, result), now)
-        return effects + self.hands.control(dc.Came(f"status of node {sender}"), now)
+            effects += self.member_port.control(dc.FenceTold(sender, result), now)
+        return effects + self.member_port.control(dc.Came(f"status of node {sender}"), now)
 
     def _attributes(self, sender: int, node: int, pairs: messages.Pairs, now: Now) -> list[Effect]:
         if node == self.cluster_state.me and sender != self.cluster_state.me:
             self.local.set(pairs)
         if node == sender == self.cluster_state.me and WATCHDOG in (said := dict(pairs)):
-            self.halting.watchman.told(said[WATCHDOG])
+            self.shutdown.watchdog_policy.told(said[WATCHDOG])
         effects = self.remotes.tell(sender, node, messages.AttributesChanged(node, pairs), now)
         known = self.cluster_state.node_table.nodes.get(node)
         if known is None:
@@ -258,8 +260,8 @@ class MessageDispatch:
         known.set(every)
         if not pairs:
             return effects
-        for kept, value in fresh if self.telling.speaks else ():
-            effects += self.telling.of_attribute(node, placed(kept)[1], value, now)
+        for kept, value in fresh if self.alert_events.speaks else ():
+            effects += self.alert_events.of_attribute(node, placed(kept)[1], value, now)
         names = " ".join(name for name, _ in pairs)
         if (
             sender == self.cluster_state.me
@@ -268,7 +270,7 @@ class MessageDispatch:
         ):
             return effects
         why = f"attributes of {self.cluster_state.name_of(node)} changed: {names}"
-        return effects + self.hands.control(dc.Stir(why), now)
+        return effects + self.member_port.control(dc.Stir(why), now)
 
     def served(self, sender: int, text: bytes, place: int) -> list[Effect]:
         """Pass a message of the services for applications to them."""

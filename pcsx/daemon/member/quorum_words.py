@@ -22,10 +22,10 @@ from pcsx.values import Now
 
 
 def explained(
-    cluster_state: ClusterState, machine: Ring, controller: Controller, pair: Pair, now: Now
+    cluster_state: ClusterState, ring: Ring, controller: Controller, pair: Pair, now: Now
 ) -> dict[str, Any]:
     """Return the state of quorum on this node, with reasons."""
-    config, voters = machine.log.voters.newest, machine.log.voters
+    config, voters = ring.log.voters.newest, ring.log.voters
     quorum, tie, owed = cluster_state.quorum, tie_breaker(config), owed_votes(config)
     nodes = [
         {
@@ -44,15 +44,15 @@ def explained(
         "two_node": bool(voters.pair),
         "changing": voters.joint is not None,
         "left_out": cluster_state.left_out,
-        "blocked": machine.log.blocked,
-        "admitted": machine.log.solo.is_admitted,
+        "blocked": ring.log.blocked,
+        "admitted": ring.log.solo.is_admitted,
         "nodes": nodes,
         "options": {name: value for name, value in config.options if "_votes" not in name
                     and name != "left_lives"},
         "solo": pair.words(now),
-        "newer_elsewhere": newer_elsewhere(cluster_state, machine),
+        "newer_elsewhere": newer_elsewhere(cluster_state, ring),
         "waits": waits_of(cluster_state, controller, now),
-        "sentences": sentences(cluster_state, machine, pair, now),
+        "sentences": sentences(cluster_state, ring, pair, now),
     }  # fmt: skip
 
 
@@ -77,9 +77,9 @@ def waits_of(cluster_state: ClusterState, controller: Controller, now: Now) -> l
     return found
 
 
-def sentences(cluster_state: ClusterState, machine: Ring, pair: Pair, now: Now) -> list[str]:
+def sentences(cluster_state: ClusterState, ring: Ring, pair: Pair, now: Now) -> list[str]:
     """Return sentences about the present quorum and about the loss of each node."""
-    voters, quorum = machine.log.voters, cluster_state.quorum
+    voters, quorum = ring.log.voters, cluster_state.quorum
     names = names_of(voters.newest)
     said = []
     if quorum.quorate:
@@ -90,30 +90,30 @@ def sentences(cluster_state: ClusterState, machine: Ring, pair: Pair, now: Now) 
         said.append(f"This partition has no quorum: {quorum.reason}.")
     if cluster_state.left_out:
         said.append(f"Other nodes form a view without this one: {cluster_state.left_out}.")
-    if machine.log.blocked:
+    if ring.log.blocked:
         said.append(
             "This node has started and waits for all voters once (wait_for_all); "
             "`pcsx quorum unblock` ends that wait."
         )
-    if words := newer_elsewhere(cluster_state, machine):
+    if words := newer_elsewhere(cluster_state, ring):
         said.append(words)
     if words := pair.words(now):
         said.append(words[0].upper() + words[1:] + ".")
     for node in voters.newest.nodes:
         if quorum.quorate and node.id in cluster_state.members and node.votes:
             said.append(
-                _if_lost(voters, machine.log.with_witness(cluster_state.members), (node.id,), names)
+                _if_lost(voters, ring.log.with_witness(cluster_state.members), (node.id,), names)
             )
     return said
 
 
-def newer_elsewhere(cluster_state: ClusterState, machine: Ring) -> str:
+def newer_elsewhere(cluster_state: ClusterState, ring: Ring) -> str:
     """Return a warning and advice if other nodes may have a newer configuration; else nothing.
 
     After a start this is so until there is quorum: the last changes may be on absent nodes, or on
     this disk without having been committed.
     """
-    if cluster_state.quorum.quorate or machine.log.caught_up:
+    if cluster_state.quorum.quorate or ring.log.caught_up:
         return ""
     nodes = cluster_state.config.nodes
     away = [str(node.name) for node in nodes if node.id not in cluster_state.members]
@@ -177,14 +177,14 @@ def _shrunk(config: RingConfig, left: Collection[int]) -> list[str]:
     return steps
 
 
-def require_quorum(machine: Ring, members: Collection[int], config: RingConfig) -> None:
+def require_quorum(ring: Ring, members: Collection[int], config: RingConfig) -> None:
     """Raise `Refused` if *members* have quorum now but would lose it by *config*.
 
     Such a change could never be committed, and the resources would stop.
     """
-    here = machine.log.able_to_vote(members)
+    here = ring.log.able_to_vote(members)
     count = tally(Voters(config), here)
-    if machine.log.voters.have_quorum(here) and not count.quorate:
+    if ring.log.voters.have_quorum(here) and not count.quorate:
         text = f"the online nodes would lose quorum by this change: {count.reason}"
         hint = "Start the missing nodes first, or remove them: pcsx cluster node remove NODE"
         raise Refused([Finding.error("quorum-lost", "votes", text, hint=hint)])

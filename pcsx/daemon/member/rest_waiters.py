@@ -13,7 +13,7 @@ from pcsx.values import Now, earlier
 
 
 @dataclass(slots=True)
-class Waiter:
+class RestWaiter:
     """A client that waits until the cluster is at rest."""
 
     answer: Answerer
@@ -22,12 +22,12 @@ class Waiter:
     """Earliest time of the answer, because the client's own change may still be on its way."""
 
 
-class Waiters:
+class RestWaiters:
     """Answers the clients that wait until the cluster is at rest."""
 
     def __init__(self, cluster_state: ClusterState, controller: Controller) -> None:
         self._cluster_state, self._controller = cluster_state, controller
-        self._all: list[Waiter] = []
+        self._all: list[RestWaiter] = []
         self.changes = ChangeWaiters(cluster_state, controller)
 
     @property
@@ -39,7 +39,7 @@ class Waiters:
             due_ms = earlier(due_ms, waiter.settled_ms if at_rest else waiter.until_ms)
         return due_ms
 
-    def add(self, waiter: Waiter) -> None:
+    def add(self, waiter: RestWaiter) -> None:
         """Answer *waiter* once the cluster is at rest or its time is up."""
         self._all.append(waiter)
 
@@ -56,7 +56,7 @@ class Waiters:
         effects = self.changes.serve(now)
         if not self._all:
             return effects
-        left: list[Waiter] = []
+        left: list[RestWaiter] = []
         for waiter in self._all:
             rested = self._controller.at_rest and now.ms >= waiter.settled_ms
             if not self._cluster_state.in_charge or rested or now.ms >= waiter.until_ms:

@@ -17,7 +17,7 @@ from pcsx.daemon.executor import executor
 from pcsx.daemon.executor.local_node import LocalNode
 from pcsx.daemon.fencing.fencer import Fencer
 from pcsx.daemon.fencing.watchdog_policy import WatchdogPolicy
-from pcsx.daemon.ports.member import MemberContext
+from pcsx.daemon.ports.member import MemberPort
 from pcsx.daemon.state import left_running, messages
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.records import ActionOrder
@@ -52,15 +52,15 @@ class Shutdown:
     def __init__(
         self,
         cluster_state: ClusterState,
-        machine: Ring,
+        ring: Ring,
         local: LocalNode,
         fencer: Fencer,
         takeover: Takeover,
-        hands: MemberContext,
+        member_port: MemberPort,
     ) -> None:
-        self._cluster_state, self._machine, self._local = cluster_state, machine, local
-        self._fencer, self._takeover, self._hands = fencer, takeover, hands
-        self.watchman = WatchdogPolicy()
+        self._cluster_state, self._ring, self._local = cluster_state, ring, local
+        self._fencer, self._takeover, self._member_port = fencer, takeover, member_port
+        self.watchdog_policy = WatchdogPolicy()
         self.rules = Stopping(False, "never", (), ())
         self.leaving = False
         self.verdict = ""
@@ -86,7 +86,7 @@ class Shutdown:
         self._switches_until_ms: int | None = None
         """When this node leaves although it has not given a fenced node its power back."""
         self._stopping = False
-        self._ends_life = False
+        self._ends_boot = False
 
     # --- leaving ----------------------------------------------------------------------------------
 
@@ -98,7 +98,7 @@ class Shutdown:
     @property
     def deadline_ms(self) -> int | None:
         """Return when `tick` is due."""
-        due_ms = earlier(self.watchman.stops_by_ms, self._stops_alone_ms)
+        due_ms = earlier(self.watchdog_policy.stops_by_ms, self._stops_alone_ms)
         due_ms = earlier(due_ms, self._quorum_due_ms)
         return earlier(due_ms, earlier(self._leaves_ms, self._look_ms))
 
@@ -124,7 +124,7 @@ class Shutdown:
     def tick(self, now: Now) -> list[Effect]:
         """Check the watchdog, leave, or stop the resources here, if that is due."""
         effects: list[Effect] = []
-        by_ms = self.watchman.stops_by_ms
+        by_ms = self.watchdog_policy.stops_by_ms
         if by_ms is not None and by_ms <= now.ms:
             effects += self.guard(now)
         if self._leaves_ms is not None and self._leaves_ms <= now.ms:
@@ -181,7 +181,7 @@ class Shutdown:
         if self._cluster_state.view is None:
             return self._stop_by_ourselves(now)
         # A leaving node is not probed: resources without a record would be started elsewhere.
-        found = self._hands.of_local(self._local.report_unrecorded(now), now)
+        found = self._member_port.of_local(self._local.report_unrecorded(now), now)
         self._seems_empty = True
         return [*found, *self._tell_shutdown(str(int(now.wall.timestamp())), now)]
 
@@ -189,7 +189,9 @@ class Shutdown:
         """Tell all members since when this node is being emptied; "": it is not any more."""
         pairs = (("shutdown", stamp),)
         self._local.set(pairs)
-        return self._hands.tell(messages.AttributesChanged(self._cluster_state.me, pairs), now)
+        return self._member_port.multicast(
+            messages.AttributesChanged(self._cluster_state.me, pairs), now
+        )
 
     def _stop_by_ourselves(self, now: Now) -> list[Effect]:
         return self._stop_all("this daemon stops, and no DC has moved its services in time", now)
@@ -204,7 +206,7 @@ class Shutdown:
         stop = executor.StopAll(
             why, limits=limits, unprobed=unprobed, spared=self._spared(unprobed)
         )
-        return self._hands.run(stop, now)
+        return self._member_port.run(stop, now)
 
     def _spared(self, unprobed: tuple[ActionOrder, ...]) -> frozenset[str]:
         """Return the resources that are unmanaged or in maintenance. A refused boot spares none."""
@@ -228,7 +230,7 @@ class Shutdown:
         # The DC releases a node that it never probed, as it did not lead for long enough.
         if not self._stopping and self._unprobed:
             return self._stop_all("this daemon stops, and the DC has not probed this node", now)
-        found = self._hands.of_local(self._local.report_unrecorded(now), now)
+        found = self._member_port.of_local(self._local.report_unrecorded(now), now)
         if found:
             # The DC stops it and releases this node again. In maintenance mode, the others need the
             # report.
@@ -243,7 +245,7 @@ class Shutdown:
             self._seems_empty, self._leaves_ms = False, now.ms + REPORT_MS
             return self._tell_shutdown("", now)
         self.leaving = True
-        return self._hands.ring(port.Leave(), now)
+        return self._member_port.step_ring(port.Leave(), now)
 
     @property
     def _runs_on_unrecorded(self) -> bool:
@@ -281,12 +283,11 @@ class Shutdown:
         before a takeover, so nothing is stopped here.
         """
         rules, policy = self.rules, self._cluster_state.options.no_quorum_policy
-        self._ends_life = policy is QuorumPolicy.FENCE and not self._machine.log.solo.partner
-        self._cluster_state.halting = (
-            self._ends_life
-            or (not self._cluster_state.fencing and not self._machine.log.solo.partner)
+        self._ends_boot = policy is QuorumPolicy.FENCE and not self._ring.log.solo.partner
+        self._cluster_state.stops_resources = (
+            self._ends_boot or (not self._cluster_state.fencing and not self._ring.log.solo.partner)
         ) and rules.stops_on(self._cluster_state.me)
-        if not self._cluster_state.halting:
+        if not self._cluster_state.stops_resources:
             return []
         self._must_stop(now)
         return self._stop_without_quorum("quorum is lost", now)
@@ -295,14 +296,19 @@ class Shutdown:
         """Stop the resources that an earlier boot left running, as quorum was not found in time."""
         self._awaits_quorum = False
         state = self._cluster_state
-        if state.halting or self._stopping or self._machine.log.solo.partner or not self._unprobed:
+        if (
+            state.stops_resources
+            or self._stopping
+            or self._ring.log.solo.partner
+            or not self._unprobed
+        ):
             return []
-        before = self._machine.log.boot.counter - 1
+        before = self._ring.log.boot.counter - 1
         for left in left_running.read(state.ledger.tickets):
             if (left.node, left.boot.counter) == (state.me, before):
                 return []
-        state.halting = self.rules.stops_on(state.me)
-        if not state.halting:
+        state.stops_resources = self.rules.stops_on(state.me)
+        if not state.stops_resources:
             return []
         return self._stop_without_quorum("this boot has found no quorum", now)
 
@@ -312,23 +318,23 @@ class Shutdown:
         stop = executor.StopAll(
             why, limits=rules.limits, before=rules.before, unprobed=self._unprobed
         )
-        return self._hands.run(stop, now)
+        return self._member_port.run(stop, now)
 
     def quorum_found(self, now: Now) -> list[Effect]:
         """Start executing orders again, unless this boot ends because of the lost quorum."""
         self._awaits_quorum = False
-        if not self._cluster_state.halting or self._ends_life:
+        if not self._cluster_state.stops_resources or self._ends_boot:
             return []
-        self._cluster_state.halting = False
-        self.watchman.stops_by_ms = None
-        return [] if self._stopping else self._hands.run(executor.Resume(), now)
+        self._cluster_state.stops_resources = False
+        self.watchdog_policy.stops_by_ms = None
+        return [] if self._stopping else self._member_port.run(executor.Resume(), now)
 
     def _must_stop(self, now: Now) -> None:
         """Have the watchdog enforce that the resources stop before other nodes rely on it."""
         me = self._cluster_state.me
         if not self.is_maintenance:
             stop_ms = self._takeover.stop_ms(me, self._cluster_state.node_table.nodes.get(me))
-            self.watchman.stops_by_ms = now.ms + stop_ms
+            self.watchdog_policy.stops_by_ms = now.ms + stop_ms
 
     def refused(self, kind: str, reason: str, now: Now) -> list[Effect]:
         """Stop all resources and end this boot, because the other nodes refuse it."""
@@ -351,9 +357,9 @@ class Shutdown:
             "node", "all stopped" + (f", except {' '.join(failed)}" if failed else "")
         )
         self.failed = failed
-        must = self.watchman.stops_by_ms is not None
-        self.watchman.stops_by_ms = None
-        self.watchman.lost = self.watchman.lost or (must and bool(failed))
+        must = self.watchdog_policy.stops_by_ms is not None
+        self.watchdog_policy.stops_by_ms = None
+        self.watchdog_policy.lost = self.watchdog_policy.lost or (must and bool(failed))
         ending: list[Effect] = [note, *self.guard(now)]
         if not failed:
             ending += self.dismiss_watchdog()
@@ -372,7 +378,7 @@ class Shutdown:
             ]
         if self._stopping:
             return [*ending, *self.leave(now)]
-        if self._ends_life:
+        if self._ends_boot:
             return [*ending, TellHeart(Unconfigure()), LeftRing("quorum was lost")]
         return ending
 
@@ -380,22 +386,22 @@ class Shutdown:
 
     def guard(self, now: Now) -> list[Effect]:
         """Arm or disarm the watchdog as needed, and report its state to the other members."""
-        watchman = self.watchman
+        watchdog_policy = self.watchdog_policy
         # Reading the fencing settings after a change costs time: do it only with an armed watchdog.
-        asked = bool(watchman.timeout_ms) and self._cluster_state.fencing
+        asked = bool(watchdog_policy.timeout_ms) and self._cluster_state.fencing
         wanted_ms = self._fencer.known.devices.watchdog_ms(self._cluster_state.name) if asked else 0
-        watchman.relies(wanted_ms, pair=bool(self._machine.log.solo.partner))
-        said = watchman.look(now, quorate=self._cluster_state.quorum.quorate)
+        watchdog_policy.relies(wanted_ms, pair=bool(self._ring.log.solo.partner))
+        said = watchdog_policy.look(now, quorate=self._cluster_state.quorum.quorate)
         effects: list[Effect] = [TellHeart(guard) for guard in said]
-        name, value = watchman.attribute
+        name, value = watchdog_policy.attribute
         if self._local.attributes.get(name, "") != value:
             self._local.set(((name, value),))
-            watchman.promise(value)
+            watchdog_policy.promise(value)
             if self._cluster_state.view is not None:
                 told = messages.AttributesChanged(self._cluster_state.me, ((name, value),))
-                effects += self._hands.tell(told, now)
+                effects += self._member_port.multicast(told, now)
         return effects
 
     def dismiss_watchdog(self) -> list[Effect]:
         """Disarm the watchdog, unless only it can end a resource that still runs here."""
-        return [TellHeart(guard) for guard in self.watchman.dismiss()]
+        return [TellHeart(guard) for guard in self.watchdog_policy.dismiss()]

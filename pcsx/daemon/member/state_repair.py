@@ -12,7 +12,7 @@ from typing import Final
 from pcsx.cib.replica import Diverged
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.executor.local_node import LocalNode
-from pcsx.daemon.ports.member import MemberContext
+from pcsx.daemon.ports.member import MemberPort
 from pcsx.daemon.state import messages
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.node_states import LOG
@@ -34,13 +34,13 @@ class StateRepair:
     """Detects that this node's state does not match the log, and fetches the cluster's."""
 
     def __init__(
-        self, cluster_state: ClusterState, machine: Ring, local: LocalNode, hands: MemberContext
+        self, cluster_state: ClusterState, ring: Ring, local: LocalNode, member_port: MemberPort
     ) -> None:
-        self._cluster_state, self._machine, self._local, self._hands = (
+        self._cluster_state, self._ring, self._local, self._member_port = (
             cluster_state,
-            machine,
+            ring,
             local,
-            hands,
+            member_port,
         )
         self.deadline_ms: int | None = None
         """When to request the cluster's state; None while this node's own is right."""
@@ -67,7 +67,7 @@ class StateRepair:
         self.deadline_ms = self._since_ms = now.ms
         text = f"this node's state does not match the log: entry {index}: {self._fault}"
         note = port.Note("cib", text)
-        return [note, *self._hands.ring(port.Mistrust(), now), *self.say_log(now)]
+        return [note, *self._member_port.step_ring(port.Mistrust(), now), *self.say_log(now)]
 
     def fetch(self, now: Now) -> list[Effect]:
         """Request the state of the leader, or of any other member if this node leads."""
@@ -89,8 +89,8 @@ class StateRepair:
         if any(id not in known or known[id].attributes.get(LOG) != DIVERGED for id in others):
             return False
         voters, members = (
-            self._machine.log.voters,
-            self._machine.log.with_witness(self._cluster_state.members),
+            self._ring.log.voters,
+            self._ring.log.with_witness(self._cluster_state.members),
         )
         if not self._cluster_state.diverged or not voters.have_quorum(members):
             return False
@@ -104,7 +104,7 @@ class StateRepair:
         ledger.replica.forget_pending()
         here = port.Snapshot(index, self._term, self._cluster_state.config, ledger.snapshot())
         note = port.Note("cib", f"this node {self._left_out}")
-        return [note, *self._hands.ring(port.Mended(here), now)]
+        return [note, *self._member_port.step_ring(port.Mended(here), now)]
 
     def take(self, snapshot: port.Snapshot | None, now: Now) -> list[Effect]:
         """Use the fetched state, unless it is older than the entry that could not be applied."""
@@ -114,7 +114,7 @@ class StateRepair:
             or snapshot.index < self._diverged_at
         ):
             return []
-        return self._hands.ring(port.Mended(snapshot), now)
+        return self._member_port.step_ring(port.Mended(snapshot), now)
 
     def disk_changed(self, trouble: port.DiskTrouble, now: Now) -> list[Effect]:
         """Report to all members that this node's disk hangs, has failed, or works again."""
@@ -128,7 +128,7 @@ class StateRepair:
             text = DIVERGED
         elif self._disk_trouble:
             text = self._disk_trouble
-        elif self._machine.log.status(now).role == "amnesiac":
+        elif self._ring.log.status(now).role == "amnesiac":
             text = self._lost_log()
         if self._local.attributes.get(LOG, "") == text:
             return []
@@ -136,7 +136,9 @@ class StateRepair:
         self._local.set(pairs)
         if self._cluster_state.view is None:
             return []
-        return self._hands.tell(messages.AttributesChanged(self._cluster_state.me, pairs), now)
+        return self._member_port.multicast(
+            messages.AttributesChanged(self._cluster_state.me, pairs), now
+        )
 
     def _lost_log(self) -> str:
         """Return the text about this node's lost log, with the cure if there may be no leader."""

@@ -1,6 +1,6 @@
 """The interface by which the parts of a member reach the ring, the other members and each other.
 
-Each part owns its state and decides on it. `Member` implements `MemberContext`.
+Each part owns its state and decides on it. `Member` implements `MemberPort`.
 """
 
 from __future__ import annotations
@@ -38,13 +38,15 @@ class NotLeading(NoQuorum):
     """The member that was asked as the leader does not lead. Nothing was done."""
 
 
-class MemberContext(Protocol):
+class MemberPort(Protocol):
     """The requests that a part of a member may send to the other parts."""
 
-    def ring(self, event: port.MachineEvent, now: Now) -> list[Effect]:
+    def step_ring(self, event: port.MachineEvent, now: Now) -> list[Effect]:
         """Have the ring's machine take *event*, and carry out its effects."""
 
-    def tell(self, message: messages.ViewMessage, now: Now, *, safe: bool = False) -> list[Effect]:
+    def multicast(
+        self, message: messages.ViewMessage, now: Now, *, safe: bool = False
+    ) -> list[Effect]:
         """Multicast *message* to all members, this one included, in total order."""
 
     def run(self, event: executor.ExecutorEvent, now: Now) -> list[Effect]:

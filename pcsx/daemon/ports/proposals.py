@@ -10,7 +10,7 @@ from collections.abc import Callable
 from functools import partial
 
 from pcsx.daemon.effects import Effect
-from pcsx.daemon.ports.member import MemberContext, Then
+from pcsx.daemon.ports.member import MemberPort, Then
 from pcsx.daemon.state import ledger
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.ledger import Fact, FencedAlone
@@ -26,8 +26,8 @@ Edit = Callable[[RingConfig], RingConfig]
 class Proposals:
     """This node's open proposals and the functions that get their results."""
 
-    def __init__(self, cluster_state: ClusterState, machine: Ring, hands: MemberContext) -> None:
-        self._cluster_state, self._machine, self._hands = cluster_state, machine, hands
+    def __init__(self, cluster_state: ClusterState, ring: Ring, member_port: MemberPort) -> None:
+        self._cluster_state, self._ring, self._member_port = cluster_state, ring, member_port
         self._ticket = 0
         self._proposed: dict[int, Then] = {}
         self._followers: dict[int, list[Then]] = {}
@@ -57,13 +57,15 @@ class Proposals:
         if then is not None:
             self._proposed[self._ticket] = then
         payload = fact if isinstance(fact, bytes) else ledger.encode(fact)
-        return self._hands.ring(port.Propose(self._ticket, payload, awaited), now)
+        return self._member_port.step_ring(port.Propose(self._ticket, payload, awaited), now)
 
     def prove(self, node: int, boot: int, fact: Fact, then: Then, now: Now) -> list[Effect]:
         """Continue without *node*, whose boots up to *boot* are over, if the log accepts *fact*."""
         self._ticket += 1
         self._proposed[self._ticket] = then
-        return self._hands.ring(port.FenceProof(self._ticket, node, boot, ledger.encode(fact)), now)
+        return self._member_port.step_ring(
+            port.FenceProof(self._ticket, node, boot, ledger.encode(fact)), now
+        )
 
     def force_new(
         self,
@@ -82,7 +84,9 @@ class Proposals:
         boots = tuple((fact.target, fact.boot) for fact in facts)
         reformed = ledger.Reformed(by, lineage, int(now.wall.timestamp()))
         payloads = (*(ledger.encode(fact) for fact in facts), ledger.encode(reformed))
-        return self._hands.ring(port.ForceNew(self._ticket, lineage, boots, payloads), now)
+        return self._member_port.step_ring(
+            port.ForceNew(self._ticket, lineage, boots, payloads), now
+        )
 
     def when_fresh(
         self, then: Callable[[port.Readable, Now], list[Effect]], now: Now
@@ -90,7 +94,7 @@ class Proposals:
         """Call *then* once all entries committed before this moment are applied, or cannot be."""
         self._ticket += 1
         self._barriers[self._ticket] = then
-        return self._hands.ring(port.ReadBarrier(self._ticket), now)
+        return self._member_port.step_ring(port.ReadBarrier(self._ticket), now)
 
     # --- the ring's configuration -----------------------------------------------------------------
 
@@ -113,7 +117,7 @@ class Proposals:
         effects: list[Effect] = []
         while self._edits and not self._editing:
             edit, then = self._edits[0]
-            base = self._machine.log.voters.newest
+            base = self._ring.log.voters.newest
             try:
                 config = edit(base)
             except PcsxError as error:  # an earlier edit made this one invalid
@@ -127,7 +131,9 @@ class Proposals:
             self._editing = True
             self._ticket += 1
             self._proposed[self._ticket] = self._edited
-            effects += self._hands.ring(port.Reconfigure(self._ticket, config, base), now)
+            effects += self._member_port.step_ring(
+                port.Reconfigure(self._ticket, config, base), now
+            )
             if self._edits and self._edits[0][0] is edit:
                 break  # it waits for the running change or for its own commit
         return effects

@@ -12,7 +12,7 @@ from pcsx.daemon.effects import Effect
 from pcsx.daemon.events import Depicted
 from pcsx.daemon.member.answers import cluster_of, nodes_of, rest_of
 from pcsx.daemon.member.member import Member
-from pcsx.daemon.member.rest_waiters import Waiter
+from pcsx.daemon.member.rest_waiters import RestWaiter
 from pcsx.daemon.requests.context import RequestContext
 from pcsx.daemon.requests.newest import unchanged, when_newest
 from pcsx.daemon.requests.trial_plan import after_trial, must_try
@@ -56,7 +56,7 @@ def state(context: RequestContext, request: GetState, now: Now) -> list[Effect]:
 
 def next_change(context: RequestContext, request: NextChange, now: Now) -> list[Effect]:
     """Answer when the state has changed."""
-    changes = context.member.waiters.changes
+    changes = context.member.rest_waiters.changes
     return changes.add(context.answer, request.revision, request.timeout_ms, now)
 
 
@@ -82,8 +82,8 @@ def cib(context: RequestContext, request: GetCib, now: Now) -> list[Effect]:
     This is so on a node that was started and has not heard a leader since. A node that lost its log
     has no CIB to show.
     """
-    cluster_state, machine = context.member.cluster_state, context.member.machine
-    if not machine.log.caught_up and machine.log.status(now).role == "amnesiac":
+    cluster_state, ring = context.member.cluster_state, context.member.ring
+    if not ring.log.caught_up and ring.log.status(now).role == "amnesiac":
         text = "not yet caught up: this node lost its log, and fetches it from the other nodes"
         raise Failed(text, "Try again in a moment, or ask on another node.")
 
@@ -94,7 +94,7 @@ def cib(context: RequestContext, request: GetCib, now: Now) -> list[Effect]:
             else cluster_state.document(as_committed=True)
         )
         told: dict[str, object] = {"cib": context.readable(document).to_bytes().decode()}
-        return context.ok(told if machine.log.caught_up else told | {"behind": True})
+        return context.ok(told if ring.log.caught_up else told | {"behind": True})
 
     return when_newest(context, lambda _: answer(), now) if request.fresh else answer()
 
@@ -204,7 +204,7 @@ def wait(context: RequestContext, request: WaitIdle, now: Now) -> list[Effect]:
 
     def here(member: Member) -> list[Effect]:
         until_ms, settled_ms = now.ms + request.timeout_ms, now.ms + SETTLE_MS
-        member.waiters.add(Waiter(context.answer, until_ms, settled_ms))
+        member.rest_waiters.add(RestWaiter(context.answer, until_ms, settled_ms))
         return []
 
     return context.on_leader(here, now, dc=True, repeatable=True)

@@ -260,7 +260,7 @@ def cleanup(context: RequestContext, request: Cleanup, now: Now) -> list[Effect]
             message = messages.Clean(
                 target, id, request.refresh, request.operation, request.interval_ms
             )
-            asked += member.tell(message, later)
+            asked += member.multicast(message, later)
         nodes = [member.cluster_state.name_of(id) for id in member.cluster_state.members]
         return [*asked, *context.ok({"nodes": [request.node] if request.node else nodes})]
 
@@ -283,7 +283,7 @@ def diary(context: RequestContext, request: Diary, now: Now) -> list[Effect]:
     """Answer with the results and durations of the operations on a node."""
 
     def here(member: Member) -> list[Effect]:
-        kept = member.local.diary
+        kept = member.local.operation_log
         stories = [story.to_json() for story in kept.stories(request.resource)]
         times = kept.times(request.resource)
         return context.ok({"node": member.cluster_state.name, "stories": stories, "times": times})
@@ -302,18 +302,18 @@ def ring(context: RequestContext, _request: RingStatus, now: Now) -> list[Effect
     for each in reach.values():
         each["reach"], each["why"] = each["reach"].name.lower(), each["why"].name.lower()
     names = {node.id: str(node.name) for node in member.cluster_state.config.nodes}
-    held_out = {names[id]: text for id, text in sorted(member.machine.held_out.items())}
+    held_out = {names[id]: text for id, text in sorted(member.ring.held_out.items())}
     skew = {str(id): skew_s for id, skew_s in sorted(member.cluster_state.skew_s.items())}
-    machine = member.machine
+    ring = member.ring
     feature = {
-        "level": machine.log.committed_config.level,
-        "speaks": machine.features,
+        "level": ring.log.committed_config.level,
+        "speaks": ring.features,
         "held_back": member.remotes.level_check.behind
-        | {names[id]: text for id, text in sorted(machine.held_back.items())},
+        | {names[id]: text for id, text in sorted(ring.held_back.items())},
     }
     return context.ok(
         {
-            "log": asdict(machine.log.status(now)),
+            "log": asdict(ring.log.status(now)),
             "reach": reach,
             "skew_s": skew,
             "held_out": held_out,

@@ -106,7 +106,7 @@ def _confirm_alone(context: RequestContext, request: ConfirmFence, now: Now) -> 
     The proof is bound to the boot of the other node that the log knows.
     """
     member = context.member
-    target = member.machine.log.solo.target
+    target = member.ring.log.solo.target
     if target is None or target[0] != node_named(member.cluster_state.config, request.node).id:
         return []
     wall_s = int(now.wall.timestamp())

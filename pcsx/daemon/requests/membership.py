@@ -54,7 +54,7 @@ def admit(context: RequestContext, request: NodeAdmit, now: Now) -> list[Effect]
 
     def here(member: Member) -> list[Effect]:
         id, key = bytes_of(request.token, "the token's id"), bytes_of(request.key, "the key", 32)
-        if _unfinished(member, member.machine.log.voters.newest, request.name, key) is None:
+        if _unfinished(member, member.ring.log.voters.newest, request.name, key) is None:
             if all(each.id != id for each in member.ledger.trust.valid(now.wall.timestamp())):
                 text = "the token was used, revoked, or has expired"
                 raise Failed(text, "pcsx cluster token, again.")
@@ -81,7 +81,7 @@ def admit(context: RequestContext, request: NodeAdmit, now: Now) -> list[Effect]
             if not proposed.index:
                 return list(context.fail(NoQuorum(f"not admitted: {proposed.refusal}")))
             # Another newcomer may have taken the id that was free when this one asked.
-            node = member.machine.log.voters.newest.named(request.name)
+            node = member.ring.log.voters.newest.named(request.name)
             effects: list[Effect] = []
             if node is not None:
 
@@ -92,7 +92,7 @@ def admit(context: RequestContext, request: NodeAdmit, now: Now) -> list[Effect]
                 effects += change_cib(member, change, later)
             return [*effects, *member.proposals.decide(TokenUsed(id, request.name), later, used_up)]
 
-        edit(member.machine.log.voters.newest)  # so that its faults are told at once
+        edit(member.ring.log.voters.newest)  # so that its faults are told at once
         return list(member.proposals.edit(edit, now, then))
 
     return context.on_leader(here, now, repeatable=True)
@@ -103,7 +103,7 @@ def remove(context: RequestContext, request: NodeRemove, now: Now) -> list[Effec
 
     def here(member: Member) -> list[Effect]:
         cluster_state = member.cluster_state
-        config = member.machine.log.voters.newest
+        config = member.ring.log.voters.newest
         config_changes.without_node(config, request.node)
         node = config.named(request.node)
         assert node is not None
@@ -124,7 +124,7 @@ def remove(context: RequestContext, request: NodeRemove, now: Now) -> list[Effec
             if known.id in cluster_state.members:
                 raise Failed(f"{request.node} came back into the ring", "Try again.")
             changed = config_changes.without_node(config, request.node)
-            require_quorum(member.machine, cluster_state.members, changed)
+            require_quorum(member.ring, cluster_state.members, changed)
             return changed
 
         def then(proposed: Proposed, later: Now) -> list[Effect]:
@@ -182,7 +182,7 @@ def _try_address(context: RequestContext, request: LinkChange, now: Now) -> list
     ((name, text),) = request.addresses
 
     def here(member: Member) -> list[Effect]:
-        config = member.machine.log.voters.newest
+        config = member.ring.log.voters.newest
         mine = config.node(member.me)
         split = split_address(text, mine.addresses[0].port)
         if split is None or not is_numeric(split[0]):
@@ -377,7 +377,7 @@ def _without_present(
     member: Member, link: int, addresses: dict[str, Address]
 ) -> dict[str, Address]:
     """Return those of *addresses* that differ from the nodes' present ones on that link."""
-    config = member.machine.log.voters.newest
+    config = member.ring.log.voters.newest
     there = {str(node.name): node.addresses[link : link + 1] for node in config.nodes}
     return {name: new for name, new in addresses.items() if there.get(name) != (new,)}
 
@@ -392,7 +392,7 @@ def _checked(
 
     It is first tried now, so that the user gets its errors.
     """
-    change(member.machine.log.voters.newest)
+    change(member.ring.log.voters.newest)
 
     def edit(config: RingConfig) -> RingConfig:
         try:

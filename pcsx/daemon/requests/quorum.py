@@ -30,14 +30,12 @@ DERIVED = {
 def info(context: RequestContext, request: QuorumInfo, now: Now) -> list[Effect]:
     """Answer with the state of quorum here, and with the effect of losing the nodes *lost*."""
     member = context.member
-    told = explained(
-        member.cluster_state, member.machine, member.controller, member.fences.pair, now
-    )
+    told = explained(member.cluster_state, member.ring, member.controller, member.fences.pair, now)
     told["witness"] = witness.described(context)
     if request.lost:
         lost = sorted({node_named(member.cluster_state.config, name).id for name in request.lost})
-        near = member.machine.log.with_witness(member.cluster_state.members)
-        told["foreseen"] = foreseen(member.machine.log.voters, near, lost, request.how)
+        near = member.ring.log.with_witness(member.cluster_state.members)
+        told["foreseen"] = foreseen(member.ring.log.voters, near, lost, request.how)
     return context.ok(told)
 
 
@@ -50,14 +48,14 @@ def update(context: RequestContext, request: QuorumUpdate, now: Now) -> list[Eff
 
         def edit(config: RingConfig) -> RingConfig:
             changed = _updated(config, pairs)
-            require_quorum(member.machine, member.cluster_state.members, changed)
+            require_quorum(member.ring, member.cluster_state.members, changed)
             return changed
 
-        if not any(node.votes for node in _updated(member.machine.log.voters.newest, pairs).nodes):
+        if not any(node.votes for node in _updated(member.ring.log.voters.newest, pairs).nodes):
             raise Refused(
                 [Finding.error("no-votes", "votes", "at least one node must have a vote")]
             )
-        edit(member.machine.log.voters.newest)
+        edit(member.ring.log.voters.newest)
         return list(
             member.proposals.edit(edit, now, _answered(context, {"updated": sorted(pairs)}))
         )
@@ -121,7 +119,7 @@ def expect(context: RequestContext, request: QuorumExpect, now: Now) -> list[Eff
                     config = without_vote(config, node.id)
             return config
 
-        config = member.machine.log.voters.newest
+        config = member.ring.log.voters.newest
         reached = _sum(edit(config))
         if reached != request.votes:
             text = (
@@ -144,9 +142,9 @@ def _sum(config: RingConfig) -> int:
 def unblock(context: RequestContext, _request: QuorumUnblock, now: Now) -> list[Effect]:
     """End the wait for all voters in this view. The next leader records it."""
     member = context.member
-    if not member.machine.log.blocked:
+    if not member.ring.log.blocked:
         return context.ok({"unblocked": False})
-    told = member.tell(messages.UnblockQuorum(context.user), now)
+    told = member.multicast(messages.UnblockQuorum(context.user), now)
     return [*told, *context.ok({"unblocked": True})]
 
 

@@ -32,7 +32,7 @@ def add(context: RequestContext, request: RemoteAdd, now: Now) -> list[Effect]:
     member = context.member
     if not member.cluster_state.quorum.quorate:
         raise NoQuorum("adding a remote node needs quorum")
-    if member.machine.log.committed_config.level < REMOTE_NODES:
+    if member.ring.log.committed_config.level < REMOTE_NODES:
         return _raise_level(context, now)
     address = _checked(member, request)
     seat = RemoteSeat(request.name, member.cluster_state.config, member.config_index)
@@ -68,7 +68,7 @@ def _raise_level(context: RequestContext, now: Now) -> list[Effect]:
     """Have the cluster change to the feature level of remote nodes, if all nodes support it."""
 
     def here(member: Member) -> list[Effect]:
-        if behind := member.machine.held_back:
+        if behind := member.ring.held_back:
             names = ", ".join(
                 f"{member.cluster_state.name_of(id)} {why}" for id, why in behind.items()
             )
@@ -90,7 +90,7 @@ def record(context: RequestContext, request: RemoteRecord, now: Now) -> list[Eff
     """Commit the key of a remote node, as the leader."""
 
     def here(member: Member) -> list[Effect]:
-        if member.machine.log.committed_config.level < REMOTE_NODES:
+        if member.ring.log.committed_config.level < REMOTE_NODES:
             raise Failed("the cluster has no remote nodes yet", "pcsx cluster node add-remote")
         key = bytes_of(request.key, "its key", 32)
         fact = RemoteAdded(request.name, key, context.user)

@@ -19,7 +19,7 @@ def force_new(context: RequestContext, request: ClusterForceNew, now: Now) -> li
     The administrator must confirm that every other node is off.
     """
     member = context.member
-    cluster_state, config = member.cluster_state, member.machine.log.voters.newest
+    cluster_state, config = member.cluster_state, member.ring.log.voters.newest
     if cluster_state.quorum.quorate:
         hint = "Remove a node that is gone for good: pcsx cluster node remove NODE."
         raise Failed("this partition has quorum: the cluster need not be begun anew", hint)

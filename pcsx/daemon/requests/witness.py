@@ -26,11 +26,11 @@ def add(context: RequestContext, request: WitnessAdd, now: Now) -> list[Effect]:
     member = context.member
     if not member.cluster_state.quorum.quorate:
         raise NoQuorum("adding a witness needs quorum")
-    config = member.machine.log.voters.newest
+    config = member.ring.log.voters.newest
     check(config, adding=True)
     # Check this before the witness stores a seat for the cluster.
     seated = replace(config, witness=WitnessSeat((), bytes(32), 0))
-    require_quorum(member.machine, member.cluster_state.members, seated)
+    require_quorum(member.ring, member.cluster_state.members, seated)
     try:
         token = Token.from_text(request.token)
     except ValueError as error:
@@ -61,7 +61,7 @@ def decide(context: RequestContext, request: WitnessSet, now: Now) -> list[Effec
         seat = WitnessSeat(addresses, bytes_of(request.key, "its key", 32), request.nonce)
 
     def here(member: Member) -> list[Effect]:
-        check(member.machine.log.voters.newest, adding=seat is not None)
+        check(member.ring.log.voters.newest, adding=seat is not None)
 
         def then(proposed: Proposed, later: Now) -> list[Effect]:
             if not proposed.index and proposed.refusal:
@@ -73,10 +73,10 @@ def decide(context: RequestContext, request: WitnessSet, now: Now) -> list[Effec
 
         def edit(config: RingConfig) -> RingConfig:
             changed = replace(config, witness=seat)
-            require_quorum(member.machine, member.cluster_state.members, changed)
+            require_quorum(member.ring, member.cluster_state.members, changed)
             return changed
 
-        edit(member.machine.log.voters.newest)
+        edit(member.ring.log.voters.newest)
         return list(member.proposals.edit(edit, now, then))
 
     return context.on_leader(here, now)
@@ -97,7 +97,7 @@ def check(config: RingConfig, *, adding: bool) -> None:
 
 def described(context: RequestContext) -> dict[str, Any] | None:
     """Return the witness's address and votes, and whether it answers this node."""
-    seat = context.member.machine.log.voters.newest.witness
+    seat = context.member.ring.log.voters.newest.witness
     if seat is None:
         return None
     line = context.node.contacts.line

@@ -56,13 +56,13 @@ class Services:
         send: Callable[[bytes, bool], list[Effect]],
     ) -> None:
         place = ServicePlace(me, name_of, lambda word, safe: send(CODEC.encode(word), safe))
-        life = f"{boot.counter}.{boot.nonce:x}"
+        boot_id = f"{boot.counter}.{boot.nonce:x}"
         self.place = place
         self.groups = GroupService(place)
-        self.store = StoreService(place, life)
+        self.store = StoreService(place, boot_id)
         self.locks = LockService(place)
         first = (self.groups, self.store, self.locks)
-        self._all = (*first, QuorumFeed(place, life), *(each(place) for each in OTHERS))
+        self._all = (*first, QuorumFeed(place, boot_id), *(each(place) for each in OTHERS))
         self._asked = {request: each for each in self._all for request in each.REQUESTS}
         self._listeners: dict[type, tuple[Service, ...]] = {
             message: (each,) for each in self._all for message in each.MESSAGES.values()

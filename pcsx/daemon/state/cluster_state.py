@@ -79,7 +79,7 @@ class ClusterState:
     """Whether this node's state differs from the committed one. If so, it does not schedule."""
     awaits_leader: bool = False
     """Whether quorum lacks only a leader's confirmation. `no-quorum-policy` waits for it."""
-    halting: bool = False
+    stops_resources: bool = False
     """Whether this node stops its resources because quorum is lost and nothing can fence."""
     skew_s: dict[int, int] = field(default_factory=dict)
     """The difference of each member's clock to this node's when it entered the view, in seconds."""

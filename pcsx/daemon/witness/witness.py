@@ -76,7 +76,7 @@ class _Guest:
     cluster: str = ""
     node: int = 0
     """The node's id in its cluster, once it has said that it stays connected."""
-    life: int = 0
+    boot: int = 0
     has_enrolled: bool = False
 
 
@@ -245,7 +245,7 @@ class Hub:
             fault = "this witness knows another lineage of that cluster"
         if fault:
             return [*self._say(stream, {"error": fault}), *self._end(stream)]
-        guest.cluster, guest.node, guest.life = cluster, node.id, natural(message["boot"])
+        guest.cluster, guest.node, guest.boot = cluster, node.id, natural(message["boot"])
         return list(self._say(stream, {"attending": node.id}))
 
     def _configure(self, guest: _Guest, message: dict[str, Any], now_ms: int) -> list[HubEffect]:
@@ -284,7 +284,7 @@ class Hub:
             guest = self._guests.get(stream)
             if guest is None or guest.channel is None:
                 continue
-            answer = table.witness.receive(guest.node, guest.life, message, now_ms)
+            answer = table.witness.receive(guest.node, guest.boot, message, now_ms)
             said = []
             if answer is not None:
                 said = [SendStream(stream, guest.channel.seal(encode(answer)))]

@@ -21,7 +21,7 @@ def at(ms: int) -> Now:
     return Now(ms, datetime(2026, 1, 1, tzinfo=UTC))
 
 
-def describer() -> tuple[MetadataReader, dict[tuple[str, str, str], AgentDescription]]:
+def metadata_reader() -> tuple[MetadataReader, dict[tuple[str, str, str], AgentDescription]]:
     known: dict[tuple[str, str, str], AgentDescription] = {}
     return MetadataReader(Host(python="p"), children=count(1), metadata=known), known
 
@@ -31,36 +31,36 @@ def asked(effects: list[DescriberEffect]) -> list[str]:
 
 
 def test_two_are_asked_at_a_time_and_each_once():
-    machine, known = describer()
-    assert asked(machine.want((A, B, C), at(0))) == ["A", "B"]
-    assert machine.want((A, B, C), at(1)) == []
-    assert asked(machine.step(ChildExited(1, Exit(code=0, stdout=XML)), at(2))) == ["C"]
+    reader, known = metadata_reader()
+    assert asked(reader.want((A, B, C), at(0))) == ["A", "B"]
+    assert reader.want((A, B, C), at(1)) == []
+    assert asked(reader.step(ChildExited(1, Exit(code=0, stdout=XML)), at(2))) == ["C"]
     assert A in known
-    assert machine.want((A, B, C), at(3)) == []
+    assert reader.want((A, B, C), at(3)) == []
 
 
 def test_who_does_not_answer_is_asked_again_later():
-    machine, known = describer()
-    machine.want((A,), at(0))
+    reader, known = metadata_reader()
+    reader.want((A,), at(0))
     for exit in (Exit(code=1), Exit(errno=2), Exit(code=0, stdout=b"?"), Exit(code=0)):
-        [note] = machine.step(ChildExited(1, exit), at(10))
+        [note] = reader.step(ChildExited(1, exit), at(10))
         assert "has no valid metadata" in str(note)
-        assert machine.deadline_ms == 10 + AGAIN_MS
-        machine.want((), at(10))
-        machine, known = describer()
-        machine.want((A,), at(0))
-    machine.step(ChildExited(1, Exit(code=1)), at(10))
-    assert machine.step(Tick(), at(AGAIN_MS)) == []
-    assert asked(machine.step(Tick(), at(AGAIN_MS + 10))) == ["A"]
+        assert reader.deadline_ms == 10 + AGAIN_MS
+        reader.want((), at(10))
+        reader, known = metadata_reader()
+        reader.want((A,), at(0))
+    reader.step(ChildExited(1, Exit(code=1)), at(10))
+    assert reader.step(Tick(), at(AGAIN_MS)) == []
+    assert asked(reader.step(Tick(), at(AGAIN_MS + 10))) == ["A"]
     assert known == {}
 
 
 def test_units_and_what_is_not_wanted_any_more_are_not_asked():
-    machine, _ = describer()
-    assert machine.want((("systemd", "", "x"),), at(0)) == []
-    machine.want((A, B, C), at(0))
-    machine.want((A, B), at(0))
-    assert machine.step(ChildExited(1, Exit(code=0, stdout=XML)), at(1)) == []
+    reader, _ = metadata_reader()
+    assert reader.want((("systemd", "", "x"),), at(0)) == []
+    reader.want((A, B, C), at(0))
+    reader.want((A, B), at(0))
+    assert reader.step(ChildExited(1, Exit(code=0, stdout=XML)), at(1)) == []
 
 
 def test_the_agents_of_a_document_are_those_of_its_resources_and_templates():

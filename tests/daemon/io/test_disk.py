@@ -106,7 +106,7 @@ def test_a_half_written_founding_is_as_none(tmp_path: Path) -> None:
 
 def test_each_life_has_a_higher_boot_counter_that_is_durable_before_it_begins(place: Path) -> None:
     for counter in (1, 2, 3):
-        assert disk.begin_life(place).hard.boot_counter == counter
+        assert disk.begin_boot(place).hard.boot_counter == counter
         assert disk.recover(place).hard.boot_counter == counter
 
 
@@ -226,7 +226,7 @@ def test_an_amnesiac_is_one_no_more_when_it_has_the_log_anew(place: Path) -> Non
     assert recovered.damage is Damage.CLEAN
     assert recovered.snapshot == anew and recovered.entries == app(41, 42, term=8)
     assert recovered.hard == HardState(8, 0, 1, 2)
-    assert disk.begin_life(place).damage is Damage.CLEAN
+    assert disk.begin_boot(place).damage is Damage.CLEAN
 
 
 @pytest.mark.parametrize("name", ["hard", "wal", "snap"])
@@ -360,7 +360,7 @@ def test_a_place_without_a_cluster_answers_every_wish_with_a_failure(tmp_path: P
 
 def test_a_fencing_that_was_meant_is_found_by_the_next_life(tmp_path: Path):
     disk.found(tmp_path / "c", FOUNDING)
-    disk.begin_life(tmp_path / "c")
+    disk.begin_boot(tmp_path / "c")
     running = Running(tmp_path / "c")
     running.perform(Persist(1, intents=(SoloIntent(2, 7, 1),)))
     running.disk.close()
@@ -372,14 +372,14 @@ def test_a_log_that_is_disowned_is_one_with_a_loss_and_lives_go_on_far_above(pla
     running.perform(Persist(1, HardState(term=3, boot_counter=2), entries=app(2, 4)))
     running.close()
     disk.disown(place, 500)
-    recovered = disk.begin_life(place)
+    recovered = disk.begin_boot(place)
     assert recovered.damage is Damage.AMNESIAC and recovered.entries == ()
     assert recovered.hard.boot_counter == 501 and recovered.hard.term == 3
 
 
 def test_the_first_life_is_above_the_lives_that_a_founding_names(tmp_path: Path):
     disk.found(tmp_path / "again", FOUNDING, boot=7)
-    assert disk.begin_life(tmp_path / "again").hard.boot_counter == 8
+    assert disk.begin_boot(tmp_path / "again").hard.boot_counter == 8
 
 
 def test_what_is_decided_is_written_with_the_log_and_with_the_hard_state(place: Path) -> None:
@@ -392,7 +392,7 @@ def test_what_is_decided_is_written_with_the_log_and_with_the_hard_state(place: 
     running.perform(Persist(1, HardState(3, 1, 4, 2), decided=(9, 1)))
     running.close()
     assert (9, 1) in disk.recover(place).decided
-    assert disk.begin_life(place).decided == disk.recover(place).decided
+    assert disk.begin_boot(place).decided == disk.recover(place).decided
 
 
 def test_a_log_begun_anew_knows_of_nothing_decided_in_the_one_that_was_lost(place: Path) -> None:

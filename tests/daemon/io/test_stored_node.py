@@ -69,12 +69,12 @@ def read(state: StateDirectory) -> stored_node.StoredNode:
 )
 def test_a_damaged_log_does_not_vote_and_can_be_fetched_again(state, name: str, how: str):
     harm(state.path / name, how)
-    life = read(state).life
-    assert life.recovered.damage is Damage.AMNESIAC and life.boot.counter > 1
-    fetched = replace(life.recovered.snapshot, index=9)
+    boot_record = read(state).boot_record
+    assert boot_record.recovered.damage is Damage.AMNESIAC and boot_record.boot.counter > 1
+    fetched = replace(boot_record.recovered.snapshot, index=9)
     write(state.path / CLUSTER, Persist(1, truncate_from=1, snapshot=fetched))
-    again = read(state).life
-    assert again.recovered.damage is Damage.CLEAN and again.boot.counter > life.boot.counter
+    again = read(state).boot_record
+    assert again.recovered.damage is Damage.CLEAN and again.boot.counter > boot_record.boot.counter
 
 
 @pytest.mark.parametrize("how", HARMS)
@@ -84,13 +84,13 @@ def test_a_damaged_log_does_not_vote_and_can_be_fetched_again(state, name: str, 
 )
 def test_files_without_promises_cost_nothing(state, name: str, how: str):
     harm(state.path / name, how)
-    assert read(state).life.recovered.entries == ENTRIES
+    assert read(state).boot_record.recovered.entries == ENTRIES
 
 
 def test_a_segment_that_lost_only_zeros_keeps_its_entries(state):
     file = state.path / SEGMENT
     file.write_bytes(file.read_bytes()[:4096])
-    assert read(state).life.recovered.entries == ENTRIES
+    assert read(state).boot_record.recovered.entries == ENTRIES
     assert file.stat().st_size == wal.SEGMENT_BYTES
 
 
@@ -117,7 +117,7 @@ def test_a_file_that_cannot_be_replaced_is_named_and_may_be_put_back(state, name
     ) in str(caught.value)
     assert "pcsx cluster join" in caught.value.hint
     (shutil.copytree if (backup / name).is_dir() else shutil.copy)(backup / name, state.path / name)
-    assert read(state).life.recovered.entries == ENTRIES
+    assert read(state).boot_record.recovered.entries == ENTRIES
 
 
 def test_another_identity_is_not_taken_for_a_removal(state):

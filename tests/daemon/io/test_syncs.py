@@ -41,7 +41,7 @@ def work(path: Path) -> None:
     wal.SEGMENT_BYTES = 1 << 16
     disk.found(path, FOUNDING)
     os.access(f"{MARK}founding", os.F_OK)
-    disk.begin_life(path)
+    disk.begin_boot(path)
     os.access(f"{MARK}boot", os.F_OK)
     running, names = Running(path), iter(STEPS)
     running.close()

@@ -22,9 +22,9 @@ def join_while_the_view_changes() -> None:
     made.boot()
     made.until(made.at_rest, 40_000)
     member = made.machines[1].node.member
-    assert member.machine.views.view.id.coordinator == member.me
+    assert member.ring.views.view.id.coordinator == member.me
     made.partition((3,), (1, 2))
-    made.until(lambda: member.machine.views._stopped, 10_000, 1)
+    made.until(lambda: member.ring.views._stopped, 10_000, 1)
     made.ask(1, GroupJoin("g"))
     made.run(3_000)
 

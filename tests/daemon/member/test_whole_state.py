@@ -16,7 +16,7 @@ def test_whole_state_asked_for_between_entries_that_were_committed_together(lead
     made.until(made.at_rest, 60_000)
     members = [machine.node.member for machine in made.machines.values()]
     member = next(each for each in members if each.cluster_state.leading is leads)
-    given, first = [], member.machine.log.commit_index + 1
+    given, first = [], member.ring.log.commit_index + 1
 
     def give() -> list:
         return member.whole_state(lambda state, _: given.append(state) or [])
@@ -40,7 +40,7 @@ def test_no_whole_state_is_given_while_the_voters_change():
     member, given = leader.node.member, []
 
     made.ask(leader.id, QuorumUpdate((("votes.n3", "2"),)))
-    made.until(lambda: member.machine.log.voters.joint is not None, 5000, 1)
+    made.until(lambda: member.ring.log.voters.joint is not None, 5000, 1)
     for index in range(member.ledger.index, member.ledger.index + 3):
         member.proposals.after(
             index, lambda: member.whole_state(lambda state, _: given.append(state) or [])
@@ -48,5 +48,5 @@ def test_no_whole_state_is_given_while_the_voters_change():
     made.commit(leader.id, lambda tree: set_property(tree, "x", "1"))
     made.until(lambda: bool(given), 5000)
     made.run(1000)
-    entries = member.machine.log.entries
+    entries = member.ring.log.entries
     assert all(entries.voters_at(state.index).joint is None for state in given)

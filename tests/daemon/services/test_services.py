@@ -122,7 +122,7 @@ def test_what_the_heart_counts_is_in_the_store_by_the_names_of_the_manual() -> N
     entries = {key: (kind, value) for key, kind, value in call.replies[-1]["ok"]["entries"]}
     assert entries["stats.ring.drop.malformed"] == ("i64", "1")
     assert entries["stats.ring.drop.session"] == ("i64", "2")
-    not_taken = made.machines[2].node.member.machine.dropped
+    not_taken = made.machines[2].node.member.ring.dropped
     assert entries["stats.ring.not_taken"] == ("i64", str(not_taken))
     assert {"stats.schedmiss.0.timestamp", "stats.schedmiss.0.delay"} <= set(entries)
 
@@ -247,7 +247,7 @@ def test_what_clients_do_while_the_view_changes_counts_in_the_next_one(id: int) 
 
     member, holder = made.ask(id, GroupJoin("old")), made.ask(id, LockAcquire("held"))
     made.until(lambda: bool(member.replies and holder.replies), 5000)
-    views = made.machines[id].node.member.machine.views  # type: ignore[union-attr]
+    views = made.machines[id].node.member.ring.views  # type: ignore[union-attr]
     made.partition((3,), (1, 2))
     made.until(lambda: views._stopped, 10_000, 1)
     leave(member)
@@ -275,16 +275,16 @@ def test_a_node_without_members_of_a_group_is_sent_its_messages_later_and_togeth
     for id in (2, 3):
         member = made.machines[id].node.member  # type: ignore[union-attr]
         assert member is not None
-        order = member.machine.views.order
+        order = member.ring.views.order
 
-        def hearing(*message: Any, id: int = id, hear: Any = order.on_ordered) -> None:
+        def message_dispatch(*message: Any, id: int = id, hear: Any = order.on_ordered) -> None:
             _, _, items, _ = message
             if items:
                 sent.append(id)
             hear(*message)
 
-        order.on_ordered = hearing  # type: ignore[method-assign]
-        order.on_agreed = hearing  # type: ignore[method-assign]
+        order.on_ordered = message_dispatch  # type: ignore[method-assign]
+        order.on_agreed = message_dispatch  # type: ignore[method-assign]
     client = next(number for number, call in made.calls.items() if call is streams[1])[0]
     for _ in range(5):
         made.say(1, client, GroupSend("g", b"hello"))

@@ -782,7 +782,7 @@ def test_boot_below_the_admitted_one_is_refused() -> None:
     assert [t.verdict for _, t in network.reported(2, RefusedByPeer)] == ["CLONED"]
 
 
-def with_life_over(network: Network, node: int, boot: int) -> RingConfig:
+def with_boot_over(network: Network, node: int, boot: int) -> RingConfig:
     """Return the ring as it is once lives of *node* up to *boot* are on record as over."""
     nodes = tuple(replace(n, over=boot) if n.id == node else n for n in network.config.nodes)
     return replace(network.config, nodes=nodes)
@@ -792,7 +792,7 @@ def with_life_over(network: Network, node: int, boot: int) -> RingConfig:
 def test_an_ended_boot_is_always_refused_as_fenced(gone: int) -> None:
     other = 3 - gone
     network = Network(ring_of(2), start=False)
-    network.boot(other, 1, config=with_life_over(network, gone, 4))
+    network.boot(other, 1, config=with_boot_over(network, gone, 4))
     network.boot(gone, 4)
     network.run(3000)
     assert network.reported(other, PeerState) == []
@@ -810,7 +810,7 @@ def test_ended_boot_that_is_heard_is_refused_and_down() -> None:
     network = settled(3)
     forget(network)
     for node in (1, 2):
-        network.configure(node, with_life_over(network, 3, 1))
+        network.configure(node, with_boot_over(network, 3, 1))
     network.run(3000)
     for node in (1, 2):
         assert [state.reach for state in network.states(node, 3)] == [Reach.DOWN]

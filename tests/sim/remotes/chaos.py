@@ -197,10 +197,10 @@ def kill_for_a_while(made: RemoteCluster, id: int, chance: Random) -> None:
     """Kill the daemon of machine *id*, and start it again soon."""
     made.kill(id)
     machine = made.machines[id]
-    life = machine.life
+    boots = machine.boots
 
     def again() -> None:
-        if machine.powered and machine.life == life:
+        if machine.powered and machine.boots == boots:
             made.boot(id)
 
     made.at(chance.choice((100, 800)), again)

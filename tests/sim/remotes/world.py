@@ -85,7 +85,7 @@ class RemoteCluster(Cluster):
         if machine.id not in self.seats:
             super()._start(machine)
             return
-        machine.life += 1
+        machine.boots += 1
         self.disturbed += 1
         machine.children.clear()
         machine.pending.clear()
@@ -344,8 +344,8 @@ class RemoteCluster(Cluster):
                 version, old.digest, diff(old, old.edited(change)).to_bytes().decode(), "edit",
                 f"r{self._clients}", 1, force=("*",),
             )  # fmt: skip
-            call, life = self.ask(machine.id, wish), machine.life
-            self.until(lambda: call.done or machine.life != life, 20_000)
+            call, boots = self.ask(machine.id, wish), machine.boots
+            self.until(lambda: call.done or machine.boots != boots, 20_000)
             return call.ok is not None
 
         self.until(done, 20_000, 300)

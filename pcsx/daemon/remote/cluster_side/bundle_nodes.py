@@ -62,11 +62,11 @@ class BundleNodes:
             return member.control(Stir("the nodes of bundles are known"), later)
 
         if missing is not None:
-            if member.machine.log.committed_config.level >= REMOTE_NODES:
+            if member.ring.log.committed_config.level >= REMOTE_NODES:
                 self._again_ms = now.ms + AGAIN_MS
                 return member.proposals.decide(RemoteAdded(missing, b"", BY), now, then)
             if (
-                member.machine.held_back
+                member.ring.held_back
                 or with_remote_nodes(cluster_state.config) == cluster_state.config
             ):
                 return []

@@ -112,14 +112,14 @@ class Connections:
     def __init__(
         self,
         cluster_state: ClusterState,
-        machine: Ring,
+        ring: Ring,
         takeover: Takeover,
         own: Credentials,
         numbers: Numbers,
         relays: Relays,
         left_running: frozenset[str] = frozenset(),
     ) -> None:
-        self._cluster_state, self._machine, self._takeover = cluster_state, machine, takeover
+        self._cluster_state, self._ring, self._takeover = cluster_state, ring, takeover
         self._left_running = left_running
         """Resources that an earlier boot of this daemon left running, guests' machines included."""
         self._own, self._numbers, self._relays = own, numbers, relays
@@ -355,7 +355,7 @@ class Connections:
 
     def _lease(self, line: _Line, stamp: int, now: Now) -> list[ConnectionEffect]:
         """Send the remaining time of the leader's lease, counted from the remote node's *stamp*."""
-        status = self._machine.log.status(now)
+        status = self._ring.log.status(now)
         if line.talk is None or not self._cluster_state.quorum.quorate or not status.lease_ms:
             return []
         lease = {"ask": "lease", "term": status.term, "left_ms": status.lease_ms, "stamp": stamp}
@@ -368,7 +368,7 @@ class Connections:
             return news
         if (rules := self._current_rules) != line.rules:
             line.rules, news["rules"] = rules, rules.to_json()
-        log = self._machine.log
+        log = self._ring.log
         index = log.entries.voters_index
         if line.index != index <= log.commit_index:
             line.index = index

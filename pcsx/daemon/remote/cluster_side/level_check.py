@@ -34,12 +34,12 @@ class LevelCheck:
     def __init__(
         self,
         cluster_state: ClusterState,
-        machine: Ring,
+        ring: Ring,
         own: Credentials,
         numbers: Numbers,
         relays: Relays,
     ) -> None:
-        self._cluster_state, self._machine, self._relays = cluster_state, machine, relays
+        self._cluster_state, self._ring, self._relays = cluster_state, ring, relays
         self._own, self._numbers = own, numbers(self._step)
         self._calls: list[tuple[bytes, Dialogue]] = []
         self._fit: set[bytes] = set()
@@ -51,15 +51,15 @@ class LevelCheck:
     @property
     def deadline_ms(self) -> int | None:
         """Return when `look` is due."""
-        is_below = self._cluster_state.config.level < NOISE <= self._machine.features[1]
+        is_below = self._cluster_state.config.level < NOISE <= self._ring.features[1]
         if not is_below:
             return None
         return self._look_ms if self._led == self._cluster_state.leading else 0
 
     @property
     def _members_behind(self) -> dict[int, str]:
-        log = self._machine.log
-        members = {self._machine.me, *self._cluster_state.members}
+        log = self._ring.log
+        members = {self._ring.me, *self._cluster_state.members}
         return held_back(log.voters.newest, members, log.spoken, NOISE)
 
     @property
@@ -70,7 +70,7 @@ class LevelCheck:
             implied = cluster_state.implied.get(remote.name)
             address = address_of(remote.name, implied.params if implied is not None else {})
             found[remote.name] = remote.key, (address,)
-        if (seat := self._machine.log.voters.newest.witness) is not None:
+        if (seat := self._ring.log.voters.newest.witness) is not None:
             found[_WITNESS] = seat.key, seat.addresses
         return {name: each for name, each in found.items() if each[0] and each[0] not in self._fit}
 

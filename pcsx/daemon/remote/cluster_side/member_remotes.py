@@ -16,7 +16,7 @@ from pcsx.daemon.executor.local_node import LocalNode
 from pcsx.daemon.owners import Take
 from pcsx.daemon.ports import controller as dc
 from pcsx.daemon.ports.dialogue import Credentials
-from pcsx.daemon.ports.member import MemberContext
+from pcsx.daemon.ports.member import MemberPort
 from pcsx.daemon.remote.cluster_side.absent import AbsentRemotes
 from pcsx.daemon.remote.cluster_side.adopting import ADOPT_MS, Adoption, AdoptionAnswer
 from pcsx.daemon.remote.cluster_side.bundle_nodes import BundleNodes
@@ -55,34 +55,34 @@ class MemberRemotes:
     def __init__(
         self,
         cluster_state: ClusterState,
-        machine: Ring,
+        ring: Ring,
         local: LocalNode,
         takeover: Takeover,
         own: Credentials,
         numbers: Callable[[Take], Iterator[int]],
-        hands: MemberContext,
+        member_port: MemberPort,
         boot: Boot,
     ) -> None:
-        self._cluster_state, self._local, self._takeover, self._hands = (
+        self._cluster_state, self._local, self._takeover, self._member_port = (
             cluster_state,
             local,
             takeover,
-            hands,
+            member_port,
         )
         self._own, self._numbers = own, numbers
         self.relays = Relays(cluster_state, self._numbers_for, boot)
         self.connections = Connections(
-            cluster_state, machine, takeover, own, self._numbers_for, self.relays,
+            cluster_state, ring, takeover, own, self._numbers_for, self.relays,
             frozenset(name for name, _ in local.executor.host.started),
         )  # fmt: skip
         self.absent = AbsentRemotes(cluster_state, own, self._numbers_for, self.relays)
-        self.level_check = LevelCheck(cluster_state, machine, own, self._numbers_for, self.relays)
+        self.level_check = LevelCheck(cluster_state, ring, own, self._numbers_for, self.relays)
         facts = ContainerFacts(
             lambda name: cluster_state.ledger.remotes.named(name),
             cluster_state.last_known,
             lambda: cluster_state.options.start_failure_is_fatal,
         )
-        self.containers = Containers(facts, local, machine.log.sees_lease, self._numbers_for, boot)
+        self.containers = Containers(facts, local, ring.log.sees_lease, self._numbers_for, boot)
         # The connection to a container must stay with it, so the container's failures count.
         local.is_counted = lambda id: all(
             id != each.name for each in cluster_state.ledger.remotes.inside
@@ -120,7 +120,7 @@ class MemberRemotes:
         if (due_ms := self.level_check.deadline_ms) is not None and due_ms <= now.ms:
             effects += self._do(self.level_check.look(now), now)
             if self._cluster_state.leading:
-                effects += self._hands.ring(self.level_check.others_speak, now)
+                effects += self._member_port.step_ring(self.level_check.others_speak, now)
         if self._adoption is not None and (self._adoption_ms or now.ms + 1) <= now.ms:
             effects += self._adoption.late(now)
         return effects
@@ -153,11 +153,11 @@ class MemberRemotes:
         for effect in told:
             match effect:
                 case ConnectionEnded(child, exit):
-                    effects += self._hands.run(ChildExited(child, exit), now)
+                    effects += self._member_port.run(ChildExited(child, exit), now)
                 case Report(message):
-                    effects += self._hands.tell(message, now)
+                    effects += self._member_port.multicast(message, now)
                 case ConnectionFailed(resource):
-                    effects += self._hands.of_local(self._local.fail(resource, now), now)
+                    effects += self._member_port.of_local(self._local.fail(resource, now), now)
                 case OpenStream() | SendStream() | CloseStream() if effect.stream < 0:
                     effects += self._do(self.relays.carry(effect), now)
                 case _:
@@ -268,7 +268,7 @@ class MemberRemotes:
             history = self._cluster_state.node_table.nodes[node].history
             self._cluster_state.open_orders.reported(node, message, history, now)
             why = f"status of {self._cluster_state.name_of(node)}"
-            effects += self._hands.control(dc.Came(why), now)
+            effects += self._member_port.control(dc.Came(why), now)
         return effects
 
     def gone(self, sender: int, gone: messages.RemoteGone, now: Now) -> list[Effect]:
@@ -295,7 +295,7 @@ class MemberRemotes:
         )
         word = "has left" if why is ReachReason.LEFT else "is lost"
         note = Note("node", f"{self._called(node)} {word}", Priority.NOTICE)
-        return [note, *self._hands.control(dc.Came(text), now)]
+        return [note, *self._member_port.control(dc.Came(text), now)]
 
     def _called(self, node: int) -> str:
         """Return the name of *node* with its kind, such as `the remote node r1`."""
@@ -314,7 +314,7 @@ class MemberRemotes:
         if state is None or remote is None or state.present:
             return []
         state.why = ReachReason.HEARD
-        cleaned = self._hands.of_local(self._local.clean(remote.name, refresh=False), now)
+        cleaned = self._member_port.of_local(self._local.clean(remote.name, refresh=False), now)
         text = f"{remote.name} answers again"
         note = Note("node", f"the remote node {text}")
-        return [note, *cleaned, *self._hands.control(dc.Came(text), now)]
+        return [note, *cleaned, *self._member_port.control(dc.Came(text), now)]

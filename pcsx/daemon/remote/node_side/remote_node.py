@@ -118,10 +118,13 @@ class RemoteNode:
         self._owners = Owners()
         metadata: dict[tuple[str, str, str], AgentDescription] = {}
         self.rules = RemoteRules(fencing=seat.fencing)
-        self.describer = MetadataReader(
-            host, metadata=metadata,
-            children=self._owners.numbers(lambda event, now: list(self.describer.step(event, now))),
-        )  # fmt: skip
+        self.metadata_reader = MetadataReader(
+            host,
+            metadata=metadata,
+            children=self._owners.numbers(
+                lambda event, now: [*self.metadata_reader.step(event, now)]
+            ),
+        )
         self.local = LocalNode(
             0,
             Executor(
@@ -162,7 +165,7 @@ class RemoteNode:
     @property
     def deadline_ms(self) -> int | None:
         """Return when this machine needs its next `Tick`; None: never."""
-        due_ms = earlier(self.local.executor.deadline_ms, self.describer.deadline_ms)
+        due_ms = earlier(self.local.executor.deadline_ms, self.metadata_reader.deadline_ms)
         due_ms = earlier(
             due_ms, min((each.until_ms for each in self._asked.values()), default=None)
         )
@@ -224,7 +227,7 @@ class RemoteNode:
         return []
 
     def _tick(self, now: Now) -> list[Effect]:
-        effects: list[Effect] = [*self.describer.step(Tick(), now)]
+        effects: list[Effect] = [*self.metadata_reader.step(Tick(), now)]
         effects += self._give_up(lambda question: question.until_ms <= now.ms)
         if self._alone_ms is not None and self._alone_ms <= now.ms:
             self._stopped_alone = True
@@ -370,7 +373,7 @@ class RemoteNode:
             return []
         self.rules = RemoteRules.from_json(said["rules"])
         self.local.executor.traced = frozenset(self.rules.traced)
-        effects: list[Effect] = [*self.describer.want(self.rules.agents, now)]
+        effects: list[Effect] = [*self.metadata_reader.want(self.rules.agents, now)]
         seat = replace(self.seat, fencing=self.rules.fencing, left_running=False)
         if seat != self.seat and self._ending is None:
             self.seat = seat
