@@ -181,8 +181,8 @@ def run_brain(
     from pcsx.daemon.io.watchdog import allow_reset
     from pcsx.daemon.io.worker import WorkerProcess
     from pcsx.daemon.io.world import World, log
-    from pcsx.daemon.joining.port import Me
     from pcsx.daemon.node import Brain
+    from pcsx.daemon.ports.dialogue import Me
     from pcsx.daemon.remote.node_side.remote_node import RemoteNode
     from pcsx.daemon.remote.seat import RemoteSeat
     from pcsx.pe.state import state_of

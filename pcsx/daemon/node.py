@@ -45,11 +45,10 @@ from pcsx.daemon.effects import (
 )
 from pcsx.daemon.joining import managers
 from pcsx.daemon.joining.original import COPY_CURE
-from pcsx.daemon.joining.port import Me
 from pcsx.daemon.joining.start_stop import NodeAnswers, StartStop, still_stopping, stop_result
 from pcsx.daemon.member.member import Member
 from pcsx.daemon.owners import Owners, Take
-from pcsx.daemon.ports.dialogue import Credentials
+from pcsx.daemon.ports.dialogue import Credentials, Me
 from pcsx.daemon.ports.member import Answerer
 from pcsx.daemon.requests.dispatch import RequestDispatch
 from pcsx.daemon.shortcut import Shortcut

@@ -29,8 +29,8 @@ from pcsx.daemon import events
 from pcsx.daemon.controller.past_decisions import packed
 from pcsx.daemon.controller.scheduler_faults import HANG_MS
 from pcsx.daemon.io import panic
-from pcsx.daemon.joining.port import Me
 from pcsx.daemon.node import Brain
+from pcsx.daemon.ports.dialogue import Me
 from pcsx.daemon.state.ledger import Ledger
 from pcsx.errors import PcsxError
 from pcsx.group_wire import pack_reply, read_reply

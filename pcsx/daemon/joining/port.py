@@ -4,29 +4,14 @@ from __future__ import annotations
 
 from typing import Any, Final
 
+from pcsx.daemon.ports.dialogue import Me
 from pcsx.errors import Finding, PcsxError
 from pcsx.lean import dataclass
 from pcsx.ring.config import RingConfig
-from pcsx.ring.feature_levels import FEATURES, Range
 from pcsx.ring.transport.first_trust import fingerprint, public_of
 
 VERSION: Final = 1
 """Version of the lobby's protocol. Nodes with different versions report it."""
-
-
-@dataclass(frozen=True, slots=True)
-class Me:
-    """This daemon's name and the address of its lobby."""
-
-    name: str
-    address: str
-    port: int
-    identity: bytes
-    version: str
-    features: Range = FEATURES
-    """The feature levels that this program speaks."""
-    managers: tuple[str, ...] = ()
-    """Other cluster managers on this machine, if it was searched for them."""
 
 
 @dataclass(frozen=True, slots=True)

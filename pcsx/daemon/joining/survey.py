@@ -9,7 +9,8 @@ from datetime import datetime
 from typing import Any, Final
 
 from pcsx.daemon.joining.managers import refusal
-from pcsx.daemon.joining.port import VERSION, Me
+from pcsx.daemon.joining.port import VERSION
+from pcsx.daemon.ports.dialogue import Me
 from pcsx.errors import Finding
 from pcsx.lean import dataclass
 from pcsx.protocol import ClusterSetup

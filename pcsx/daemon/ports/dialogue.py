@@ -16,14 +16,28 @@ from typing import Any
 
 from pcsx.daemon.effects import CloseStream, Effect, OpenStream, SendStream
 from pcsx.daemon.events import StreamClosed, StreamData, StreamOpened
-from pcsx.daemon.joining.port import Me
 from pcsx.json_input import json_object
 from pcsx.lean import dataclass
 from pcsx.ring.config import Address
-from pcsx.ring.feature_levels import NOISE
+from pcsx.ring.feature_levels import FEATURES, NOISE, Range
 from pcsx.ring.transport.first_trust import Token, TrustChannel, TrustMethod
 
 StreamEvent = StreamOpened | StreamData | StreamClosed
+
+
+@dataclass(frozen=True, slots=True)
+class Me:
+    """This daemon's name and the address of its lobby."""
+
+    name: str
+    address: str
+    port: int
+    identity: bytes
+    version: str
+    features: Range = FEATURES
+    """The feature levels that this program speaks."""
+    managers: tuple[str, ...] = ()
+    """Other cluster managers on this machine, if it was searched for them."""
 
 
 @dataclass(slots=True)

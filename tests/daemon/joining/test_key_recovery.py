@@ -16,8 +16,8 @@ from pcsx.daemon.events import StreamData, StreamOpened
 from pcsx.daemon.joining.answers_to_nodes import answer_of_member
 from pcsx.daemon.joining.key_recovery import DEAF_MS, Barred, KeyRecovery, NewKeys
 from pcsx.daemon.joining.lobby import Lobby
-from pcsx.daemon.joining.port import Me, Returning
-from pcsx.daemon.ports.dialogue import Credentials
+from pcsx.daemon.joining.port import Returning
+from pcsx.daemon.ports.dialogue import Credentials, Me
 from pcsx.ring.config import Address, RingConfig, RingNode, next_lineage
 from pcsx.ring.port import Snapshot
 from pcsx.ring.transport.first_trust import public_of, vouched

@@ -32,8 +32,8 @@ from pcsx.daemon.events import (
 )
 from pcsx.daemon.joining.founder import Founder
 from pcsx.daemon.joining.lobby import Lobby
-from pcsx.daemon.joining.port import Compare, Founded, Ignite, Me, ProgressLine, Ruined
-from pcsx.daemon.ports.dialogue import Credentials
+from pcsx.daemon.joining.port import Compare, Founded, Ignite, ProgressLine, Ruined
+from pcsx.daemon.ports.dialogue import Credentials, Me
 from pcsx.errors import PcsxError
 from pcsx.protocol import ClusterSetup, SetupNode
 from pcsx.values import Now, Tick

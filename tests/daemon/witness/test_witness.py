@@ -16,8 +16,7 @@ from hypothesis import strategies as st
 
 from pcsx.daemon.effects import CloseStream, OpenStream, SendStream
 from pcsx.daemon.events import StreamClosed, StreamData, StreamOpened
-from pcsx.daemon.joining.port import Me
-from pcsx.daemon.ports.dialogue import Credentials
+from pcsx.daemon.ports.dialogue import Credentials, Me
 from pcsx.daemon.witness.line import (
     Enrolled,
     Enrolment,

@@ -11,8 +11,7 @@ from unittest.mock import patch
 
 from pcsx.daemon.effects import CloseStream, SendStream
 from pcsx.daemon.events import StreamClosed, StreamData, StreamOpened
-from pcsx.daemon.joining.port import Me
-from pcsx.daemon.ports.dialogue import Credentials, Dialogue
+from pcsx.daemon.ports.dialogue import Credentials, Dialogue, Me
 from pcsx.daemon.witness.line import Enrolment
 from pcsx.protocol import ClusterJoin, ClusterToken, NodeStart, NodeStop, RemoteAdd, Tool
 from pcsx.ring.config import Address

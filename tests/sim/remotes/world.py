@@ -13,7 +13,7 @@ from pcsx.agents import Host
 from pcsx.agents.types import Exit, Invocation, Started
 from pcsx.daemon import effects as out
 from pcsx.daemon import events
-from pcsx.daemon.joining.port import Me
+from pcsx.daemon.ports.dialogue import Me
 from pcsx.daemon.remote.node_side.remote_node import RemoteNode
 from pcsx.daemon.remote.seat import RemoteSeat
 from pcsx.protocol import RemoteAdd, Tool

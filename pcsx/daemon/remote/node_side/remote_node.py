@@ -44,8 +44,8 @@ from pcsx.daemon.executor.executor import (
 from pcsx.daemon.executor.local_node import LocalEffect, LocalNode, TellStatus
 from pcsx.daemon.executor.throttle import THRESHOLD, jobs_at_once
 from pcsx.daemon.executor.unprobed import left_running
-from pcsx.daemon.joining.port import Me
 from pcsx.daemon.owners import Owners
+from pcsx.daemon.ports.dialogue import Me
 from pcsx.daemon.remote.client_limits import refusal_of
 from pcsx.daemon.remote.node_side.hosted_containers import ContainerHost, RemoteContainers
 from pcsx.daemon.remote.seat import RemoteSeat
