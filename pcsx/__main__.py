@@ -2,8 +2,12 @@
 
 from __future__ import annotations
 
+import gc
 import os
 import sys
+
+COLLECT_AFTER = 100_000
+"""New objects after which a command looks for garbage. Python's 700 slow its start by a tenth."""
 
 
 def program() -> None:
@@ -63,10 +67,8 @@ def chosen() -> int:
 
         if (seen := glance(sys.argv[1:])) is not None:
             return seen
-    if word != "daemon":  # the daemon uses all of these modules
-        from pcsx.later import put_off
-
-        put_off()
+    if word != "daemon":  # whose pauses must be short
+        gc.set_threshold(COLLECT_AFTER)
     if not ours:
         from pcsx.served_tools import SERVED, call_tool
 
