@@ -19,7 +19,7 @@ def changed_meanwhile(
 ) -> Iterator[None]:
     """Commit the change *there*; at the end of the block, commit *back*, even after an error."""
     try:
-        run.change_without_wait(there)
+        run.change(there)
         yield
     except (Refused, Conflict, NotAuthorised):
         raise  # nothing was committed
@@ -31,4 +31,4 @@ def changed_meanwhile(
 
 def _take_back(run: Run, back: Callable[[Cib], Cib]) -> None:
     run.reread()
-    run.change_without_wait(back)
+    run.change(back)

@@ -130,6 +130,5 @@ def test_a_file_answers_no_requests_and_waits_for_nothing(file: Path) -> None:
     source = FileSource(str(file))
     with pytest.raises(NoCluster):
         source.call(GetStatus())
-    base = source.cib()
-    with pytest.raises(Failed):
-        source.commit(base, _changed(base), "test", wait_s=1.0)
+    with pytest.raises(NoCluster):
+        source.settle(1.0)

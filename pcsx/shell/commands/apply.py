@@ -39,6 +39,7 @@ def apply(run: Run, words: list[str]) -> None:
     before = _names(session.workspace)
     owned = _owned(session.workspace)
     named = _names_in(run, text)
+    run.wanted.names |= named
     formats.load(session, text, way="update", format=formats.format_of(text, run.option("format")))
     _keep_held(Workspace(unseal(session.base)), session.workspace, named)
     if run.flag("prune"):

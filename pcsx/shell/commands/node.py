@@ -123,6 +123,8 @@ def _states(name: str, *, on: bool) -> Callable[[Run, list[str]], None]:
         if is_called("crm") and name == "maintenance":  # crm's values, for scripts
             value = "true" if on else "off"
         run.change(lambda base: nodes.set_on_all(base, names, {name: value}))
+        if on and name == "standby":
+            run.wanted.empty_nodes += names
 
     return change
 
@@ -170,9 +172,7 @@ def drain(run: Run, words: list[str]) -> None:
         pcsx node drain n1 --wait=300
     """
     run.live_only("it waits for the cluster")
-    run.change_without_wait(
-        lambda base: nodes.set_on_all(base, list(dict.fromkeys(words)), {"standby": "on"})
-    )
+    run.change(lambda base: nodes.set_on_all(base, list(dict.fromkeys(words)), {"standby": "on"}))
     if run.flag("dry-run"):
         return
     run.settle()

@@ -43,8 +43,8 @@ def _change(run: Run, words: list[str], word: str) -> bool:
 
     wish = TicketSet(change.ticket, change.put, change.dropped, change.forgotten)
     run.changed = bool(run.source.call(wish)["changed"])
-    if run.wait_s is not None:
-        run.settle()
+    if word in ("grant", "activate"):
+        run.wanted.names.update(tickets.dependents_of(run.cib()).get(change.ticket, ()))
     return run.changed
 
 

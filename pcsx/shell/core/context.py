@@ -49,7 +49,6 @@ class Source(Protocol):
         new: Cib,
         command: str,
         *,
-        wait_s: float | None = None,
         force: tuple[str, ...] = (),
         confirm_s: float | None = None,
     ) -> Version:

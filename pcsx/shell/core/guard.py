@@ -22,6 +22,8 @@ from pcsx.shell.core.words import split_leading
 
 _WORDS_FAULTS: Final = frozenset(("unknown-command", "usage", "operation-name", "operation-option"))
 """Codes of errors that may mean that the user typed a command of another tool or release."""
+_ATTEMPTS: Final = 64
+"""Most runs of one command. Of the commands that race, at least one succeeds in each round."""
 BUG: Final = 70
 """The exit status for a bug in pcsx."""
 
@@ -93,12 +95,14 @@ def guarded(this: Run, work: Callable[[Run], object]) -> int:
 
 def _finished(this: Run, work: Callable[[Run], object]) -> int:
     try:
-        work(this)
+        _carry_out(this, work)
+        if this.wait_s is not None:
+            from pcsx.shell.waiting import wait_for_wanted
+
+            wait_for_wanted(this)
     except PcsxError as error:
         if any("\u00a0" in word for word in this.argv):
             this.warn("The command has a no-break space, as text from web pages often has.")
-        if this.flag("idempotent"):
-            return this.finish(settle(this, error, work))
         return this.finish(error)
     except click.ClickException as error:
         return this.finish(Usage(error.format_message()))
@@ -111,6 +115,22 @@ def _finished(this: Run, work: Callable[[Run], object]) -> int:
     except Exception as bug:  # print one line instead of a traceback
         return report_bug(bug, this)
     return this.finish(None)
+
+
+def _carry_out(this: Run, work: Callable[[Run], object]) -> None:
+    """Run *work*. With `--idempotent`, start again if another change came in between."""
+    for attempts_left in reversed(range(_ATTEMPTS)):
+        try:
+            work(this)
+            return
+        except PcsxError as first:
+            may_be_done = this.flag("idempotent") and not this.was_overtaken
+            error = settle(this, first, work) if may_be_done else first
+        if error is None:
+            return
+        if not (this.was_overtaken and attempts_left) or this.has_acted:
+            raise error
+        this.start_again()
 
 
 def settle(this: Run, error: PcsxError, work: Callable[[Run], object]) -> PcsxError | None:

@@ -109,7 +109,9 @@ def _delete_others(
 def _twin(run: Run, cib: Cib) -> tuple[Run, IdempotentSource]:
     """Return a copy of the invocation that works on *cib* in memory."""
     paper = IdempotentSource(run.source, cib)
-    twin = Run([word for word in run.argv if not word.startswith("--dry")], source=paper)
+    words = [word for word in run.argv if not word.startswith(("--dry", "--wai"))]
+    twin = Run(words, source=paper)
+    twin.wanted.expectations = run.wanted.expectations  # the command ended before it added them
     return twin, paper
 
 

@@ -19,6 +19,7 @@ from pcsx.plain_text import printable
 from pcsx.redact import redacted, redacted_value
 from pcsx.shell.core.context import WAIT_S, CommandContext, Source
 from pcsx.shell.core.envelope import SCHEMA, begun, ended
+from pcsx.shell.core.wanted import WantedState
 
 if TYPE_CHECKING:
     from pcsx.cib.document import Cib
@@ -38,6 +39,11 @@ class Run(CommandContext):
         self.exit_status = 0
         self._data: Any = None
         self._before: Cib | None = None
+        self.wanted = WantedState()
+        self.has_acted = False
+        """A change has reached the cluster, and stays even if the command fails."""
+        self.was_overtaken = False
+        """The commit failed, and another change came after this command read the configuration."""
 
     # --- changes
 
@@ -45,10 +51,9 @@ class Run(CommandContext):
         """Change the configuration by *edit* and commit it; return whether anything changed.
 
         *shape* also checks the schema, for content that came from outside. If there is no cluster
-        to wait for, `--wait` is refused before anything is changed.
+        to wait for, `--wait` is refused before anything is changed; `waiting.py` does the waiting.
         """
-        wait_s = self.wait_s
-        if wait_s is not None and not self.is_live:
+        if self.wait_s is not None and not self.is_live:
             raise Failed("Cannot use '-f' together with '--wait'")
         is_unread = self._cib is None
         base = self.cib()
@@ -65,19 +70,35 @@ class Run(CommandContext):
         self.changed = bool(self.changed) or new != base
         if self._before is None:
             self._before = base
+        if self.wanted.before is None:
+            self.wanted.before = base
         if self.flag("dry-run"):
             self._cib = new
         elif new != base:
-            version = self.source.commit(
-                base, new, self.command,
-                wait_s=wait_s, force=self.forced, confirm_s=self.confirm_s,
-            )  # fmt: skip
-            self._cib = new.with_version(version)
+            self._commit(base, new)
             if old := self.source.old_schema:
                 self.note(
                     f"{self.file} was written for {old}; it was converted to the present schema"
                 )
         return new != base
+
+    def _commit(self, base: Cib, new: Cib) -> None:
+        try:
+            version = self.source.commit(
+                base, new, self.command, force=self.forced, confirm_s=self.confirm_s
+            )
+        except (Conflict, Refused):
+            if self.flag("idempotent"):
+                self.was_overtaken = self.source.cib().version.epoch != base.version.epoch
+            raise
+        self._cib, self.has_acted = new.with_version(version), True
+
+    def start_again(self) -> None:
+        """Return to the state before the command, which has not acted yet."""
+        self.begin(self.argv)
+        self.findings.clear()
+        self.changed = self._cib = self._before = None
+        self.wanted, self.was_overtaken = WantedState(), False
 
     @property
     def _doubt(self) -> str:
@@ -102,15 +123,6 @@ class Run(CommandContext):
             except PcsxError as outdated:
                 return outdated
         return error
-
-    def change_without_wait(self, edit: Callable[[Cib], Cib]) -> bool:
-        """Change the configuration by *edit* and commit it without waiting, even with `--wait`."""
-        wait = self.given.pop("wait", None)
-        try:
-            return self.change(edit)
-        finally:
-            if wait is not None:
-                self.given["wait"] = wait
 
     def reread(self) -> None:
         """Drop the cached configuration, so that it is read again."""
@@ -179,7 +191,7 @@ class Run(CommandContext):
     def _object(self, error: PcsxError | None, status: int) -> dict[str, Any]:
         whole = begun(
             exit_status=status,
-            changed=False if error is not None else self.changed,
+            changed=self.has_acted if error is not None else self.changed,
             findings=[redacted_value(finding.to_json(), self.private) for finding in self.findings],
         )
         if error is not None:

@@ -138,6 +138,7 @@ class Session:
             if self.run.flag("dry-run"):
                 self.run.change(lambda cib: cib)  # the run reports that nothing would change
             self.refresh()
+            self._wait()
             return False
         found = check_change(self.base, new)
         self.run.judge([*self._lowered(found, new), *([] if agreed else self._of_agents(new))])
@@ -146,7 +147,16 @@ class Session:
         self.base = self.run.cib()
         self.workspace = Workspace(unseal(self.base))
         self._lines.clear()
+        self._wait()
         return True
+
+    def _wait(self) -> None:
+        """With `--wait`, wait for the committed state; raise if the cluster does not reach it."""
+        if self.run.wait_s is not None:
+            from pcsx.shell.waiting import wait_for_wanted
+
+            self.run.changed = bool(self.run.changed)
+            wait_for_wanted(self.run)
 
     def _of_agents(self, new: Cib) -> list[Finding]:
         """Return the agents' findings for resources that are new or changed in *new*.
@@ -229,6 +239,7 @@ class Session:
 
         if not self.workspace.has(definition):
             return False
+        self.run.wanted.names.add(definition.name)
         trial = Workspace(self.workspace.root.copy())
         trial.define([definition], replace=True)
         present, wished = self.document(), seal(self.base, trial.root.copy())
@@ -246,6 +257,7 @@ class Session:
         self, definitions: Sequence[Definition], *, replace: bool, merge_nodes: bool = True
     ) -> None:
         """Add *definitions* to the working copy."""
+        self.run.wanted.names.update(definition.name for definition in definitions)
         self.workspace.define(definitions, replace=replace, merge_nodes=merge_nodes)
 
     def load(self, way: str, text: str, *, xml: bool = False) -> None:

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING
 
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import read
 from pcsx.errors import Failed
-from pcsx.pe.model import Resource, Role, WorkingSet
+from pcsx.pe.model import Primitive, Resource, Role, WorkingSet
 from pcsx.pe.read.working_set import working_set
 from pcsx.pe.report import is_active
 from pcsx.pe.state import resource_lines, resource_object
@@ -17,12 +17,6 @@ from pcsx.shell.core import args
 
 if TYPE_CHECKING:
     from pcsx.shell.core.run import Run
-
-
-def lacks_fencing(cib: Cib) -> bool:
-    """Return whether resources are not started because there is no usable fence device."""
-    work = read_now(cib)
-    return work.options.fencing_enabled and not work.fencing_available
 
 
 def read_now(cib: Cib) -> WorkingSet:
@@ -38,41 +32,26 @@ def _named(work: WorkingSet, id: str) -> list[Resource]:
     return list(work.by_base_id.get(id, ()))
 
 
+def primitives_of(work: WorkingSet, id: str) -> list[Primitive]:
+    """Return the primitives in the resource *id*, with all their instances."""
+    return [primitive for resource in _named(work, id) for primitive in resource.primitives()]
+
+
+def active_nodes(primitives: Iterable[Primitive]) -> list[str]:
+    """Return the nodes on which any of *primitives* is active."""
+    return sorted({node.name for primitive in primitives for node in primitive.active})
+
+
 def nodes_of(cib: Cib, id: str) -> list[str]:
     """Return the nodes on which the resource *id*, or any resource inside it, runs."""
-    work = read_now(cib)
-    names = {
-        node.name
-        for resource in _named(work, id)
-        for primitive in resource.primitives()
-        for node in primitive.active
-    }
-    return sorted(names)
+    return active_nodes(primitives_of(read_now(cib), id))
 
 
 def promoted_on(cib: Cib, id: str) -> list[str]:
     """Return the nodes on which an instance of *id* is promoted."""
-    return sorted(
-        {
-            node.name
-            for resource in _named(read_now(cib), id)
-            for primitive in resource.primitives()
-            if primitive.role is Role.PROMOTED
-            for node in primitive.active
-        }
+    return active_nodes(
+        each for each in primitives_of(read_now(cib), id) if each.role is Role.PROMOTED
     )
-
-
-def failed_on(cib: Cib, id: str) -> list[str]:
-    """Return the nodes on which the resource *id*, or any resource inside it, has failed."""
-    names = {
-        node.name
-        for resource in _named(read_now(cib), id)
-        for primitive in resource.primitives()
-        if primitive.failed
-        for node in primitive.active
-    }
-    return sorted(names)
 
 
 def running_on(cib: Cib, name: str) -> list[str]:

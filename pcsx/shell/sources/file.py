@@ -86,13 +86,10 @@ class FileSource:
         new: Cib,
         command: str,
         *,
-        wait_s: float | None = None,
         force: tuple[str, ...] = (),
         confirm_s: float | None = None,
     ) -> Version:
         """Replace the file by *new* with the next epoch; return the new version."""
-        if wait_s is not None:
-            raise Failed("Cannot use '-f' together with '--wait'")
         if confirm_s is not None:
             raise Failed(
                 "Cannot use '-f' together with '--confirmed': changes of a file are not undone"

@@ -103,11 +103,10 @@ class LiveSource:
         new: Cib,
         command: str,
         *,
-        wait_s: float | None = None,
         force: tuple[str, ...] = (),
         confirm_s: float | None = None,
     ) -> Version:
-        """Commit the difference between the two configurations; wait for its effect on request."""
+        """Commit the difference between the two configurations."""
         before, after = bare(base), bare(new)
         change = patch.diff(before, after)
         self._seq += 1
@@ -124,8 +123,6 @@ class LiveSource:
                 confirm_ms=int((confirm_s or 0) * 1000),
             )
         )
-        if wait_s is not None:
-            self.settle(wait_s)
         committed = answer["version"]
         parts = committed.split(".") if isinstance(committed, str) else committed
         return Version(*map(int, parts))

@@ -35,7 +35,6 @@ class MemorySource:
         new: Cib,
         command: str,
         *,
-        wait_s: float | None = None,
         force: tuple[str, ...] = (),
         confirm_s: float | None = None,
     ) -> Version:

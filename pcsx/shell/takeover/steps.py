@@ -73,7 +73,7 @@ def _leave(context: Context) -> None:
     if _cluster_here(client) != name:
         return
     run.reread()
-    run.change_without_wait(lambda base: compare.with_maintenance(base, "true"))
+    run.change(lambda base: compare.with_maintenance(base, "true"))
     status = client.call(GetStatus())
     me = status["cluster"]["me"]
     for node in status["nodes"]:
@@ -111,7 +111,7 @@ def _import(context: Context) -> None:
     taken, _ = takeover.take_over(old)
     run.reread()
     taken, _ = takeover.with_members(compare.with_maintenance(taken, "true"), run.cib())
-    run.change_without_wait(lambda base: with_configuration(base, taken))
+    run.change(lambda base: with_configuration(base, taken))
     client = context.client
     for node, name, value in compare.transient_attributes(old):
         words = ("--node", node, "--name", name, "--update", value, "--lifetime", "reboot")
@@ -232,7 +232,7 @@ def hand_over(context: Context) -> None:
             f"pcsx would change running services: {listed}", f"--force accepts that. {BACK}"
         )
     value = context.progress.maintenance
-    run.change_without_wait(lambda base: compare.with_maintenance(base, value))
+    run.change(lambda base: compare.with_maintenance(base, value))
     context.progress.forget()
 
 

@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import json
+from datetime import UTC, datetime
 
 import pytest
 
-from pcsx.cib.document import Cib
 from pcsx.pe.state import fencing_words
-from pcsx.shell.output.running import failed_on
+from pcsx.shell.core.wanted import WantedState
+from pcsx.shell.shortfalls import Shortfalls
 from tests.shell.support import EMPTY, Shell
 
 STATE = b"""<status>
@@ -137,6 +138,13 @@ def test_a_failure_that_the_history_has_twice_is_told_once(running: Shell) -> No
 
 def test_what_was_left_as_it_failed_does_not_count_as_running(running: Shell) -> None:
     running.must("resource update a op start on-fail=block")
-    assert failed_on(Cib.from_bytes(running.path.read_bytes()), "a") == []
+    wanted = WantedState()
+    wanted.names.add("a")
+
+    def texts() -> list[str]:
+        found = Shortfalls(wanted, running.cib, running.cib, datetime.now(UTC)).findings()
+        return [finding.text for finding in found]
+
+    assert texts() == []
     _fail(running)
-    assert failed_on(Cib.from_bytes(running.path.read_bytes()), "a") == ["n1"]
+    assert texts() == ["Resource 'a' has failed on: n1"]

@@ -13,7 +13,6 @@ from pcsx.cib.edit.operations import complete
 from pcsx.cib.remote import REMOTE as REMOTE_NODES
 from pcsx.errors import Failed, Finding, NoCluster, PcsxError, Refused, TimedOut, unknown
 from pcsx.protocol import RemoteAdd, RemoteRemove
-from pcsx.shell.after_wait import expect_state
 from pcsx.shell.commands.resource.create import given_operations
 from pcsx.shell.core import args
 from pcsx.shell.core.args import wrong_words
@@ -81,7 +80,7 @@ def add_remote(run: Run, words: list[str]) -> None:
     )
     with _machine_added(run, name, leading[0] if leading else name, given.get("port", "")):
         run.change(lambda base: resources.create(base, new))
-    expect_state(run, name, running=True)
+    run.wanted.expect(name, running=True)
 
 
 @contextmanager
@@ -108,7 +107,7 @@ def _machine_added(run: Run, name: str, host: str, port: str) -> Iterator[None]:
     except (NoCluster, TimedOut):  # the change may be saved: the same command continues
         raise
     except PcsxError as error:
-        with suppress(PcsxError):  # refused if only the wait for the saved change has failed
+        with suppress(PcsxError):  # the first error is the one to report
             run.source.call(RemoteRemove(name, address))
         if isinstance(error, Refused):  # the missing machine is not what the user has to mend
             others = [finding for finding in error.findings if finding.code != REMOTE_NODES]

@@ -14,7 +14,6 @@ from pcsx.cib.edit import operations, read, resources
 from pcsx.cib.edit.operations import complete
 from pcsx.cib.unsupported_agents import limit_of
 from pcsx.errors import Finding
-from pcsx.shell.after_wait import expect_state
 from pcsx.shell.agents import (
     Agents,
     advised_operations,
@@ -152,7 +151,7 @@ def add(
     )
     run.change(lambda base: resources.create(base, new, place, disabled=run.flag("disabled"),
                                              force=run.force))  # fmt: skip
-    expect_state(run, id, running=not run.flag("disabled"))
+    run.wanted.expect(id, running=None)
 
 
 def judge_guest(run: Run, id: str, meta: Mapping[str, str]) -> None:
@@ -261,6 +260,7 @@ def delete(run: Run, words: list[str]) -> None:
         notes.extend(done.notes)
         return done.cib
 
+    run.wanted.expect(words[0], running=False)
     if run.flag("idempotent") and read.kind_of(run.cib(), words[0]) is None:
         run.changed = False
         return

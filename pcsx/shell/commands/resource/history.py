@@ -8,7 +8,7 @@ from typing import Any
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import read
 from pcsx.errors import NoCluster, PcsxError
-from pcsx.shell.commands.resource.state import asked_of, interval_ms_of
+from pcsx.shell.commands.resource.state import asked_of, clean_up, interval_ms_of
 from pcsx.shell.core import args
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
@@ -123,10 +123,7 @@ def reset(run: Run, words: list[str]) -> None:
         operation=options.get("operation", ""),
         interval_ms=interval_ms_of(options),
     )
-    run.give(run.source.call(wish))
-    run.changed = True
-    if run.wait_s is not None:
-        run.settle()
+    clean_up(run, wish)
 
 
 def diaries(run: Run, resource: str, node: str = "") -> Iterator[dict[str, Any]]:

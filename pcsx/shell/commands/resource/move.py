@@ -11,6 +11,7 @@ from pcsx.errors import Failed, unknown
 from pcsx.shell.core import args
 from pcsx.shell.core.args import wrong_words
 from pcsx.shell.core.run import Run
+from pcsx.shell.core.wanted import Expectation
 from pcsx.shell.core.words import IGNORED, CommandGroup
 from pcsx.shell.temporary import changed_meanwhile
 
@@ -80,7 +81,7 @@ def move(run: Run, words: list[str]) -> None:
             there=there, back=back, wall=datetime.now(UTC),
         )  # fmt: skip
     if run.flag("dry-run"):
-        run.change_without_wait(there)
+        run.change(there)
         return
     run.remark = f"from {' '.join(_places(run, id)) or 'no node'}"
     with changed_meanwhile(run, there, back):
@@ -103,7 +104,9 @@ def move_with_constraint(run: Run, words: list[str]) -> None:
         pcsx resource move-with-constraint web n2 lifetime=PT2H
     """
     id, node, until = _taken(run, words, lifetime=True)
-    run.change(_moving(run, id, node, until))
+    moved = _moving(run, id, node, until)
+    _expect(run, id, on=node, off="" if node else _only_place(run, id))
+    run.change(moved)
     run.warn(
         f"A move constraint has been created and the resource '{id}' may or may not move "
         "depending on other configuration",
@@ -122,6 +125,7 @@ def ban(run: Run, words: list[str]) -> None:
     id, node, until = _taken(run, words, lifetime=True)
     node = node or _only_place(run, id)
     role = _role(run)
+    _expect(run, id, off=node)
     run.change(lambda base: moves.ban(base, id, node, role=role, until=until))
     verb = "being promoted" if role == "Promoted" else "running"
     run.warn(
@@ -163,6 +167,11 @@ def clear(run: Run, words: list[str]) -> None:
 
 def _role(run: Run) -> str:
     return "Promoted" if run.flag("promoted") or run.flag("master") else "Started"
+
+
+def _expect(run: Run, id: str, *, on: str = "", off: str = "") -> None:
+    promoted = _role(run) == "Promoted"
+    run.wanted.expectations.append(Expectation(id, on=on, off=off, promoted=promoted))
 
 
 def _moving(run: Run, id: str, node: str, until: str) -> Callable[[Cib], Cib]:

@@ -8,6 +8,7 @@ from pcsx.cib.edit import read, resources
 from pcsx.errors import Finding, Refused
 from pcsx.shell.core import args
 from pcsx.shell.core.run import Run
+from pcsx.shell.core.wanted import Expectation
 from pcsx.shell.core.words import CommandGroup
 
 
@@ -47,6 +48,7 @@ def _aim(run: Run, words: list[str], role: str) -> None:
         text = f"'{words[0]}' cannot be promoted, because it is not in a promotable clone"
         raise Refused([Finding.error("not-promotable", words[0], text)])
     run.change(lambda base: resources.set_meta(base, id, {"target-role": role}))
+    run.wanted.expectations.append(Expectation(id, promoted=role == "Promoted"))
 
 
 def _promotable(cib: Cib, name: str, id: str) -> bool:

@@ -67,7 +67,7 @@ def restart(run: Run, words: list[str]) -> None:
         return _without_new_sets(resources.set_meta(base, id, {"target-role": meta}), id, sets)
 
     if run.flag("dry-run"):
-        run.change_without_wait(stopped)
+        run.change(stopped)
         run.note("Then the resource would be started again.")
         return
     with changed_meanwhile(run, stopped, back):

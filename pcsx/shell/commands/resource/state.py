@@ -8,7 +8,6 @@ from typing import TYPE_CHECKING, Final
 from pcsx.cib.edit import read, resources
 from pcsx.cib.elements import RESOURCES
 from pcsx.errors import Failed, Finding, Refused, unknown
-from pcsx.shell.after_wait import expect_state
 from pcsx.shell.core import args
 from pcsx.shell.core.args import wrong_words
 from pcsx.shell.core.called import is_called
@@ -18,6 +17,7 @@ from pcsx.shell.preview.change import PlanStep, plan
 
 if TYPE_CHECKING:
     from pcsx.cib.document import Cib
+    from pcsx.protocol import Cleanup
 
 CLEANUP: Final = "[ID] [node=NODE] [operation=OPERATION [interval=INTERVAL]]"
 
@@ -88,7 +88,7 @@ def enable(run: Run, words: list[str]) -> None:
     else:
         run.change(lambda base: resources.enable(base, words))
     for id in words:
-        expect_state(run, id, running=True)
+        run.wanted.expect(id, running=True)
 
 
 def disable(run: Run, words: list[str]) -> None:
@@ -114,7 +114,7 @@ def disable(run: Run, words: list[str]) -> None:
             raise Refused([_not_safe(step) for step in others])
     run.change(lambda base: resources.disable(base, words))
     for id in words:
-        expect_state(run, id, running=False)
+        run.wanted.expect(id, running=False)
 
 
 def safe_disable(run: Run, words: list[str]) -> None:
@@ -277,8 +277,13 @@ def _forget(run: Run, words: list[str], *, refresh: bool) -> None:
         id, node, refresh, options.get("operation", ""), interval_ms_of(options),
         strict=run.flag("strict"),
     )  # fmt: skip
+    clean_up(run, wish)
+    run.print(f"Cleaned up {id or 'all resources'} on {node or 'all nodes'}")
+
+
+def clean_up(run: Run, wish: Cleanup) -> None:
+    """Send *wish* to the cluster. With --wait, resources must not fail again."""
+    if run.wait_s is not None:
+        run.wanted.before = run.cib()
     run.give(run.source.call(wish))
     run.changed = True
-    run.print(f"Cleaned up {id or 'all resources'} on {node or 'all nodes'}")
-    if run.wait_s is not None:
-        run.settle()
