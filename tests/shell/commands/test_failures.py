@@ -91,7 +91,7 @@ class Desk:
     def __init__(self, shell: Shell, **given: Any) -> None:
         self.cib, self.given, self.source = (lambda: shell.cib), given, self
         self.asked: list[Any] = []
-        self.said = ""
+        self.printed = ""
 
     def call(self, request: Any) -> dict[str, Any]:
         self.asked.append(request)
@@ -107,8 +107,8 @@ class Desk:
 
     def give(self, answer: Any) -> None: ...
 
-    def say(self, text: str) -> None:
-        self.said = text
+    def print(self, text: str) -> None:
+        self.printed = text
 
 
 @pytest.mark.parametrize(
@@ -126,7 +126,7 @@ def test_cleanup_asks_for_what_its_words_say(
 ) -> None:
     run: Any = Desk(failing, **given)
     state.cleanup(run, words.split())
-    assert (run.asked, run.said) == ([wish], told)
+    assert (run.asked, run.printed) == ([wish], told)
     assert isinstance(run, Desk) and not isinstance(run, Run)
 
 
@@ -200,16 +200,16 @@ class Json(Desk):
         return {"node": request.node, "stories": [STORY, {**STORY, "traced": True, "status": 0,
                                                           "rc": 0, "task": "stop"}]}  # fmt: skip
 
-    def say(self, text: str) -> None:
-        self.said += f"{text}\n"
+    def print(self, text: str) -> None:
+        self.printed += f"{text}\n"
 
 
 def test_all_failures_are_those_of_all_nodes_and_no_trace_of_what_went_well(failing: Shell) -> None:
     run: Any = Json(failing)
     trace.show_failures(run)
     assert Diary("n1", "") in run.asked
-    assert run.said.count("did not end within") == 1
-    assert "n1: db start" in run.said and "db stop" not in run.said
+    assert run.printed.count("did not end within") == 1
+    assert "n1: db start" in run.printed and "db stop" not in run.printed
 
 
 def test_why_failed_needs_no_name_and_a_cluster(failing: Shell) -> None:
