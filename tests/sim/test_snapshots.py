@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from pcsx.daemon import effects as out
-from pcsx.ring.log import decided_facts
+from pcsx.ring.log import applying
 from tests.sim.cluster import Cluster, set_property
 from tests.sim.machine import Machine
 
@@ -42,7 +42,7 @@ def write(made: Cluster, count: int) -> None:
 def test_a_snapshot_is_written_while_decisions_go_on_and_a_start_goes_by_it(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    monkeypatch.setattr(decided_facts, "SNAPSHOT_ENTRIES", 10)
+    monkeypatch.setattr(applying, "SNAPSHOT_ENTRIES", 10)
     made = settled(3)
     write(made, 25)
     assert made.written >= 3
@@ -54,7 +54,7 @@ def test_a_snapshot_is_written_while_decisions_go_on_and_a_start_goes_by_it(
 
 
 def test_a_log_taken_anew_is_read_before_it_is_gone_by(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(decided_facts, "EXAMINE_BYTES", 1)
+    monkeypatch.setattr(applying, "EXAMINE_BYTES", 1)
     made = settled(4)
     write(made, 3)
     leader = made.members()[0].node

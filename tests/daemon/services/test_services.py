@@ -277,14 +277,14 @@ def test_a_node_without_members_of_a_group_is_sent_its_messages_later_and_togeth
         assert member is not None
         order = member.ring.views.order
 
-        def message_dispatch(*message: Any, id: int = id, hear: Any = order.on_ordered) -> None:
+        def recorded(*message: Any, id: int = id, hear: Any = order.on_ordered) -> None:
             _, _, items, _ = message
             if items:
                 sent.append(id)
             hear(*message)
 
-        order.on_ordered = message_dispatch  # type: ignore[method-assign]
-        order.on_agreed = message_dispatch  # type: ignore[method-assign]
+        order.on_ordered = recorded  # type: ignore[method-assign]
+        order.on_agreed = recorded  # type: ignore[method-assign]
     client = next(number for number, call in made.calls.items() if call is streams[1])[0]
     for _ in range(5):
         made.say(1, client, GroupSend("g", b"hello"))
