@@ -95,7 +95,7 @@ install:
 		{ echo "Needed first: Python 3.11 or later with venv (Debian: apt install python3-venv)." \
 		"Another one: make install PYTHON=python3.12" >&2; exit 1; }
 	$(PYTHON) -m venv $(PREFIX)
-	@$(COPY) && $(PREFIX)/bin/pip install --quiet --disable-pip-version-check "$$copy"
+	@$(COPY) && $(PREFIX)/bin/pip install --quiet --disable-pip-version-check "$${copy}[web]"
 	$(PREFIX)/bin/pcsx install-unit
 
 uninstall:

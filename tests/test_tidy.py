@@ -24,6 +24,7 @@ LAYERS = {
     "pcsx.patterns": 1,
     "pcsx.pattern_syntax": 1,
     "pcsx.plain_text": 1,
+    "pcsx.saved_text": 1,
     "pcsx.cib": 2,
     "pcsx.ring": 2,
     "pcsx.agents": 2,

@@ -37,7 +37,7 @@ def build(checkout: Path, target: Path) -> None:
         environment, payload = Path(directory, "environment"), Path(directory, "payload.zip")
         venv.create(environment, with_pip=True)
         pip = [str(environment / "bin/python"), "-m", "pip", "install", "--quiet", "--no-compile"]
-        subprocess.run([*pip, "--disable-pip-version-check", str(checkout)], check=True)
+        subprocess.run([*pip, "--disable-pip-version-check", f"{checkout}[web]"], check=True)
         compileall.compile_dir(
             environment / "lib", quiet=2, invalidation_mode=PycInvalidationMode.UNCHECKED_HASH
         )

@@ -52,15 +52,23 @@ def own():
 
 
 def found():
-    """Return where root or this user has unpacked this build, or None."""
+    """Return where root or this user has unpacked this build, or None.
+
+    A place whose Python is gone, as after an upgrade of the distribution, does not count.
+    """
     for parent in (own(), SYSTEM):
         place = os.path.join(parent, BUILD)
         try:
-            if os.stat(place).st_uid in (0, os.geteuid()):
+            if os.stat(place).st_uid in (0, os.geteuid()) and has_python(place):
                 return place
         except OSError:
             continue
     return None
+
+
+def has_python(place):
+    """Return whether the Python that *place* was unpacked for still exists."""
+    return os.path.exists(os.path.join(place, "bin", "python"))
 
 
 def unpack(archive, python):
@@ -76,10 +84,12 @@ def unpack(archive, python):
             file.write(f"home = {os.path.dirname(python)}\ninclude-system-site-packages = false\n")
         with open(os.path.join(fresh, "bin", "start.py"), "w") as file:
             file.write(START)
+        if not has_python(place):
+            shutil.rmtree(place, ignore_errors=True)
         os.rename(fresh, place)
     except OSError as error:
         shutil.rmtree(fresh, ignore_errors=True)
-        if not os.path.isdir(place):  # another process was not faster
+        if not has_python(place):  # another process was not faster
             sys.stderr.write(f"Error: cannot unpack to {own()}: {error.strerror}\n")
             sys.exit("  Name another directory: PCSX_CACHE=DIR")
     return place

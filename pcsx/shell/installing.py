@@ -6,11 +6,13 @@ Debian package installs them itself.
 
 from __future__ import annotations
 
+import errno
 import os
-import shutil
+import shlex
 import sys
 from collections.abc import Iterator
 from importlib import metadata
+from importlib.util import find_spec
 from pathlib import Path, PurePosixPath
 from typing import Final
 
@@ -18,7 +20,8 @@ import pcsx
 from pcsx.lean import dataclass
 
 SETTINGS: Final = PurePosixPath("etc/pcsx/pcsx.toml")
-COMMAND: Final = PurePosixPath("usr/local/bin/pcsx")
+LINKS: Final = (PurePosixPath("usr/local/bin/pcsx"), PurePosixPath("usr/bin/pcsx"))
+"""Links to the command. Red Hat's sudo does not search /usr/local/bin."""
 PACKAGED: Final = "/usr/bin/pcsx"
 """The path of the command in the packaged units."""
 
@@ -92,7 +95,7 @@ def unit_text(text: str, command: list[str]) -> str:
 
 
 def install(files: list[File], root: Path, command: list[str]) -> list[Path]:
-    """Write *files* below *root*, and a link to the command; return the changed paths.
+    """Write *files* below *root*, and links to the command; return the changed paths.
 
     The settings file is written only if it does not exist, since the administrator edits it.
     """
@@ -108,33 +111,45 @@ def install(files: list[File], root: Path, command: list[str]) -> list[Path]:
         target.write_bytes(data)
         target.chmod(0o644)
         changed.append(target)
-    link = root / COMMAND
-    if len(command) == 1 and not _is_on_path(command[0]) and _is_free(link, command[0]):
-        link.parent.mkdir(parents=True, exist_ok=True)
-        link.unlink(missing_ok=True)
-        link.symlink_to(command[0])
-        changed.append(link)
+    if len(command) == 1 and command != [PACKAGED]:
+        changed += [root / link for link in LINKS if _link(root / link, command[0])]
     return changed
 
 
 def remove(files: list[File], root: Path, command: list[str]) -> list[Path]:
     """Remove the files that `install` wrote, except the settings; return the removed paths."""
     gone = [root / file.place for file in files if file.place != SETTINGS]
-    link = root / COMMAND
-    if link.is_symlink() and [os.readlink(link)] == command:
-        gone.append(link)
+    links = (root / link for link in LINKS)
+    gone += [link for link in links if link.is_symlink() and [os.readlink(link)] == command]
     gone = [path for path in gone if path.is_symlink() or path.exists()]
     for path in gone:
         path.unlink()
     return gone
 
 
-def _is_free(link: Path, command: str) -> bool:
-    """Return whether *link* may be written; another program of that name is not replaced."""
-    return os.readlink(link) != command if link.is_symlink() else not link.exists()
+def _link(link: Path, command: str) -> bool:
+    """Make *link* lead to *command*, and return whether it changed.
+
+    Another program of that name is not replaced, and a read-only /usr is left alone.
+    """
+    if os.readlink(link) == command if link.is_symlink() else link.exists():
+        return False
+    try:
+        link.parent.mkdir(parents=True, exist_ok=True)
+        link.unlink(missing_ok=True)
+        link.symlink_to(command)
+    except OSError as error:
+        if error.errno != errno.EROFS:
+            raise
+        return False
+    return True
 
 
-def _is_on_path(path: str) -> bool:
-    """Return whether the command `pcsx` runs *path* in a shell."""
-    found = shutil.which("pcsx", path="/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin")
-    return found == path
+def package_advice(name: str) -> str:
+    """Return the command that adds the Python package *name* to this installation."""
+    python = shlex.quote(sys.executable)
+    if sys.prefix == sys.base_prefix:
+        return f"apt install python3-{name}, or your distribution's package"
+    if find_spec("pip") is None:
+        return f"uv pip install --python {python} {name}"
+    return f"{python} -m pip install {name}"

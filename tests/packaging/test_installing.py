@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import subprocess
 import sys
 from pathlib import Path
@@ -30,7 +31,8 @@ def test_units_start_the_program_that_installed_them(tmp_path: Path):
         text = (tmp_path / f"etc/systemd/system/{unit}.service").read_text()
         assert f"\nExecStart=/opt/pcsx/bin/pcsx {word}\n" in text
         assert "/usr/bin/pcsx" not in text
-    assert (tmp_path / "usr/local/bin/pcsx").readlink() == Path(COMMAND[0])
+    for folder in ("usr/local/bin", "usr/bin"):  # Red Hat's sudo searches only the second
+        assert (tmp_path / folder / "pcsx").readlink() == Path(COMMAND[0])
 
 
 @pytest.mark.parametrize(
@@ -72,6 +74,22 @@ def test_a_second_installation_changes_nothing(tmp_path: Path):
         done = subprocess.run(words, capture_output=True, text=True, check=True)
         told = json.loads(done.stdout)
         assert told["changed"] is changed and bool(told["data"]["installed"]) is changed
+
+
+def test_nothing_installs_pcsx_by_its_name():
+    by_name = re.compile(r"""(pip3?|pipx|uv tool) install (-\S+ )*['"]?pcsx""")
+    files = [*ROOT.glob("*.md"), *ROOT.glob("docs/*.md"), *ROOT.glob("pcsx/**/*.py")]
+    files += ROOT.glob("contrib/**/*.md")
+    assert [file for file in files if by_name.search(file.read_text())] == []
+
+
+def test_a_missing_package_is_installed_where_this_pcsx_finds_it(monkeypatch):
+    monkeypatch.setattr(sys, "executable", "/my tools/bin/python")
+    monkeypatch.setattr(sys, "prefix", "/my tools")
+    monkeypatch.setattr(installing, "find_spec", lambda name: name)
+    assert installing.package_advice("aiohttp") == "'/my tools/bin/python' -m pip install aiohttp"
+    monkeypatch.setattr(sys, "prefix", sys.base_prefix)
+    assert installing.package_advice("aiohttp").startswith("apt install python3-aiohttp")
 
 
 def test_all_files_name_one_version():

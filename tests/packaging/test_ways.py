@@ -99,8 +99,10 @@ def test_make_install(machine: Callable[[str], str]):
         pcsx demo
         grep -h ^ExecStart /etc/systemd/system/pcsx*.service
         man --where pcsx pcsx-cluster pcsx-configure
+        env PATH=/sbin:/bin:/usr/sbin:/usr/bin pcsx --version
+        (pcsx web 2>&1 || true) | grep 'no pcsx daemon answers'
         make -C /tmp/checkout uninstall
-        ls -d /opt/pcsx /usr/local/bin/pcsx /etc/systemd/system/pcsx.service || echo all gone
+        ls -d /opt/pcsx /usr/{,local/}bin/pcsx /etc/systemd/system/pcsx* | grep . || echo all gone
         """
     )
     assert "answered again" in said and said.strip().endswith("all gone")
@@ -114,6 +116,9 @@ def test_one_file(machine: Callable[[str], str]):
         mv /tmp/checkout/dist/pcsx /usr/local/bin/pcsx
         runuser -u nobody -- env HOME=/tmp/empty PCSX_CACHE=/var/tmp/pcsx-nobody pcsx demo
         pcsx install-unit
+        ln -sf /gone/python3 /var/cache/pcsx/*/bin/python
+        env PATH=/sbin:/bin:/usr/sbin:/usr/bin pcsx --version
+        (pcsx web 2>&1 || true) | grep 'no pcsx daemon answers'
         grep -h ^ExecStart /etc/systemd/system/pcsx*.service
         """
     )

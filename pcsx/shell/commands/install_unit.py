@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import shlex
 import shutil
 import subprocess
 from pathlib import Path
@@ -30,8 +31,8 @@ def command(run: Run, remove: bool, root: str, restart: bool) -> None:
     """Install the systemd units, manual pages and completions that came with pip or one file.
 
     Settings go to /etc/pcsx/pcsx.toml, unless that file exists, and the command is linked to
-    /usr/local/bin. The group pcsx and the account pcsx-metrics are created. A Debian package has
-    all of this already. With --remove, settings and the cluster's state stay.
+    /usr/local/bin and /usr/bin. The group pcsx and the account pcsx-metrics are created. A Debian
+    package has all of this already. With --remove, settings and the cluster's state stay.
 
     A running daemon is restarted with the installed version. Its resources keep running: the node
     is in maintenance for these seconds. A daemon that does not run is not started.
@@ -49,10 +50,9 @@ def command(run: Run, remove: bool, root: str, restart: bool) -> None:
             "this installation contains no units",
             "Its package has installed them already: systemctl enable --now pcsx",
         )
-    here = root == "/"
+    here, program = root == "/", installing.program()
     if here and os.geteuid() != 0:
-        raise Failed("only root may install units", f"sudo {run.command} install-unit")
-    program = installing.program()
+        raise Failed("only root may install units", f"sudo {shlex.join(program)} install-unit")
     try:
         if remove:
             if here:

@@ -52,10 +52,10 @@ def command(listen: str, read_only: bool, on_paper: bool) -> None:
     try:
         import aiohttp  # noqa: F401
     except ImportError as error:
-        raise Failed(
-            "pcsx web needs the Python package aiohttp",
-            "Debian and Ubuntu: apt install python3-aiohttp\nWith pip: pip install 'pcsx[web]'",
-        ) from error
+        from pcsx.shell.installing import package_advice
+
+        hint = f"Install it: {package_advice('aiohttp')}"
+        raise Failed("pcsx web needs the Python package aiohttp", hint) from error
     from pcsx.client import Client, socket_path
     from pcsx.shell.core.user_dirs import directory
     from pcsx.web.program import WebOptions, serve_page

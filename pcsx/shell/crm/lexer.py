@@ -14,13 +14,9 @@ from typing import Final
 
 from pcsx.errors import Finding, Refused
 from pcsx.lean import dataclass
+from pcsx.saved_text import BLANKS, TYPOGRAPHIC, UNSEEN
 
 _PLAIN: Final = re.compile(r"[\w.\-]+", re.ASCII)
-_BLANKS: Final = " \t\r\f\v\u00a0\u2002\u2003\u2007\u2009\u202f\u3000"
-"""Characters that separate words, including the special spaces of web pages and word processors."""
-_UNSEEN: Final = "\u200b\u2060\ufeff\u00ad"
-"""Invisible characters that web pages insert between letters."""
-_TYPOGRAPHIC: Final = "\u201c\u201d\u201e\u2018\u2019\u201a\u00ab\u00bb"
 
 
 @dataclass(frozen=True, slots=True)
@@ -98,18 +94,18 @@ def _words(scan: _Scan, number: int) -> Iterator[str]:
             break
         if letter == "\\" and _continues(scan):
             letter = " "
-        if letter in _UNSEEN:
+        if letter in UNSEEN:
             continue
-        if letter == "#" and word is None and scan.look() in ("", "\n", *_BLANKS):
+        if letter == "#" and word is None and scan.look() in ("", "\n", *BLANKS):
             _skip(scan, _end_of_line(scan.text, scan.at))  # a comment after the words
             continue
-        if letter in _BLANKS:
+        if letter in BLANKS:
             if word is not None:
                 yield "".join(word)
             word = None
             continue
         word = [] if word is None else word
-        if letter in _TYPOGRAPHIC and "".join(word)[-1:] in ("", "="):
+        if letter in TYPOGRAPHIC and "".join(word)[-1:] in ("", "="):
             text = f'line {number}: {letter} does not quote here: write "'
             raise Refused([Finding.error("syntax", f"line {number}", text)])
         if letter in "\"'":
