@@ -25,7 +25,7 @@ PORT: Final = 5480
 LOCAL: Final = "127.0.0.1"
 
 
-class Announce(Protocol):
+class PrintEvent(Protocol):
     """Prints *text*; for programs, prints the name of the *event* with its facts instead."""
 
     def __call__(self, event: str, text: str, **facts: str) -> None: ...
@@ -65,13 +65,13 @@ def _bare(host: str) -> str:
     return host.removeprefix("[").removesuffix("]")
 
 
-def serve_page(options: WebOptions, report: Announce) -> None:
+def serve_page(options: WebOptions, report: PrintEvent) -> None:
     """Serve the page until Ctrl-C; *report* reports the links and their use."""
     with contextlib.suppress(KeyboardInterrupt):
         asyncio.run(_serve(options, report))
 
 
-async def _serve(options: WebOptions, report: Announce) -> None:
+async def _serve(options: WebOptions, report: PrintEvent) -> None:
     address, port = place_of(options.listen)
     host = socket.gethostname().lower()
     tls, fingerprint = None, ""
@@ -113,7 +113,7 @@ async def _serve(options: WebOptions, report: Announce) -> None:
         await runner.cleanup()
 
 
-async def _until_stopped(new_link: Callable[[], None], report: Announce) -> None:
+async def _until_stopped(new_link: Callable[[], None], report: PrintEvent) -> None:
     """Return at Ctrl-C or SIGTERM; call *new_link* for each line typed in the terminal."""
     ended, loop = asyncio.Event(), asyncio.get_running_loop()
     for number in (signal.SIGTERM, signal.SIGHUP, signal.SIGINT):
