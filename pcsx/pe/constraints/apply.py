@@ -12,6 +12,7 @@ from pcsx.pe.actions.make import ask
 from pcsx.pe.actions.summary import state_of
 from pcsx.pe.constraints.after_probes import order_after_probes
 from pcsx.pe.constraints.propagate import Propagation
+from pcsx.pe.constraints.stuck_stops import block_under_stuck_stops
 from pcsx.pe.flags import ABORT_STOP, FWD, GUESTOK, LOAD
 from pcsx.pe.graph import is_input
 from pcsx.pe.model import Action, Ordering, OrderLink, Primitive, Resource, Role, WorkingSet
@@ -27,6 +28,7 @@ def apply_orderings(work: WorkingSet) -> None:
     order_after_probes(work)
     for action in reversed(work.actions):
         propagation.settle(action)
+    block_under_stuck_stops(work, propagation)
     for action in reversed(work.actions):
         for link in reversed(action.before):
             if link.kind and _is_invalid(work, action, link):

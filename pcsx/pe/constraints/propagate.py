@@ -58,6 +58,9 @@ from pcsx.values import INFINITY
 _QUIET: Final = ORD | SER | LOAD | ANTI | UNMIG | GUESTOK
 """Kinds of links that never change a flag between single resources."""
 
+IMPLYING: Final = FWD | BACK | RESTART
+"""Kinds of links by which one action requires the other: those of mandatory orders."""
+
 _FIRST: Final = 1
 _THEN: Final = 2
 
@@ -103,6 +106,13 @@ class Propagation:
                 self.block_colocated(then)
             self.settle(then)
             self._settle_dependents(then)
+
+    def block(self, action: Action, *, because: Action) -> None:
+        """Make *action* impossible, and apply the changes that follow."""
+        _take(action, RUNNABLE, because)
+        self.summary.changes += 1
+        self.block_colocated(action)
+        self._settle_dependents(action)
 
     def _settle_dependents(self, action: Action) -> None:
         for link in reversed(action.after):
@@ -150,7 +160,7 @@ class Propagation:
             then.flags |= _FORCED_IN
         if kind & TGRAPH and not then_flags & OPTIONAL:
             first.flags |= _FORCED_IN
-        if kind & (FWD | BACK | RESTART) and then.flags & RUNNABLE and _is_stuck_stop(first):
+        if kind & IMPLYING and then.flags & RUNNABLE and is_stuck_stop(first):
             then.flags &= ~RUNNABLE
             self.summary.changes += 1
             changed |= _THEN
@@ -308,7 +318,7 @@ def _awaited(first: Action, then: Action) -> Action:
     return found[0] if found else first
 
 
-def _is_stuck_stop(action: Action) -> bool:
+def is_stuck_stop(action: Action) -> bool:
     """Return whether *action* is the impossible stop of a blocked resource."""
     rsc = action.rsc
     return (

@@ -1,0 +1,61 @@
+"""Resources keep running, and keep their role, under a dependent that cannot be stopped.
+
+Propagation ensures that between two primitives only, like Pacemaker. Where a group, a clone or a
+bundle is on either side of the order, the impossible stop does not reach the other side's members.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from pcsx.pe.constraints.propagate import IMPLYING, Propagation, is_stuck_stop
+from pcsx.pe.flags import OPTIONAL, PSEUDO, RUNNABLE
+from pcsx.pe.model import Action, Resource, WorkingSet
+
+
+def block_under_stuck_stops(work: WorkingSet, propagation: Propagation) -> None:
+    """Block each stop and demote that must follow an impossible stop, directly or in a chain."""
+    stuck = [each for each in work.actions if each.node is not None and is_stuck_stop(each)]
+    for stop in stuck:
+        for rsc, task in _followers(stop):
+            for action in _harmful(rsc, task, stop):
+                if action.flags & RUNNABLE:
+                    propagation.block(action, because=stop)
+                    stuck += [action] if action.task == "stop" else []
+
+
+def _followers(stop: Action) -> Iterator[tuple[Resource, str]]:
+    """Yield the resources whose stop or demote must wait for *stop*, each with that task."""
+    assert stop.rsc is not None
+    ends, rsc = [stop], stop.rsc
+    while rsc.parent is not None:
+        rsc = rsc.parent
+        for task in ("stopped", "confirmed-post_notify_stopped"):
+            ends += rsc.actions_by_key.get(f"{rsc.id}_{task}_0", ())
+    for link in (link for end in ends for link in end.after if link.kind & IMPLYING):
+        then = link.then
+        if then.task in ("stop", "demote") and then.rsc is not None and then.rsc.topmost is not rsc:
+            yield then.rsc, then.task
+
+
+def _harmful(rsc: Resource, task: str, stop: Action) -> Iterator[Action]:
+    """Yield the actions in *rsc* that must not run, because its *task* waits for *stop*.
+
+    Stops on other nodes may run, so that those nodes can still leave. Fencing ends any role.
+    """
+    actions = [
+        action
+        for primitive in rsc.primitives()
+        for action in primitive.actions
+        if not action.flags & (OPTIONAL | PSEUDO)
+    ]
+    held = {
+        (action.rsc, action.node)
+        for action in actions
+        if action.task == task and (task == "demote" or action.node is stop.node)
+    }
+    for action in actions:
+        if action.task in (task, "stop") and (action.rsc, action.node) in held:
+            yield action
+        elif action.task == "promote" and task == "demote" and held:
+            yield action  # the role is still taken
