@@ -691,9 +691,12 @@ def _value(name: str, option: str, value: str, choices: tuple[str, ...]) -> Find
 
 
 def _check_order_loops(index: _Index) -> Iterator[Finding]:
-    """Yield a finding for each loop of orders, unless `_check_group_orders` reports it."""
+    """Yield a finding for each loop of orders."""
     for loop in index.order_loops:
-        if loop.entangled <= {finding.subject for finding in _check_group_orders(index)}:
+        against = _against_groups(index)
+        if loop.harm is LoopHarm.STUCK and loop.entangled <= against.keys():
+            for id in sorted(loop.entangled):
+                yield Finding.error("against-group", id, against[id], force="order-loop")
             continue
         steps = (*loop.steps, loop.steps[0])
         words = " then ".join(f"{action} {id}" for id, action in steps)
@@ -704,7 +707,10 @@ def _check_order_loops(index: _Index) -> Iterator[Finding]:
         if loop.harm is not LoopHarm.STUCK:
             text = f"Orders form a loop, so the optional ones among them are not kept: {words}"
             if loop.harm is LoopHarm.RARE:
-                text = f"Orders form a loop if a clone stops and starts instances at once: {words}"
+                text = (
+                    "Orders form a loop that holds up recovery if a clone stops and starts"
+                    f" instances at once: {words}"
+                )
             yield Finding.warning("order-loop", steps[0][0], text, hint=hint)
             continue
         text = f"Orders form a loop, so these actions wait for each other: {words}"
@@ -727,18 +733,19 @@ def _check_rule_loops(index: _Index) -> Iterator[Finding]:
         yield Finding.error("rule-loop", name, f"The rule {name} contains itself through id-ref")
 
 
-def _check_group_orders(index: _Index) -> Iterator[Finding]:
-    """Yield a warning for each order that contradicts the order of a group."""
+def _against_groups(index: _Index) -> dict[str, str]:
+    """Return the ids of the orders that contradict the order of a group, each with a sentence."""
     groups = [each for section in index.sections for each in section.ordered]
+    found = {}
     for order in index.iterfind("constraints/rsc_order") if groups else ():
-        first, then = order.get("first", ""), order.get("then", "")
+        id, first, then = _subject(order), order.get("first", ""), order.get("then", "")
         for group, members in groups:
             if {first, then} <= {*members} and members.index(first) > members.index(then):
-                yield Finding.warning(
-                    "against-group", _subject(order),
-                    f"{_subject(order)}: {first} then {then}, but the group {group} starts {then} "
-                    "first: they wait for each other, and the group cannot be stopped",
-                )  # fmt: skip
+                found[id] = (
+                    f"{id}: {first} then {then}, but the group {group} starts {then} first: they"
+                    " wait for each other, and the group cannot be stopped"
+                )
+    return found
 
 
 def _check_scores(section: _Section) -> Iterator[Finding]:
@@ -892,7 +899,6 @@ ACROSS: Final[tuple[Callable[[_Index], Iterator[Finding]], ...]] = (
     _check_constraints,
     _check_order_loops,
     _check_rule_loops,
-    _check_group_orders,
     lambda index: check_settings(index.settings),
     _check_fencing,
     _check_fenced_hosts,

@@ -23,6 +23,7 @@ RESOURCES = (
     + small.clone("db", primitive("d"), "promotable=true clone-max=1")
     + small.clone("c", primitive("c1"), "clone-max=1")
 )
+CODES = ("order-loop", "against-group")
 TAG = '<tags><tag id="both"><obj_ref id="x"/><obj_ref id="y"/></tag></tags>'
 
 
@@ -106,6 +107,14 @@ def test_an_optional_order_on_a_loop_gives_way_with_a_warning(orders):
     assert not gets_stuck(cluster(*orders))
 
 
+def test_an_order_against_a_group_is_refused_only_if_it_gets_stuck():
+    def found(order):
+        return [(f.code, f.force) for f in check(cluster(order)) if f.code in CODES]
+
+    assert found("g2 g1") == [("against-group", "order-loop")] and gets_stuck(cluster("g2 g1"))
+    assert found("g2:stop g1:stop") == []
+
+
 def test_only_the_optional_order_gives_way():
     actions = schedule(cluster("x y kind=Optional", "y x"), NOON).actions
     x, y = (next(each for each in actions if each.key == f"{id}_start_0") for id in "xy")
@@ -162,7 +171,7 @@ def gets_stuck(cib):
 
 
 def is_reported_as_stuck(cib):
-    found = [each for each in check(cib) if each.code in ("order-loop", "against-group")]
+    found = [each for each in check(cib) if each.code in CODES]
     return any("the optional ones" not in each.text for each in found)
 
 

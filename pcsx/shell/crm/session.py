@@ -190,12 +190,12 @@ class Session:
 
         Errors against the schema remain errors.
         """
-        odd = {f.code for f in findings if f.code in TAKEN and f.force}
+        odd = {f.force for f in findings if f.force in TAKEN}
         if odd and (self.run.force or not set(_misshapen(new)) <= set(_misshapen(self.base))):
             odd = set()
         self.run.accepted = odd  # for this commit only; `run` is used for all commits
         for finding in findings:
-            taken = finding.force and finding.code in odd
+            taken = finding.force in odd
             yield replace(finding, severity=Severity.WARNING, force="") if taken else finding
 
     def refresh(self) -> None:
