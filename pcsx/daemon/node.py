@@ -398,7 +398,7 @@ class Brain:
         entering = [*self.announce(on=False), Note("node", text), RunsHere(text, True)]
         return entering + self.member.begin(now)
 
-    def reopen(self, cluster: str, answer: Answerer = lambda _told, _last: []) -> list[Effect]:
+    def reopen(self, cluster: str, answer: Answerer = lambda _answer, _last: []) -> list[Effect]:
         """Begin a new boot in *cluster* (a UUID), whose state is on this disk; then *answer*."""
 
         def then(stored: events.Stored, later: Now) -> list[Effect]:

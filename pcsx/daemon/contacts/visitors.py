@@ -68,9 +68,9 @@ class Visitors:
         """Answer the nodes that waited until the cluster's state was moved away here."""
         streams, self._wait_for_end = self._wait_for_end, []
         answer = {"error": failure} if failure else {"ok": True}
-        return [effect for stream in streams for effect in self._say(stream, answer)]
+        return [effect for stream in streams for effect in self._send(stream, answer)]
 
-    def _say(self, stream: int, message: dict[str, Any]) -> list[Effect]:
+    def _send(self, stream: int, message: dict[str, Any]) -> list[Effect]:
         return self.lobby.say(stream, message)
 
     def _do(self, outcomes: list[Effect | port.Outcome], now: Now) -> list[Effect]:
@@ -122,11 +122,11 @@ class Visitors:
 
     def _let_in(self, newcomer: port.Newcomer, now: Now) -> list[Effect]:
         """Have the leader admit a new node that has authenticated with a token, and answer it."""
-        said = newcomer.said
+        introduction = newcomer.said
         try:
-            fault = check_newcomer(said, now)
-            name, listens = str(said["name"]), int(said["port"])
-            given = tuple(str(each) for each in said["addresses"]) or (newcomer.host,)
+            fault = check_newcomer(introduction, now)
+            name, listens = str(introduction["name"]), int(introduction["port"])
+            given = tuple(str(each) for each in introduction["addresses"]) or (newcomer.host,)
             addresses = tuple(split_address(each, listens) for each in given)
         except (KeyError, TypeError, ValueError) as missing:
             fault, name, addresses = f"its question is incomplete: {missing}", "", ()
@@ -134,7 +134,7 @@ class Visitors:
             fault = "its addresses must be numeric"
         if fault:
             error = {"error": f"the cluster refuses this node: {fault}"}
-            return self._say(newcomer.stream, error)
+            return self._send(newcomer.stream, error)
         hosts = tuple(f"{host} {port}" for found in addresses if found for host, port in (found,))
         request = NodeAdmit(newcomer.token.hex(), name, hosts, newcomer.key.hex())
         context = RequestContext(
@@ -155,16 +155,18 @@ class Visitors:
             error = Failed(text, "Run pcsx cluster join again, with a token of another node.")
         elif error is None:
             return self._give_state(newcomer.stream, member, name)
-        return self._say(newcomer.stream, as_answer(error))
+        return self._send(newcomer.stream, as_answer(error))
 
     def _give_state(self, stream: int, member: Member, name: str) -> list[Effect]:
         """Send the new node *name* its id, the keys and the state."""
         node = member.cluster_state.config.named(name)
         if node is None:
             text = f"{name} was admitted, but is not known here yet: try again"
-            return self._say(stream, {"error": text})
+            return self._send(stream, {"error": text})
         message = {"me": node.id, "keys": [key.hex() for key in member.keys.rotation.keys]}
-        return member.whole_state(lambda here, _now: self._say(stream, message | snapshot_as(here)))
+        return member.whole_state(
+            lambda here, _now: self._send(stream, message | snapshot_as(here))
+        )
 
     # --- nodes of the cluster ---------------------------------------------------------------------
 
@@ -185,13 +187,13 @@ class Visitors:
             return self._start(asks, now)
         if member is None or member.cluster_state.config.cluster != asks.cluster:
             text = f"{node.own.me.name} is not running in that cluster"
-            return self._say(asks.stream, {"error": text})
+            return self._send(asks.stream, {"error": text})
         known = any(each.key == asks.key for each in member.cluster_state.config.nodes)
         if known and asks.said.get("ask") == "start":
             return node.start(partial(self._done, asks.stream), now)
         if known and asks.said.get("ask") == "stop":
-            effects = self._say(asks.stream, {"ok": True, "already": False})
-            return effects + node.stop(lambda _told, _last: [], now)
+            effects = self._send(asks.stream, {"ok": True, "already": False})
+            return effects + node.stop(lambda _answer_of, _last: [], now)
         return self._answer(member, asks, now)
 
     def _answer_copy(self, asks: port.Returning, now: Now) -> list[Effect]:
@@ -200,11 +202,11 @@ class Visitors:
         # This boot asks itself if its address has just come.
         is_own = member is not None and asks.said.get("nonce") == member.boot.nonce
         if is_own or self._node.is_copy:
-            return self._say(asks.stream, {original.ASK: False})
+            return self._send(asks.stream, {original.ASK: False})
         text = f"has a copy at {asks.host}, which was told to stay out. Switch the copy off"
         note = Note("node", f"this node {text}", Priority.WARNING)
         shown = member.crash_news.show(text, now) if member is not None else []
-        return [*self._say(asks.stream, {original.ASK: True}), note, *shown]
+        return [*self._send(asks.stream, {original.ASK: True}), note, *shown]
 
     def _start(self, asks: port.Returning, now: Now) -> list[Effect]:
         """Start this stopped node if the question asks for that."""
@@ -215,13 +217,13 @@ class Visitors:
             fault=node.superseded or node.misfit,
         )  # fmt: skip
         if "error" in word:
-            return self._say(asks.stream, word)
+            return self._send(asks.stream, word)
         done = partial(self._done, asks.stream)
         force = asks.said.get("force") is True
         return node.start(done, now, force=force) if starts else node.stop(done, now)
 
     def _done(self, stream: int, result: Any, _last: bool) -> list[Effect]:
-        return self._say(stream, answer_of(result))
+        return self._send(stream, answer_of(result))
 
     def _answer(self, member: Member, asks: port.Returning, now: Now) -> list[Effect]:
         """Answer a node that asks for keys, a snapshot, or to rejoin."""
@@ -236,7 +238,7 @@ class Visitors:
             offered=lambda: member.ring.log.snapshot,
         )
 
-        def say(reply: dict[str, Any] | Snapshot | None) -> list[Effect]:
+        def send_reply(reply: dict[str, Any] | Snapshot | None) -> list[Effect]:
             assert reply is not None
             if isinstance(reply, Snapshot) and asks.said.get("raw"):
                 return self.lobby.send(stream, spelled(reply))
@@ -244,13 +246,13 @@ class Visitors:
             if former and isinstance(reply, dict):  # a node that was away knows only that key
                 public = public_of(self._node.own.me.identity)
                 reply = reply | {"formerly": vouched(former, asks.key, public)}
-            return self._say(stream, snapshot_as(reply) if isinstance(reply, Snapshot) else reply)
+            return self._send(stream, snapshot_as(reply) if isinstance(reply, Snapshot) else reply)
 
         reply = answer()
         if reply is None:
-            return member.whole_state(lambda here, _now: say(answer(here=here)))
+            return member.whole_state(lambda here, _now: send_reply(answer(here=here)))
         if isinstance(reply, Snapshot) or "keys" not in reply:
-            return say(reply)
+            return send_reply(reply)
         effects: list[Effect] = []
         config = member.ring.log.voters.newest
         came = next((each for each in config.nodes if each.key == asks.key), None)
@@ -262,4 +264,4 @@ class Visitors:
         reply |= {"addresses": addresses_as_json(places)}
         # A committed configuration stays valid: it may name a node that is needed for quorum.
         reply |= {"index": member.config_index, "config": cluster_state.config.to_bytes().hex()}
-        return [*effects, *say(reply)]
+        return [*effects, *send_reply(reply)]

@@ -180,17 +180,17 @@ class Controller:
     @property
     def waits_for(self) -> str:
         """Return what the controller is waiting for, as text for users; empty if nothing."""
-        told = [
+        waits = [
             self.pauses.told(target, self.cluster_state.name_of(target))
             for target in self._paused()
         ]
         if self._dirty and self._hold_why:
-            told.append(self._hold_why)
-        told.append(self._repeats.told)
+            waits.append(self._hold_why)
+        waits.append(self._repeats.told)
         if self.run is not None:
-            told.append(slow_text(in_flight(self.run), self._seen_ms))
-        told.append(slow_text(self._slow.operations, self._seen_ms))
-        return "; ".join(text for text in told if text)
+            waits.append(slow_text(in_flight(self.run), self._seen_ms))
+        waits.append(slow_text(self._slow.operations, self._seen_ms))
+        return "; ".join(text for text in waits if text)
 
     def step(self, event: ControllerEvent, now: Now) -> list[ControllerEffect]:
         """Handle *event*; return the effects. Do nothing while another node is in charge."""
@@ -353,7 +353,7 @@ class Controller:
             transition, now, self.cluster_state.options.recheck_interval_ms
         )
         self.run = TransitionRun(transition, moving=self._slow.moving)
-        told = self._repeats.told
+        repeated = self._repeats.told
         self._repeats.begun(transition, now)
         count = sum(1 for action in transition.actions if action.kind != "pseudo_event")
         effects: list[ControllerEffect] = [*kept, *self.faults.planned(transition)]
@@ -368,19 +368,19 @@ class Controller:
                 Note("controller", text, _weight(text))
                 for text in transition_lines.lines_of(transition, active)
             ]
-        if self._repeats.told and not told:
+        if self._repeats.told and not repeated:
             effects.append(Note("controller", self._repeats.told))
         return effects + self._of_run(self.run.step(RunBegins(), now), now)
 
-    def _of_run(self, told: list[RunEffect], now: Now) -> list[ControllerEffect]:
+    def _of_run(self, run_effects: list[RunEffect], now: Now) -> list[ControllerEffect]:
         effects: list[ControllerEffect] = []
         orders: dict[int, list[ActionOrder]] = {}
-        while told:
-            effect = told.pop(0)
+        while run_effects:
+            effect = run_effects.pop(0)
             match effect:
                 case Perform(action):
                     more = self._perform(action, orders, effects, now)
-                    told.extend(more)
+                    run_effects.extend(more)
                 case RunOver(aborted):
                     assert self.run is not None
                     effects += self._run_over(aborted)
@@ -750,12 +750,12 @@ class Controller:
                 break
             if self.run.aborted:
                 for action in self._waiting.pop(target):
-                    told = (
+                    text = (
                         self.run.step(Fail(action, "fencing waits after a failure"), now)
                         if self.run
                         else []
                     )
-                    effects += self._of_run(told, now)
+                    effects += self._of_run(text, now)
             elif not self.pauses.holds(target, now):
                 effects += self._intend(self.run.actions[self._waiting[target][0]], target, now)
         return effects

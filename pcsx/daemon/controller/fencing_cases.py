@@ -40,7 +40,7 @@ class _Case:
     tried: set[int] = field(default_factory=set)
     bitten_ms: int = 0
     """When the target's own watchdog will have reset it, in ms; 0: not waiting for that."""
-    told: ViewId | None = None
+    ordered_in: ViewId | None = None
     """The view in which all members were last reminded who the executor is."""
     view: ViewId | None = None
     """The view in which the executor was last known to have the case."""
@@ -73,8 +73,10 @@ class Cases:
     def overheard(self, node: int, result: FenceResult) -> None:
         """Store a success, so that the target is not fenced again if this node becomes the DC."""
         known = self._cluster_state.ledger.fencings
-        told = self._overheard | ({result.case: (node, result)} if result.ok else {})
-        self._overheard = {n: told[n] for n in told if n in known and not known[n].verdict}
+        overheard = self._overheard | ({result.case: (node, result)} if result.ok else {})
+        self._overheard = {
+            n: overheard[n] for n in overheard if n in known and not known[n].verdict
+        }
 
     def go_on(self, now: Now) -> list[CaseEffect]:
         """Make sure that each open case has an executor; drop the cases that the log closed.
@@ -96,7 +98,7 @@ class Cases:
                 if case.case in cluster_state.node_table.nodes[id].fencing
             ]
             if running is not None and (
-                self._lives_anew(running) or self._was_dropped(running, busy)
+                self._has_new_boot(running) or self._was_dropped(running, busy)
             ):
                 running.tried.discard(running.executor)
                 if not busy and case.lost and self._is_back(case):
@@ -160,7 +162,7 @@ class Cases:
         node_state = self._cluster_state.node_table.nodes.get(node)
         return node_state.boot if node_state is not None else None
 
-    def _lives_anew(self, running: _Case) -> bool:
+    def _has_new_boot(self, running: _Case) -> bool:
         """Return whether the executor of a case is in the view with a new boot.
 
         It may have restarted between two views, so that no view was without it.
@@ -191,9 +193,9 @@ class Cases:
         agent.
         """
         view = self._cluster_state.view
-        if len(busy) < 2 or view is None or running.told == view.id:
+        if len(busy) < 2 or view is None or running.ordered_in == view.id:
             return []
-        running.told = view.id
+        running.ordered_in = view.id
         order = self._order(case, running.executor)
         name = self._cluster_state.name_of(running.executor)
         return [TellAll(order), Note("controller", f"case {case.case} is for {name} alone")]

@@ -45,8 +45,8 @@ class OwedNotifications:
     def step(self, office: Office, event: RunEvent, now: Now) -> list[GraphAction]:
         """Handle the result *event* of an action; return the notifications to send now."""
         rest = self._rests.get(office)
-        told = rest.step(event, now) if rest is not None else []
-        return [each.action for each in told if isinstance(each, Perform)]
+        run_effects = rest.step(event, now) if rest is not None else []
+        return [each.action for each in run_effects if isinstance(each, Perform)]
 
     def keep(self, runs: Callable[[Office, int], bool]) -> None:
         """Drop each rest that has no action left for which *runs* is true."""

@@ -148,7 +148,7 @@ def alert_invocation(
 ) -> Invocation:
     """Return the call of the alert agent, with Pacemaker's present and older variables."""
     local = wall.astimezone()
-    said = {
+    variables = {
         "kind": event.kind,
         "version": VERSION,
         "recipient": teller.recipient,
@@ -162,7 +162,7 @@ def alert_invocation(
     }
     env = base_environment(host)
     env.update((name, value) for name, value in teller.params)
-    for name, value in said.items():
+    for name, value in variables.items():
         env[f"CRM_alert_{name}"] = value
         env[f"CRM_notify_{name}"] = value
     pairs = tuple(

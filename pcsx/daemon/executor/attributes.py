@@ -119,9 +119,9 @@ def grown(text: str, current: str) -> str:
     return text if more is None else score_text(add_scores(parse_score(current) or 0, more))
 
 
-def merged(told: Mapping[str, str], attributes: Attributes, node: int) -> dict[str, str]:
+def merged(reported: Mapping[str, str], attributes: Attributes, node: int) -> dict[str, str]:
     """Return the attributes of *node* with the held values: a client reads what it wrote."""
-    values = dict(told)
+    values = dict(reported)
     for name, held in attributes._held.items():
         if node in held.values:
             values[name] = held.values[node]

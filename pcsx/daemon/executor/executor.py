@@ -129,7 +129,7 @@ class _Recurring:
     call: int
     due_ms: int | None = None
     """When it runs next, in ms; None while it waits or runs."""
-    told: tuple[int, int] | None = None
+    reported: tuple[int, int] | None = None
     """The exit code and status last reported; None: the next result is reported in any case."""
     changed_s: int = 0
     excused: int = 0
@@ -349,9 +349,9 @@ class Executor:
                 self._plan(recurring.due_ms, order.resource, ident)
                 return []
         else:
-            if recurring.told is None:
+            if recurring.reported is None:
                 effects.append(self._answer(recurring.order, Refuse(recurring.order, "replaced")))
-            recurring.order, recurring.call, recurring.told = order, self._calls, None
+            recurring.order, recurring.call, recurring.reported = order, self._calls, None
             if recurring.due_ms is None:
                 return effects  # it waits, or runs: then it is run again afterwards
         recurring.due_ms = None
@@ -386,7 +386,7 @@ class Executor:
         If no result of it was reported yet, its order is answered as cancelled.
         """
         effects: list[ExecutorEffect] = []
-        if recurring.told is None:
+        if recurring.reported is None:
             effects.append(self._answer(recurring.order, Refuse(recurring.order, "cancelled")))
         recurring.due_ms = None
         resource.queue = deque(op for op in resource.queue if op.recurring is not recurring)
@@ -483,7 +483,7 @@ class Executor:
         if isinstance(made, Outcome):
             return self._finish(resource, operation, self._seen_as(order, made), 0, now)
         pending: list[ExecutorEffect] = []
-        if _is_told_pending(order):
+        if _is_reported_pending(order):
             outcome = Outcome(UNKNOWN, OperationStatus.PENDING)
             pending = [OperationReport(self._record(operation, outcome, 0, _epoch_s(now)))]
         return [*pending, self._spawn(operation, made)]
@@ -634,7 +634,7 @@ class Executor:
         ]
         effects += self._finish(resource, operation, outcome, exit.took_ms, now)
         if outcome.rc not in _EXPECTED and any(
-            isinstance(told, OperationReport) for told in effects
+            isinstance(effect, OperationReport) for effect in effects
         ):
             words = last_words(exit) or outcome.reason
             effects.append(Note("executor", f"{order.key}: {words}"))
@@ -716,9 +716,9 @@ class Executor:
             text = f"{order.key} timed out while a node was being fenced; it runs again"
             return [Note("executor", text)]
         seen = (outcome.rc, int(outcome.status))
-        if seen == recurring.told:
+        if seen == recurring.reported:
             return []
-        recurring.told, recurring.changed_s = seen, _epoch_s(now)
+        recurring.reported, recurring.changed_s = seen, _epoch_s(now)
         record = self._record(operation, outcome, took_ms, recurring.changed_s)
         return [self._answer(order, OperationReport(record))]
 
@@ -934,7 +934,7 @@ def _epoch_s(now: Now) -> int:
     return int(now.wall.timestamp())
 
 
-def _is_told_pending(order: ActionOrder) -> bool:
+def _is_reported_pending(order: ActionOrder) -> bool:
     """Return whether the start of the operation is reported, not only its result.
 
     This is so for operations that change a resource, unless record-pending is off. Migrations and

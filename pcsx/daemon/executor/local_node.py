@@ -144,7 +144,7 @@ class LocalNode:
         self.set(counted)
         effects: list[LocalEffect] = [TellStatus(Ran(record, counted))]
         if record.status != PENDING and not (record.interval_ms and _is_well(record)):
-            effects.append(Note("executor", _told(record)))
+            effects.append(Note("executor", _journal_line(record)))
         return effects
 
     def fail(self, resource: str, now: Now) -> list[LocalEffect]:
@@ -335,7 +335,7 @@ def _is_well(record: OpRecord) -> bool:
     return not failed(record)
 
 
-def _told(record: OpRecord) -> str:
+def _journal_line(record: OpRecord) -> str:
     """Return the result of an operation as a line of the journal."""
     what = f"{record.resource} {record.task}"
     if not failed(record):

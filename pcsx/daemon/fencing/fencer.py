@@ -173,7 +173,7 @@ class _Case:
     switched: bool = False
     silent_by_ms: int | None = None
     """When the target must be silent, in ms, once all devices have switched it off."""
-    told: bool = False
+    reported: bool = False
     """Whether success was reported. The steps that are left only switch the target on again."""
     contradicted: str = ""
     """Why the level has failed. First, everything that it switched off is switched on again."""
@@ -246,12 +246,12 @@ class Fencer:
 
         In the others the target is off, and is only being switched on again.
         """
-        return tuple(sorted(number for number, case in self._cases.items() if not case.told))
+        return tuple(sorted(number for number, case in self._cases.items() if not case.reported))
 
     @property
     def switches(self) -> bool:
         """Return whether a node might stay off if this node did not continue its cases."""
-        return any(case.switched or case.told for case in self._cases.values())
+        return any(case.switched or case.reported for case in self._cases.values())
 
     def is_ready(self, target: str) -> bool:
         """Return whether this node is prepared to fence *target*, which is silent.
@@ -402,7 +402,7 @@ class Fencer:
                 if begun is None:
                     break
                 effects += begun
-            elif case.told:
+            elif case.reported:
                 del self._cases[number]
             elif case.contradicted:
                 effects += self._give_up(case, case.contradicted)
@@ -425,7 +425,7 @@ class Fencer:
         step, fence = case.doing, case.fence
         if not case.child or step is None or step.action != "off" or len(case.level) > 1:
             return None
-        if case.told or case.failures or self.power.lost.get(fence.target) != fence.boot:
+        if case.reported or case.failures or self.power.lost.get(fence.target) != fence.boot:
             return None
         device = self.known.devices.get(step.device)
         if device is None or self._calls_of(device.id) > 1:
@@ -524,7 +524,7 @@ class Fencer:
 
     def _is_off(self, case: _Case) -> bool:
         """Return whether the target is off and this was not reported yet."""
-        if not case.level or case.doing or case.told or case.contradicted:
+        if not case.level or case.doing or case.reported or case.contradicted:
             return False
         return not any(step.must for step in case.steps)
 
@@ -573,7 +573,7 @@ class Fencer:
             return None if asked is None else [*asked]
         if not able:
             return self._give_up(case, f"{device.id}: it cannot reach {target}")
-        if case.fence.action != "on" and not case.told and step.device not in case.delayed:
+        if case.fence.action != "on" and not case.reported and step.device not in case.delayed:
             case.delayed.add(step.device)
             delay_ms = (
                 0
@@ -642,7 +642,7 @@ class Fencer:
         waits for it.
         """
         own_ms = self.known.call_limit_ms(device, step.action)
-        if case.told:
+        if case.reported:
             return own_ms
         left_ms = case.began_ms + case.fence.timeout_ms - now.ms
         rest = [other for other in case.steps if other is not step and _takes_time(other)]
@@ -691,7 +691,7 @@ class Fencer:
         return []
 
     def _may_try_again(self, case: _Case, step: _Step, now: Now) -> bool:
-        if case.told and step.action == "off":
+        if case.reported and step.action == "off":
             return False
         device = self.known.devices.get(step.device)
         text = "" if device is None else device.param(f"pcmk_{step.action}_retries")
@@ -701,7 +701,7 @@ class Fencer:
     def _succeed(self, number: int, now: Now) -> FencerEffect:
         """Report that the target is off. The remaining steps go on."""
         case = self._cases[number]
-        case.told = True
+        case.reported = True
         case.levels.clear()
         by = ",".join(case.level)
         return self._keep(FenceDone(number, True, case.remark, by, now.ms - case.began_ms))
@@ -713,20 +713,20 @@ class Fencer:
 
     def _withdraw(self, number: int, now: Now) -> list[FencerEffect]:
         case = self._cases.get(number)
-        if case is None or case.switched or case.told:
+        if case is None or case.switched or case.reported:
             return []
         return [self._close(FenceDone(number, False, "void", "", now.ms - case.began_ms))]
 
     def _cede(self, number: int, now: Now) -> list[FencerEffect]:
         """End the agent of the case. The case may be ordered from this node again."""
         case = self._cases.get(number)
-        if case is None or case.told:
+        if case is None or case.reported:
             return []
         del self._cases[number]
-        told: list[FencerEffect] = [Note("fencer", f"case {number}: another node carries it out")]
+        ceded: list[FencerEffect] = [Note("fencer", f"case {number}: another node carries it out")]
         if case.child:
-            told.append(Kill(case.child))
-        return [*told, FenceDone(number, False, CEDED, "", now.ms - case.began_ms)]
+            ceded.append(Kill(case.child))
+        return [*ceded, FenceDone(number, False, CEDED, "", now.ms - case.began_ms)]
 
     def end_agents(self) -> list[Kill]:
         """End all fence agents, because this node leaves and others take over its cases.

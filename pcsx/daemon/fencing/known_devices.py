@@ -243,8 +243,8 @@ class KnownDevices:
         A device that takes no plug and has no list of nodes could fence any node, so it counts as
         reaching none (`nobody`). If its metadata is unknown, only its own list is used.
         """
-        if said := device.param("pcmk_host_check"):
-            return said
+        if configured := device.param("pcmk_host_check"):
+            return configured
         if device.param("pcmk_host_list") or device.param("pcmk_host_map"):
             return "static-list"
         metadata = self.metadata_of(device.id)

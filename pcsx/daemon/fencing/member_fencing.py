@@ -212,8 +212,8 @@ class Fences:
                     if self.silent.is_early(case):
                         # The lost node may be the coordinator that would have to order this
                         # message.
-                        told = dc.FenceTold(self._cluster_state.me, result)
-                        effects += self._member_port.control(told, now)
+                        report = dc.FenceTold(self._cluster_state.me, result)
+                        effects += self._member_port.control(report, now)
                     if ok:
                         effects += self._prove_by_case(result, now)
                 case Spawn() | LoadAgent() | Kill() | port.Note():
@@ -278,13 +278,13 @@ class Fences:
         return effects + self._look_at_pair(now) if self.pair.concerned else effects
 
     def _look_at_pair(self, now: Now) -> list[Effect]:
-        told = self.pair.solo.step(self.pair.look(now), now)
-        return self.of_solo([*told, *self.pair.switch_on(now)], now)
+        solo_effects = self.pair.solo.step(self.pair.look(now), now)
+        return self.of_solo([*solo_effects, *self.pair.switch_on(now)], now)
 
-    def of_solo(self, told: list[SoloEffect], now: Now) -> list[Effect]:
+    def of_solo(self, solo_effects: list[SoloEffect], now: Now) -> list[Effect]:
         """Carry out the effects of the solo rule."""
         effects: list[Effect] = []
-        for effect in told:
+        for effect in solo_effects:
             match effect:
                 case port.Intend():
                     effects += self._member_port.step_ring(effect, now)

@@ -53,7 +53,7 @@ class SilentNodes:
         self._proposals, self._member_port, self._fences = proposals, member_port, fences
         self._looked: dict[int, tuple[int, port.View | None, int]] = {}
         """For each lost node, its boot, view and leader when it was last decided who asks."""
-        self._told_faults: tuple[port.View | None, str] = (None, "")
+        self._reported_faults: tuple[port.View | None, str] = (None, "")
         self._early: dict[str, int] = {}
         """Nodes without power that need not be silent for *down*, and the case of each, or -1."""
 
@@ -76,9 +76,9 @@ class SilentNodes:
         if power.must_look:
             well = tuple(self._well_nodes(now))
             effects += self._fences.step(WellNodes(well, self._absent()), now)
-        return effects + self._tell_faults(now)
+        return effects + self._report_faults(now)
 
-    def _tell_faults(self, now: Now) -> list[Effect]:
+    def _report_faults(self, now: Now) -> list[Effect]:
         """Tell all members, once in each view, which devices answer wrongly or not at all."""
         cluster_state = self._cluster_state
         me = cluster_state.node_table.nodes.get(cluster_state.me)
@@ -86,9 +86,9 @@ class SilentNodes:
             return []
         text = "\n".join(" ".join(fault) for fault in self._fencer.power.faults)
         news = (cluster_state.view, text)
-        if self._told_faults == news or text == me.attributes.get(FENCE_FAULTS, ""):
+        if self._reported_faults == news or text == me.attributes.get(FENCE_FAULTS, ""):
             return []
-        self._told_faults = news
+        self._reported_faults = news
         return self._member_port.multicast(
             AttributesChanged(cluster_state.me, ((FENCE_FAULTS, text),)), now
         )

@@ -67,5 +67,5 @@ class SwitchOn:
         """Handle the fencer's result. Try again later, as a machine needs time to start."""
         name, self._name = self._name, ""
         self._next_ms = self.deadline_ms = now.ms + (START_MS if done.ok else RETRY_MS)
-        said = "has power" if done.ok else f"could not be switched on: {done.reason}"
-        return [Note("solo", f"{name} {said}")]
+        result_text = "has power" if done.ok else f"could not be switched on: {done.reason}"
+        return [Note("solo", f"{name} {result_text}")]

@@ -30,7 +30,7 @@ class WatchdogPolicy:
         """Whether a resource that must be stopped may still run. Only a machine reset ends it."""
         self._relied = False
         self._promised = False
-        self._said: Watch | None = None
+        self._ordered: Watch | None = None
 
     def relies(self, wanted_ms: int, *, pair: bool) -> None:
         """Store whether fencing relies on the watchdog, by `stonith-watchdog-timeout`.
@@ -64,15 +64,15 @@ class WatchdogPolicy:
         # The others rely on the old value until all have received the new one.
         bites = self.lost or ((self._relied or self._promised) and not quorate)
         if bites and self.timeout_ms:
-            return self._say(Watch.BITE)
-        return self._say(Watch.PET) if quorate else []
+            return self._order(Watch.BITE)
+        return self._order(Watch.PET) if quorate else []
 
     def dismiss(self) -> list[Guard]:
         """Disarm the watchdog, because no resource runs here that others could take over."""
-        return [] if self.lost or self._said is None else self._say(Watch.DISARM)
+        return [] if self.lost or self._ordered is None else self._order(Watch.DISARM)
 
-    def _say(self, watch: Watch) -> list[Guard]:
-        if watch is self._said:
+    def _order(self, watch: Watch) -> list[Guard]:
+        if watch is self._ordered:
             return []
-        self._said = watch
+        self._ordered = watch
         return [Guard(watch)]

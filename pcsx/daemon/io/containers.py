@@ -255,8 +255,8 @@ def _text_of(reply: dict[str, Any]) -> bytes:
     """Return status and number of lines for standard output, and then all text."""
     if "error" in reply:
         return f"1 0\n{reply['error'].get('message', '')}\n".encode()
-    said = reply["ok"]
-    out = said["stdout"]
+    result = reply["ok"]
+    out = result["stdout"]
     if out and not out.endswith("\n"):
         out += "\n"
-    return f"{said['status']} {out.count(chr(10))}\n{out}{said['stderr']}".encode()
+    return f"{result['status']} {out.count(chr(10))}\n{out}{result['stderr']}".encode()

@@ -53,9 +53,9 @@ class Planner:
         log: Callable[[str], None] = lambda text: None,
     ) -> None:
         self._worker, self._feed, self._idle, self._log = worker, feed, idle, log
-        self._told_idle = True
+        self._sent_idle = True
         """Whether the worker knows that the cluster is idle, or there was no plan yet."""
-        self._told = DraftWritten()
+        self._written = DraftWritten()
         self._orders: asyncio.Queue[_Job | PrepareLoss] = asyncio.Queue()
         self._open: list[_Job] = []
         """The jobs without an answer. The worker does the first."""
@@ -90,7 +90,7 @@ class Planner:
         except OSError as error:
             self._answer_open(f"its process cannot be started: {error.strerror}")
             return False
-        self._told, self._told_idle, self._began_s = DraftWritten(), True, time.monotonic()
+        self._written, self._sent_idle, self._began_s = DraftWritten(), True, time.monotonic()
         return True
 
     async def _serve(self) -> str | None:
@@ -206,26 +206,26 @@ class Planner:
                 case TryPlan(job, cib, before, wall):
                     _send(writer, Frame.TRY, job, (before.sections, cib.sections, wall))
                 case PrepareLoss():
-                    await self._tell(writer, order.situation)
+                    await self._send_situation(writer, order.situation)
                     _send(writer, Frame.LOSS, 0, (order.node, order.urgent))
                 case PlanTransition():
-                    await self._tell(writer, order.situation)
+                    await self._send_situation(writer, order.situation)
                     _send(writer, Frame.PLAN, order.job, (order.wall, order.busy))
-                    self._told_idle = False
+                    self._sent_idle = False
 
     async def _next_order(self, writer: asyncio.StreamWriter) -> _Job | PrepareLoss:
-        while not self._told_idle:
+        while not self._sent_idle:
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(IDLE_S):
                     return await self._orders.get()
             if (situation := self._idle()) is not None:
-                await self._tell(writer, situation)
+                await self._send_situation(writer, situation)
                 _send(writer, Frame.IDLE, 0, None)
-                self._told_idle = True
+                self._sent_idle = True
         return await self._orders.get()
 
-    async def _tell(self, writer: asyncio.StreamWriter, situation: Situation) -> None:
-        for part in self._told.parts(situation):
+    async def _send_situation(self, writer: asyncio.StreamWriter, situation: Situation) -> None:
+        for part in self._written.parts(situation):
             _send(writer, Frame.PART, 0, part)
             await writer.drain()
             await asyncio.sleep(0)

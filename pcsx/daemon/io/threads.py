@@ -19,7 +19,7 @@ async def in_a_thread(work: Callable[[], T]) -> T:
     loop = asyncio.get_running_loop()
     done: asyncio.Future[T] = loop.create_future()
 
-    def tell(result: T | None, error: BaseException | None) -> None:
+    def hand_over(result: T | None, error: BaseException | None) -> None:
         if done.done():
             return
         if error is not None:
@@ -34,7 +34,7 @@ async def in_a_thread(work: Callable[[], T]) -> T:
         except BaseException as caught:  # raised in the waiting task
             error = caught
         with contextlib.suppress(RuntimeError):  # the loop has ended meanwhile
-            loop.call_soon_threadsafe(tell, result, error)
+            loop.call_soon_threadsafe(hand_over, result, error)
 
     threading.Thread(target=run, name="work", daemon=True).start()
     return await done

@@ -110,8 +110,8 @@ class World:
         self._heart = FrameSocket(heart)
         self._writing = False
         self._now = read_now()
-        self._said_ms = 0
-        self._has_said = False
+        self._sent_ms = 0
+        self._has_sent = False
         """Whether frames were queued for the heart since the last flush."""
         self._persists: list[Persist] = []
         """Items for the disk at the end of the turn. Its thread would otherwise delay messages."""
@@ -277,7 +277,7 @@ class World:
             self._fail(fault)
         # All parts compute this value, so it is only read after a step.
         self._due_ms = node.deadline_ms
-        self._tell_crashes()
+        self._report_crashes()
         self._turn()
         try:
             await self._ended
@@ -287,7 +287,7 @@ class World:
             if self._timer is not None:
                 self._timer.cancel()
 
-    def _tell_crashes(self) -> None:
+    def _report_crashes(self) -> None:
         """Report the crashes of the last hour to the node."""
         since_s = time.time() - CRASHED_S
         kept = faults.kept(str(self._state.path / faults.FILE))
@@ -337,8 +337,8 @@ class World:
             self._perform_all(node.step(Tick(), now))
             self._let_go()
             self._due_ms = node.deadline_ms
-        if now.ms - self._said_ms >= PULSE_MS * 9 // 10:
-            self._say(Pulse())
+        if now.ms - self._sent_ms >= PULSE_MS * 9 // 10:
+            self._send_to_heart(Pulse())
             self._flush()
         if now.ms - self._load_ms >= LOAD_MS:
             self._load_ms = now.ms
@@ -365,7 +365,7 @@ class World:
     def _let_go(self) -> None:
         """Send all queued answers and frames, then pass the queued items to the disk."""
         self._listener.flush()  # before the heart, which takes this core as soon as it gets a frame
-        if self._has_said:
+        if self._has_sent:
             self._flush()
         if self._persists:
             self._persist()
@@ -407,9 +407,9 @@ class World:
                 frame = effect.frame
                 if frame.__class__ is Transmit and frame.direct:
                     for rest in self._direct.send(frame.nodes, frame.payload):
-                        self._say(rest)
+                        self._send_to_heart(rest)
                 else:
-                    self._say(frame)
+                    self._send_to_heart(frame)
             else:
                 self._perform(effect)
 
@@ -502,14 +502,14 @@ class World:
 
     # --- the heart --------------------------------------------------------------------------------
 
-    def _say(self, frame: ToHeart) -> None:
+    def _send_to_heart(self, frame: ToHeart) -> None:
         """Queue *frame* for the heart until the end of the turn."""
-        self._said_ms, self._has_said = boottime_ms(), True
+        self._sent_ms, self._has_sent = boottime_ms(), True
         if not self._heart.put(frame):
             log("world", "a frame for the heart did not fit and was dropped", Priority.WARNING)
 
     def _flush(self) -> None:
-        self._has_said = False
+        self._has_sent = False
         self._heart.flush()
         self._mind_writing()
 

@@ -19,7 +19,7 @@ STRANGER: Final = "stranger"
 
 
 def answer_of_member(
-    said: dict[str, Any],
+    question: dict[str, Any],
     *,
     key: bytes,
     config: RingConfig,
@@ -28,7 +28,7 @@ def answer_of_member(
     offered: Callable[[], Snapshot],
     here: Snapshot | None = None,
 ) -> dict[str, Any] | Snapshot | None:
-    """Return a member's answer to the question *said* of the node with the public *key*.
+    """Return a member's answer to the question *question* of the node with the public *key*.
 
     - A node of the committed configuration gets the cluster's *keys*, also without quorum: both
       halves of a cluster may need them to have quorum at all.
@@ -43,14 +43,14 @@ def answer_of_member(
             return {"error": "your node is unknown here, and there is no quorum"}
         return {"verdict": "REMOVED", "reason": f"this node was removed from {config.name}"}
     try:
-        lineage, ask = int(said["lineage"]), str(said["ask"])
+        lineage, ask = int(question["lineage"]), str(question["ask"])
     except (KeyError, TypeError, ValueError):
         return {"error": "the question is invalid"}
     if ask == "snapshot" and lineage == config.lineage:
-        if said.get("index") == 0:
+        if question.get("index") == 0:
             return here if quorate else {"error": "there is no quorum here"}
         gone = {"error": "this snapshot does not exist any more"}
-        return offered() if offered().index == said.get("index") else gone
+        return offered() if offered().index == question.get("index") else gone
     if ask == "recall":
         if generation_of(lineage) < config.generation:
             reason = f"the cluster {config.name} was begun anew without this node"
@@ -78,7 +78,7 @@ def answer_of_member(
 
 
 def start_of_stopped(
-    said: dict[str, Any], *, key: bytes, cluster: str, config: RingConfig, fault: str
+    question: dict[str, Any], *, key: bytes, cluster: str, config: RingConfig, fault: str
 ) -> tuple[dict[str, Any], bool]:
     """Return a stopped node's answer to the node with the public *key*, and whether to start.
 
@@ -86,7 +86,7 @@ def start_of_stopped(
     """
     if config.cluster != cluster or all(node.key != key for node in config.nodes):
         return {"error": "your node is unknown here", "hint": "", "code": STRANGER}, False
-    match said.get("ask"):
+    match question.get("ask"):
         case "start" if fault:
             return {"error": fault, "hint": "On that node: pcsx status"}, False
         case "start":

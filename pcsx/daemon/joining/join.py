@@ -280,8 +280,8 @@ def skew_of(wall_ms: int, now: Now) -> str:
     return f"its clock is {skew_ms / 1000:.0f} s from the cluster's"
 
 
-def check_newcomer(said: dict[str, Any], now: Now) -> str:
-    """Return why a newcomer is refused, from its description *said*; empty if it is not."""
-    if said.get("protocol") != VERSION:
-        return f"it runs pcsx {said.get('version')}, which is not compatible with this one"
-    return skew_of(int(said["wall_ms"]), now)
+def check_newcomer(introduction: dict[str, Any], now: Now) -> str:
+    """Return why a newcomer is refused, from its description *introduction*; empty if it is not."""
+    if introduction.get("protocol") != VERSION:
+        return f"it runs pcsx {introduction.get('version')}, which is not compatible with this one"
+    return skew_of(int(introduction["wall_ms"]), now)

@@ -63,21 +63,23 @@ def tried(exit: Exit) -> tuple[tuple[str, ...], tuple[str, ...]]:
     return lost, tuple(line[1] for line in lines if line[:1] == ["silent"])
 
 
-def moved(config: RingConfig, node: RingNode, said: Mapping[str, Any], host: str) -> Addresses:
-    """Return the new addresses of *node*, which reports in *said* that it lost one.
+def moved(config: RingConfig, node: RingNode, question: Mapping[str, Any], host: str) -> Addresses:
+    """Return the new addresses of *node*, which reports in *question* that it lost one.
 
     *host* is where its connection comes from. Return nothing if no address was lost, if it is back,
     or if the new one belongs to another node or link.
     """
-    link, lost, own = said.get("link"), said.get("lost"), said.get("address")
+    link, lost, own = question.get("link"), question.get("lost"), question.get("address")
     if not isinstance(lost, list) or not isinstance(link, int) or link not in lost:
         return {}
     if not 0 <= link < len(node.addresses):
         return {}
     old = node.addresses[link]
     zone = old.host.partition("%")[2]
-    told = _as_own(own, zone) if isinstance(own, str) and link == 0 else ""
-    new = Address(told if told not in ("", old.host) else _as_own(host, zone), old.port)
+    own_address = _as_own(own, zone) if isinstance(own, str) and link == 0 else ""
+    new = Address(
+        own_address if own_address not in ("", old.host) else _as_own(host, zone), old.port
+    )
     taken = {_bare(address) for each in config.nodes for address in each.addresses}
     if not new.host or _bare(new) in taken:
         return {}
@@ -103,11 +105,11 @@ def as_told(addresses: Addresses) -> dict[str, list[str]]:
     return {str(id): [f"{a.host} {a.port}" for a in each] for id, each in addresses.items()}
 
 
-def read(told: Any) -> Addresses:
+def read(plain: Any) -> Addresses:
     """Return the addresses that `as_told` wrote; empty if they are invalid."""
     found: Addresses = {}
     try:
-        for id, texts in told.items():
+        for id, texts in plain.items():
             pairs = [str(text).split() for text in texts]
             found[int(id)] = tuple(Address(host, int(port)) for host, port in pairs)
     except (AttributeError, TypeError, ValueError):

@@ -80,5 +80,5 @@ class UnknownCallers:
 
 def _has_key(answer: dict[str, Any], keys: tuple[bytes, ...]) -> bool:
     """Return whether *answer* has one of the cluster's *keys*."""
-    told = answer.get("keys")
-    return isinstance(told, list) and any(key.hex() in told for key in keys)
+    their_keys = answer.get("keys")
+    return isinstance(their_keys, list) and any(key.hex() in their_keys for key in keys)

@@ -120,7 +120,7 @@ class Rotation:
         if self._has(digest) is None:
             self.keys = (*self.keys, key)
             return [Keep(self.keys)]
-        return self._say(trust)
+        return self._report(trust)
 
     def recalled(self, keys: tuple[bytes, ...], *, sure: bool) -> list[RotationEffect]:
         """Use the *keys* that a member sent to this node when it returned, and no others.
@@ -154,7 +154,7 @@ class Rotation:
     def kept(self, keys: tuple[bytes, ...], trust: Trust) -> list[RotationEffect]:
         """Note that *keys* are on disk, and report it."""
         self._on_disk = keys
-        return self._say(trust)
+        return self._report(trust)
 
     def heard(self, node: int, digest: bytes, *, used: bool) -> None:
         """Store the report of *node* in this view."""
@@ -164,7 +164,7 @@ class Rotation:
         """Repeat this node's report in a new view."""
         self._held.clear()
         self._proposed = None
-        return self._say(trust)
+        return self._report(trust)
 
     def decided(self, trust: Trust, now: Now) -> list[RotationEffect]:
         """Follow the committed state of the rotation: order the keys, drop the retired ones."""
@@ -180,7 +180,7 @@ class Rotation:
             keys.append(coming)
         kept = self._with_borrowed(tuple(keys))
         if kept == self.keys:
-            return self._say(trust)
+            return self._report(trust)
         rekeys = kept[0] != self.keys[0]
         self.keys = kept
         self._active_ms = now.ms if rekeys else self._active_ms
@@ -226,7 +226,7 @@ class Rotation:
     def _has(self, digest: bytes) -> bytes | None:
         return next((key for key in self.keys if sha256(key).digest() == digest), None)
 
-    def _say(self, trust: Trust) -> list[RotationEffect]:
+    def _report(self, trust: Trust) -> list[RotationEffect]:
         """Report the state of this node's keys.
 
         The heart accepts a key before this node reports that it has it, because others may use the

@@ -117,17 +117,17 @@ class Keys:
 
     def lead(self, now: Now) -> list[Effect]:
         """Take the leader's next step in the rotation of the cluster's key."""
-        told = self.rotation.lead(
+        key_effects = self.rotation.lead(
             self._cluster_state.ledger.trust,
             nodes=self.awaited(now),
             members=self._cluster_state.members,
             now=now,
         )
-        return self._rotated(told, now)
+        return self._rotated(key_effects, now)
 
-    def _rotated(self, told: list[cluster_key.RotationEffect], now: Now) -> list[Effect]:
+    def _rotated(self, key_effects: list[cluster_key.RotationEffect], now: Now) -> list[Effect]:
         effects: list[Effect] = []
-        for effect in told:
+        for effect in key_effects:
             match effect:
                 case cluster_key.OfferKey(node, key):
                     offer = messages.encode(messages.KeyOffer(key))
@@ -137,9 +137,9 @@ class Keys:
                 case cluster_key.Use(keys):
                     effects.append(port.Note("keys", f"{len(keys)} keys open sessions now"))
                     effects += [
-                        TellHeart(said.frame)
-                        for said in self._ring.use_keys(keys)
-                        if isinstance(said, port.SendFrame)
+                        TellHeart(ring_effect.frame)
+                        for ring_effect in self._ring.use_keys(keys)
+                        if isinstance(ring_effect, port.SendFrame)
                     ]
                 case cluster_key.Held(digest, used):
                     effects += self._member_port.multicast(messages.KeyHeld(digest, used), now)
@@ -162,9 +162,9 @@ class Keys:
         self._key_changed = then
         return self._rekeyed(self.rekeying.begin(key), now)
 
-    def _rekeyed(self, told: list[node_key.RekeyingEffect], now: Now) -> list[Effect]:
+    def _rekeyed(self, key_effects: list[node_key.RekeyingEffect], now: Now) -> list[Effect]:
         effects: list[Effect] = []
-        for effect in told:
+        for effect in key_effects:
             match effect:
                 case KeepIdentity():
                     effects.append(effect)
@@ -175,9 +175,9 @@ class Keys:
                 case node_key.BeKnownBy(identities):
                     effects.append(UseIdentity(identities[0]))
                     effects += [
-                        TellHeart(said.frame)
-                        for said in self._ring.use_identities(identities)
-                        if isinstance(said, port.SendFrame)
+                        TellHeart(ring_effect.frame)
+                        for ring_effect in self._ring.use_identities(identities)
+                        if isinstance(ring_effect, port.SendFrame)
                     ]
                 case node_key.AskForKey(public):
                     if (leader := self._cluster_state.leader) in self._cluster_state.members:

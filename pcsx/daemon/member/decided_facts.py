@@ -225,10 +225,10 @@ class DecidedFacts:
         for name in self.trials.due(now):
             if not self.cluster_state.leading:
                 continue
-            fact, told = taken_back(
+            fact, text = taken_back(
                 self.cluster_state.ledger, name, now, origin=self.cluster_state.name
             )
-            effects.append(port.Note("cib", told))
+            effects.append(port.Note("cib", text))
             if fact is not None:
                 effects += self.proposals.decide(fact, now, partial(self._end_of_trial, fact))
         return effects

@@ -180,7 +180,7 @@ class Member:
         self.cib_members = CibMembers()
         self.rest_waiters = RestWaiters(self.cluster_state, self.controller)
         self.leader_wait = LeaderWait(self.cluster_state)
-        self.services = Services(me, boot, self._name_of, self._say_served)
+        self.services = Services(me, boot, self._name_of, self._multicast_served)
         self.ring.views.readers_of = self.services.readers_of
         self.decided_facts = DecidedFacts(
             self.cluster_state, self.ring, self.local, self.metadata_reader, self.takeover,
@@ -764,7 +764,7 @@ class Member:
                 return str(node.name)
         return str(id)
 
-    def _say_served(self, message: bytes, safe: bool) -> list[Effect]:
+    def _multicast_served(self, message: bytes, safe: bool) -> list[Effect]:
         payload = carried(messages.encode(messages.Served(message)))
         pending = self.ring.step(port.Multicast(payload, safe), self._now)
         if is_sent(message):  # which is all that comes of its request

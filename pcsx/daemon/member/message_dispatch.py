@@ -133,8 +133,10 @@ class MessageDispatch:
             case messages.ForwardReply():
                 if message.node != self.cluster_state.me:
                     return []
-                said = message
-                return self.forwards.answered(said.ticket, said.reply, said.index, last=said.last)
+                received = message
+                return self.forwards.answered(
+                    received.ticket, received.reply, received.index, last=received.last
+                )
         if known is None:
             return []
         match message:
@@ -249,8 +251,8 @@ class MessageDispatch:
     def _attributes(self, sender: int, node: int, pairs: messages.Pairs, now: Now) -> list[Effect]:
         if node == self.cluster_state.me and sender != self.cluster_state.me:
             self.local.set(pairs)
-        if node == sender == self.cluster_state.me and WATCHDOG in (said := dict(pairs)):
-            self.shutdown.watchdog_policy.told(said[WATCHDOG])
+        if node == sender == self.cluster_state.me and WATCHDOG in (attributes := dict(pairs)):
+            self.shutdown.watchdog_policy.told(attributes[WATCHDOG])
         effects = self.remotes.tell(sender, node, messages.AttributesChanged(node, pairs), now)
         known = self.cluster_state.node_table.nodes.get(node)
         if known is None:

@@ -81,30 +81,30 @@ def sentences(cluster_state: ClusterState, ring: Ring, pair: Pair, now: Now) -> 
     """Return sentences about the present quorum and about the loss of each node."""
     voters, quorum = ring.log.voters, cluster_state.quorum
     names = names_of(voters.newest)
-    said = []
+    found = []
     if quorum.quorate:
-        said.append(
+        found.append(
             f"This partition has quorum: {quorum.votes} of {quorum.expected} votes are here."
         )
     else:
-        said.append(f"This partition has no quorum: {quorum.reason}.")
+        found.append(f"This partition has no quorum: {quorum.reason}.")
     if cluster_state.left_out:
-        said.append(f"Other nodes form a view without this one: {cluster_state.left_out}.")
+        found.append(f"Other nodes form a view without this one: {cluster_state.left_out}.")
     if ring.log.blocked:
-        said.append(
+        found.append(
             "This node has started and waits for all voters once (wait_for_all); "
             "`pcsx quorum unblock` ends that wait."
         )
     if words := newer_elsewhere(cluster_state, ring):
-        said.append(words)
+        found.append(words)
     if words := pair.words(now):
-        said.append(words[0].upper() + words[1:] + ".")
+        found.append(words[0].upper() + words[1:] + ".")
     for node in voters.newest.nodes:
         if quorum.quorate and node.id in cluster_state.members and node.votes:
-            said.append(
+            found.append(
                 _if_lost(voters, ring.log.with_witness(cluster_state.members), (node.id,), names)
             )
-    return said
+    return found
 
 
 def newer_elsewhere(cluster_state: ClusterState, ring: Ring) -> str:

@@ -183,9 +183,9 @@ class Shutdown:
         # A leaving node is not probed: resources without a record would be started elsewhere.
         found = self._member_port.of_local(self._local.report_unrecorded(now), now)
         self._seems_empty = True
-        return [*found, *self._tell_shutdown(str(int(now.wall.timestamp())), now)]
+        return [*found, *self._report_shutdown(str(int(now.wall.timestamp())), now)]
 
-    def _tell_shutdown(self, stamp: str, now: Now) -> list[Effect]:
+    def _report_shutdown(self, stamp: str, now: Now) -> list[Effect]:
         """Tell all members since when this node is being emptied; "": it is not any more."""
         pairs = (("shutdown", stamp),)
         self._local.set(pairs)
@@ -243,7 +243,7 @@ class Shutdown:
                 return []
         if self._seems_empty and self._runs_on_unrecorded:
             self._seems_empty, self._leaves_ms = False, now.ms + REPORT_MS
-            return self._tell_shutdown("", now)
+            return self._report_shutdown("", now)
         self.leaving = True
         return self._member_port.step_ring(port.Leave(), now)
 
@@ -391,15 +391,15 @@ class Shutdown:
         asked = bool(watchdog_policy.timeout_ms) and self._cluster_state.fencing
         wanted_ms = self._fencer.known.devices.watchdog_ms(self._cluster_state.name) if asked else 0
         watchdog_policy.relies(wanted_ms, pair=bool(self._ring.log.solo.partner))
-        said = watchdog_policy.look(now, quorate=self._cluster_state.quorum.quorate)
-        effects: list[Effect] = [TellHeart(guard) for guard in said]
+        guards = watchdog_policy.look(now, quorate=self._cluster_state.quorum.quorate)
+        effects: list[Effect] = [TellHeart(guard) for guard in guards]
         name, value = watchdog_policy.attribute
         if self._local.attributes.get(name, "") != value:
             self._local.set(((name, value),))
             watchdog_policy.promise(value)
             if self._cluster_state.view is not None:
-                told = messages.AttributesChanged(self._cluster_state.me, ((name, value),))
-                effects += self._member_port.multicast(told, now)
+                changed = messages.AttributesChanged(self._cluster_state.me, ((name, value),))
+                effects += self._member_port.multicast(changed, now)
         return effects
 
     def dismiss_watchdog(self) -> list[Effect]:

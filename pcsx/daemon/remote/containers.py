@@ -320,10 +320,10 @@ class Containers:
         return self._of_local(known, known.local.step(event, now), now)
 
     def _of_local(
-        self, known: _Container, told: list[LocalEffect], now: Now
+        self, known: _Container, local_effects: list[LocalEffect], now: Now
     ) -> list[ConnectionEffect]:
         effects: list[ConnectionEffect] = []
-        for effect in told:
+        for effect in local_effects:
             match effect:
                 case TellStatus(message):
                     effects.append(Report(RemoteTold(known.remote.id, (encode(message),))))

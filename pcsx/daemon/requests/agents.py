@@ -117,13 +117,17 @@ def test_alert(context: RequestContext, request: TestAlert, now: Now) -> list[Ef
             "resource": Happened("resource", name, "ok", _SAMPLE),
         }  # fmt: skip
         event = replace(samples[request.kind], desc=f"TEST: {samples[request.kind].desc}")
-        told: list[dict[str, Any]] = []
+        deliveries: list[dict[str, Any]] = []
         effects: list[Effect] = []
         for teller in mine:
 
             def then(exited: ChildExited, by: Teller = teller) -> list[Effect]:
-                told.append(_told_of(by.recipient, by.path, exited.exit))
-                return context.ok({"node": name, "told": told}) if len(told) == len(mine) else []
+                deliveries.append(_delivery(by.recipient, by.path, exited.exit))
+                return (
+                    context.ok({"node": name, "told": deliveries})
+                    if len(deliveries) == len(mine)
+                    else []
+                )
 
             made = alert_invocation(teller, event, context.node.host, now.wall, sequence=0)
             effects += context.node.ask_child(made, then)
@@ -138,7 +142,7 @@ _SAMPLE: Final = (
 )  # fmt: skip
 
 
-def _told_of(recipient: str, path: str, exit: Exit) -> dict[str, Any]:
+def _delivery(recipient: str, path: str, exit: Exit) -> dict[str, Any]:
     return {
         "recipient": recipient,
         "ok": exit.code == 0 and not exit.timed_out,

@@ -93,8 +93,8 @@ def cib(context: RequestContext, request: GetCib, now: Now) -> list[Effect]:
             if request.bare
             else cluster_state.document(as_committed=True)
         )
-        told: dict[str, object] = {"cib": context.readable(document).to_bytes().decode()}
-        return context.ok(told if ring.log.caught_up else told | {"behind": True})
+        result: dict[str, object] = {"cib": context.readable(document).to_bytes().decode()}
+        return context.ok(result if ring.log.caught_up else result | {"behind": True})
 
     return when_newest(context, lambda _: answer(), now) if request.fresh else answer()
 
@@ -128,10 +128,10 @@ def commit(context: RequestContext, request: Commit, now: Now) -> list[Effect]:
         with reading_input():  # `judge` changes the replica only in its last step
             judged = replica.judge(proposal, subject.node)
         if isinstance(judged, ChangeCommitted):
-            told = _told(judged.version, judged.digest, changed=judged.changed)
+            result = _commit_answer(judged.version, judged.digest, changed=judged.changed)
             if judged.changed:
-                return context.ok(told)
-            return unchanged(context, told, now, after_open=replica.pending > 0)
+                return context.ok(result)
+            return unchanged(context, result, now, after_open=replica.pending > 0)
         change: Change = judged
         until_s = 0
         if request.confirm_ms:
@@ -151,7 +151,7 @@ def commit(context: RequestContext, request: Commit, now: Now) -> list[Effect]:
             if not proposed.index:
                 replica.forget_pending(change)
                 return context.fail(NoQuorum(f"not committed: {proposed.refusal}"))
-            return context.ok(_told(change.version, change.digest, changed=True))
+            return context.ok(_commit_answer(change.version, change.digest, changed=True))
 
         return list(member.proposals.decide(entry, now, then, awaited=context.passed))
 
@@ -195,7 +195,7 @@ def changes(context: RequestContext, _request: Changes, _now: Now) -> list[Effec
     return context.ok({"changes": texts, "trials": dict(sorted(ledger.trials.items()))})
 
 
-def _told(version: Version, digest: str, *, changed: bool) -> dict[str, object]:
+def _commit_answer(version: Version, digest: str, *, changed: bool) -> dict[str, object]:
     return {"version": str(version), "digest": digest, "changed": changed}
 
 

@@ -45,7 +45,7 @@ from pcsx.ring.transport.frames import ReachReason
 from pcsx.values import Now
 
 SERVICE: Final = "pcsx.service"
-_TOLD_ON_MAX: Final = 700_000
+_FORWARDED_MAX: Final = 700_000
 """Most bytes of decisions that are sent to another node, because messages are limited."""
 
 
@@ -73,17 +73,17 @@ def info(context: RequestContext, request: LobbyInfo, now: Now) -> list[Effect]:
     """Answer with a description of this daemon."""
     config = context.node.last_config
     names = [str(node.name) for node in config.nodes] if config is not None else []
-    told = {**describe(context.node.own.me, context.node.cluster_name), "nodes": names}
+    result = {**describe(context.node.own.me, context.node.cluster_name), "nodes": names}
     if (asking := context.subject.node) is not None:  # the rest describes the member's machine
         mine = {"name": asking.name, "address": "", "port": 0, "fingerprint": "", "version": ""}
-        return context.ok(told | mine | ({"managers": []} if request.managers else {}))
+        return context.ok(result | mine | ({"managers": []} if request.managers else {}))
     if not request.managers:
-        return context.ok(told)
+        return context.ok(result)
     name = context.node.own.me.name
 
     def answer(others: tuple[str, ...], _now: Now) -> list[Effect]:
         findings = [managers.refusal(name, others).to_json()] if others else []
-        return context.ok({**told, "managers": findings})
+        return context.ok({**result, "managers": findings})
 
     return context.node.find_managers(answer, now)
 
@@ -100,12 +100,14 @@ def stop(context: RequestContext, request: NodeStop, now: Now) -> list[Effect]:
         return context.node.stop(context.answer, now)
     member = context.node.member
     if member is None:
-        return context.node.ask_others("stop", (name,), lambda told: _one(context, told[name]), now)
+        return context.node.ask_others(
+            "stop", (name,), lambda result: _one(context, result[name]), now
+        )
     if node.id not in member.cluster_state.members:
         return _stop_absent(context, member.cluster_state, node, now)
     wish = json.dumps(NodeStop().to_json()).encode()
     caller = context.subject.to_text()
-    asked = member.forwards.send(node.id, wish, caller, lambda _told, _last: [], now)
+    asked = member.forwards.send(node.id, wish, caller, lambda _result, _last: [], now)
     return [*asked, *context.ok({"stopping": name})]
 
 
@@ -120,12 +122,12 @@ def _stop_absent(
         has_left = known is not None and not known.present and known.why is ReachReason.LEFT
         return has_left or cluster_state.is_clean_down(node.id)
 
-    def then(told: NodeAnswers) -> list[Effect]:
+    def then(result: NodeAnswers) -> list[Effect]:
         if is_down():
             return context.ok({"stopping": name, "already": True})
-        if "error" not in told[name]:
-            return _one(context, told[name])
-        text = f"{name} is outside the ring, and may still run resources: {told[name]['error']}"
+        if "error" not in result[name]:
+            return _one(context, result[name])
+        text = f"{name} is outside the ring, and may still run resources: {result[name]['error']}"
         hint = f"pcsx stonith fence {name}; or, if it is powered off: pcsx stonith confirm {name}"
         return context.fail(Failed(text, hint))
 
@@ -137,13 +139,13 @@ def start(context: RequestContext, request: NodeStart, now: Now) -> list[Effect]
     node, force = context.node, request.force
     if not request.nodes:
         return node.start(context.answer, now, force=force)
-    told: NodeAnswers = {}
+    result: NodeAnswers = {}
     waits = {str(_named(context, name).name) for name in request.nodes}
 
     def answer(more: NodeAnswers) -> list[Effect]:
         """Answer once all nodes have answered."""
-        told.update(more)
-        return [] if waits - set(told) else list(context.answer({"nodes": told}, True))
+        result.update(more)
+        return [] if waits - set(result) else list(context.answer({"nodes": result}, True))
 
     effects: list[Effect] = []
     member, away = node.member, []
@@ -194,17 +196,17 @@ def _named(context: RequestContext, name: str) -> RingNode:
 
 
 def _as_answer(
-    name: str, answer: Callable[[NodeAnswers], list[Effect]], said: Any, _last: bool
+    name: str, answer: Callable[[NodeAnswers], list[Effect]], received: Any, _last: bool
 ) -> list[Effect]:
-    """Pass the result *said* of the node *name* to *answer*, in the form of results over TCP."""
-    return answer({name: answer_of(said)})
+    """Pass what was *received* from the node *name* to *answer*, as a result over TCP."""
+    return answer({name: answer_of(received)})
 
 
-def _one(context: RequestContext, told: dict[str, Any]) -> list[Effect]:
+def _one(context: RequestContext, result: dict[str, Any]) -> list[Effect]:
     """Answer the client with the result of the only node that was asked."""
-    if "error" in told:
-        return list(context.answer(Failed(str(told["error"]), str(told.get("hint", ""))), True))
-    return list(context.answer({"stopping": True, "already": told.get("already") is True}, True))
+    if "error" in result:
+        return list(context.answer(Failed(str(result["error"]), str(result.get("hint", ""))), True))
+    return list(context.answer({"stopping": True, "already": result.get("already") is True}, True))
 
 
 def destroy(context: RequestContext, request: Destroy, now: Now) -> list[Effect]:
@@ -222,16 +224,16 @@ def destroy(context: RequestContext, request: Destroy, now: Now) -> list[Effect]
         caller = context.subject.to_text()
         done = {"destroying": request.node}
 
-        def left(told: Any, _last: bool) -> list[Effect]:
+        def left(result: Any, _last: bool) -> list[Effect]:
             """Answer once the node has left the ring and deleted the cluster's state."""
             if not request.wait:
                 return []
-            if isinstance(told, Refused | NotAuthorised):
-                return context.fail(told)
+            if isinstance(result, Refused | NotAuthorised):
+                return context.fail(result)
             return context.node.ask_others(
                 "forgotten",
                 (request.node,),
-                lambda _told: context.answer(done, True),
+                lambda _result: context.answer(done, True),
                 context.node.now,
             )
 
@@ -331,17 +333,17 @@ def transitions(context: RequestContext, request: Transitions, now: Now) -> list
     caller = context.subject.to_text()
     if not request.number:
         rows = _decisions_of(member)
-        while context.passed and len(json.dumps(rows)) > _TOLD_ON_MAX:
+        while context.passed and len(json.dumps(rows)) > _FORWARDED_MAX:
             rows.pop()
         if not dc:
             return context.ok({"transitions": rows})
 
-        def join(told: dict[str, Any] | PcsxError, last: bool) -> list[Any]:
+        def join(result: dict[str, Any] | PcsxError, last: bool) -> list[Any]:
             """Join the other node's decisions with those from here.
 
             If it fails, use only the latter.
             """
-            theirs = told.get("transitions", []) if isinstance(told, dict) else []
+            theirs = result.get("transitions", []) if isinstance(result, dict) else []
             newest = sorted(rows + theirs, key=lambda row: (row["wall"], row["number"]))
             return list(context.answer({"transitions": newest[::-1]}, last))
 
@@ -376,7 +378,7 @@ def _decision(context: RequestContext, decision: Decision) -> dict[str, Any]:
     document = decision.document()
     if context.subject.is_observer:
         document = context.readable(Cib.from_bytes(document.encode())).to_bytes().decode()
-    told = {
+    result = {
         "number": decision.number,
         "node": str(context.member.cluster_state.name),
         "wall": decision.wall.isoformat(),
@@ -384,9 +386,9 @@ def _decision(context: RequestContext, decision: Decision) -> dict[str, Any]:
         "cib": document,
         "transition": decision.outcome_text(),
     }
-    if context.passed and len(json.dumps(told)) > _TOLD_ON_MAX:
+    if context.passed and len(json.dumps(result)) > _FORWARDED_MAX:
         raise Failed(
             f"transition {decision.number} is too large to be passed on between nodes",
             f"Ask on {context.member.cluster_state.name}, which keeps it.",
         )
-    return told
+    return result

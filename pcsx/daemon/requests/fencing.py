@@ -166,7 +166,7 @@ def probe(context: RequestContext, request: ProbeDevices, now: Now) -> list[Effe
                 found = member.fences.fencer.known.inquiry(id, node.name)
                 if found is not None:
                     waiting.setdefault(id, deque()).append((str(node.name), *found))
-        told: list[dict[str, Any]] = []
+        results: list[dict[str, Any]] = []
         name = member.cluster_state.name
 
         def following(id: str) -> list[Effect]:
@@ -176,11 +176,11 @@ def probe(context: RequestContext, request: ProbeDevices, now: Now) -> list[Effe
             """
             if not waiting[id]:
                 del waiting[id]
-                return [] if waiting else context.ok({"node": name, "asked": told})
+                return [] if waiting else context.ok({"node": name, "asked": results})
             target, action, made = waiting[id].popleft()
 
             def then(exited: ChildExited) -> list[Effect]:
-                told.append(_inquired(id, target, action, made.timeout_ms, exited.exit))
+                results.append(_inquired(id, target, action, made.timeout_ms, exited.exit))
                 return following(id)
 
             return list(context.node.ask_child(made, then))

@@ -48,9 +48,9 @@ def token(context: RequestContext, request: ClusterToken, now: Now) -> list[Effe
         "id": made.id.hex(),
     }
 
-    def answer(told: dict[str, Any] | PcsxError, last: bool) -> list[Effect]:
-        failed = isinstance(told, PcsxError)
-        return context.answer(told if failed else text, last)
+    def answer(result: dict[str, Any] | PcsxError, last: bool) -> list[Effect]:
+        failed = isinstance(result, PcsxError)
+        return context.answer(result if failed else text, last)
 
     shared = made.shared
     if config.level >= HIDDEN_TOKENS:

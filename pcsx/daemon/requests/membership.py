@@ -295,8 +295,11 @@ def rotate_own(context: RequestContext, request: NodeKeyRotate, now: Now) -> lis
                 "Start it, or remove it: pcsx cluster node remove.",
             )
         key = context.node.own.entropy(32)
-        told = {"node": str(member.cluster_state.name), "fingerprint": fingerprint(public_of(key))}
-        return list(member.keys.change_own(key, lambda: context.answer(told, True), now))
+        result = {
+            "node": str(member.cluster_state.name),
+            "fingerprint": fingerprint(public_of(key)),
+        }
+        return list(member.keys.change_own(key, lambda: context.answer(result, True), now))
 
     return context.on_node(request.node, here, now)
 
@@ -315,10 +318,10 @@ def key_status(context: RequestContext, _request: KeyStatus, now: Now) -> list[E
             for id in member.keys.rotation.waits_for(trust, awaited)
         ]
         later = [str(node.name) for node in config.nodes if node.id not in awaited]
-    told = {
+    result = {
         "stage": stage, "waits_for": waits, "later": later, "active": trust.active.hex()[:16],
     }  # fmt: skip
-    return context.ok(told)
+    return context.ok(result)
 
 
 def discover(context: RequestContext, request: ClusterDiscover, now: Now) -> list[Effect]:
@@ -405,7 +408,7 @@ def _checked(
 
 def _done(
     context: RequestContext,
-    told: dict[str, Any],
+    result: dict[str, Any],
     member: Member | None = None,
     renames: tuple[str, str] | None = None,
 ) -> Then:
@@ -416,6 +419,6 @@ def _done(
         effects: list[Effect] = []
         if member is not None and renames is not None:
             effects += change_cib(member, lambda cib: nodes.with_node_renamed(cib, *renames), later)
-        return [*effects, *context.ok(told)]
+        return [*effects, *context.ok(result)]
 
     return then

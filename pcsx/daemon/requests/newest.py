@@ -17,9 +17,9 @@ def when_newest(
     """Call *then* once this node has applied all that is committed, or fail with `NoQuorum`."""
     cluster_state = context.member.cluster_state
 
-    def passed(told: Readable, later: Now) -> list[Effect]:
-        if told.refusal or cluster_state.diverged:
-            text = told.refusal or "its own state does not match the log"
+    def passed(readable: Readable, later: Now) -> list[Effect]:
+        if readable.refusal or cluster_state.diverged:
+            text = readable.refusal or "its own state does not match the log"
             return context.fail(NoQuorum(f"the newest configuration is unknown: {text}"))
         try:
             return then(later)

@@ -37,10 +37,10 @@ def add(context: RequestContext, request: RemoteAdd, now: Now) -> list[Effect]:
     address = _checked(member, request)
     seat = RemoteSeat(request.name, member.cluster_state.config, member.config_index)
 
-    def adopted(told: Adopted | Failed, later: Now) -> list[Effect]:
-        if isinstance(told, Failed):
-            return list(context.fail(told))
-        wish = RemoteRecord(request.name, told.key.hex())
+    def adopted(result: Adopted | Failed, later: Now) -> list[Effect]:
+        if isinstance(result, Failed):
+            return list(context.fail(result))
+        wish = RemoteRecord(request.name, result.key.hex())
 
         def recorded(answer: dict[str, Any] | PcsxError, last: bool) -> list[Effect]:
             return [*adoption.end(begins=isinstance(answer, dict)), *context.answer(answer, last)]

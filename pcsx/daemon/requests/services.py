@@ -25,7 +25,7 @@ def store_get(context: RequestContext, request: StoreGet, _now: Now) -> list[Eff
     """Answer with a part of the store."""
     store = context.member.services.store
 
-    def read(_told: object = None, _last: bool = True) -> list[Effect]:
+    def read(_result: object = None, _last: bool = True) -> list[Effect]:
         entries = [[e.key, e.kind, e.value] for e in store.read(request.prefix)]
         return context.answer({"entries": entries, "revision": store.changes.revision}, True)
 

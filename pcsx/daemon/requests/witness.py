@@ -37,10 +37,10 @@ def add(context: RequestContext, request: WitnessAdd, now: Now) -> list[Effect]:
         hint = "pcsx witness token, on the witness's machine, shows a new one."
         raise Failed(f"the token is not valid: {error}", hint) from None
 
-    def enrolled(told: Enrolled | SeatRefused, later: Now) -> list[Effect]:
-        if isinstance(told, SeatRefused):
-            return list(context.fail(told.error))
-        seat = told.seat
+    def enrolled(result: Enrolled | SeatRefused, later: Now) -> list[Effect]:
+        if isinstance(result, SeatRefused):
+            return list(context.fail(result.error))
+        seat = result.seat
         addresses = tuple(f"{address.host} {address.port}" for address in seat.addresses)
         wish = WitnessSet(addresses, seat.key.hex(), seat.nonce)
         try:

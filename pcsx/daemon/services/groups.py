@@ -91,13 +91,13 @@ class GroupService(Service):
         names = {self._place.name_of(node): node for node in sorted(nodes)}
         line = {"view": [view.epoch, view.coordinator], "nodes": names}
         self._view_line = {**line, "together": [self._place.me]}
-        told = {"progress": {**line, "together": sorted(together)}}
+        progress = {"progress": {**line, "together": sorted(together)}}
         answers = [answer for client in self._clients.values() for answer in client.views]
-        return effects + [effect for answer in answers for effect in answer(told, False)]
+        return effects + [effect for answer in answers for effect in answer(progress, False)]
 
     def view_changed(self, nodes: Collection[int]) -> list[Effect]:
         """Drop the members on other nodes, and on nodes that were in another view meanwhile."""
-        return self._told(self.table.view_changed(self.merge.partition))
+        return self._report_changes(self.table.view_changed(self.merge.partition))
 
     def hear(self, sender: int, message: Any, place: int) -> list[Effect]:
         """Apply an ordered message, unless a merge of partitions holds it back or drops it."""
@@ -109,11 +109,11 @@ class GroupService(Service):
         effects: list[Effect] = []
         for each in due:
             if isinstance(each, Merged):
-                effects += self._told(self.table.take_reports(each.reports))
+                effects += self._report_changes(self.table.take_reports(each.reports))
             elif isinstance(each.message, Sent):
                 effects += self._deliver(each.sender, each.message, each.place)
             else:
-                effects += self._told(self.table.hear(each.sender, each.message))
+                effects += self._report_changes(self.table.hear(each.sender, each.message))
         return effects
 
     def _deliver(self, sender: int, message: Sent, place: int) -> list[Effect]:
@@ -122,7 +122,7 @@ class GroupService(Service):
         process = self.table.member(message.group, sender, message.key)
         if process is not None:
             line = Arrived(self._place.name_of(sender), process.key, process.pid, message.payload)
-            effects = self._tell(message.group, line)
+            effects = self._report(message.group, line)
         if sender == self._place.me and (answer := self._place.delivered(sender, message.ticket)):
             effects += answer(Placed(self._place.epoch, place), True)
         return effects
@@ -175,19 +175,19 @@ class GroupService(Service):
             *answer({"left": group}, True),
         ]
 
-    def _send(self, process: Process, said: GroupSend, answer: Answerer) -> list[Effect]:
+    def _send(self, process: Process, sent: GroupSend, answer: Answerer) -> list[Effect]:
         """Send a message to a group. *answer* gets its place once it is delivered here."""
-        if not self.has_joined(process.key, said.group):
-            raise Failed(f"this connection is not in the group {said.group}", "Join it first.")
-        size = len(said.message)
+        if not self.has_joined(process.key, sent.group):
+            raise Failed(f"this connection is not in the group {sent.group}", "Join it first.")
+        size = len(sent.message)
         if size > MESSAGE_MAX:
             text = f"the message is too large: {size // 1024} KiB"
             raise Failed(text, f"A group's message has up to {MESSAGE_MAX // 1024} KiB.")
         self._place.check_room()
         ticket = self._place.wait(answer)
-        return self._place.say(Sent(said.group, process.key, said.message, ticket), said.safe)
+        return self._place.say(Sent(sent.group, process.key, sent.message, ticket), sent.safe)
 
-    def _told(self, changes: list[groups.GroupChanged]) -> list[Effect]:
+    def _report_changes(self, changes: list[groups.GroupChanged]) -> list[Effect]:
         """Report *changes* to the clients in each group."""
         person, effects = self._place.person, list[Effect]()
         for change in changes:
@@ -197,10 +197,10 @@ class GroupService(Service):
                 "left": [person(each) for each in change.left],
                 "reason": change.reason.name.lower(),
             }
-            effects += self._tell(change.group, {"progress": line})
+            effects += self._report(change.group, {"progress": line})
         return effects
 
-    def _tell(self, group: str, line: Arrived | dict[str, Any]) -> list[Effect]:
+    def _report(self, group: str, line: Arrived | dict[str, Any]) -> list[Effect]:
         """Send *line* to the clients in *group*. A client gets nothing from before it joined."""
         effects: list[Effect] = []
         for key, client in self._clients.items():

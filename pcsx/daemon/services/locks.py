@@ -67,13 +67,13 @@ class LockService(Service):
     def view_changed(self, nodes: Collection[int]) -> list[Effect]:
         """Continue with *nodes* as the members."""
         self._unheard = set(nodes)
-        return self._told(self.table.view_changed(nodes))
+        return self._report(self.table.view_changed(nodes))
 
     def quorum_changed(self, quorum: dict[str, Any]) -> list[Effect]:
         """End all locks that this node's clients hold or wait for, if quorum was lost."""
         if quorum["quorate"] or not self._place.quorate:
             return []
-        effects = self._told(self.table.quorum_lost())
+        effects = self._report(self.table.quorum_lost())
         waiting, self._answers = self._answers, {}
         for client in waiting.values():
             for name, answer in client.items():
@@ -88,11 +88,11 @@ class LockService(Service):
         elif isinstance(message, Granted) and message.process.node in self._unheard:
             self.table.pass_over(message)  # that node's state, which lacks the grant, would end it
             return []
-        return self._told(self.table.hear(sender, message, (self._place.epoch, place)))
+        return self._report(self.table.hear(sender, message, (self._place.epoch, place)))
 
     def arbitrate(self, *, may_grant: bool, over: Collection[int]) -> list[Effect]:
         """Grant all locks that may be granted now. Only the leader does this."""
-        return self._told(self.table.arbitrate(may_grant=may_grant, over=over))
+        return self._report(self.table.arbitrate(may_grant=may_grant, over=over))
 
     def gone(self, client: Process) -> list[Effect]:
         """Free the locks of *client*."""
@@ -142,7 +142,7 @@ class LockService(Service):
             for name, lock in self.table.table()
         ]
 
-    def _told(self, pending: list[locks.LocksEffect]) -> list[Effect]:
+    def _report(self, pending: list[locks.LocksEffect]) -> list[Effect]:
         """Send the arbiter's messages, and report granted and freed locks to their clients."""
         effects: list[Effect] = []
         for effect in pending:

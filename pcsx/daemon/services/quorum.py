@@ -35,8 +35,8 @@ class QuorumFeed(Service):
     def quorum_changed(self, quorum: dict[str, Any]) -> list[Effect]:
         """Report the new state to all clients that watch."""
         self._quorum = quorum
-        told = {"progress": {**quorum, "revision": self._changes.add(quorum)}}
-        return [effect for _, answer in self._watches for effect in answer(told, False)]
+        progress = {"progress": {**quorum, "revision": self._changes.add(quorum)}}
+        return [effect for _, answer in self._watches for effect in answer(progress, False)]
 
     def gone(self, client: Process) -> list[Effect]:
         """End the watches of *client*."""

@@ -95,16 +95,16 @@ class StoreService(Service):
         if self._local.get(entry.key) == entry:
             return []
         self._local[entry.key] = entry
-        return self._told([entry])
+        return self._report([entry])
 
     def view_changed(self, nodes: Collection[int]) -> list[Effect]:
         """Delete the values that lost nodes wrote about themselves."""
-        return self._told(self.table.view_changed(nodes, [*map(self._place.name_of, nodes)]))
+        return self._report(self.table.view_changed(nodes, [*map(self._place.name_of, nodes)]))
 
     def hear(self, sender: int, message: Any, place: int) -> list[Effect]:
         """Apply an ordered message to the table."""
         assert isinstance(message, Written | ServiceState)
-        effects = self._told(self.table.hear(sender, self._place.name_of(sender), message))
+        effects = self._report(self.table.hear(sender, self._place.name_of(sender), message))
         if isinstance(message, Written):
             if sender == self._place.me:
                 self._unordered.pop(message.ticket, None)
@@ -121,7 +121,7 @@ class StoreService(Service):
         gone = [key for key in self._local if key.startswith(_of_process(client))]
         for key in gone:
             del self._local[key]
-        return self._told([StoreEntry(key, "", "") for key in gone])
+        return self._report([StoreEntry(key, "", "") for key in gone])
 
     def ended(self, error: PcsxError) -> list[Effect]:
         """End all watches."""
@@ -158,7 +158,7 @@ class StoreService(Service):
     def _entries(self, prefix: str) -> dict[str, Any]:
         return {"entries": [[e.key, e.kind, e.value] for e in self.read(prefix)]}
 
-    def _told(self, pending: list[StoreEntry]) -> list[Effect]:
+    def _report(self, pending: list[StoreEntry]) -> list[Effect]:
         """Report the *pending* entries to the clients that watch them."""
         effects: list[Effect] = []
         for entry in pending:

@@ -89,7 +89,7 @@ class NodeHistory:
         for record in records:
             self._put(record)
         self._xml: dict[str, ResourceHistory] = {}
-        self._told: tuple[ResourceHistory, ...] | None = None
+        self._histories_cached: tuple[ResourceHistory, ...] | None = None
 
     def _put(self, record: OpRecord) -> dict[str, OpRecord]:
         """Store *record* in its slot, and a failure in the slot for failures too.
@@ -168,7 +168,7 @@ class NodeHistory:
             self.moves.clear()
             self.stops.clear()
             self._xml.clear()
-            self._told = None
+            self._histories_cached = None
 
     def sent_away(self, resource: str = "") -> Iterator[OpRecord]:
         """Yield the last operations on *resource* (empty: all) that sent it to another node.
@@ -206,7 +206,7 @@ class NodeHistory:
 
     def _forget_xml(self, resource: str) -> None:
         self._xml.pop(resource, None)
-        self._told = None
+        self._histories_cached = None
 
     def has_failed(self, id: str) -> bool:
         """Return whether an operation of the resource *id* has failed, according to its history."""
@@ -274,15 +274,15 @@ class NodeHistory:
 
     def xml(self, name: NodeName, cluster: str) -> tuple[ResourceHistory, ...]:
         """Return the history for the status section. Unchanged parts are the same objects."""
-        if self._told is not None:
-            return self._told
+        if self._histories_cached is not None:
+            return self._histories_cached
         self.prepare(name, cluster, len(self._slots))
-        self._told = tuple(self._xml[id] for id in sorted(self._xml))
-        return self._told
+        self._histories_cached = tuple(self._xml[id] for id in sorted(self._xml))
+        return self._histories_cached
 
     def prepare(self, name: NodeName, cluster: str, most: int) -> int:
         """Encode at most *most* resources for `xml` in advance; return how many were encoded."""
-        if self._told is not None:
+        if self._histories_cached is not None:
             return 0
         missing = list(self._slots.keys() - self._xml.keys())[:most]
         for id in missing:
@@ -298,8 +298,8 @@ class NodeHistory:
 
 def _may_run(records: Iterable[OpRecord]) -> bool:
     """Return whether a resource may run, according to its newest record."""
-    told = [record for record in records if record.task != "notify"]
-    newest = max(told, key=lambda record: record.call, default=None)
+    relevant = [record for record in records if record.task != "notify"]
+    newest = max(relevant, key=lambda record: record.call, default=None)
     if newest is None or (newest.task == "stop" and newest.rc == 0 and newest.status == DONE):
         return False
     return not (newest.task == "monitor" and newest.rc in (5, 7))
@@ -376,9 +376,9 @@ def _is_known_failure(name: str, counts: Mapping[str, str], old: Mapping[str, st
 
 def _runs_on(records: Iterable[OpRecord]) -> bool:
     """Return whether a resource runs according to its *records*, as the scheduler reads them."""
-    told = [record for record in records if record.task != "notify"]
-    newest = max(told, key=lambda record: record.call, default=None)
-    if newest is None or newest.agent[0] == "stonith" or not _may_run(told):
+    relevant = [record for record in records if record.task != "notify"]
+    newest = max(relevant, key=lambda record: record.call, default=None)
+    if newest is None or newest.agent[0] == "stonith" or not _may_run(relevant):
         return False
     # A probe that still runs, or cannot work on the node, has found nothing.
     is_probe = newest.task == "monitor" and not newest.interval_ms

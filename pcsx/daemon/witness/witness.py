@@ -143,7 +143,7 @@ class Hub:
                 [*effects, TrustStream(stream)] if guest.channel.open and not refusal else effects
             )
         if refusal:
-            return [*effects, *self._say(stream, {"error": refusal}), *self._end(stream)]
+            return [*effects, *self._send(stream, {"error": refusal}), *self._end(stream)]
         if payload.startswith(b"{"):
             return [*effects, *self._asked(stream, guest, payload, now_ms)]
         return [*effects, *self._message(stream, guest, payload, now_ms)]
@@ -179,7 +179,7 @@ class Hub:
         self._guests.pop(stream, None)
         return [CloseStream(stream)]
 
-    def _say(self, stream: int, message: dict[str, Any]) -> list[SendStream]:
+    def _send(self, stream: int, message: dict[str, Any]) -> list[SendStream]:
         guest = self._guests.get(stream)
         if guest is None or guest.channel is None or not guest.channel.open:
             return []
@@ -197,10 +197,10 @@ class Hub:
                 case "config" if guest.node:
                     return self._configure(guest, message, now_ms)
                 case "ping" if guest.node:
-                    return list(self._say(stream, {"pong": True}))
+                    return list(self._send(stream, {"pong": True}))
         except (ValueError, KeyError, TypeError, AttributeError, StopIteration):
             pass
-        return [*self._say(stream, {"error": "unknown question"}), *self._end(stream)]
+        return [*self._send(stream, {"error": "unknown question"}), *self._end(stream)]
 
     def _enroll(
         self, stream: int, guest: _Guest, message: dict[str, Any], now_ms: int
@@ -210,7 +210,7 @@ class Hub:
         assert guest.channel is not None
         key = guest.channel.peer_key
         if all(node.key != key for node in config.nodes):
-            return [*self._say(stream, {"error": "this node is not in that cluster"})]
+            return [*self._send(stream, {"error": "this node is not in that cluster"})]
         known = self._tables.get(config.cluster)
         if known is None:
             # A new seat: it has made no promise and given no vote.
@@ -222,15 +222,15 @@ class Hub:
                 "the seat of that cluster belongs to other nodes; if they are gone, run on the "
                 f"witness: pcsx witness forget {config.cluster}"
             )
-            return [*self._say(stream, {"error": text}), *self._end(stream)]
+            return [*self._send(stream, {"error": text}), *self._end(stream)]
         else:
             known.witness.reseat(config, index)
         guest.has_enrolled = True
-        told = {"key": public_of(self._identity).hex(), "nonce": known.witness.seat.nonce}
+        enrolled = {"key": public_of(self._identity).hex(), "nonce": known.witness.seat.nonce}
         return [
             Note("witness", f"cluster {config.name} ({config.cluster}) is enrolled"),
             UseToken(guest.named),
-            *self._settle(config.cluster, self._say(stream, told), force=True),
+            *self._settle(config.cluster, self._send(stream, enrolled), force=True),
         ]
 
     def _attend(self, stream: int, guest: _Guest, message: dict[str, Any]) -> list[HubEffect]:
@@ -244,9 +244,9 @@ class Hub:
         elif natural(message["lineage"]) != seat.config.lineage:
             fault = "this witness knows another lineage of that cluster"
         if fault:
-            return [*self._say(stream, {"error": fault}), *self._end(stream)]
+            return [*self._send(stream, {"error": fault}), *self._end(stream)]
         guest.cluster, guest.node, guest.boot = cluster, node.id, natural(message["boot"])
-        return list(self._say(stream, {"attending": node.id}))
+        return list(self._send(stream, {"attending": node.id}))
 
     def _configure(self, guest: _Guest, message: dict[str, Any], now_ms: int) -> list[HubEffect]:
         config = RingConfig.from_bytes(bytes.fromhex(message["config"]))
@@ -285,23 +285,23 @@ class Hub:
             if guest is None or guest.channel is None:
                 continue
             answer = table.witness.receive(guest.node, guest.boot, message, now_ms)
-            said = []
+            replies = []
             if answer is not None:
-                said = [SendStream(stream, guest.channel.seal(encode(answer)))]
-            effects += self._settle(cluster, said)
+                replies = [SendStream(stream, guest.channel.seal(encode(answer)))]
+            effects += self._settle(cluster, replies)
         return effects
 
     def _settle(
-        self, cluster: str, said: list[SendStream], *, force: bool = False
+        self, cluster: str, replies: list[SendStream], *, force: bool = False
     ) -> list[HubEffect]:
-        """Send *said* once the state that it depends on is on disk."""
+        """Send *replies* once the state that it depends on is on disk."""
         table = self._tables[cluster]
         if table.writing is not None:
-            table.then += said
+            table.then += replies
             return []
         if table.witness.seat == table.kept and not force:
-            return list(said)
-        table.writing, table.then = table.witness.seat, said
+            return list(replies)
+        table.writing, table.then = table.witness.seat, replies
         return [KeepSeat(cluster, table.writing.to_bytes())]
 
     def _kept(self, cluster: str, failure: str, now_ms: int) -> list[HubEffect]:
@@ -315,8 +315,8 @@ class Hub:
             ends = [s for s, g in self._guests.items() if g.cluster == cluster]
             return [note, *(effect for stream in ends for effect in self._end(stream))]
         table.kept, table.writing = table.writing, None
-        said, table.then = table.then, []
-        effects: list[HubEffect] = list(said)
+        replies, table.then = table.then, []
+        effects: list[HubEffect] = list(replies)
         if table.witness.seat != table.kept:
             effects += self._settle(cluster, [])
         return effects + self._go_on(cluster, now_ms)

@@ -164,7 +164,7 @@ def test_a_removed_machine_that_answers_from_its_lobby_is_called_again(is_added_
     made.until(lambda: made.active("db") not in ([], ["n4"]), 20_000)
     made.until(made.at_rest, 20_000)
     with monkeypatch.context() as lobby:
-        lobby.setattr(RemoteNode, "_release", lambda node, to, _: node._say(to, {"error": "no"}))
+        lobby.setattr(RemoteNode, "_release", lambda node, to, _: node._send(to, {"error": "no"}))
         made.ask(1, RemoteRemove("n4", "10.0.0.4"))
         made.run(1000)
         if is_added_again:

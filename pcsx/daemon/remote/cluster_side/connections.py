@@ -450,32 +450,32 @@ class Connections:
         boot, attributes = self._cluster_state.last_known(line.remote)
         return {"inside": {"start": wrapped(start), "boot": boot, "attributes": attributes}}
 
-    def _heard(self, line: _Line, said: dict[str, Any], now: Now) -> list[ConnectionEffect]:
-        if "stale" in said:
+    def _heard(self, line: _Line, received: dict[str, Any], now: Now) -> list[ConnectionEffect]:
+        if "stale" in received:
             return self._superseded(line)
-        if "ended" in said:
+        if "ended" in received:
             line.dialer.fault = "its container has ended"
             return self._give_up(line, now)
-        if "over" in said or "error" in said:
-            fault = str(said.get("error", "its boot was fenced: it begins a new one"))
+        if "over" in received or "error" in received:
+            fault = str(received.get("error", "its boot was fenced: it begins a new one"))
             return self._call_again(line, fault, now)
         line.heard_ms = now.ms
         try:
-            if "attending" in said:
-                return self._attended(line, said, now)
-            if "pong" in said:
+            if "attending" in received:
+                return self._attended(line, received, now)
+            if "pong" in received:
                 line.unconfirmed.ping_answered()
-                return self._lease(line, int(said["pong"]), now)
-            if "told" in said:
-                told = [report_of(text, line.remote.id) for text in said["told"]]
-                for report in told:
+                return self._lease(line, int(received["pong"]), now)
+            if "told" in received:
+                reports = [report_of(text, line.remote.id) for text in received["told"]]
+                for report in reports:
                     line.unconfirmed.reported(report)
-                return [Report(self._told(line, told))]
-            if "leaving" in said:
+                return [Report(self._forwarded(line, reports))]
+            if "leaving" in received:
                 stamp = str(int(now.wall.timestamp()))
                 return [Report(AttributesChanged(line.remote.id, ((SHUTDOWN, stamp),)))]
-            if "asks" in said:
-                asks = said["asks"]
+            if "asks" in received:
+                asks = received["asks"]
                 groups = tuple(str(group) for group in asks["groups"])
                 ticket, user = int(asks["ticket"]), str(asks["user"])
                 request, container = dict(asks["request"]), str(asks.get("container", ""))
@@ -495,18 +495,20 @@ class Connections:
             effects.append(ConnectionEnded(line.child, exit))
         return effects
 
-    def _attended(self, line: _Line, said: dict[str, Any], now: Now) -> list[ConnectionEffect]:
+    def _attended(self, line: _Line, received: dict[str, Any], now: Now) -> list[ConnectionEffect]:
         """Report the whole status of a remote node that accepts this connection from now on."""
-        status = report_of(said["status"], line.remote.id)
+        status = report_of(received["status"], line.remote.id)
         if not isinstance(status, NodeStatus):
             raise TypeError("its status is none")
         if status.boot != line.boot:
             line.unconfirmed = Unconfirmed()
-        lost = line.unconfirmed.lost_orders([claim_of(name) for name in said.get("running", ())])
+        lost = line.unconfirmed.lost_orders(
+            [claim_of(name) for name in received.get("running", ())]
+        )
         line.attends, line.boot, line.dialer.failures = True, status.boot, 0
         line.has_ended = False
-        effects: list[ConnectionEffect] = [Report(self._told(line, [status, *lost]))]
-        effects += self._lease(line, int(said["stamp"]), now)
+        effects: list[ConnectionEffect] = [Report(self._forwarded(line, [status, *lost]))]
+        effects += self._lease(line, int(received["stamp"]), now)
         effects += self._ping(line, now)
         unsent, line.unconfirmed.unsent = line.unconfirmed.unsent, []
         if unsent:
@@ -516,8 +518,8 @@ class Connections:
             effects.append(ConnectionEnded(child, Exit(code=0)))
         return effects
 
-    def _told(self, line: _Line, told: list[ViewMessage]) -> RemoteTold:
-        return RemoteTold(line.remote.id, tuple(encode(message) for message in told))
+    def _forwarded(self, line: _Line, reports: list[ViewMessage]) -> RemoteTold:
+        return RemoteTold(line.remote.id, tuple(encode(message) for message in reports))
 
     # --- what goes to remote nodes ----------------------------------------------------------------
 
@@ -579,7 +581,7 @@ class Connections:
                 state.boot, int(now.wall.timestamp()), tuple(sorted(state.attributes.items())),
                 state.history.records(), (), (), (), (), 0, 0, 0,
             )  # fmt: skip
-            effects.append(Report(self._told(line, [status])))
+            effects.append(Report(self._forwarded(line, [status])))
         return effects
 
 

@@ -147,10 +147,10 @@ class MemberRemotes:
         part = self.connections if self.connections.serves(order) else self.containers
         return self._do(part.run(effect.child, order, now), now)
 
-    def _do(self, told: list[ConnectionEffect], now: Now) -> list[Effect]:
+    def _do(self, connection_effects: list[ConnectionEffect], now: Now) -> list[Effect]:
         """Carry out the effects of the connections."""
         effects: list[Effect] = []
-        for effect in told:
+        for effect in connection_effects:
             match effect:
                 case ConnectionEnded(child, exit):
                     effects += self._member_port.run(ChildExited(child, exit), now)
@@ -225,8 +225,11 @@ class MemberRemotes:
 
     def view_changed(self, now: Now) -> list[Effect]:
         """Report the state of the remote nodes connected here again."""
-        told = [*self.connections.view_changed(now), *self.containers.view_changed(now)]
-        return self._do([*told, *self.relays.view_changed(now)], now)
+        connection_effects = [
+            *self.connections.view_changed(now),
+            *self.containers.view_changed(now),
+        ]
+        return self._do([*connection_effects, *self.relays.view_changed(now)], now)
 
     def adopt(
         self, seat: RemoteSeat, address: Address, answer: AdoptionAnswer, now: Now

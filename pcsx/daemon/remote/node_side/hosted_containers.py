@@ -85,43 +85,48 @@ class RemoteContainers:
     def run(self, effect: Spawn | Kill, now: Now) -> list[Effect]:
         """Return the effects that carry out *effect* of the node's own executor."""
         if isinstance(effect, Kill):
-            told = self.containers.kill(effect.child)
+            connection_effects = self.containers.kill(effect.child)
         else:
             order = self._host.local.executor.order_of(effect.child)
-            told = self.containers.prepared(order, effect, now) if order is not None else None
-            if told is not None and order is not None and order.task == "stop":
-                told = [*self.containers.drop(node_of(order.resource, order.agent)), *told]
-        return [effect] if told is None else self._do(told, now)
+            connection_effects = (
+                self.containers.prepared(order, effect, now) if order is not None else None
+            )
+            if connection_effects is not None and order is not None and order.task == "stop":
+                connection_effects = [
+                    *self.containers.drop(node_of(order.resource, order.agent)),
+                    *connection_effects,
+                ]
+        return [effect] if connection_effects is None else self._do(connection_effects, now)
 
     def name_of(self, stream: int) -> str:
         """Return the node whose connection is *stream*; empty if there is none."""
         return next((name for name, line in self._lines.items() if line.stream == stream), "")
 
-    def attend(self, stream: int, said: dict[str, Any], now: Now) -> list[Effect]:
+    def attend(self, stream: int, received: dict[str, Any], now: Now) -> list[Effect]:
         """Accept *stream* as the connection to a container, unless another has a higher claim."""
-        inside, say = said["inside"], self._host.say
-        (order,), claim = orders_of(inside["start"]), claim_of(said["claim"])
+        inside, send = received["inside"], self._host.say
+        (order,), claim = orders_of(inside["start"]), claim_of(received["claim"])
         node = self._named(order.resource)
         if node is None:
-            return say(stream, {"error": f"its host does not know {order.resource} yet"})
+            return send(stream, {"error": f"its host does not know {order.resource} yet"})
         line = self._lines.setdefault(node.name, _Line(node.id))
         if claim < line.claim:
-            return say(stream, {"stale": True})
-        effects = say(line.stream, {"stale": True}) if claim > line.claim else []
+            return send(stream, {"stale": True})
+        effects = send(line.stream, {"stale": True}) if claim > line.claim else []
         effects += [CloseStream(line.stream)] if line.stream else []
         line.node, line.claim, line.stream = node.id, claim, stream
         pairs = tuple((str(name), str(value)) for name, value in inside["attributes"])
         line.last = (int(inside["boot"]), pairs)
         status = self.containers.status(node.name, now)
-        if status is None or status.boot.counter <= int(said["over"]):
+        if status is None or status.boot.counter <= int(received["over"]):
             if line.start:
                 return effects
             line.start = next(self._starts)
             return effects + self._do(self.containers.run(line.start, order, now), now)
-        told = self.containers.anew(node.name, now)
-        for text in said["repeated"] if said["boot"] == status.boot.counter else ():
-            told += self.containers.tell(node.id, unwrapped(text), now)
-        return [*effects, *self._do(told, now), *self._attending(node.name, now)]
+        connection_effects = self.containers.anew(node.name, now)
+        for text in received["repeated"] if received["boot"] == status.boot.counter else ():
+            connection_effects += self.containers.tell(node.id, unwrapped(text), now)
+        return [*effects, *self._do(connection_effects, now), *self._attending(node.name, now)]
 
     def _attending(self, name: str, now: Now) -> list[Effect]:
         line, status = self._lines[name], self.containers.status(name, now)
@@ -129,28 +134,32 @@ class RemoteContainers:
         answer = {"attending": line.claim, "status": wrapped(status), "stamp": now.ms}
         return self._host.say(line.stream, answer | {"running": self.containers.running(name)})
 
-    def heard(self, name: str, said: dict[str, Any], now: Now) -> list[Effect]:
+    def heard(self, name: str, received: dict[str, Any], now: Now) -> list[Effect]:
         """Handle a message on the connection to *name*. Leases count only on the host's own."""
-        line, told = self._lines[name], list[ConnectionEffect]()
-        match said["ask"]:
+        line, connection_effects = self._lines[name], list[ConnectionEffect]()
+        match received["ask"]:
             case "ping":
                 answer = {"pong": now.ms} if self.containers.is_up(name) else {"ended": True}
                 return self._host.say(line.stream, answer)
             case "orders":
-                told = self.containers.order(name, list(orders_of(said["orders"])), now)
+                connection_effects = self.containers.order(
+                    name, list(orders_of(received["orders"])), now
+                )
             case "tell":
-                told = self.containers.tell(line.node, unwrapped(said["message"]), now)
+                connection_effects = self.containers.tell(
+                    line.node, unwrapped(received["message"]), now
+                )
             case "anew":
-                told = self.containers.anew(name, now)
-        effects = self._do(told, now)
-        is_wanted = said["ask"] == "anew" or said.get("status")
+                connection_effects = self.containers.anew(name, now)
+        effects = self._do(connection_effects, now)
+        is_wanted = received["ask"] == "anew" or received.get("status")
         if is_wanted and (status := self.containers.status(name, now)) is not None:
             effects += self._host.say(line.stream, {"told": [wrapped(status)]})
         return effects
 
-    def _do(self, told: list[ConnectionEffect], now: Now) -> list[Effect]:
+    def _do(self, connection_effects: list[ConnectionEffect], now: Now) -> list[Effect]:
         effects: list[Effect] = []
-        for effect in told:
+        for effect in connection_effects:
             match effect:
                 case ConnectionEnded(child, exit) if child > 0:
                     effects += self._host.run(ChildExited(child, exit), now)
@@ -182,5 +191,5 @@ class RemoteContainers:
         """Send reports to the member. The first status goes with the answer to its claim."""
         stream = next((each.stream for each in self._lines.values() if each.node == report.node), 0)
         decoded = map(messages.decode, report.messages)
-        told = [wrapped(each) for each in decoded if not isinstance(each, NodeStatus)]
-        return self._host.say(stream, {"told": told}) if told else []
+        reports = [wrapped(each) for each in decoded if not isinstance(each, NodeStatus)]
+        return self._host.say(stream, {"told": reports}) if reports else []

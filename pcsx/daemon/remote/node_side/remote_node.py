@@ -138,7 +138,8 @@ class RemoteNode:
         self.inside = RemoteContainers(
             ContainerHost(
                 self.local, self.boot, lambda: self.rules, self._sees_lease, self._owners.numbers,
-                self._run, lambda id, now: self._of_local(self.local.fail(id, now), now), self._say,
+                self._run, lambda id, now: self._of_local(self.local.fail(id, now), now),
+                self._send,
             )
         )  # fmt: skip
         self.claim: Claim = (0, 0, 0)
@@ -241,11 +242,11 @@ class RemoteNode:
     def _run(self, event: ExecutorEvent, now: Now) -> list[Effect]:
         return self._of_local(self.local.step(event, now), now)
 
-    def _of_local(self, told: list[LocalEffect], now: Now) -> list[Effect]:
+    def _of_local(self, local_effects: list[LocalEffect], now: Now) -> list[Effect]:
         effects: list[Effect] = []
         reports: list[str] = []
         calls: list[Spawn | Kill] = []
-        for effect in told:
+        for effect in local_effects:
             match effect:
                 case TellStatus(message):
                     reports.append(wrapped(message))
@@ -258,7 +259,7 @@ class RemoteNode:
                     calls.append(effect)
                 case _:
                     effects.append(effect)
-        effects += self._tell({"told": reports}) if reports else ()
+        effects += self._report({"told": reports}) if reports else ()
         # After the reports, because a call for a container may end at once, and report that.
         return effects + [effect for call in calls for effect in self.inside.run(call, now)]
 
@@ -283,95 +284,95 @@ class RemoteNode:
         if payload is None:
             return [*effects, TrustStream(stream)] if is_known else effects
         if not is_known:
-            return self._say(stream, {"error": "this node does not know the caller's key"})
+            return self._send(stream, {"error": "this node does not know the caller's key"})
         try:
             return [*effects, *self._heard(stream, json_object(payload), now)]
         except (ValueError, KeyError, TypeError, Malformed) as error:
             text = f"a message from {caller.peer} is invalid: {error!r}"
             return [*effects, Note("remote", text, Priority.WARNING), CloseStream(stream)]
 
-    def _heard(self, stream: int, said: dict[str, Any], now: Now) -> list[Effect]:
-        ask = said["ask"]
-        if "inside" in said:
-            return self.inside.attend(stream, said, now)
+    def _heard(self, stream: int, received: dict[str, Any], now: Now) -> list[Effect]:
+        ask = received["ask"]
+        if "inside" in received:
+            return self.inside.attend(stream, received, now)
         if name := self.inside.name_of(stream):
-            return self.inside.heard(name, said, now)
-        effects = self._learn(said)
-        if int(said.get("over", 0)) >= self.boot.counter:
-            return [*effects, *self._say(stream, {"over": True}), *self._over(now)]
+            return self.inside.heard(name, received, now)
+        effects = self._learn(received)
+        if int(received.get("over", 0)) >= self.boot.counter:
+            return [*effects, *self._send(stream, {"over": True}), *self._over(now)]
         match ask:
             case "present":
-                return [*effects, *self._say(stream, {"present": self.boot.counter})]
+                return [*effects, *self._send(stream, {"present": self.boot.counter})]
             case "attend":
-                return [*effects, *self._attend(stream, said, now)]
+                return [*effects, *self._attend(stream, received, now)]
             case "release":
                 return [*effects, *self._release(stream, now)]
         if stream != self._line:
-            return [*effects, *self._say(stream, {"stale": True})]
+            return [*effects, *self._send(stream, {"stale": True})]
         match ask:
             case "ping":
-                return [*effects, *self._ruled(said, now), *self._tell({"pong": now.ms})]
+                return [*effects, *self._ruled(received, now), *self._report({"pong": now.ms})]
             case "lease":
-                return [*effects, *self._leased(said, now)]
+                return [*effects, *self._leased(received, now)]
             case "orders":
-                effects += self._ruled(said, now)
-                for order in orders_of(said["orders"]):
+                effects += self._ruled(received, now)
+                for order in orders_of(received["orders"]):
                     effects += self._run(Obey(order), now)
             case "tell":
-                effects += self._told(unwrapped(said["message"]), now)
-                if said.get("status"):
-                    effects += self._tell({"told": [wrapped(self._status(now))]})
+                effects += self._handle_message(unwrapped(received["message"]), now)
+                if received.get("status"):
+                    effects += self._report({"told": [wrapped(self._status(now))]})
             case "anew":
                 effects += self._run(Anew(), now)
-                effects += self._tell({"told": [wrapped(self._status(now))]})
+                effects += self._report({"told": [wrapped(self._status(now))]})
             case "answer":
-                effects += self._answered(said)
+                effects += self._answered(received)
             case "bye":
-                effects += self._dismissed(is_recorded=said.get("recorded") is True)
+                effects += self._dismissed(is_recorded=received.get("recorded") is True)
         return effects
 
-    def _learn(self, said: dict[str, Any]) -> list[Effect]:
+    def _learn(self, received: dict[str, Any]) -> list[Effect]:
         """Store a newer ring configuration from a member that this node trusts."""
-        if "config" not in said or int(said["index"]) <= self.seat.index:
+        if "config" not in received or int(received["index"]) <= self.seat.index:
             return []
-        config = replace(self.seat, index=int(said["index"]), config=_config_of(said))
+        config = replace(self.seat, index=int(received["index"]), config=_config_of(received))
         if config.config.cluster != self.seat.config.cluster:
             return []
         self.seat = config
         return [StoreRemote(0, self.seat.to_bytes())]
 
-    def _attend(self, stream: int, said: dict[str, Any], now: Now) -> list[Effect]:
-        claim = claim_of(said["claim"])
+    def _attend(self, stream: int, received: dict[str, Any], now: Now) -> list[Effect]:
+        claim = claim_of(received["claim"])
         if claim < self.claim:
-            return self._say(stream, {"stale": True})
+            return self._send(stream, {"stale": True})
         effects: list[Effect] = []
         if self._line and self._line != stream:
             # With the same claim this stream may be the older one, so its member must call again.
-            effects += self._say(self._line, {"stale": True}) if claim > self.claim else []
+            effects += self._send(self._line, {"stale": True}) if claim > self.claim else []
             effects.append(CloseStream(self._line))
         self.claim, self._line = claim, stream
-        effects += self._ruled(said, now)
+        effects += self._ruled(received, now)
         effects += self._run(Anew(), now)
-        for text in said["repeated"] if said.get("boot") == self.boot.counter else ():
-            effects += self._told(unwrapped(text), now)
+        for text in received["repeated"] if received.get("boot") == self.boot.counter else ():
+            effects += self._handle_message(unwrapped(text), now)
         if self._quit_ms is not None:
             self._quit_ms = None
         status = {"attending": list(claim), "status": wrapped(self._status(now)), "stamp": now.ms}
-        effects += self._say(stream, status | {"running": self.local.executor.running})
+        effects += self._send(stream, status | {"running": self.local.executor.running})
         if self._quitting:
-            effects += self._tell({"leaving": True})
+            effects += self._report({"leaving": True})
         effects += self._give_up(lambda question: not question.is_tool)
         for question in self._asked.values():
-            effects += self._tell(question.message)
+            effects += self._report(question.message)
         return effects
 
     def _status(self, now: Now) -> NodeStatus:
         return self.local.status(self.boot, now)
 
-    def _ruled(self, said: dict[str, Any], now: Now) -> list[Effect]:
-        if "rules" not in said:
+    def _ruled(self, received: dict[str, Any], now: Now) -> list[Effect]:
+        if "rules" not in received:
             return []
-        self.rules = RemoteRules.from_json(said["rules"])
+        self.rules = RemoteRules.from_json(received["rules"])
         self.local.executor.traced = frozenset(self.rules.traced)
         effects: list[Effect] = [*self.metadata_reader.want(self.rules.agents, now)]
         seat = replace(self.seat, fencing=self.rules.fencing, left_running=False)
@@ -380,10 +381,10 @@ class RemoteNode:
             effects.append(StoreRemote(0, self.seat.to_bytes()))
         return effects
 
-    def _leased(self, said: dict[str, Any], now: Now) -> list[Effect]:
+    def _leased(self, received: dict[str, Any], now: Now) -> list[Effect]:
         """Store the end of the leader's lease, counted from a stamp of this node."""
-        self._confirmed_ms = int(said["stamp"])
-        self._lease = (int(said["term"]), self._confirmed_ms + int(said["left_ms"]))
+        self._confirmed_ms = int(received["stamp"])
+        self._lease = (int(received["term"]), self._confirmed_ms + int(received["left_ms"]))
         if not self._stopped_alone or self._ending is not None:
             return []
         self._stopped_alone = False
@@ -392,7 +393,7 @@ class RemoteNode:
     def _sees_lease(self, term: int, now: Now) -> bool:
         return term == self._lease[0] and now.ms < self._lease[1]
 
-    def _told(self, message: Any, now: Now) -> list[Effect]:
+    def _handle_message(self, message: Any, now: Now) -> list[Effect]:
         """Handle a message about this node: changed attributes or a cleanup."""
         match message:
             case AttributesChanged(_, pairs):
@@ -417,15 +418,15 @@ class RemoteNode:
         questions = [self._asked.pop(ticket) for ticket in gone]
         return [Reply(each.client, each.id, {"error": lost.to_json()}, True) for each in questions]
 
-    def _say(self, stream: int, message: dict[str, Any]) -> list[Effect]:
+    def _send(self, stream: int, message: dict[str, Any]) -> list[Effect]:
         caller = self._callers.get(stream)
         if caller is None or caller.channel is None or not caller.channel.open:
             return []
         return [SendStream(stream, caller.channel.seal(json.dumps(message).encode()))]
 
-    def _tell(self, message: dict[str, Any]) -> list[Effect]:
+    def _report(self, message: dict[str, Any]) -> list[Effect]:
         """Send *message* to the cluster node that gives orders, if one is connected."""
-        return self._say(self._line, message) if self._line else []
+        return self._send(self._line, message) if self._line else []
 
     # --- ends -------------------------------------------------------------------------------------
 
@@ -436,7 +437,7 @@ class RemoteNode:
         self._quitting = True
         effects: list[Effect] = [RunsHere("stopping")]
         if self._line:
-            return [*effects, *self._tell({"leaving": True})]
+            return [*effects, *self._report({"leaving": True})]
         self._quit_ms = now.ms + (LEAVE_ALONE_MS if self.local.history.left_running else 0)
         return effects
 
@@ -503,7 +504,7 @@ class RemoteNode:
         def then(failed: tuple[str, ...]) -> list[Effect]:
             return [
                 Note("remote", f"released from {self.seat.config.name}: back in the lobby"),
-                *self._say(stream, {"released": list(failed)}),
+                *self._send(stream, {"released": list(failed)}),
                 StoreRemote(_FORGET, b""),
             ]
 
@@ -537,14 +538,18 @@ class RemoteNode:
         self._asked[ticket] = _Question(
             event.client, event.id, {"asks": asks}, until_ms, caller, event.size
         )
-        return self._tell({"asks": asks})
+        return self._report({"asks": asks})
 
-    def _answered(self, said: dict[str, Any]) -> list[Effect]:
-        last = said["last"] is True
-        if not isinstance(said["reply"], dict):
+    def _answered(self, received: dict[str, Any]) -> list[Effect]:
+        last = received["last"] is True
+        if not isinstance(received["reply"], dict):
             raise TypeError("its answer is not an object")
-        asked = self._asked.pop(said["ticket"], None) if last else self._asked.get(said["ticket"])
-        return [Reply(asked.client, asked.id, said["reply"], last)] if asked is not None else []
+        asked = (
+            self._asked.pop(received["ticket"], None)
+            if last
+            else self._asked.get(received["ticket"])
+        )
+        return [Reply(asked.client, asked.id, received["reply"], last)] if asked is not None else []
 
     def _refuse(self, event: events.Requested, error: PcsxError) -> list[Effect]:
         return [Reply(event.client, event.id, {"error": error.to_json()}, True)]
@@ -566,5 +571,5 @@ class RemoteNode:
         return self._stop_all("this node leaves its cluster", then, now)
 
 
-def _config_of(said: dict[str, Any]) -> RingConfig:
-    return RingConfig.from_bytes(str(said["config"]).encode())
+def _config_of(received: dict[str, Any]) -> RingConfig:
+    return RingConfig.from_bytes(str(received["config"]).encode())
