@@ -44,6 +44,11 @@ class Record:
         return Patch.from_bytes(self.change.patch)
 
     @property
+    def author(self) -> str:
+        """Return the user who made the change, with the node if that is known."""
+        return self.change.user + (f"@{self.change.origin}" if self.change.origin else "")
+
+    @property
     def is_by_person(self) -> bool:
         """Return whether a person made the change, and not an agent or the cluster itself."""
         return is_person(self.change.client_id)
@@ -125,6 +130,15 @@ class ChangeHistory:
             "pcsx history --changes lists those that can be undone." if self._records else "",
         )
 
+    def commands(self) -> list[list[Record]]:
+        """Return the changes of each command, oldest first; the commands by their last change."""
+        found: dict[tuple[str, str], list[Record]] = {}
+        for record in self._records:
+            key = _command(record)
+            found[key] = found.pop(key, [])
+            found[key].append(record)
+        return list(found.values())
+
     def of_command(self, record: Record) -> list[Record]:
         """Return all changes made by the command of *record*, oldest first."""
         meant = _command(record)
@@ -200,10 +214,6 @@ class ChangeHistory:
         later = (each for each in self._records if each.change.version > record.change.version)
         of_agents = (each.patch for each in later if not each.is_by_person)
         return rebased_around(present, patch, of_agents)
-
-    def redone(self, present: Cib, name: str) -> Cib:
-        """Return *present* with the change *name* made again. Raise as `undone` does."""
-        return rebase(present, self.find(name).patch)
 
     def deleted_nodes(self) -> dict[str, str]:
         """Return the names of the nodes that these changes deleted, by id."""

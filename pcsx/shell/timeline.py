@@ -58,7 +58,7 @@ class TimelineEntry:
 
 def timeline(run: Run, history: ChangeHistory, since: datetime | None) -> list[TimelineEntry]:
     """Return the events since *since*, oldest first; a file has only changes."""
-    entries = list(_changes(history))
+    entries = [_of_command(records) for records in history.commands()]
     if run.is_live:
         entries += _fencings(run)
         entries += _decided(run, since)
@@ -86,19 +86,13 @@ def moment_since(text: str, now: datetime) -> datetime:
 # --- from the cluster's log -----------------------------------------------------------------------
 
 
-def _changes(history: ChangeHistory) -> Iterator[TimelineEntry]:
-    """Yield an entry for each command, at its last change, oldest first."""
-    for record in reversed(history.newest()):
-        records = history.of_command(record)
-        if records[-1] is record:
-            yield _of_change(record, records)
-
-
-def _of_change(record: Record, records: Sequence[Record]) -> TimelineEntry:
+def _of_command(records: Sequence[Record]) -> TimelineEntry:
+    """Return the entry for the changes of one command, at the last of them."""
+    record = records[-1]
     change = record.change
     places = " ".join(place for each in records for place in each.patch.summary())
     names = {*re.findall(r"@id='([^']+)'", places), *re.split(r"[\s=,]+", change.command)}
-    who = change.user + (f"@{change.origin}" if change.origin else "")
+    who = record.author
     text = redacted_command(change.command)
     return TimelineEntry(_time(change.wall), "change", text, record.name, who, frozenset(names))
 

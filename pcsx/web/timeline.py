@@ -11,8 +11,6 @@ from pcsx.cib.replica import Change
 from pcsx.redact import redacted_command
 
 ITEMS_MAX: Final = 300
-COMMAND_MS: Final = 600_000
-"""Longest time between two changes of the same command, in ms."""
 FOLLOWS_MS: Final = 3000
 """A decision within this time after an event is its consequence, in ms."""
 OUTCOMES: Final = {"done": "fenced", "failed": "not fenced"}
@@ -27,38 +25,28 @@ def timeline_of(
     *trials* has the changes that wait for confirmation, each with its deadline. Fencing after
     *since_ms* is left out, because it is shown with the failure that caused it.
     """
-    records = ChangeHistory(changes).newest(ITEMS_MAX)
-    items = _joined([_of_change(record, trials) for record in records])
+    items = [
+        _of_command(records, trials) for records in reversed(ChangeHistory(changes).commands())
+    ]
     items += [_of_fencing(each) for each in fencings if each["began_s"] * 1000 < since_ms]
     return sorted(items, key=lambda item: item["at"], reverse=True)[:ITEMS_MAX]
 
 
-def _joined(items: Iterable[dict[str, Any]]) -> list[dict[str, Any]]:
-    """Combine the changes of one command; *items* are sorted from the newest.
+def _of_command(records: Sequence[Record], trials: Mapping[str, int]) -> dict[str, Any]:
+    """Return the item for the changes of one command.
 
     A move or a restart makes a change and reverts it, so nothing is left to undo.
     """
-    joined: list[dict[str, Any]] = []
-    for item in items:
-        later = joined[-1] if joined else None
-        is_same = later is not None and (later["text"], later["who"]) == (item["text"], item["who"])
-        if later is not None and is_same and later["at"] - item["at"] <= COMMAND_MS:
-            joined[-1] = {**item, "can_undo": False}
-        else:
-            joined.append(item)
-    return joined
-
-
-def _of_change(record: Record, trials: Mapping[str, int]) -> dict[str, Any]:
+    record = next((each for each in records if each.name in trials), records[0])
     change = record.change
     return {
         "at": _ms(change.wall),
         "kind": "change",
         "id": record.name,
-        "who": change.user + (f"@{change.origin}" if change.origin else ""),
+        "who": record.author,
         "text": redacted_command(change.command),
         "trial_until": trials.get(record.name, 0) * 1000,
-        "can_undo": record.is_by_person,
+        "can_undo": record.is_by_person and len(records) == 1,
     }
 
 

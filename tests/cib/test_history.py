@@ -83,7 +83,8 @@ def test_undo_and_redo_walk_back_and_forth_over_the_changes_that_stand() -> None
     assert history.to_redo().name == "0.2"
     with pytest.raises(Failed):
         history.to_undo()
-    told(history, replica, "pcsx redo 0.2", history.redone(replica.cib, "0.2"), 4)
+    again = history.find("0.2"), history.find("0.2").patch
+    told(history, replica, "pcsx redo 0.2", history.turned(replica.cib, *again), 4)
     assert names(replica.cib) == ["a"]
     assert (history.to_undo().name, history.to_redo().name) == ("0.2", "0.3")
 

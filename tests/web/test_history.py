@@ -85,8 +85,8 @@ def test_service_that_fails_and_runs_again_is_told():
     assert (story["title"], story["text"]) == ("web failed", "web ran again on n1 after 1.5 s.")
 
 
-def change_of(epoch, command, wall):
-    return Change(b"[]", "", Version(0, epoch, 0), "", "root", command, wall, "client", 1, "n1")
+def change_of(epoch, command, wall, client="client"):
+    return Change(b"[]", "", Version(0, epoch, 0), "", "root", command, wall, client, 1, "n1")
 
 
 def test_two_changes_of_one_command_are_one_item_that_cannot_be_undone():
@@ -100,6 +100,15 @@ def test_two_changes_of_one_command_are_one_item_that_cannot_be_undone():
         ("0.1", "pcsx resource move web n1", True),
         ("0.0", "pcsx a", True),
     ]
+
+
+def test_two_runs_of_the_same_command_are_two_items():
+    changes = [
+        change_of(epoch, "pcsx config load site.crm", f"2023-11-14T22:13:0{epoch}+00:00", client)
+        for epoch, client in enumerate(["first", "second"])
+    ]
+    items = timeline_of(changes, {}, [], 0)
+    assert [(item["id"], item["can_undo"]) for item in items] == [("0.1", True), ("0.0", True)]
 
 
 def test_timeline_has_changes_and_older_fencing_without_passwords():
