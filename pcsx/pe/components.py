@@ -8,7 +8,7 @@ working set that was scheduled.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Callable, Collection
 from typing import TYPE_CHECKING
 
 from pcsx.pe.constraints.names import all_named
@@ -16,7 +16,7 @@ from pcsx.pe.flags import IN_GRAPH
 from pcsx.pe.graph import enters
 
 if TYPE_CHECKING:
-    from pcsx.cib.objects import Constraint, ResourceSet
+    from pcsx.cib.objects import Constraint
     from pcsx.pe.model import Action, Node, Resource, WorkingSet
 
 Member = str
@@ -95,11 +95,6 @@ def named_by(
     names = [getattr(constraint, field, None) for field in ("rsc", "with_rsc", "first", "then")]
     names += [ref.id for one in constraint.sets for ref in one.resources]
     return frozenset(tops[rsc] for rsc in all_named(work, names))
-
-
-def refers(sets: Iterable[ResourceSet]) -> bool:
-    """Return whether one of *sets* refers to another set."""
-    return any(one.id_ref is not None for one in sets)
 
 
 def held_back(work: WorkingSet, busy: Collection[tuple[str, str]]) -> Callable[[Action], bool]:

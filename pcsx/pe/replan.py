@@ -5,7 +5,8 @@ are in the same cell (`components.py`), how many resources each added to each no
 If only histories and fail counts changed, it schedules the cells of these, and those that still
 have actions, in a reduced CIB. It uses the result only if the nodes have the same state as without
 any resource, and each resource adds the same number to each node as before: then nothing else can
-have changed. Otherwise everything is scheduled.
+have changed. Otherwise everything is scheduled, and so it is if the configuration uses a feature
+that `local_features.py` does not list.
 """
 
 from __future__ import annotations
@@ -20,7 +21,6 @@ from pcsx.cib.document import Cib
 from pcsx.cib.objects import (
     Constraint,
     Document,
-    LocationConstraint,
     NodeState,
     ResourceOperations,
     Template,
@@ -28,7 +28,8 @@ from pcsx.cib.objects import (
 from pcsx.cib.patch import BOOKKEEPING
 from pcsx.cib.upgrade import upgraded
 from pcsx.lean import dataclass
-from pcsx.pe.components import Cells, Member, join_related, named_by, refers, speaking, tops_of
+from pcsx.pe.components import Cells, Member, join_related, named_by, speaking, tops_of
+from pcsx.pe.local_features import uses_only_local_features
 from pcsx.pe.model import Node, WorkingSet
 from pcsx.pe.read.working_set import read
 from pcsx.pe.reasons import Reason
@@ -360,19 +361,13 @@ def _has_parts(work: WorkingSet, sheet: _Sheet) -> bool:
     """Return whether resources of different cells cannot influence each other in this cluster."""
     ids = [rsc.id for rsc in work.resources]
     return (
-        work.options.placement_strategy == "default"
+        uses_only_local_features(sheet.cib, work.options)
         and not work.turns
-        and not work.options.shutdown_lock
         and not work.unfencing_in_use
         and not any(node.is_pcmk_remote for node in work.nodes)
         and not any(action.rsc is None and action.node is not None for action in work.actions)
         and len(set(ids)) == len(ids) == len(work.gifts)
         and all(_PLAIN_NAME.fullmatch(id) for id in work.by_id)
-        and not any(refers(constraint.sets) for constraint in work.cib.constraints)
-        and all(
-            not isinstance(each, LocationConstraint) or each.rsc_pattern is None
-            for each in work.cib.constraints
-        )
         and not sheet.document.speaks_of("fail-count-", "last-failure-")
     )
 

@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import random
 from copy import deepcopy
+from dataclasses import make_dataclass
 from datetime import timedelta
 
 import pytest
+from lxml import etree
 
 from pcsx.cib.document import Cib
+from pcsx.pe import local_features
 from pcsx.pe.replan import Replanner
 from pcsx.pe.schedule import schedule
 from pcsx.pe.simulate import carry_out
@@ -53,7 +56,7 @@ def test_a_decision_on_what_was_touched_is_the_decision_on_all(seed: int) -> Non
     _follow(_settled(cib) if seed % 3 else cib, seed, 6)
 
 
-def test_most_of_what_happens_in_a_settled_cluster_is_decided_in_a_part() -> None:
+def _plain() -> Cib:
     names = [f"r{n}" for n in range(12)]
     cib = small.cluster(
         "".join(small.primitive(name, ops="monitor=10s") for name in names),
@@ -62,8 +65,42 @@ def test_most_of_what_happens_in_a_settled_cluster_is_decided_in_a_part() -> Non
         '<rsc_order id="o" first="r3" then="r4"/>',
         histories={node: "".join(map(small.stopped, names)) for node in "abc"},
     )
-    local = sum(_follow(_settled(cib), seed, 5) for seed in range(6))
-    assert local > 8
+    return _settled(cib)
+
+
+def test_most_of_what_happens_in_a_settled_cluster_is_decided_in_a_part() -> None:
+    assert sum(_follow(_plain(), seed, 5) for seed in range(6)) > 8
+
+
+def _is_local(cib: Cib) -> bool:
+    replanner = Replanner()
+    replanner.plan(cib, NOON, changed=None)
+    replanner.plan(cib, NOON, changed=frozenset("a"))
+    return replanner.local
+
+
+@pytest.mark.parametrize(
+    ("parent", "xml"),
+    [
+        ("configuration", "<spreading/>"),
+        (".//constraints", '<rsc_spread id="s" rsc="r5"/>'),
+        (".//constraints", '<rsc_location id="l" rsc="r5" node="a" score="1" rack="2"/>'),
+        (".//constraints", '<rsc_location id="l" rsc-pattern="r5" node="a" score="1"/>'),
+        (".//primitive", '<meta_attributes id="m"><nvpair id="p" name="rack"/></meta_attributes>'),
+    ],
+)
+def test_an_unknown_feature_gets_the_full_run(parent: str, xml: str) -> None:
+    tree = deepcopy(_plain().tree)
+    assert _is_local(Cib(deepcopy(tree)))
+    tree.find(parent).append(etree.fromstring(xml))
+    assert not _is_local(Cib(tree))
+
+
+def test_a_new_cluster_option_gets_the_full_run_unless_it_has_its_default(monkeypatch) -> None:
+    newer = make_dataclass("Newer", [("spread", bool, False)])
+    monkeypatch.setattr(local_features, "DEFAULTS", newer())
+    assert local_features.uses_only_local_features(_plain(), newer())
+    assert not local_features.uses_only_local_features(_plain(), newer(spread=True))
 
 
 @needs_scheduler_cases
