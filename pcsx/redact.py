@@ -19,20 +19,19 @@ HIDDEN: Final = "********"
 _HIDDEN_LEAST: Final = 4
 """Shorter values are not replaced in text, because they are part of other words."""
 
+# The patterns are compiled at their first use: all of them take a twentieth of a command's start.
 _VALUE: Final = r""""(?:\\.|[^"\\])*"|'[^']*'|[^\s"'<>]+"""
-_PAIR: Final = re.compile(rf"(?<![\w-])([\w-]++)(=|\s+value=)({_VALUE})")
-_QUOTED_PAIR: Final = re.compile(r"""(["'])([A-Za-z_][\w-]*)=(?:(?!\1).)*\1""")
+_PAIR: Final = rf"(?<![\w-])([\w-]++)(=|\s+value=)({_VALUE})"
+_QUOTED_PAIR: Final = r"""(["'])([A-Za-z_][\w-]*)=(?:(?!\1).)*\1"""
 """A pair in quotes, as a shell has it: its value may contain blanks."""
-_JSON: Final = re.compile(rf"""(["'])([A-Za-z_][\w.-]*)(\1\s*:\s*)({_VALUE})""")
-_ELEMENT: Final = re.compile(r"""<[A-Za-z](?:=\s*+"[^"<]*+"|=\s*+'[^'<]*+'|[^<>])*+>""")
+_JSON: Final = rf"""(["'])([A-Za-z_][\w.-]*)(\1\s*:\s*)({_VALUE})"""
+_ELEMENT: Final = r"""<[A-Za-z](?:=\s*+"[^"<]*+"|=\s*+'[^'<]*+'|[^<>])*+>"""
 """A start tag. The values of its attributes may contain `>`."""
-_NAME: Final = re.compile(r"""\sname\s*=\s*(?:"([^"]*)"|'([^']*)')""")
-_XML_VALUE: Final = re.compile(r"""(\svalue\s*=\s*)("[^"]*"|'[^']*')""")
-_IN_URL: Final = re.compile(
-    r"""://[^\s/:\[]*+:(?!\d*/)([^\s"<>]{1,256}?)@(?![^\s/,;"<>]{0,256}@)"""
-)
-_NAMED: Final = re.compile(r"(?<![\w-])([\w-]++)=")
-_INNER_VALUE: Final = re.compile(r""""[^"]+"|'[^']+'|(?:(?![,;&][\w-]++=)[^\s"'<>])+""")
+_NAME: Final = r"""\sname\s*=\s*(?:"([^"]*)"|'([^']*)')"""
+_XML_VALUE: Final = r"""(\svalue\s*=\s*)("[^"]*"|'[^']*')"""
+_IN_URL: Final = r"""://[^\s/:\[]*+:(?!\d*/)([^\s"<>]{1,256}?)@(?![^\s/,;"<>]{0,256}@)"""
+_NAMED: Final = r"(?<![\w-])([\w-]++)="
+_INNER_VALUE: Final = r""""[^"]+"|'[^']+'|(?:(?![,;&][\w-]++=)[^\s"'<>])+"""
 """A value within a value, up to a blank or the next pair of a list."""
 
 
@@ -40,11 +39,11 @@ def _places(name: str, value: str, also: Collection[str]) -> list[tuple[int, int
     """Return where the secrets are in the *value* of the parameter *name*, in order."""
     if name and is_secret(name, also):
         return [(0, len(value))] if value else []
-    found = [each.span(1) for each in _IN_URL.finditer(value)] if "://" in value else []
+    found = [each.span(1) for each in re.finditer(_IN_URL, value)] if "://" in value else []
     end = 0
-    for named in _NAMED.finditer(value) if "=" in value else ():
+    for named in re.finditer(_NAMED, value) if "=" in value else ():
         is_new = named.start() >= end and is_secret(named[1], also)
-        if is_new and (inner := _INNER_VALUE.match(value, named.end())):
+        if is_new and (inner := re.compile(_INNER_VALUE).match(value, named.end())):
             quoted, end = inner[0][0] in "\"'", inner.end()
             found.append((inner.start() + quoted, end - quoted))
     places: list[tuple[int, int]] = []
@@ -112,16 +111,16 @@ def redacted(text: str, also: Collection[str] = ()) -> str:
         return hidden if is_secret(found[2], also) else found[0]
 
     def element(found: re.Match[str]) -> str:
-        name = _NAME.search(found[0])
+        name = re.search(_NAME, found[0])
         if name is None and found[0].split(maxsplit=1)[0] != "<nvpair":
             return found[0]
         if name is not None and not is_secret(name[1] or name[2] or "", also):
             return found[0]
-        return _XML_VALUE.sub(rf'\1"{HIDDEN}"', found[0])
+        return re.sub(_XML_VALUE, rf'\1"{HIDDEN}"', found[0])
 
     if "=" in text:
-        text = _PAIR.sub(pair, _QUOTED_PAIR.sub(whole, _ELEMENT.sub(element, text)))
-    return masked("", _JSON.sub(entry, text) if ":" in text else text, also)
+        text = re.sub(_PAIR, pair, re.sub(_QUOTED_PAIR, whole, re.sub(_ELEMENT, element, text)))
+    return masked("", re.sub(_JSON, entry, text) if ":" in text else text, also)
 
 
 def redacted_value(value: Any, also: Collection[str] = ()) -> Any:
@@ -138,12 +137,10 @@ def redacted_command(text: str) -> str:
     return one_line(" ".join(redacted_words(redacted(text).split(" "))))
 
 
-_VALUE_OPTION: Final = re.compile(
-    r"(-[A-Za-z]*?[vUB]|--(?:attr-v|upd|parameter-v)[a-z-]*=?)(.*)", re.S
-)
-_NAME_OPTION: Final = re.compile(r"(-[A-Za-z]*?[np]|--(?:na|attr-n|set-p)[a-z-]*=?)(.*)", re.S)
+_VALUE_OPTION: Final = r"(?s)(-[A-Za-z]*?[vUB]|--(?:attr-v|upd|parameter-v)[a-z-]*=?)(.*)"
+_NAME_OPTION: Final = r"(?s)(-[A-Za-z]*?[np]|--(?:na|attr-n|set-p)[a-z-]*=?)(.*)"
 """Options of Pacemaker's tools, also combined or shortened, and the argument in the same word."""
-_SETTING: Final = re.compile(r"([\w.-]+)=(.*)", re.S)
+_SETTING: Final = r"(?s)([\w.-]+)=(.*)"
 
 
 def redacted_words(words: Iterable[str], also: Collection[str] = ()) -> Iterator[str]:
@@ -155,12 +152,12 @@ def redacted_words(words: Iterable[str], also: Collection[str] = ()) -> Iterator
     is_named = any(
         is_secret(found[2] or following, also)
         for word, following in pairwise([*words, ""])
-        if (found := _NAME_OPTION.fullmatch(word))
+        if (found := re.fullmatch(_NAME_OPTION, word))
     )
     before, hides = "", False
     for word in words:
-        option = _VALUE_OPTION.fullmatch(word) if is_named else None
-        setting = _SETTING.fullmatch(word)
+        option = re.fullmatch(_VALUE_OPTION, word) if is_named else None
+        setting = re.fullmatch(_SETTING, word)
         if hides:
             yield HIDDEN
         elif option and option[2]:

@@ -60,8 +60,6 @@ def checked(run: CommandContext, base: Cib, new: Cib, *, shape: bool) -> Cib:
 
 def _warn_of_typos(run: CommandContext, base: Cib, new: Cib) -> None:
     """Warn of new meta attributes that look like a misspelt known name: they have no effect."""
-    from difflib import get_close_matches
-
     from pcsx.cib.options import META
 
     def names(cib: Cib) -> set[str]:
@@ -72,6 +70,8 @@ def _warn_of_typos(run: CommandContext, base: Cib, new: Cib) -> None:
         }
 
     for name in sorted(names(new) - names(base) - set(META)):
+        from difflib import get_close_matches  # slow to load and rarely needed
+
         if near := get_close_matches(name, META, 1, 0.85):
             text = f"the meta attribute {name} has no effect. Did you mean: {near[0]}?"
             run.warn(text, code="meta-unknown", subject=name)

@@ -8,9 +8,7 @@ from __future__ import annotations
 
 import os
 import shlex
-import subprocess
 import sys
-import tempfile
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from pathlib import Path
@@ -262,6 +260,9 @@ class ConfigureLevel:
 
     def edit(self, words: list[str]) -> None:
         """Edit the configuration, or the named elements, in a text editor."""
+        import subprocess  # slow to load and rarely needed
+        import tempfile
+
         names = words or self.session.workspace.names()
         with tempfile.NamedTemporaryFile("w+", suffix=".crm", encoding="utf-8") as file:
             file.write(self.session.text(self.session.wanted(names) if words else None))
