@@ -19,7 +19,6 @@ if TYPE_CHECKING:
         AdvisedAction,
         AgentDescription,
         Parameter,
-        check_parameters,
         metadata_from_json,
         parse_metadata,
     )
@@ -39,8 +38,7 @@ if TYPE_CHECKING:
 _HOMES: Final = {
     "find": "InstalledAgents ocf_root_of",
     "invoke": "Call Host fence_invocation invocation_of metadata_invocation",
-    "metadata": "AdvisedAction AgentDescription Parameter check_parameters metadata_from_json "
-    "parse_metadata",
+    "metadata": "AdvisedAction AgentDescription Parameter metadata_from_json parse_metadata",
     "names": "STANDARDS AgentName parse_agent",
     "outcome": "last_words outcome_of plain",
     "types": "Exit Invocation Kept Outcome Secret Started OperationStatus UnitTask",
@@ -71,7 +69,6 @@ __all__ = [
     "Secret",
     "Started",
     "UnitTask",
-    "check_parameters",
     "fence_invocation",
     "invocation_of",
     "last_words",

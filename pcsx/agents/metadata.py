@@ -1,4 +1,4 @@
-"""Parse the metadata of agents from XML, and check parameters against it.
+"""Parse the metadata of agents from XML.
 
 Resource agents (OCF 1.0 and 1.1) and fence agents have the same format. Errors in it are tolerated:
 missing values get defaults, and unknown parts are ignored. Only a text that is not XML, or does not
@@ -7,7 +7,7 @@ describe an agent, is refused.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Mapping
 from typing import Any, Final
 
 from lxml import etree
@@ -19,7 +19,6 @@ from pcsx.values import RoleName, parse_bool, parse_duration_ms, parse_role
 MAX_BYTES: Final = 4 << 20
 
 _SECRET: Final = frozenset(("password", "passwd", "passwd_script", "password_script"))
-_NUMBERS: Final = frozenset(("integer", "int", "second", "seconds"))
 
 
 @dataclass(frozen=True, slots=True)
@@ -241,81 +240,3 @@ def metadata_from_json(name: str, value: Mapping[str, Any]) -> AgentDescription:
             actions, "action", {str(word): str(text) for word, text in dict(described).items()}
         )
     return parse_metadata(etree.tostring(root))
-
-
-def check_parameters(
-    metadata: AgentDescription, params: Mapping[str, str], *, subject: str, whole: bool = True
-) -> Iterator[Finding]:
-    """Yield all errors in *params* according to *metadata*; *whole* means that none are left out.
-
-    Unknown names, values of a wrong type and missing required parameters are errors that can be
-    forced. An old name is a warning with the new name.
-    """
-    known = {parameter.name: parameter for parameter in metadata.parameters}
-    renamed = {old: new.name for new in metadata.parameters for old in new.obsoletes}
-    for name in sorted(params):
-        parameter = known.get(name)
-        if parameter is None and name in renamed:
-            parameter = known[renamed[name]]
-            yield _old_name(subject, name, renamed[name])
-        elif parameter is None:
-            if _understood_by_all(metadata, name):
-                continue
-            listed = ", ".join(sorted(known)) or "none"
-            yield Finding.error(
-                "parameter-unknown", subject, f"{metadata.name} has no parameter '{name}'",
-                hint=f"It has: {listed}", force="FORCE",
-            )  # fmt: skip
-            continue
-        elif parameter.deprecated and name in renamed:
-            yield _old_name(subject, name, renamed[name])
-        yield from _check_value(parameter, params[name], subject)
-    if whole:
-        yield from _check_missing(metadata, params, renamed, subject)
-
-
-def _old_name(subject: str, name: str, new: str) -> Finding:
-    return Finding.warning(
-        "parameter-deprecated", subject, f"The parameter '{name}' is now called '{new}'",
-        hint=f"Write {new}= instead.",
-    )  # fmt: skip
-
-
-def _understood_by_all(metadata: AgentDescription, name: str) -> bool:
-    """Return whether all agents of this kind accept *name*, although their metadata lacks it."""
-    if metadata.name.startswith("fence_"):
-        return name.startswith("pcmk_") or name in ("provides", "stonith-timeout", "priority")
-    return name in ("trace_ra", "trace_dir", "trace_file")
-
-
-def _check_value(parameter: Parameter, value: str, subject: str) -> Iterator[Finding]:
-    kind = parameter.type
-    if kind == "boolean" and parse_bool(value) is None:
-        fault = "true or false"
-    elif kind in _NUMBERS and not value.strip().lstrip("+-").isdigit():
-        fault = "a whole number"
-    elif kind == "select" and parameter.choices and value not in parameter.choices:
-        fault = "one of " + ", ".join(parameter.choices)
-    else:
-        return
-    yield Finding.error(
-        "parameter-value", subject, f"'{value}' is not a valid value of '{parameter.name}'",
-        hint=f"It must be {fault}.", force="FORCE",
-    )  # fmt: skip
-
-
-def _check_missing(
-    metadata: AgentDescription, params: Mapping[str, str], renamed: Mapping[str, str], subject: str
-) -> Iterator[Finding]:
-    given = {renamed.get(name, name) for name in params} | set(params)
-    for parameter in metadata.parameters:
-        supplied = parameter.name in given or any(old in given for old in parameter.obsoletes)
-        if not parameter.required or parameter.deprecated or supplied:
-            continue
-        if parameter.name == "action" or parameter.name == metadata.plug_parameter != "":
-            continue  # the fencer sets these itself
-        yield Finding.error(
-            "parameter-missing", subject,
-            f"{metadata.name} needs the parameter '{parameter.name}'",
-            hint=parameter.shortdesc, force="FORCE",
-        )  # fmt: skip

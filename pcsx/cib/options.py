@@ -600,14 +600,6 @@ def _closest(name: str, names: tuple[str, ...]) -> str:
 
     The result is cached, because each change checks all options again.
     """
-    best = min(names, key=lambda known: (_distance(name, known), known))
-    return best if _distance(name, best) <= max(1, len(name) // 4) else ""
+    from difflib import get_close_matches  # slow to load and rarely needed
 
-
-def _distance(left: str, right: str) -> int:
-    row = list(range(len(right) + 1))
-    for n, letter in enumerate(left, 1):
-        above, row[0] = row[0], n
-        for m, other in enumerate(right, 1):
-            above, row[m] = row[m], min(row[m] + 1, row[m - 1] + 1, above + (letter != other))
-    return row[-1]
+    return "".join(get_close_matches(name, names, 1, 0.75))

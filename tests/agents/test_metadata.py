@@ -11,8 +11,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from pcsx.agents import check_parameters, metadata_from_json, parse_metadata
-from pcsx.errors import Refused, Severity
+from pcsx.agents import metadata_from_json, parse_metadata
+from pcsx.errors import Refused
 from pcsx.values import RoleName
 from tests.recorded import RECORDED
 
@@ -58,12 +58,6 @@ FENCE = parse_metadata(
 <actions><action name="on" automatic="1" on_target="1"/><action name="off"/></actions>
 </resource-agent>"""
 )
-
-
-def codes(params: dict[str, str], metadata: object = OCF, *, whole: bool = True) -> list[str]:
-    assert hasattr(metadata, "parameters")
-    found = check_parameters(metadata, params, subject="r", whole=whole)  # type: ignore[arg-type]
-    return [f"{finding.severity}: {finding.code}" for finding in found]
 
 
 def test_texts_are_the_english_ones():
@@ -129,36 +123,6 @@ def test_garbage_is_refused_or_read_and_never_raised_otherwise(text: bytes):
         parse_metadata(b"<?xml version='1.0'?><resource-agent " + text)
     with pytest.raises(Refused):
         parse_metadata(b"<?xml version='1.0'?><resource-agent <" + text)
-
-
-def test_good_parameters_have_no_findings():
-    assert codes({"ip": "1.2.3.4", "port": "80", "mode": "b", "fast": "yes", "trace_ra": "1"}) == []
-
-
-def test_every_fault_is_found_at_once():
-    params = {"port": "x", "mode": "c", "fast": "perhaps", "colour": "red"}
-    assert codes(params) == [
-        "error: parameter-unknown",
-        "error: parameter-value",
-        "error: parameter-value",
-        "error: parameter-value",
-        "error: parameter-missing",
-    ]
-
-
-def test_a_part_of_the_parameters_misses_nothing():
-    assert codes({"port": "1"}, whole=False) == []
-
-
-def test_old_names_are_taken_and_the_new_ones_told():
-    assert codes({"ipaddr": "1"}, FENCE) == ["warning: parameter-deprecated"]
-    assert codes({"ip": "1", "pcmk_host_list": "a"}, FENCE) == []
-    assert codes({}, FENCE) == ["error: parameter-missing"]
-
-
-def test_findings_can_be_forced():
-    for finding in check_parameters(OCF, {"x": "1"}, subject="r"):
-        assert finding.severity is not Severity.ERROR or finding.force
 
 
 AGENTS = RECORDED / "agents.json"

@@ -60,6 +60,7 @@ from pcsx.ring.transport.frames import (
     Rows,
     Transmit,
 )
+from pcsx.ring.view.membership import Operational
 from pcsx.ring.witness import Seat, Witness
 from pcsx.values import NodeName, Now, Tick
 
@@ -595,7 +596,7 @@ class World:
             m.views.view is not None
             and m.views.view == first.views.view
             and m.views.view.nodes == tuple(sorted(wanted))
-            and m.views.is_operational
+            and isinstance(m.views._state, Operational)
             and m.log.leader == first.log.leader != 0
             and m.log.term == first.log.term
             and m.log.commit_index == first.log.commit_index

@@ -138,11 +138,6 @@ class Views:
     # --- state ------------------------------------------------------------------------------------
 
     @property
-    def is_operational(self) -> bool:
-        """Return whether a view is installed and no other is being formed."""
-        return isinstance(self._state, Operational)
-
-    @property
     def is_gathering(self) -> bool:
         """Return whether another view is being formed."""
         return isinstance(self._state, Gathering | Committing)

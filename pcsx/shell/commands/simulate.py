@@ -21,9 +21,9 @@ from pcsx.errors import Usage
 from pcsx.pe.emit import graph_xml
 from pcsx.pe.injections import Wishes
 from pcsx.pe.transcript import Played, ReplayPlan, play
-from pcsx.pe.transition import Transition
 from pcsx.shell.core.files import read_bytes, xml_of
 from pcsx.shell.core.run import Run
+from pcsx.shell.output.actions import action_json
 
 _NO_SCHEMA = (
     'Schema validation of configuration is disabled (support for validate-with set to "none" is '
@@ -255,9 +255,10 @@ def _picture(given: dict[str, Any], played: Played) -> bytes:
 
 
 def _as_json(played: Played) -> dict[str, Any]:
+    actions = played.transition.actions if played.transition is not None else ()
     return {
         "text": "\n".join(played.text),
-        "actions": _actions(played.transition) if played.transition is not None else [],
+        "actions": [action_json(action) for action in actions],
         "reasons": [
             {"why": str(reason.why), "resource": reason.resource, "node": reason.node,
              "sentence": reason.sentence}
@@ -265,18 +266,3 @@ def _as_json(played: Played) -> dict[str, Any]:
         ],
         "complete": played.complete,
     }  # fmt: skip
-
-
-def _actions(transition: Transition) -> list[dict[str, Any]]:
-    return [
-        {
-            "id": action.id,
-            "kind": str(action.kind),
-            "task": action.task,
-            "key": action.key,
-            "node": action.node,
-            "resource": action.resource,
-            "inputs": list(action.inputs),
-        }
-        for action in transition.actions
-    ]

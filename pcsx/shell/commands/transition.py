@@ -10,10 +10,11 @@ from pcsx.pe.read.working_set import working_set
 from pcsx.pe.reasons import Reason
 from pcsx.pe.schedule import decide
 from pcsx.pe.summary import summary_lines
-from pcsx.pe.transition import ActionKind, GraphAction, Transition
+from pcsx.pe.transition import ActionKind, Transition
 from pcsx.shell.core import args
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
+from pcsx.shell.output.actions import action_json
 from pcsx.shell.output.transition_graph import DRAWN
 from pcsx.shell.preview.past_decision import Past, past_decision
 
@@ -104,7 +105,7 @@ def show(run: Run, words: list[str]) -> None:
             "wall": past.wall.isoformat(),
             "outcome": past.outcome,
             "summary": lines,
-            "actions": [_action(action) for action in transition.actions],
+            "actions": [action_json(action) for action in transition.actions],
             "reasons": [
                 {"why": str(one.why), "resource": one.resource, "node": one.node,
                  "facts": list(one.facts), "sentence": one.sentence}
@@ -125,18 +126,6 @@ def _reasons(transition: Transition, *, everything: bool) -> list[Reason]:
         or reason.resource in touched
         or (not reason.resource and reason.node in fenced)
     ]
-
-
-def _action(action: GraphAction) -> dict[str, Any]:
-    return {
-        "id": action.id,
-        "kind": str(action.kind),
-        "task": action.task,
-        "key": action.key,
-        "node": action.node,
-        "resource": action.resource,
-        "inputs": list(action.inputs),
-    }
 
 
 @command.verb("graph", usage="NUMBER [FILE]", options={"format": "Draw as svg, dot or xml."})

@@ -114,9 +114,6 @@ KIND_WORDS: Final = {
     "GROUP": "group", "TAG": "tag", "ALERT": "alert", "CONSTRAINT": "constraint", "ROLE": "role",
 }  # fmt: skip
 _NEW: Final = frozenset(("create", "add", "new", "set", "clone", "promotable"))
-_FREE: Final = frozenset(
-    ("monitor", "get-property", "set", "node", "fencing_topology", "tag", "xml")
-)
 _PLACE_HELP: Final = {
     "ID": "an id",
     "AGENT": "class:provider:type, or only the type for ocf:heartbeat",

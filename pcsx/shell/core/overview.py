@@ -78,11 +78,6 @@ MORE: Final[Mapping[str, Mapping[str, str]]] = {
 }
 """The commands that only `pcsx help --all` lists."""
 
-ALIASES: Final[Mapping[str, str]] = {
-    "client": "host", "confirm": "config keep", "explain": "help CODE", "host": "cluster node",
-    "pcsd": "status", "qdevice": "quorum witness", "ra": "agent", "site": "ticket",
-}  # fmt: skip
-"""Accepted but unlisted commands, older or from other tools, and their present names."""
 
 SUMMARY: Final = {
     word: text for groups in (FIRST, MORE) for group in groups.values()

@@ -22,7 +22,6 @@ _COUNTED: Final = frozenset(
     ("resource_set", "acl_permission", "attribute", "port-mapping", "storage-mapping",
      "read", "write", "deny")
 )  # fmt: skip
-_SECTION_SETS: Final = {"rsc_defaults": "rsc-options", "op_defaults": "op-options"}
 
 
 class Maker:

@@ -8,9 +8,10 @@ from lxml import etree
 
 from pcsx.cib import Cib
 from pcsx.cib.new_cluster import first_document
-from pcsx.cib.schema import check_shape, new_shape_findings, relax_ng
+from pcsx.cib.schema import check_shape, new_shape_findings
 from pcsx.cib.schema.grammar import GRAMMAR, ROOT
 from pcsx.cib.upgrade import upgraded
+from tests.cib.schema.relaxng import relax_ng
 from tests.outside import SCHEDULER_CASES, needs_scheduler_cases
 
 FOUNDED = first_document("w", "u", [("1", "a")])

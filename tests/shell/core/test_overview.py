@@ -5,10 +5,16 @@ from __future__ import annotations
 import click
 
 from pcsx import cli
-from pcsx.shell.core.overview import ALIASES, FIRST, MORE, first_screen
+from pcsx.shell.core.overview import FIRST, MORE, first_screen
 from tests.shell.support import Shell, shell
 
 __all__ = ["shell"]
+
+ALIASES = {
+    "client": "host", "confirm": "config keep", "explain": "help CODE", "host": "cluster node",
+    "pcsd": "status", "qdevice": "quorum witness", "ra": "agent", "site": "ticket",
+}  # fmt: skip
+"""Accepted but unlisted commands, older or from other tools, and their present names."""
 
 
 def test_each_command_is_listed_once_or_is_an_alias():

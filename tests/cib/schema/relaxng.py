@@ -1,4 +1,4 @@
-"""The table of elements as a RELAX NG schema."""
+"""The table of elements as a RELAX NG schema, so that libxml2 can give a second verdict."""
 
 from __future__ import annotations
 

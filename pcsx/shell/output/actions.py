@@ -1,0 +1,21 @@
+"""The actions of a transition as JSON."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+if TYPE_CHECKING:
+    from pcsx.pe.transition import GraphAction
+
+
+def action_json(action: GraphAction) -> dict[str, Any]:
+    """Return *action* for `--json`."""
+    return {
+        "id": action.id,
+        "kind": str(action.kind),
+        "task": action.task,
+        "key": action.key,
+        "node": action.node,
+        "resource": action.resource,
+        "inputs": list(action.inputs),
+    }
