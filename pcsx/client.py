@@ -43,6 +43,16 @@ def socket_path() -> str:
     return os.environ.get("PCSX_SOCKET") or DEFAULT_SOCKET
 
 
+class NotSent(Refused):
+    """The *request* would change something, so a client that only asks did not send it."""
+
+    def __init__(self, request: Request) -> None:
+        text = "this command acts at once, so --dry-run cannot show what would change"
+        hint = "Nothing was done. Leave out --dry-run to do it."
+        super().__init__([Finding.error("dry-run", request.do, text, hint=hint)])
+        self.request = request
+
+
 class Client:
     """One connection to the local daemon; use it as a context manager."""
 
@@ -158,9 +168,7 @@ class Client:
 
     def _packed(self, request: Request) -> bytes:
         if self._only_asks and not request.only_reads:
-            text = "this command acts at once, so --dry-run cannot show what would change"
-            hint = "Nothing was done. Leave out --dry-run to do it."
-            raise Refused([Finding.error("dry-run", request.do, text, hint=hint)])
+            raise NotSent(request)
         id, self._next = self._next, self._next + 1
         if isinstance(request, GroupSend):
             return pack_send(id, request)

@@ -25,6 +25,10 @@ def validate(
     params = (*sorted(given.items()), ("OCF_CHECK_LEVEL", "10"))
     if run.is_live:
         asked = RunAgent(str(name), "validate-all", "validation", params, node=node)
+        if run.flag("dry-run"):  # its source runs no agent, but a validation changes nothing
+            from pcsx.shell.sources.live import LiveSource
+
+            return LiveSource(run.request_timeout_s).call(asked)
         return run.source.call(asked)
     return _validate_here(name, params)
 

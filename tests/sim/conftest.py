@@ -8,8 +8,9 @@ import time
 import pytest
 
 from pcsx import cli
-from pcsx.client import Client
+from pcsx.client import Client, NotSent
 from pcsx.errors import from_json
+from pcsx.protocol import Request
 from tests.shell.support import Ran
 from tests.sim.cluster import Cluster
 
@@ -19,9 +20,17 @@ class Terminal:
 
     def __init__(self, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]):
         self._monkeypatch, self._capsys = monkeypatch, capsys
+        self.requests: list[Request] = []
+        """All requests that were sent."""
 
     def __call__(self, cluster: Cluster, id: int, line: str) -> Ran:
-        def call(_client, request, progress=None, timeout_s=None):
+        def connect(client, path=None, timeout_s=60.0, *, only_asks=False):
+            client.only_asks = only_asks
+
+        def call(client, request, progress=None, timeout_s=None):
+            if client.only_asks and not request.only_reads:
+                raise NotSent(request)
+            self.requests.append(request)
             asked = cluster.ask(id, request)
             cluster.until(lambda: asked.done, int((timeout_s or 60) * 1000), 10)
             if asked.ok is None:
@@ -29,7 +38,7 @@ class Terminal:
             return asked.ok
 
         with self._monkeypatch.context() as patch:
-            patch.setattr(Client, "__init__", lambda *_, **__: None)
+            patch.setattr(Client, "__init__", connect)
             patch.setattr(Client, "call", call)
             patch.setattr(time, "monotonic", lambda: cluster.now_ms / 1000)
             patch.setattr(time, "sleep", lambda seconds: cluster.run(int(seconds * 1000)))

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import replace
 
-from pcsx.cib.options import QUORUM, check_options
+from pcsx.cib.quorum_options import quorum_findings
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.member.member import Member
 from pcsx.daemon.member.quorum_words import explained, foreseen, require_quorum
@@ -19,12 +19,7 @@ from pcsx.protocol import PROFILES, QuorumExpect, QuorumInfo, QuorumUnblock, Quo
 from pcsx.ring.config import RingConfig
 from pcsx.ring.log.reconfiguration import without_vote
 from pcsx.ring.port import Proposed
-from pcsx.values import Now, count_of
-
-DERIVED = {
-    "two_node": "two voters with equal votes are always a pair; this cannot be turned on or off",
-    "expected_votes": "it is the sum of the nodes' votes: set those, or use expected-votes",
-}
+from pcsx.values import Now
 
 
 def info(context: RequestContext, request: QuorumInfo, now: Now) -> list[Effect]:
@@ -64,23 +59,10 @@ def update(context: RequestContext, request: QuorumUpdate, now: Now) -> list[Eff
 
 
 def _check(member: Member, pairs: dict[str, str]) -> None:
-    findings = []
-    for name, value in pairs.items():
-        if name in DERIVED:
-            findings.append(
-                Finding.error("derived", name, f"{name} cannot be set: {DERIVED[name]}")
-            )
-        elif name == "profile":
-            if value not in PROFILES:
-                text = f"unknown profile {value}: {', '.join(PROFILES)}"
-                findings.append(Finding.error("profile", name, text))
-        elif name.startswith("votes."):
+    for name in pairs:
+        if name.startswith("votes."):
             node_named(member.cluster_state.config, name.removeprefix("votes."))
-            if count_of(value, 256) > 255:
-                text = f"{name}={value}: expected a number from 0 to 255"
-                findings.append(Finding.error("option-value", name, text))
-        elif value or name not in QUORUM:
-            findings += check_options(QUORUM, [(name, value)], "quorum")
+    findings = list(quorum_findings(pairs, PROFILES))
     if any(finding.severity is Severity.ERROR for finding in findings):
         raise Refused(findings)
 

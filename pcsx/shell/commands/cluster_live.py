@@ -28,6 +28,7 @@ from pcsx.shell.commands.cluster.leaving import require_quorum
 from pcsx.shell.core import args
 from pcsx.shell.core.asking import typed, yes
 from pcsx.shell.core.run import Run
+from pcsx.shell.dry_run import require_nodes, running_nodes
 
 SETUP_S: Final = 60.0
 STOP_S: Final = 3600.0
@@ -143,7 +144,8 @@ def start(run: Run, words: list[str]) -> None:
         if run.wait_s is not None:
             wait_online(run, run.wait_s)
         return
-    run.print("Starting Cluster...")
+    if not run.flag("dry-run"):
+        run.print("Starting Cluster...")
     answer = client.call(NodeStart(tuple(names), run.force), timeout_s=ASK_S)["nodes"]
     run.changed = any(not each.get("already") for each in answer.values() if "error" not in each)
     failed = {name: each for name, each in answer.items() if "error" in each}
@@ -175,6 +177,13 @@ def stop(run: Run, words: list[str]) -> None:
         require_quorum(run, client, names)
     names.sort(key=lambda name: name == me)
     run.changed = False
+    if run.flag("dry-run"):
+        require_nodes(run, names)
+        running = running_nodes(run)
+        for name in names:
+            if name in running or (stopped and name != me):
+                run.acts(f"stop all resources on {name}, and stop the node")
+        return
     stopping, failures = [], list[Failed]()
     for name in names:
         run.note(f"Stopping Cluster{' on ' + name if words or run.flag('all') else ''}...")
@@ -223,6 +232,7 @@ def destroy(run: Run, words: list[str]) -> None:
     client = _client(run)
     name = str(client.call(LobbyInfo())["cluster"])
     if not name:
+        run.changed = False
         run.print("This node is not in a cluster.")
         return
     if words and words != [name]:
@@ -230,13 +240,18 @@ def destroy(run: Run, words: list[str]) -> None:
         raise Refused([Finding.error("other-cluster", words[0], text)])
     if not run.flag("all"):
         _require_quorum_without_me(run, client)
+    nodes = "every online node" if run.flag("all") else "this node"
+    if not run.acts(f"stop all resources on {nodes}, and delete the cluster {name} there"):
+        return
     if not (words or run.flag("yes") or run.force or typed(name, "to leave it for good")):
         raise Failed(
             "nothing was destroyed", f"Confirm with the cluster's name: pcsx cluster destroy {name}"
         )
     if run.flag("all"):
         _destroy_others(run, client, name)
-    client.call(Destroy(name), timeout_s=run.wait_s or 3600)
+    answer = client.call(Destroy(name), timeout_s=run.wait_s or STOP_S)
+    if left := answer.get("not_stopped"):
+        run.warn(f"{' '.join(left)} could not be stopped earlier, and may still run here")
     run.changed = True
     run.print(f"This node has left the cluster {name} for good.")
 
@@ -259,6 +274,7 @@ def _destroy_others(run: Run, client: Client, name: str) -> None:
         if node["name"] != me and node["online"]:
             run.note(f"Destroying the cluster on {node['name']}...")
             client.call(Destroy(name, node["name"], wait=True), timeout_s=run.wait_s or STOP_S)
+            run.has_acted = True
 
 
 def info(run: Run, words: list[str]) -> None:

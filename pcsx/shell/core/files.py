@@ -9,7 +9,8 @@ import os
 import re
 import stat
 import sys
-from typing import Final
+from functools import lru_cache
+from typing import Final, TextIO
 
 from pcsx.errors import Failed
 from pcsx.saved_text import encoding_of, text_of
@@ -31,15 +32,21 @@ def read_bytes(path: str, size_max: int = -1) -> bytes:
     """Return the bytes of a file, or of standard input for `-`; raise `Failed`."""
     try:
         if path == "-":
-            source = getattr(sys.stdin, "buffer", None)  # a caller may have replaced it by text
-            data: bytes = (
-                sys.stdin.read(size_max).encode() if source is None else source.read(size_max)
-            )
-            return data
+            return (_read_input if sys.stdin.isatty() else _piped_input)(sys.stdin, size_max)
         with open(path, "rb") as file:
             return file.read(size_max)
     except OSError as error:
         raise Failed(f"cannot read {path}: {error.strerror}") from error
+
+
+def _read_input(stream: TextIO, size_max: int) -> bytes:
+    source = getattr(stream, "buffer", None)  # a caller may have replaced it by text
+    data: bytes = stream.read(size_max).encode() if source is None else source.read(size_max)
+    return data
+
+
+_piped_input: Final = lru_cache(maxsize=1)(_read_input)
+"""A pipe can be read only once, and a command that starts again must get the same input."""
 
 
 def write_bytes(path: str, data: bytes, *, mode: int = 0o600) -> None:

@@ -124,6 +124,11 @@ def _carry_out(this: Run, work: Callable[[Run], object]) -> None:
             work(this)
             return
         except PcsxError as first:
+            if this.flag("dry-run"):
+                from pcsx.shell.dry_run import foresee
+
+                if foresee(this, first):
+                    return
             may_be_done = this.flag("idempotent") and not this.was_overtaken
             error = settle(this, first, work) if may_be_done else first
         if error is None:

@@ -124,6 +124,12 @@ class Run(CommandContext):
                 return outdated
         return error
 
+    def acts(self, what: str) -> bool:
+        """Return whether to do *what* now; a dry run prints it, and counts it as a change."""
+        if self.flag("dry-run"):
+            self.changed = True
+        return super().acts(what)
+
     def reread(self) -> None:
         """Drop the cached configuration, so that it is read again."""
         self._cib = None

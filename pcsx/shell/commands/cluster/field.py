@@ -76,6 +76,8 @@ def restart(run: Run, words: list[str]) -> None:
     wait_s = run.wait_s
     run.given.pop("wait", None)
     VERBS["stop"](run, words)
+    if not run.acts("start the stopped nodes again"):
+        return
     VERBS["start"](run, words)
     run.changed = True
     if wait_s is not None:

@@ -1,0 +1,32 @@
+"""Validate the options of `pcsx quorum update`, for the leader and for a dry run."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping
+from typing import Final
+
+from pcsx.cib.options import QUORUM, check_options
+from pcsx.errors import Finding
+from pcsx.values import count_of
+
+DERIVED: Final = {
+    "two_node": "two voters with equal votes are always a pair; this cannot be turned on or off",
+    "expected_votes": "it is the sum of the nodes' votes: set those, or use expected-votes",
+}
+
+
+def quorum_findings(pairs: Mapping[str, str], profiles: Collection[str]) -> Iterator[Finding]:
+    """Yield the findings for the options *pairs*. The caller checks the nodes of `votes.NODE`."""
+    for name, value in pairs.items():
+        if name in DERIVED:
+            yield Finding.error("derived", name, f"{name} cannot be set: {DERIVED[name]}")
+        elif name == "profile":
+            if value not in profiles:
+                text = f"unknown profile {value}: {', '.join(profiles)}"
+                yield Finding.error("profile", name, text)
+        elif name.startswith("votes."):
+            if count_of(value, 256) > 255:
+                text = f"{name}={value}: expected a number from 0 to 255"
+                yield Finding.error("option-value", name, text)
+        elif value or name not in QUORUM:
+            yield from check_options(QUORUM, [(name, value)], "quorum")

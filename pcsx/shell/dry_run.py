@@ -1,0 +1,149 @@
+"""`--dry-run` for commands that send the daemon an order instead of a new configuration.
+
+In a dry run the client refuses every request that changes something. The command ends there, and
+this module prints what the request would do. It checks names and options, and whether the work is
+done already; the daemon's further checks need the real run.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from typing import Any, Final
+
+from pcsx import protocol as ask
+from pcsx.cib.edit import read
+from pcsx.cib.quorum_options import quorum_findings
+from pcsx.client import NotSent
+from pcsx.errors import Failed, Finding, NoCluster, PcsxError, Refused
+from pcsx.shell.core.run import Run
+
+ACTIONS: Final[Mapping[type[ask.Request], str]] = {
+    ask.Accept: "wait for the setup of a cluster, and compare its code",
+    ask.Cleanup: "clean up {resource} on {node}",
+    ask.ClusterForceNew: "start the cluster again with this node alone",
+    ask.ClusterJoin: "join the cluster of the token",
+    ask.ClusterRejoin: "discard this node's log, and join its cluster again",
+    ask.ClusterRename: "rename the cluster to {to}",
+    ask.ClusterSetup: "create the cluster {name} of {nodes}",
+    ask.ClusterToken: "create a token for one more node",
+    ask.Confirm: "keep {change}",
+    ask.ConfirmFence: "record that {node} is powered off",
+    ask.Fence: "fence {node} ({action})",
+    ask.ForgetFences: "delete the fencing records of {node}",
+    ask.KeyRotate: "change the cluster's key",
+    ask.LinkChange: "{action} a link",
+    ask.NodeKeyRotate: "change the key of {node}",
+    ask.NodeRename: "rename the node {node} to {to}",
+    ask.NodeStart: "start {nodes}",
+    ask.QuorumExpect: "expect {votes} votes",
+    ask.QuorumUnblock: "stop waiting for all voters",
+    ask.QuorumUpdate: "set {options}",
+    ask.RunAgent: "run {task} of {agent} on {node}",
+    ask.StoreSet: "change {key} in the store",
+    ask.TestAlert: "send a test event to the alert {alert} on {node}",
+    ask.WitnessAdd: "add the witness of the token",
+    ask.WitnessSet: "remove the witness",
+}
+"""What each request does, with the names of its fields."""
+
+
+def foresee(run: Run, error: PcsxError) -> bool:
+    """Print what the request would do whose refusal is *error*; return False for other errors.
+
+    Raise an error if the daemon is certain to refuse the request.
+    """
+    if not isinstance(error, NotSent) or type(error.request) not in ACTIONS:
+        return False
+    request = error.request
+    _check(run, request)
+    if _is_done(run, request):
+        run.changed = bool(run.changed)
+        run.print("Nothing would change.")
+    else:
+        run.acts(ACTIONS[type(request)].format_map(_fields(request)))
+    return True
+
+
+def require_nodes(run: Run, names: Iterable[str]) -> None:
+    """Raise an error unless *names* are nodes of this node's cluster, which may be stopped here."""
+    info = run.source.call(ask.LobbyInfo())
+    if not info["cluster"]:
+        raise NoCluster("this node is not in a cluster")
+    known = list(info["nodes"])
+    if missing := [name for name in names if name and name not in known]:
+        known += read.node_names(run.cib())  # remote nodes
+    if missing := [name for name in missing if name not in known]:
+        raise Refused([Finding.no_such("no-such-node", "node", name, known) for name in missing])
+
+
+def running_nodes(run: Run) -> set[str]:
+    """Return the nodes that are online; none if this node is stopped, because it cannot know."""
+    try:
+        nodes = run.source.call(ask.GetStatus())["nodes"]
+    except NoCluster:
+        return set()
+    return {node["name"] for node in nodes if node["online"]}
+
+
+def _check(run: Run, request: ask.Request) -> None:
+    match request:
+        case ask.ClusterSetup() | ask.ClusterJoin() | ask.Accept():
+            cluster = run.source.call(ask.LobbyInfo())["cluster"]
+            if cluster and not (isinstance(request, ask.ClusterJoin) and run.flag("idempotent")):
+                raise Failed(f"this node is already in the cluster {cluster}")
+        case ask.QuorumUpdate(options):
+            run.judge(quorum_findings(dict(options), ask.PROFILES))
+            voters = (name for name, _ in options if name.startswith("votes."))
+            require_nodes(run, (name.removeprefix("votes.") for name in voters))
+        case ask.NodeStart(nodes):
+            require_nodes(run, nodes)
+        case ask.LinkChange(addresses=addresses):
+            require_nodes(run, (name for name, _ in addresses))
+        case _:
+            require_nodes(run, [getattr(request, "node", "")])
+
+
+def _is_done(run: Run, request: ask.Request) -> bool:
+    call = run.source.call
+    match request:
+        case ask.ClusterJoin():
+            return bool(call(ask.LobbyInfo())["cluster"])
+        case ask.NodeStart(nodes):
+            return set(nodes or [call(ask.LobbyInfo())["name"]]) <= running_nodes(run)
+        case ask.QuorumUpdate(options):
+            info = call(ask.QuorumInfo())
+            votes = {f"votes.{node['name']}": str(node["votes"]) for node in info["nodes"]}
+            profile = call(ask.GetStatus())["cluster"]["profile"]
+            present = {**info["options"], **votes, "profile": profile}
+            return all(present.get(name, "") == value for name, value in options)
+        case ask.QuorumExpect(votes=count):
+            return bool(call(ask.QuorumInfo())["expected_votes"] == count)
+        case ask.QuorumUnblock():
+            return not call(ask.QuorumInfo())["blocked"]
+        case ask.WitnessSet():
+            return not call(ask.QuorumInfo())["witness"]
+        case ask.ForgetFences(node):
+            return not call(ask.FenceHistory(node))["history"]
+    return False
+
+
+def _fields(request: ask.Request) -> dict[str, str]:
+    """Return the fields of *request* as text; an empty one has what it stands for."""
+    is_everywhere = isinstance(request, ask.Cleanup | ask.ForgetFences)
+    empty = {
+        "node": "all nodes" if is_everywhere else "this node",
+        "nodes": "this node",
+        "resource": "all resources",
+        "change": "all changes that wait for confirmation",
+    }
+    return {name: _text(value) or empty.get(name, "") for name, value in request.to_json().items()}
+
+
+def _text(value: Any) -> str:
+    if isinstance(value, dict):
+        return str(value["name"])
+    if isinstance(value, tuple):
+        return " ".join(
+            "=".join(each) if isinstance(each, tuple) else _text(each) for each in value
+        )
+    return str(value)
