@@ -328,6 +328,8 @@ would run twice. Make sure that it is powered off, then name it in the command.
 not-asked: The devices could not be tested from a node; the message has the reason.
 slow: The device needed more than half of its timeout, so a real fencing may time out.
 watchdog: The machine has no watchdog device, so if it hangs, only other nodes can stop it.
+bootstrap-key-left: The bootstrap key is still on a node of a cluster. It is needed only to add \
+remote or guest nodes.
 
 # Creating the cluster, and its nodes
 address: The address is invalid, or other machines cannot reach it.

@@ -51,6 +51,7 @@ from pcsx.values import parse_duration_ms
 
 JOIN_S: Final = 60.0
 PACKET_MIN: Final = 1300
+BOOTSTRAP_KEY: Final = "/etc/pcsx/bootstrap.key"
 HOSTS: Final = "/etc/hosts"
 SERVICE: Final = "pcsx.service"
 
@@ -540,13 +541,13 @@ def check(run: Run, words: list[str]) -> None:
     try:
         status = client.call(GetStatus())
         nodes, me = status["nodes"], str(status["cluster"]["me"])
-        devices = unusable_findings(run.cib())
+        in_cluster = [*unusable_findings(run.cib()), *_bootstrap_key()]
     except NoCluster:
-        devices = []
+        in_cluster = []
         me = str(client.call(LobbyInfo())["name"])
         nodes = [{"name": me, "addresses": [], "id": 0, "online": False}]
     findings = [*_names(run, nodes, me), *_ports(nodes), *_ring(client, nodes), *_watchdog()]
-    findings += [*other_managers(client), *devices]
+    findings += [*other_managers(client), *in_cluster]
     run.give({"checked": ["names", "ports", "clocks", "packets", "watchdog", "managers"]})
     run.judge(findings)
     if not findings:
@@ -638,6 +639,16 @@ def other_managers(client: Client) -> Iterator[Finding]:
     """Yield the other cluster managers that run on this machine."""
     for finding in client.call(LobbyInfo(managers=True))["managers"]:
         yield Finding.from_json(finding)
+
+
+def _bootstrap_key() -> Iterator[Finding]:
+    if os.path.lexists(BOOTSTRAP_KEY):
+        text = (
+            f"{BOOTSTRAP_KEY} is still here: its holder is root on each machine that has the same "
+            "key and is in no cluster"
+        )
+        hint = f"Unless you add remote or guest nodes, on each node: rm {BOOTSTRAP_KEY}"
+        yield Finding.info("bootstrap-key-left", BOOTSTRAP_KEY, text, hint=hint)
 
 
 def _watchdog() -> Iterator[Finding]:
