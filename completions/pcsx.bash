@@ -52,15 +52,17 @@ _pcsx_words() {
         'config') printf '%s\n' 'backup' 'checkpoint' 'convert' 'diff' 'graph' 'keep' 'load' 'restore' 'save' 'show' ;;
         'config checkpoint') printf '%s\n' 'diff' 'list' 'restore' 'view' ;;
         'config checkpoint diff') printf '%s\n' 'live' ;;
-        'configure') printf '%s\n' 'acl_group' 'acl_target' 'alert' 'bundle' 'clone' 'colocation' 'commit' 'default-timeouts' 'delete' 'diff' 'edit' 'erase' 'fencing_topology' 'filter' 'get-property' 'graph' 'group' 'load' 'location' 'modgroup' 'monitor' 'node' 'op_defaults' 'order' 'primitive' 'property' 'refresh' 'rename' 'role' 'rsc_defaults' 'rsc_template' 'rsc_ticket' 'save' 'schema' 'set' 'show' 'tag' 'verify' 'xml' ;;
+        'configure') printf '%s\n' 'acl_group' 'acl_target' 'alert' 'bundle' 'clone' 'colocation' 'commit' 'default-timeouts' 'delete' 'diff' 'edit' 'erase' 'fencing_topology' 'filter' 'get-property' 'graph' 'group' 'load' 'location' 'merge' 'modgroup' 'monitor' 'node' 'op_defaults' 'order' 'primitive' 'property' 'refresh' 'rename' 'role' 'rsc_defaults' 'rsc_template' 'rsc_ticket' 'save' 'schema' 'set' 'show' 'tag' 'verify' 'xml' ;;
         'configure alert') printf '%s\n' 'attributes' 'meta' 'select' 'nodes' 'fencing' 'resources' 'to' ;;
         'configure bundle') printf '%s\n' 'docker' 'podman' 'rkt' 'network' 'port-mapping' 'storage' 'storage-mapping' 'primitive' 'meta' ;;
         'configure clone') printf '%s\n' 'description=' 'meta' 'params' ;;
         'configure colocation') printf '%s\n' 'node-attribute=' ;;
+        'configure commit') printf '%s\n' 'force' ;;
         'configure erase') printf '%s\n' 'nodes' ;;
         'configure group') printf '%s\n' 'description=' 'meta' 'params' ;;
         'configure load') printf '%s\n' 'xml' 'update' 'replace' 'push' ;;
         'configure location') printf '%s\n' 'role=' 'resource-discovery=' 'rule' ;;
+        'configure merge') printf '%s\n' 'mine' 'theirs' ;;
         'configure modgroup') printf '%s\n' 'add' 'after' 'before' 'remove' ;;
         'configure node') printf '%s\n' 'description=' 'attributes' 'utilization' ;;
         'configure op_defaults') printf '%s\n' 'rule' ;;
@@ -720,6 +722,7 @@ _pcsx_is() {
         'configure group') printf '%s\n' open ;;
         'configure load') printf '%s\n' open ;;
         'configure location') printf '%s\n' open ;;
+        'configure merge') printf '%s\n' open ;;
         'configure modgroup') printf '%s\n' open ;;
         'configure monitor') printf '%s\n' open ;;
         'configure node') printf '%s\n' open ;;

@@ -104,7 +104,7 @@ function __pcsx_words
         case 'config checkpoint diff'
             printf '%s\n' 'live'
         case 'configure'
-            printf '%s\n' 'acl_group	Give a group of users roles.' 'acl_target	Give a user roles.' 'alert	Call a program when something happens.' 'bundle	Define containers that the cluster starts, and the resource inside them.' 'clone	Run a resource or a group on many nodes; with promotable=true some are promoted.' 'colocation	Keep the first resource on the node of the second one.' 'commit	Commit the changes.' 'default-timeouts	Give operations the timeouts that their agents recommend.' 'delete	Delete elements, with all constraints and references that need them.' 'diff	Print the changes that are not committed yet.' 'edit	Edit the configuration, or the named elements, in a text editor.' 'erase	Delete the whole configuration; nodes stay unless they are named.' 'fencing_topology	Set the order in which fence devices are tried; a comma joins devices of one level.' 'filter	Change the configuration by a program that reads its text and prints the new text.' 'get-property	Print the values of cluster properties, or their defaults.' 'graph	Draw resources, orders and colocations into a file; without one, print them in dot.' 'group	Define resources that run together and start one after the other.' 'load	Load a file (- is standard input) as changes; replace and push replace everything.' 'location	Set how much a resource prefers a node, or that it must or must never run there.' 'modgroup	Add a resource to a group, or remove one.' 'monitor	Add a monitor operation to a resource.' 'node	Give a node attributes and capacities.' 'op_defaults	Set options for all operations that do not set them.' 'order	Start one resource before another, and stop it after the other.' 'primitive	Define a resource, which an agent starts, stops and monitors.' 'property	Set options of the whole cluster.' 'refresh	Discard the changes that are not committed yet.' 'rename	Give an element another id.' 'role	Define what users of a role may read and change.' 'rsc_defaults	Set meta attributes for all resources that do not set them.' 'rsc_template	Define the common part of several primitives, which refer to it as @ID.' 'rsc_ticket	Let resources run only while the site has a ticket.' 'save	Write the configuration, or the named elements, to a file.' 'schema	Print the schema that the configuration is checked against.' 'set	Change one value of a resource, a node or an operation.' 'show	Print the configuration, or parts of it: ID, type:KIND, tag:ID, related:ID, changed.' 'tag	Give a set of resources a name.' 'verify	Check the configuration and print all findings.' 'xml	Add an element that the language cannot express.'
+            printf '%s\n' 'acl_group	Give a group of users roles.' 'acl_target	Give a user roles.' 'alert	Call a program when something happens.' 'bundle	Define containers that the cluster starts, and the resource inside them.' 'clone	Run a resource or a group on many nodes; with promotable=true some are promoted.' 'colocation	Keep the first resource on the node of the second one.' 'commit	Commit the changes.' 'default-timeouts	Give operations the timeouts that their agents recommend.' 'delete	Delete elements, with all constraints and references that need them.' 'diff	Print the changes that are not committed yet.' 'edit	Edit the configuration, or the named elements, in a text editor.' 'erase	Delete the whole configuration; nodes stay unless they are named.' 'fencing_topology	Set the order in which fence devices are tried; a comma joins devices of one level.' 'filter	Change the configuration by a program that reads its text and prints the new text.' 'get-property	Print the values of cluster properties, or their defaults.' 'graph	Draw resources, orders and colocations into a file; without one, print them in dot.' 'group	Define resources that run together and start one after the other.' 'load	Load a file (- is standard input) as changes; replace and push replace everything.' 'location	Set how much a resource prefers a node, or that it must or must never run there.' 'merge	Decide which values stay where you and others changed the same ones.' 'modgroup	Add a resource to a group, or remove one.' 'monitor	Add a monitor operation to a resource.' 'node	Give a node attributes and capacities.' 'op_defaults	Set options for all operations that do not set them.' 'order	Start one resource before another, and stop it after the other.' 'primitive	Define a resource, which an agent starts, stops and monitors.' 'property	Set options of the whole cluster.' 'refresh	Discard the changes that are not committed yet, and read the configuration again.' 'rename	Give an element another id.' 'role	Define what users of a role may read and change.' 'rsc_defaults	Set meta attributes for all resources that do not set them.' 'rsc_template	Define the common part of several primitives, which refer to it as @ID.' 'rsc_ticket	Let resources run only while the site has a ticket.' 'save	Write the configuration, or the named elements, to a file.' 'schema	Print the schema that the configuration is checked against.' 'set	Change one value of a resource, a node or an operation.' 'show	Print the configuration, or parts of it: ID, type:KIND, tag:ID, related:ID, changed.' 'tag	Give a set of resources a name.' 'verify	Check the configuration and print all findings.' 'xml	Add an element that the language cannot express.'
         case 'configure alert'
             printf '%s\n' 'attributes' 'meta' 'select' 'nodes' 'fencing' 'resources' 'to'
         case 'configure bundle'
@@ -113,6 +113,8 @@ function __pcsx_words
             printf '%s\n' 'description=' 'meta' 'params'
         case 'configure colocation'
             printf '%s\n' 'node-attribute='
+        case 'configure commit'
+            printf '%s\n' 'force'
         case 'configure erase'
             printf '%s\n' 'nodes'
         case 'configure group'
@@ -121,6 +123,8 @@ function __pcsx_words
             printf '%s\n' 'xml' 'update' 'replace' 'push'
         case 'configure location'
             printf '%s\n' 'role=' 'resource-discovery=' 'rule'
+        case 'configure merge'
+            printf '%s\n' 'mine' 'theirs'
         case 'configure modgroup'
             printf '%s\n' 'add' 'after' 'before' 'remove'
         case 'configure node'
@@ -1423,6 +1427,8 @@ function __pcsx_is
         case 'configure load'
             printf '%s\n' open
         case 'configure location'
+            printf '%s\n' open
+        case 'configure merge'
             printf '%s\n' open
         case 'configure modgroup'
             printf '%s\n' open

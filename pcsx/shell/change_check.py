@@ -7,11 +7,12 @@ are restored.
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import TYPE_CHECKING, Final
 
 from pcsx.cib import members
 from pcsx.cib.secrets import starred_names, with_secrets
-from pcsx.errors import Severity
+from pcsx.errors import Finding, Severity
 from pcsx.shell.secrets import learn_private_words, private_in
 
 if TYPE_CHECKING:
@@ -53,13 +54,13 @@ def checked(run: CommandContext, base: Cib, new: Cib, *, shape: bool) -> Cib:
             else not (is_checked_there or finding.force in run.accepted)
         )
     )
-    _warn_of_typos(run, base, new)
+    run.judge(each for each in typo_findings(base, new) if each not in run.findings)
     _warn_of_utilization(run, base, new)
     return new
 
 
-def _warn_of_typos(run: CommandContext, base: Cib, new: Cib) -> None:
-    """Warn of new meta attributes that look like a misspelt known name: they have no effect."""
+def typo_findings(base: Cib | None, new: Cib) -> Iterator[Finding]:
+    """Warn of meta attributes that *base* lacks and that look like a misspelt known name."""
     from pcsx.cib.options import META
 
     def names(cib: Cib) -> set[str]:
@@ -69,12 +70,12 @@ def _warn_of_typos(run: CommandContext, base: Cib, new: Cib) -> None:
             for pair in pairs.iterchildren("nvpair")
         }
 
-    for name in sorted(names(new) - names(base) - set(META)):
+    for name in sorted(names(new) - (set() if base is None else names(base)) - set(META)):
         from difflib import get_close_matches  # slow to load and rarely needed
 
         if near := get_close_matches(name, META, 1, 0.85):
             text = f"the meta attribute {name} has no effect. Did you mean: {near[0]}?"
-            run.warn(text, code="meta-unknown", subject=name)
+            yield Finding.warning("meta-unknown", name, text)
 
 
 def _warn_of_utilization(run: CommandContext, base: Cib, new: Cib) -> None:

@@ -198,8 +198,7 @@ def import_(run: Run, words: list[str]) -> None:
     taken = FileSource(words[0]).cib()
     base = run.cib()
     if run.acts(f"create the shadow configuration {name}"):
-        shadows.write(name, base)
-        shadows.path(name).write_bytes(taken.to_bytes())
+        shadows.write(name, base, taken)
 
 
 ELEMENT = CommandGroup("element", "Describe elements of the configuration.")

@@ -6,30 +6,29 @@ commits them together at the end, or at a line `commit`. If a line is refused, n
 
 from __future__ import annotations
 
-import os
-import shlex
+import inspect
 import sys
 from collections.abc import Callable, Sequence
 from dataclasses import replace
-from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 import click
 
-from pcsx.errors import Failed, Finding, NotSupported, Refused, Severity, did_you_mean
-from pcsx.shell.core import user_dirs
+from pcsx.errors import Finding, NotSupported, PcsxError, Refused, did_you_mean
 from pcsx.shell.core.called import is_called
-from pcsx.shell.core.words import GLOBAL, split
+from pcsx.shell.core.wanted import WantedState
+from pcsx.shell.core.words import GLOBAL, Command, split
 from pcsx.shell.crm.lexer import LogicalLine, lines, quote
 from pcsx.shell.crm.reading import READERS, keyword_of
 from pcsx.shell.crm.session import Session, read_file
 from pcsx.shell.crm.synopsis import DEFINITIONS
 
 if TYPE_CHECKING:
+    from pcsx.shell.core.context import Given
     from pcsx.shell.core.run import Run
 
-_HELP: Final = """Edit the configuration in crm's language. Without arguments, lines are read from
-    standard input, and committed together.
+_HELP: Final = """Edit the configuration in crm's language. Without arguments, a terminal gets
+    the shell; otherwise lines are read from standard input, and committed together.
 
     \b
     Example: a virtual address and the web server that needs it
@@ -88,11 +87,16 @@ class ConfigureCommand(click.Group):
         ):
             self._help(ctx, [word for word in words if word not in ("help", "--help", "-h")])
             return
-        level = ConfigureLevel(run)
         if words:
-            level.do_words(words)
+            ConfigureLevel(run).do_words(words)
+        elif sys.stdin.isatty() and sys.stdout.isatty():
+            root = ctx.find_root()
+            assert isinstance(root.command, click.Group)
+            shell = root.command.get_command(root, "shell")
+            assert isinstance(shell, Command)
+            shell.body(run, [])
         else:
-            level.do_input()
+            ConfigureLevel(run).do_input()
 
     def _help(self, ctx: click.Context, words: list[str]) -> None:
         run: Run = ctx.obj
@@ -128,10 +132,13 @@ class ConfigureCommand(click.Group):
 class ConfigureLevel:
     """The commands of `pcsx configure`, which work in one session."""
 
-    def __init__(self, run: Run) -> None:
-        """Open a session for *run*."""
+    def __init__(self, run: Run, confirm: Callable[[Session], bool] | None = None) -> None:
+        """Open a session for *run*; at a prompt, *confirm* asks the user before a commit."""
         self.run = run
-        self.session = Session(run)
+        self.confirm = confirm
+        self.session = Session(run, is_strict=confirm is not None)
+        self.commits_edit = False
+        """Whether `edit` is a transaction of its own, so that a refused commit keeps the text."""
         self.ended = False
         self.in_batch = False
 
@@ -144,38 +151,17 @@ class ConfigureLevel:
         if line is None:
             split = _split_values(words)
             line = LogicalLine(split, 1, " ".join(split))
+        self.commits_edit = True
         self.session.take(line, self.do_command)
         self.session.commit()
 
     def do_input(self) -> None:
         """Run the lines on standard input, then commit their changes."""
         self.in_batch = True
-        if sys.stdin.isatty():
-            self.do_prompt()
-            return
         for line in lines(read_file("-")):
             if self.ended:
                 break
             self.session.take(line, self.do_command)
-        self.session.commit()
-
-    def do_prompt(self) -> None:
-        """Ask for lines until `quit` or the end of input. Errors are printed at once."""
-        while not self.ended:
-            try:
-                text = input("configure# ")
-                while text.endswith("\\"):
-                    text = f"{text}\n{input('> ')}"
-            except EOFError:
-                break
-            try:
-                for line in lines(text):
-                    self.session.take(line, self.do_command)
-                if self.session.findings:
-                    findings, self.session.findings = self.session.findings, []
-                    raise Refused(findings)
-            except (Refused, Failed) as error:
-                print(f"Error: {error}", file=sys.stderr)
         self.session.commit()
 
     # --- commands
@@ -260,34 +246,22 @@ class ConfigureLevel:
 
     def edit(self, words: list[str]) -> None:
         """Edit the configuration, or the named elements, in a text editor."""
-        import subprocess  # slow to load and rarely needed
-        import tempfile
 
-        names = words or self.session.workspace.names()
-        with tempfile.NamedTemporaryFile("w+", suffix=".crm", encoding="utf-8") as file:
-            file.write(self.session.text(self.session.wanted(names) if words else None))
-            file.flush()
-            editor = shlex.split(os.environ.get("EDITOR", "vi"))
-            try:
-                done = subprocess.run([*editor, file.name], check=False)
-            except OSError as error:
-                raise Failed(f"cannot run the editor: {error.strerror}", "Set EDITOR.") from error
-            if done.returncode:
-                raise Failed(f"the editor ended with status {done.returncode}")
-            text = Path(file.name).read_text("utf-8")
-            try:
-                self.session.replace_text(names, text)
-            except Refused as refused:
-                raise Refused([*refused.findings, self._kept(text)]) from refused
+        from pcsx.shell.core import editor
+        from pcsx.shell.crm.other_authors import catch_up
 
-    def _kept(self, text: str) -> Finding:
-        """Save an edited text that has errors, and return a finding that names the file."""
-        path = user_dirs.directory("edited.crm")
-        path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-        path.touch(mode=0o600)
-        path.write_text(text, "utf-8")
-        hint = f"Correct it there, then: pcsx configure load update {path}"
-        return Finding.error("edit-kept", str(path), f"your text is in {path}", hint=hint)
+        session = self.session
+        names = words or session.workspace.names()
+        text = session.text(session.wanted(names) if words else None)
+
+        def take(path: str) -> None:
+            with session.one_line("edit"):
+                session.replace_text(names, read_file(path))
+                if self.commits_edit:
+                    catch_up(session)
+                    session.commit(waits=False)  # a resource that fails is no fault of the text
+
+        editor.edit(text.encode(), ".crm", take, load="pcsx configure load update {}")
 
     def filter(self, words: list[str]) -> None:
         """Change the configuration by a program that reads its text and prints the new text."""
@@ -371,6 +345,8 @@ class ConfigureLevel:
 
     def verify(self, _: list[str]) -> None:
         """Check the configuration and print all findings. The status is 1 if one is an error."""
+        from pcsx.shell.crm.advice import REFUSED
+
         findings = [
             each
             if not each.subject or each.subject in each.text
@@ -378,7 +354,9 @@ class ConfigureLevel:
             for each in self.session.verify()
         ]
         self.run.judge(findings)
-        if not any(f.severity is Severity.ERROR for f in findings):
+        if any(finding.code in REFUSED or finding.code == "meta-unknown" for finding in findings):
+            self.run.note("The cluster accepts the configuration, but see the warnings above.")
+        else:
             self.run.note("The configuration is valid.", code="valid")
 
     def diff(self, _: list[str]) -> None:
@@ -397,11 +375,44 @@ class ConfigureLevel:
         draw(self.run, self.session.workspace.root, words)
 
     def commit(self, words: list[str]) -> None:
-        """Commit the changes."""
-        self.session.commit(force="force" in words)
+        """Commit the changes. The shell first shows them with the cluster's actions, and asks.
+
+        -y does not ask, and force overrides the errors that allow it. --wait waits for the cluster,
+        and fails if a resource does. With --confirmed the changes are undone after TIME, unless you
+        type: config keep.
+        """
+        from pcsx.shell.crm.other_authors import catch_up, follow
+
+        session, given, before = self.session, _commit_options(words), dict(self.run.given)
+        confirm = None if given.keys() & {"yes", "force"} else self.confirm
+        if session.changed:
+            catch_up(session)
+        was_changed = session.changed
+        self.run.take({name: value for name, value in given.items() if name != "yes"})
+        try:
+            if not was_changed or confirm is None or confirm(session):
+                session.commit(agreed=confirm is not None)
+        except (PcsxError, KeyboardInterrupt):
+            follow(session, quietly=True)
+            if was_changed and not session.changed:
+                self.run.note("The changes are committed.")
+            raise
+        finally:
+            self.run.given = before
+            if not session.changed:  # a later --wait is about the later changes
+                self.run.wanted = WantedState()
+
+    def merge(self, words: list[str]) -> None:
+        """Decide which values stay where you and others changed the same ones."""
+        if words not in (["mine"], ["theirs"]):
+            raise _usage("merge")
+        present = self.session.read_again(newest=True)
+        names = ", ".join(self.session.merge(present, mine_wins=words == ["mine"]))
+        side = "Kept your" if words == ["mine"] else "Took their"
+        self.run.note(f"{side} values of {names}." if names else "There is no conflict.")
 
     def refresh(self, _: list[str]) -> None:
-        """Discard the changes that are not committed yet."""
+        """Discard the changes that are not committed yet, and read the configuration again."""
         self.session.refresh()
 
     def end(self, _: list[str]) -> None:
@@ -415,6 +426,15 @@ class ConfigureLevel:
 def _usage(word: str) -> Refused:
     text = f"usage: configure {word} {_TABLE[word][1]}"
     return Refused([Finding.error("usage", "configure", text)])
+
+
+def _commit_options(words: Sequence[str]) -> Given:
+    """Return the options of `commit`; crm's word `replace` has no effect."""
+    spelt = {"-y": "--yes", "force": "--force"}
+    given, others = split([spelt.get(word, word) for word in words if word != "replace"])
+    if others or given.keys() - {"yes", "force", "wait", "confirmed"}:
+        raise _usage("commit")
+    return given
 
 
 def _plain(word: str) -> str:
@@ -460,7 +480,13 @@ _TABLE: Final[dict[str, tuple[Callable[[ConfigureLevel, list[str]], None], str, 
     "graph": (ConfigureLevel.graph, "[FILE.svg | FILE.dot]", "graph web.svg", ""),
     "schema": (ConfigureLevel.schema, "", "schema", ""),
     "diff": (ConfigureLevel.diff, "", "diff", ""),
-    "commit": (ConfigureLevel.commit, "", "commit", ""),
+    "commit": (
+        ConfigureLevel.commit,
+        "[-y] [force] [--wait[=SECONDS]] [--confirmed TIME]",
+        "commit --wait",
+        "",
+    ),
+    "merge": (ConfigureLevel.merge, "(mine | theirs)", "merge mine", ""),
     "refresh": (ConfigureLevel.refresh, "", "refresh", "reset"),
     "erase": (ConfigureLevel.erase, "[nodes]", "erase", ""),
     "quit": (ConfigureLevel.end, "", "quit", "exit bye end up back .."),
@@ -489,7 +515,7 @@ def _words() -> list[click.Command]:
         example = f"{definition.text}\n\n\b\nExample:\n    pcsx configure {definition.example}"
         made.append(Word(name, definition.usage, example, hidden=definition.older))
     for name, (body, usage, example, _) in _TABLE.items():
-        text = f"{body.__doc__}\n\n\b\nExample:\n"
+        text = f"{inspect.getdoc(body)}\n\n\b\nExample:\n"
         hidden = name in _SHELL_WORDS
         made.append(Word(name, usage, f"{text}    pcsx configure {example}", hidden=hidden))
     return made

@@ -17,8 +17,9 @@ def shell(run: Run, words: list[str]) -> None:
     """Open the interactive shell, or run the lines of a file or of standard input.
 
     Commands are levels and words: `resource`, then `status`, or `/resource status` from anywhere.
-    TAB completes, `?` after any word explains it, `configure` collects changes until `commit`. A
-    script ends at the first line that fails, with its exit status.
+    TAB completes, `?` after any word explains it, `configure` collects changes until `commit`.
+    `show | grep web` pipes the output. Uncommitted changes outlive a closed terminal. A script ends
+    at the first line that fails, with its exit status.
 
     \b
     Example: on a document in a file, without a cluster
@@ -39,7 +40,7 @@ def shell(run: Run, words: list[str]) -> None:
         return
     from pcsx.shell.prompt.app import Prompt
 
-    run.exit_status = Prompt(tree, options).loop()
+    run.exit_status = Prompt(tree, options).loop(configures=run.words[:1] == ["configure"])
 
 
 def _options(run: Run) -> list[str]:

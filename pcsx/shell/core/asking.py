@@ -2,7 +2,11 @@
 
 from __future__ import annotations
 
+import contextlib
 import sys
+
+from pcsx.errors import PcsxError
+from pcsx.shell.core.run import error_lines
 
 
 def yes(question: str) -> bool:
@@ -13,6 +17,33 @@ def yes(question: str) -> bool:
 def typed(name: str, purpose: str) -> bool:
     """Return whether the user types the cluster's *name* to confirm; False without a terminal."""
     return sys.stdin.isatty() and _answer(f"Type the cluster's name ({name}) {purpose}: ") == name
+
+
+def choice(question: str, letters: str, *, default: str = "") -> str:
+    """Return the one of *letters* that the user answers; an empty string after Ctrl-C or Ctrl-D."""
+    while (answer := line(f"{question}: ")) is not None:
+        if (letter := answer[:1].lower() or default) and letter in letters:
+            return letter
+    return ""
+
+
+def line(question: str) -> str | None:
+    """Return the answer to *question*, or None after Ctrl-C or Ctrl-D."""
+    try:
+        return input(question).strip()
+    except (EOFError, KeyboardInterrupt):
+        print()
+        return None
+
+
+def print_error(error: PcsxError) -> int:
+    """Print *error* in a command that goes on afterwards, and return its exit status."""
+    with contextlib.suppress(BrokenPipeError):
+        sys.stdout.flush()
+        for line in error_lines(error):
+            print(line, file=sys.stderr)
+        sys.stderr.flush()
+    return error.exit_status
 
 
 def _answer(question: str) -> str:

@@ -1,15 +1,17 @@
 """Findings from the agents' metadata for a whole configuration.
 
-They report unknown agents and parameters, shared values that must be unique, one power switch for
-two nodes, and timeouts shorter than an agent recommends. All findings are warnings, since agents
-differ between nodes.
+They report unknown agents, parameters and operations, shared values that must be unique, one power
+switch for two nodes, and timeouts shorter than an agent recommends. They are warnings, since agents
+differ between nodes; only a change can get errors.
 """
 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator
+from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
+from pcsx.cib.edit.operations import faults
 from pcsx.cib.edit.read import (
     agents_everywhere,
     every_parameter,
@@ -24,6 +26,11 @@ if TYPE_CHECKING:
     from pcsx.cib.document import Cib
     from pcsx.shell.agents import Agents
 
+_STOPPING: Final = frozenset(("parameter-unknown", "parameter-missing", "parameter-value"))
+"""Findings that stop every commit, unless it is forced."""
+REFUSED: Final = _STOPPING | {"agent-unknown", "operation-name", "value-shared", "fence-action"}
+"""Findings for which `resource create` refuses a resource."""
+
 
 def check_agents(cib: Cib, agents: Agents, only: Collection[str] | None = None) -> list[Finding]:
     """Return the findings for all resources whose agents are known here.
@@ -34,7 +41,29 @@ def check_agents(cib: Cib, agents: Agents, only: Collection[str] | None = None) 
     return [each for each in found if only is None or each.subject in only]
 
 
-def changed_agents(old: Cib, new: Cib) -> frozenset[str]:
+def check_changed_agents(old: Cib, new: Cib, agents: Agents, *, is_strict: bool) -> list[Finding]:
+    """Return the findings for resources that are new or changed in *new*.
+
+    Wrong parameters are errors that can be forced, and all of `REFUSED` if *is_strict*. So is an
+    unknown agent of a resource that had another agent before: the cluster would stop the resource
+    and could not start it again.
+    """
+    changed = _changed_agents(old, new)
+    found = check_agents(new, agents, only=changed) if changed else []
+    known = check_agents(old, agents, only=changed) if found else []
+    before, after = dict(agents_everywhere(old)), dict(agents_everywhere(new))
+    replaced = {id for id in changed if before.get(id, after[id]) != after[id]}
+    return [
+        replace(each, severity=Severity.ERROR, force=each.code)
+        if each.code in (REFUSED if is_strict else _STOPPING)
+        or (each.code == "agent-unknown" and each.subject in replaced)
+        else each
+        for each in found
+        if each not in known
+    ]
+
+
+def _changed_agents(old: Cib, new: Cib) -> frozenset[str]:
     """Return the resources of *new* whose agent, parameters or operations differ from *old*."""
 
     def seen(cib: Cib) -> dict[str, object]:
@@ -58,7 +87,7 @@ def _findings(cib: Cib, agents: Agents, only: Collection[str] | None) -> Iterato
         if agent not in wanted:
             continue
         name = parse_agent(agent)
-        if name is None or name.standard not in ("ocf", "stonith"):
+        if name is None:
             continue
         metadata = agents.metadata(name)
         if metadata is None:
@@ -69,11 +98,14 @@ def _findings(cib: Cib, agents: Agents, only: Collection[str] | None) -> Iterato
                 hint=agents.near(agent),
             )
             continue
+        if name.standard not in ("ocf", "stonith"):
+            continue
         given = every_parameter(cib, id)
         kind = "stonith" if name.standard == "stonith" else "resource"
         for finding in judge_parameters(name, metadata, given, kind=kind):
             if finding.severity is Severity.ERROR:
-                yield Finding.warning(finding.code, id, f"{id}: {finding.text}")
+                yield Finding.warning(finding.code, id, f"{id}: {finding.text}", hint=finding.hint)
+        yield from _operations(cib, id, metadata)
         for parameter in metadata.parameters:
             if parameter.unique and (value := given.get(parameter.name)):
                 shared.setdefault((agent, parameter.name, value), []).append(id)
@@ -81,7 +113,7 @@ def _findings(cib: Cib, agents: Agents, only: Collection[str] | None) -> Iterato
     for (agent, name_, value), ids in shared.items():
         if len(ids) > 1:
             yield Finding.warning(
-                "value-shared", ids[0],
+                "value-shared", next((id for id in ids if only and id in only), ids[0]),
                 f"{', '.join(ids)} all have {name_}={value}, which must be unique for {agent}",
             )  # fmt: skip
 
@@ -110,6 +142,14 @@ def _switches(cib: Cib) -> Iterator[Finding]:
 
 _ADDRESS: Final = ("ip", "ipaddr")
 _OUTLET: Final = ("plug", "port", "pcmk_host_map")
+
+
+def _operations(cib: Cib, id: str, metadata: AgentDescription) -> Iterator[Finding]:
+    known = [action.name for action in metadata.actions]
+    for name in dict(operations_of(cib, id)):
+        if name not in ("start", "stop", "monitor"):  # which some agents have, but do not list
+            for finding in faults([{"name": name}], known):
+                yield Finding.warning(finding.code, id, f"{id}: {finding.text}")
 
 
 def _timeouts(cib: Cib, id: str, metadata: AgentDescription) -> Iterator[Finding]:

@@ -10,24 +10,26 @@ import difflib
 import re
 import subprocess
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import contextmanager
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
+from pcsx.cib import patch
 from pcsx.cib.change_check import check_change, check_cib
 from pcsx.cib.document import MAX_BYTES, Cib
-from pcsx.cib.edit.read import agents_everywhere
 from pcsx.cib.edit.resources import set_meta
 from pcsx.cib.editable import Element, seal, to_xml, unseal
 from pcsx.cib.elements import RESOURCES
 from pcsx.cib.status import bare
 from pcsx.cib.upgrade import read_document
 from pcsx.errors import Different, Failed, Finding, Refused, Severity
-from pcsx.shell.change_check import with_members
+from pcsx.shell.change_check import typo_findings, with_members
 from pcsx.shell.core.files import read_text
 from pcsx.shell.crm import Workspace, read, show
 from pcsx.shell.crm.definition import Definition
 from pcsx.shell.crm.ids import Maker, ids_in
 from pcsx.shell.crm.lexer import LogicalLine
+from pcsx.shell.crm.merging import merged
 from pcsx.shell.crm.reading import READERS, plain_agent, read_definition
 from pcsx.shell.crm.workspace import name_of
 from pcsx.shell.secrets import private_in
@@ -47,8 +49,6 @@ TAKEN: Final = ("colocation-self", "operation-twice", "option-value", "order-loo
 
 _DECLARATION: Final = re.compile(r"^\s*<\?xml[^>]*\?>")
 """It names the file's encoding, which is wrong once the text is decoded."""
-_STOPPING: Final = frozenset(("parameter-unknown", "parameter-missing"))
-"""Errors from agents that stop a commit, unless it is forced."""
 
 
 def refuse_to_empty(run: Run) -> None:
@@ -69,14 +69,18 @@ def refuse_to_empty(run: Run) -> None:
 class Session:
     """One working copy."""
 
-    def __init__(self, run: Run) -> None:
-        """Start with the configuration that *run* works on."""
+    def __init__(self, run: Run, *, is_strict: bool = False) -> None:
+        """Start with the configuration that *run* works on.
+
+        If *is_strict*, a commit refuses all that `resource create` refuses.
+        """
         self.run = run
+        self.is_strict = is_strict
         self.base: Cib = run.cib()
         self.workspace = Workspace(unseal(self.base))
         self.findings: list[Finding] = []
-        self._lines: list[tuple[str, Element]] = []
-        """Lines that changed the copy, each with the copy before it."""
+        self._lines: list[tuple[str, Cib, Element]] = []
+        """Lines that changed the copy, each with the base and the copy before it."""
         self._agents: Agents | None = None
         self._by_type: dict[str, list[AgentName]] | None = None
 
@@ -116,38 +120,41 @@ class Session:
         from pcsx.shell.crm.advice import check_agents
 
         new = self.document()
-        return [*check_cib(new), *check_agents(new, self.agents())]
+        of_change = self._of_agents(new)
+        texts = {each.text for each in of_change}
+        older = [each for each in check_agents(new, self.agents()) if each.text not in texts]
+        return [*check_cib(new), *of_change, *older, *typo_findings(None, new)]
 
-    def commit(self, *, agreed: bool = False, force: bool = False) -> bool:
+    def findings_of(self, new: Cib) -> list[Finding]:
+        """Return the findings that a commit of *new* would add to the configuration."""
+        found = self._lowered(check_change(self.base, new), new)
+        return [*found, *self._of_agents(new), *typo_findings(self.base, new)]
+
+    def commit(self, *, agreed: bool = False, waits: bool = True) -> bool:
         """Commit the working copy; raises `Refused` with all errors.
 
-        *agreed* means that the user has already seen the agents' findings, so they are not
-        repeated. *force* applies to this commit only.
+        *agreed* means that the user has just seen the findings, so they are not repeated. Unless
+        it *waits*, `--wait` is left to the next commit.
         """
-        if force and not self.run.force:
-            self.run.given["force"] = True
-            try:
-                return self.commit(agreed=agreed)
-            finally:
-                del self.run.given["force"]
         if self.findings:
             findings, self.findings = self.findings, []
             raise Refused(findings)
-        new = with_members(self.run, self.base, self.document())
-        if new == self.base:
+        base = self.base
+        new = with_members(self.run, base, self.document())
+        if new == base:
             if self.run.flag("dry-run"):
                 self.run.change(lambda cib: cib)  # the run reports that nothing would change
-            self.refresh()
-            self._wait()
+            self.begin_with(base)
+            if waits:
+                self._wait()
             return False
-        found = check_change(self.base, new)
-        self.run.judge([*self._lowered(found, new), *([] if agreed else self._of_agents(new))])
+        if not agreed:
+            self.run.judge(self.findings_of(new))
         self.run.source.begin_command()
-        self.run.change(lambda _: new)
-        self.base = self.run.cib()
-        self.workspace = Workspace(unseal(self.base))
-        self._lines.clear()
-        self._wait()
+        self.run.change(lambda present: new if present is base else patch.merge(base, new, present))
+        self.begin_with(self.run.cib())
+        if waits:
+            self._wait()
         return True
 
     def _wait(self) -> None:
@@ -159,31 +166,9 @@ class Session:
             wait_for_wanted(self.run)
 
     def _of_agents(self, new: Cib) -> list[Finding]:
-        """Return the agents' findings for resources that are new or changed in *new*.
+        from pcsx.shell.crm.advice import check_changed_agents
 
-        Unknown and missing parameters are errors that can be forced, as for every other command. An
-        agent that is not installed here is only a warning, unless the resource had another agent
-        before: the cluster would stop the resource and could not start it again.
-        """
-        from pcsx.shell.crm.advice import changed_agents, check_agents
-
-        changed = changed_agents(self.base, new)
-        if not changed:
-            return []
-        found = check_agents(new, self.agents(), only=changed)
-        known = check_agents(self.base, self.agents(), only=changed) if found else []
-        before, after = dict(agents_everywhere(self.base)), dict(agents_everywhere(new))
-        return [
-            replace(each, severity=Severity.ERROR, force=each.code)
-            if each.code in _STOPPING
-            or (
-                each.code == "agent-unknown"
-                and before.get(each.subject, after[each.subject]) != after[each.subject]
-            )
-            else each
-            for each in found
-            if each not in known
-        ]
+        return check_changed_agents(self.base, new, self.agents(), is_strict=self.is_strict)
 
     def _lowered(self, findings: Sequence[Finding], new: Cib) -> Iterator[Finding]:
         """Yield *findings*; errors that the language must be able to express become warnings.
@@ -198,11 +183,54 @@ class Session:
             taken = finding.force in odd
             yield replace(finding, severity=Severity.WARNING, force="") if taken else finding
 
+    def begin_with(self, base: Cib, new: Cib | None = None) -> None:
+        """Start again from *base*, with the uncommitted changes that lead to *new*."""
+        self.base, self.workspace = base, Workspace(unseal(base if new is None else new))
+        self._lines.clear()
+
     def refresh(self) -> None:
-        """Discard all changes since the last commit."""
+        """Discard all changes since the last commit, and read the configuration again."""
+        self.base = self.read_again(newest=False)
         self.workspace = Workspace(unseal(self.base))
         self.findings.clear()
-        self._lines.clear()
+
+    # --- changes of others
+
+    def read_again(self, *, newest: bool) -> Cib:
+        """Return the present configuration and status; with *newest*, or raise `NoQuorum`."""
+        if self.run.flag("dry-run"):  # its commits exist only here
+            return self.base
+        self.run.reread()
+        self.run.cib()
+        if newest and self.run.source.doubt:
+            self.run.source.newest()  # waits for the end of an election
+            self.run.reread()
+        if newest:
+            self._agents = self._by_type = None  # agents may have been installed
+        return self.run.cib()
+
+    def merged_with(self, present: Cib, *, mine_wins: bool) -> Cib:
+        """Return *present* with the uncommitted changes; one side wins all conflicts."""
+        sides = unseal(self.base), self.workspace.root, unseal(present)
+        return seal(present, merged(*sides, mine_wins=mine_wins).root)
+
+    def merge(self, present: Cib, *, mine_wins: bool | None = None) -> tuple[str, ...]:
+        """Move the uncommitted changes onto *present*; return the definitions that both changed.
+
+        If there are such definitions and *mine_wins* is None, nothing changes.
+        """
+        before, theirs = unseal(self.base), unseal(present)
+        if before.same(theirs):
+            self.base = present
+            return ()
+        result = merged(before, self.workspace.root, theirs, mine_wins=mine_wins is not False)
+        if result.conflicts and mine_wins is None:
+            return result.conflicts
+        was_changed = self.changed
+        self.base, self.workspace = present, Workspace(result.root)
+        if was_changed and not (self.changed or result.conflicts):  # a commit without an answer
+            self._lines.clear()
+        return result.conflicts
 
     # --- lines
 
@@ -285,16 +313,28 @@ class Session:
         new = set_meta(self.document(), name, {option: value})
         self.workspace = Workspace(unseal(new))
 
-    def remember(self, line: str, before: Element) -> None:
-        """Store the working copy *before* this line for `undo_line`, if the line changed it."""
+    @contextmanager
+    def one_line(self, line: str) -> Iterator[None]:
+        """Run *line* as one step: it changes nothing if it fails, and `undo_line` takes it back."""
+        base, before = self.base, self.workspace.root.copy()
+        try:
+            yield
+        except BaseException:
+            self.base, self.workspace = base, Workspace(before)
+            raise
         if not before.same(self.workspace.root):
-            self._lines.append((line, before))
+            self._lines.append((line, base, before))
+
+    @property
+    def can_undo(self) -> bool:
+        """Return whether a line has changed the working copy since the last commit."""
+        return bool(self._lines)
 
     def undo_line(self) -> str:
         """Undo the last line that changed the working copy; return it, or an empty string."""
         if not self._lines:
             return ""
-        line, before = self._lines.pop()
+        line, self.base, before = self._lines.pop()
         self.workspace = Workspace(before)
         return line
 

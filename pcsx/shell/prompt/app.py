@@ -25,7 +25,9 @@ from prompt_toolkit.lexers import Lexer
 from prompt_toolkit.output import ColorDepth
 from prompt_toolkit.styles import Style
 
-from pcsx.errors import PcsxError
+from pcsx.cib.document import Cib
+from pcsx.client import socket_path
+from pcsx.errors import PcsxError, TimedOut
 from pcsx.redact import redacted_words
 from pcsx.shell.completion.complete import Advice, LineAdviser
 from pcsx.shell.completion.facts import CompletionFacts
@@ -33,16 +35,20 @@ from pcsx.shell.completion.marks import Mark, Marker
 from pcsx.shell.completion.reply import changes_of
 from pcsx.shell.completion.typed import is_unfinished
 from pcsx.shell.core import user_dirs
+from pcsx.shell.core.asking import print_error
 from pcsx.shell.core.guard import guarded
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import split_leading
-from pcsx.shell.prompt.interpreter import Interpreter, print_error
-from pcsx.shell.prompt.questions import ask_commit, ask_leave, show_plan
-from pcsx.shell.prompt.state import PromptState, standing_of
+from pcsx.shell.prompt.drafts import ShellDraft, left_drafts
+from pcsx.shell.prompt.interpreter import CONFIGURE, Interpreter
+from pcsx.shell.prompt.questions import ask_commit, ask_leave, ask_resume, show_plan
+from pcsx.shell.prompt.state import PromptState, new_failures, standing_of
 from pcsx.shell.prompt.tree import Path, Tree
 
 _ENDS: Final = 3
 """After so many ends of input in a row, the terminal must be gone."""
+_SETTLE_S: Final = 2.0
+"""Longest wait after a commit without --wait, for failures that show at once, in seconds."""
 
 STYLE: Final = Style.from_dict(
     {
@@ -75,15 +81,17 @@ class Prompt:
         """Work on the cluster or file in *options*; *terminal* may replace the input and output."""
         self.options = list(options)
         self.interpreter = Interpreter(tree, options, leave=self._leave)
-        self.interpreter.confirm = lambda: ask_commit(self.interpreter.level)
+        self.interpreter.confirm = ask_commit
         self.facts = CompletionFacts()
         self.adviser = LineAdviser(tree, self.facts)
         self.marker = Marker(tree, self.facts)
         self.standing = PromptState()
         self._pending = 0
         self._marked: tuple[tuple[Path, str, int], list[Mark]] = (((), "", 0), [])
+        self._last_read: Cib | None = None
         self._learn_agents()
         self.refresh()
+        self._draft = ShellDraft.new(self._target())
         self.prompt: PromptSession[str] = PromptSession(
             message=self._message,
             multiline=True,
@@ -103,13 +111,16 @@ class Prompt:
 
     # --- the loop
 
-    def loop(self) -> int:
-        """Read lines until the end; return the exit status of the program."""
+    def loop(self, *, configures: bool = False) -> int:
+        """Read lines until the end; return the exit status. *configures* begins at `configure`."""
         print(self.standing.greeting)
+        if configures:
+            self.interpreter.path = CONFIGURE
+        guarded(Run(self.options), lambda _: self._resume())
         ends = 0
-        while not self.interpreter.ended:
-            self.refresh()
+        while not self.interpreter.ended and ends < _ENDS:
             try:
+                self.refresh()
                 text = self.prompt.prompt()
                 ends = 0
             except KeyboardInterrupt:
@@ -117,19 +128,57 @@ class Prompt:
             except EOFError:
                 ends += 1
                 text = "quit"
-                if ends >= _ENDS:
-                    self.interpreter.drop()
             if text.strip():
-                self._do(text)
+                guarded(Run(self.options), lambda _, text=text: self._do(text))  # type: ignore[misc]
+        if self.interpreter.pending():
+            print("The changes are not committed. The next pcsx shell offers them again.")
         return 0
 
     def _do(self, text: str) -> None:
-        guarded(Run(self.options), lambda _: self.interpreter.do(text))
+        commits = self.interpreter.commits
+        try:
+            self.interpreter.do(text)
+        finally:
+            self._store_draft()
+        if self.interpreter.commits > commits and (run := self._run()).is_live:
+            try:
+                run.settle(_SETTLE_S)
+            except TimedOut:
+                print("The cluster is still working on the changes: status shows the progress.")
+            if self.interpreter.ended:
+                self.refresh()
+
+    def _target(self) -> str:
+        """Return the file or the daemon that this shell works on."""
+        with suppress(PcsxError):
+            if (file := self._run().file) is not None:
+                return os.path.realpath(file)
+        return socket_path()
+
+    def _resume(self) -> None:
+        for draft in left_drafts(self._target()):
+            if ask_resume(self.interpreter, draft):
+                self._draft = draft
+                return
+
+    def _store_draft(self) -> None:
+        if self.interpreter.pending():
+            session = self.interpreter.level.session
+            self._draft.store(session.base, session.document())
+        else:
+            self._draft.delete()
+            self._draft = ShellDraft.new(self._target())
 
     def refresh(self) -> None:
-        """Read the state and the configuration of the cluster or file again."""
+        """Read the state and the configuration again; report resources that have failed since."""
         run = self._run()
         self.standing, document = standing_of(run)
+        if document is not None:
+            for text in (
+                new_failures(self._last_read, document) if self._last_read is not None else ()
+            ):
+                run.warn(text)
+            self._last_read = document
         self._pending = self.interpreter.pending()
         self._marked = (((), "", 0), [])
         if self.interpreter.is_open:
@@ -343,11 +392,11 @@ def bindings(app: Prompt) -> KeyBindings:
 
     @keys.add("f3")
     def _diff(event: KeyPressEvent) -> None:
-        _shown(lambda: app.interpreter.level.diff([]))
+        _shown(lambda: app.interpreter.do("/configure diff"))
 
     @keys.add("f4")
     def _plan(event: KeyPressEvent) -> None:
-        _shown(lambda: show_plan(app.interpreter.level))
+        _shown(lambda: show_plan(app.interpreter.level.session))
 
     @keys.add("f5")
     def _status(event: KeyPressEvent) -> None:

@@ -8,28 +8,33 @@ transaction of its own, unless there are uncommitted changes: then it joins them
 from __future__ import annotations
 
 import shutil
-import sys
+import tempfile
 import textwrap
 from collections.abc import Callable, Sequence
-from contextlib import suppress
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
 from pcsx.errors import Failed, Finding, PcsxError, Refused, did_you_mean
+from pcsx.shell.core.asking import print_error
 from pcsx.shell.core.guard import run_words
-from pcsx.shell.core.run import Run, error_lines
+from pcsx.shell.core.levels import LEVELS, listing
+from pcsx.shell.core.overview import all_commands
+from pcsx.shell.core.run import Run
 from pcsx.shell.crm.lexer import LogicalLine, lines
+from pcsx.shell.crm.other_authors import follow
 from pcsx.shell.crm.reading import READERS, read_definition
+from pcsx.shell.crm.synopsis import DEFINITIONS
+from pcsx.shell.prompt.pipes import piped, split_pipe
 from pcsx.shell.prompt.tree import WORDS, Found, Path, Tree
 
 if TYPE_CHECKING:
     from pcsx.shell.commands.configure import ConfigureLevel
     from pcsx.shell.crm.definition import Definition
+    from pcsx.shell.crm.session import Session
 
 UP: Final = ("up", "back", "end", "..")
 QUIT: Final = ("quit", "exit", "bye")
 CONFIGURE: Final[Path] = ("configure",)
-_COMMIT_FLAGS: Final = ("-y", "--yes", "force", "--force")
 
 Leave = Callable[[], bool]
 """Asks what to do with uncommitted changes; returns whether the level may be left."""
@@ -47,8 +52,10 @@ class Interpreter:
         self.options = list(options)
         self.path: Path = ()
         self.ended = False
-        self.confirm: Callable[[], bool] | None = None
+        self.confirm: Callable[[Session], bool] | None = None
         """Shows what a commit would do and asks for confirmation; a script has none."""
+        self.commits = 0
+        """How many working copies were committed."""
         self._leave = leave
         self._level: ConfigureLevel | None = None
 
@@ -63,7 +70,7 @@ class Interpreter:
 
             run = Run([*self.options, "configure"])
             run.take(split_leading(self.options)[0])
-            self._level = ConfigureLevel(run)
+            self._level = ConfigureLevel(run, self.confirm)
         return self._level
 
     @property
@@ -81,10 +88,21 @@ class Interpreter:
         """Discard the working copy."""
         self._level = None
 
-    def commit(self) -> None:
-        """Commit the working copy; raises `Refused` with the errors."""
+    def commit(self, words: Sequence[str] = ()) -> None:
+        """Commit the working copy with the options *words*; at a prompt, ask first."""
+        level = self.level
+        level.run.argv = [*self.options, "configure", "commit"]
+        if not level.session.changed:
+            level.run.note("There is nothing to commit.")
+            return
+        level.commit(list(words))
+        self.commits += not level.session.changed
+
+    def fresh_session(self) -> Session:
+        """Return the working copy, with all that others have committed so far."""
         if self._level is not None:
-            self._level.session.commit()
+            follow(self._level.session)
+        return self.level.session
 
     # --- lines
 
@@ -127,7 +145,7 @@ class Interpreter:
 
     def define(self, batch: Sequence[LogicalLine]) -> int:
         """Apply the definitions of *batch* to the working copy: all or none."""
-        session = self.level.session
+        session = self.fresh_session()
         definitions: list[Definition] = []
         findings: list[Finding] = []
         for line in batch:
@@ -137,16 +155,17 @@ class Interpreter:
                 findings += error.findings
         if findings:
             raise Refused(findings)
-        before = session.workspace.root.copy()
-        session.define(definitions, replace=False)
         more = f" (and {len(batch) - 1} more)" if len(batch) > 1 else ""
-        session.remember(f"{batch[0].raw}{more}", before)
+        with session.one_line(f"{batch[0].raw}{more}"):
+            session.define(definitions, replace=False)
         self.path = CONFIGURE
         return 0
 
     def do_line(self, line: LogicalLine) -> int | None:
         """Run one line."""
         word, rest = line.words[0], list(line.words[1:])
+        if pipe := self._pipe_of(line):
+            return piped(lambda: self.do(pipe[0]), pipe[1])
         if word == "?" or line.words[-1] == "?":
             return self.help([w for w in line.words if w != "?"])
         if word == "help":
@@ -161,6 +180,12 @@ class Interpreter:
             return self.change_level(rest)
         return self.run(line)
 
+    def _pipe_of(self, line: LogicalLine) -> tuple[str, str] | None:
+        """Return the two sides of a pipe. A bar in XML or in a comment is text."""
+        if "xml" in line.words[:2] and "<" in line.raw:
+            return None
+        return split_pipe(line.raw) if any(w.startswith("|") for w in line.words) else None
+
     def run(self, line: LogicalLine) -> int | None:
         """Run the command in *line*, or change to the level that it names."""
         words = list(line.words)
@@ -168,7 +193,7 @@ class Interpreter:
             return self.run_program(words)
         if words == ["/"]:
             return self.go(())
-        if words == ["undo"] and self.path == CONFIGURE and self.pending():
+        if words == ["undo"] and self.path == CONFIGURE and self._has_work():
             return self.undo_line()
         found = self.tree.find(self.path, words)
         if found.path == self.path and not found.used:
@@ -183,15 +208,32 @@ class Interpreter:
                 return self.run(replace(line, words=tuple(other)))
         if found.path[:1] == CONFIGURE and found.path != CONFIGURE:
             return self.run_configure(line, found)
-        if found.is_level and not found.rest:
+        if found.is_level and not found.rest and found.path != ("status",):
             return self.go(found.path)
+        if found.path == ("simulate",) and self.pending():
+            return self.simulate(found.rest)
+        if found.path == ("cib", "use"):
+            if self.pending():
+                raise Failed("there are uncommitted changes", "First: commit, or refresh.")
+            self.drop()
         return self.run_program([*self._spelt(found), *found.rest])
+
+    def _has_work(self) -> bool:
+        return self._level is not None and (self._level.session.can_undo or bool(self.pending()))
+
+    def simulate(self, words: Sequence[str]) -> int:
+        """Simulate the working copy with the cluster's present status."""
+        with tempfile.NamedTemporaryFile(prefix="pcsx-", suffix=".xml") as file:
+            file.write(self.fresh_session().document().to_bytes())
+            file.flush()
+            return self.run_program(["-f", file.name, "simulate", *words])
 
     def undo_line(self) -> int:
         """Undo the last line that changed the working copy; the cluster is not changed."""
         run, line = self.level.run, self.level.session.undo_line()
         if not line:
             raise Failed("this line cannot be undone separately", "refresh discards all changes.")
+        follow(self.level.session, quietly=True)
         run.note(f"Undid in the working copy: {line}")
         return 0
 
@@ -218,8 +260,10 @@ class Interpreter:
     def run_program(self, words: Sequence[str]) -> int:
         """Run one command as from a command line."""
         status = run_words(self.tree.root, [*self.options, *words])
-        if self._level is not None and not self.pending():
-            self._level = None  # the command may have changed the configuration
+        if self._has_work():  # the command may have changed the configuration
+            follow(self.level.session, quietly=True)
+        else:
+            self.drop()
         return status
 
     def run_configure(self, line: LogicalLine, found: Found) -> int | None:
@@ -230,40 +274,29 @@ class Interpreter:
         if word == "quit":
             return self.up()
         if word == "commit":
-            return self.do_commit(rest)
-        level, session = self.level, self.level.session
+            self.commit(rest)
+            return 0
+        session, level = self.fresh_session(), self.level
         level.run.argv = [*self.options, "configure", word, *rest]
         words = (word, *rest)
         text = line.raw.partition("xml ")[2] if word == "xml" else ""
         if word == "xml":
             words = ("xml", text.strip())
         logical = LogicalLine(words, 1, " ".join(words), line.comments)
-        before = session.workspace.root.copy()
-        if not level.do_command(word, rest):
-            session.define([read_definition(logical, session.find_agent)], replace=False)
-        session.remember(line.raw, before)
+        with session.one_line(line.raw):
+            if not level.do_command(word, rest):
+                session.define([read_definition(logical, session.find_agent)], replace=False)
         if outside and not waiting and self.pending():
             try:
-                self.commit()
+                self.commit(["-y"])
             except PcsxError:
-                self.drop()
+                if word == "edit":  # which is too much work to type again
+                    self.path = CONFIGURE
+                else:
+                    self.drop()
                 raise
         elif outside and self.pending() > waiting:
             level.run.note("It was added to the uncommitted changes.")
-        return 0
-
-    def do_commit(self, words: Sequence[str]) -> int:
-        """Commit the working copy. In the prompt, first show the effect and ask to confirm."""
-        run = self.level.run
-        run.argv = [*self.options, "configure", "commit"]
-        if not self.level.session.changed:
-            run.note("There is nothing to commit.")
-            return 0
-        if words and words[0] not in _COMMIT_FLAGS:
-            raise Refused([Finding.error("usage", "commit", "usage: commit [-y | force]")])
-        agreed = self.confirm is not None and not words and self.confirm()
-        if agreed or words or self.confirm is None:
-            self.level.session.commit(agreed=agreed, force=bool({"force", "--force"} & {*words}))
         return 0
 
     # --- levels
@@ -329,28 +362,32 @@ class Interpreter:
         found = self.tree.find(self.path, words)
         if words and not found.used:
             found = self._elsewhere(found, words)
-        if found.is_level:
-            shown = self.tree.words(self.tree.level(found.path))
-            shown += [] if found.path != self.path else list(WORDS.items())
-            width = max((len(name) for name, _ in shown), default=0)
-            print(" ".join((found.command.help or "").split("\n\n")[0].split()))
-            columns = shutil.get_terminal_size().columns - 1
-            for name, text in shown:
-                lead = f"  {name:{width}}  "
-                tail = " " * len(lead)
-                print(textwrap.fill(text, columns, initial_indent=lead, subsequent_indent=tail))
-            return 0
-        return self.run_program([*self._spelt(found), "--help"])
+        if not found.is_level:
+            return self.run_program([*self._spelt(found), "--help"])
+        print(" ".join((found.command.help or "").split("\n\n")[0].split()))
+        shown = self.tree.words(self.tree.level(found.path))
+        if not found.path:
+            print("\n".join(all_commands()))
+        elif len(found.path) == 1 and found.path[0] in LEVELS:
+            print("", *listing(found.path[0], dict(shown)), sep="\n")
+        else:
+            defines = DEFINITIONS if found.path == CONFIGURE else ()
+            _print_group("Definitions", [each for each in shown if each[0] in defines])
+            _print_group("Commands", [each for each in shown if each[0] not in defines])
+        if found.path == self.path:
+            _print_group("On every level", list(WORDS.items()))
+        return 0
 
 
-def print_error(error: PcsxError) -> int:
-    """Print *error*, and return its exit status."""
-    with suppress(BrokenPipeError):
-        sys.stdout.flush()
-        for line in error_lines(error):
-            print(line, file=sys.stderr)
-        sys.stderr.flush()
-    return error.exit_status
+def _print_group(title: str, commands: Sequence[tuple[str, str]]) -> None:
+    if not commands:
+        return
+    print(f"\n{title}")
+    width = max(len(name) for name, _ in commands)
+    columns = shutil.get_terminal_size().columns - 1
+    for name, text in commands:
+        lead = f"  {name:{width}}  "
+        print(textwrap.fill(text, columns, initial_indent=lead, subsequent_indent=" " * len(lead)))
 
 
 def run_script(tree: Tree, options: Sequence[str], text: str) -> int:

@@ -1,129 +1,155 @@
-"""The shell's questions before a commit, and before it leaves uncommitted changes."""
+"""The shell's questions about uncommitted changes: commit them, leave them, continue with them."""
 
 from __future__ import annotations
 
 import os
 import sys
+from collections.abc import Iterable
 from datetime import datetime
 from typing import TYPE_CHECKING, Final
 
-from pcsx.errors import PcsxError
+from pcsx.errors import Finding, PcsxError
+from pcsx.lean import dataclass
+from pcsx.plain_text import printable
+from pcsx.shell.core.asking import choice, line, print_error
+from pcsx.shell.crm.other_authors import catch_up, follow
 from pcsx.shell.preview import change
-from pcsx.shell.prompt.interpreter import print_error
+from pcsx.shell.prompt.drafts import ShellDraft
+from pcsx.shell.prompt.interpreter import CONFIGURE, Interpreter
+from pcsx.shell.secrets import private_in
 from pcsx.shell.sources import shadows
 
 if TYPE_CHECKING:
-    from pcsx.shell.commands.configure import ConfigureLevel
-    from pcsx.shell.prompt.interpreter import Interpreter
+    from pcsx.shell.crm.session import Session
 
 _COLOURS: Final = {"-": "\033[31m", "+": "\033[32m", "~": "\033[33m"}
 
 
-def show_difference(level: ConfigureLevel) -> None:
-    """Print the uncommitted changes, with old and new lines marked."""
-    session = level.session
-    for line in change.difference(session.base, session.document()).lines:
-        print(coloured(line))
+@dataclass(frozen=True, slots=True)
+class _Proposal:
+    """All that the user agrees to before a commit."""
+
+    difference: tuple[str, ...]
+    findings: list[Finding]
+    plan: list[str]
 
 
-def coloured(line: str) -> str:
-    """Return a line of a difference, coloured for the terminal."""
-    colour = _COLOURS.get(line[:1], "")
-    if not colour or os.environ.get("NO_COLOR") or not sys.stdout.isatty():
-        return f"  {line}"
-    return f"  {colour}{line}\033[0m"
+def _difference(session: Session) -> tuple[str, ...]:
+    new = session.document()
+    private = private_in(session.run, session.base) | private_in(session.run, new)
+    return change.difference(session.base, new, private).lines
 
 
-def show_plan(level: ConfigureLevel) -> None:
-    """Print the actions that the cluster would take after a commit."""
-    session = level.session
+def _plan(session: Session) -> list[str]:
     steps = change.plan(session.base, session.document(), datetime.now().astimezone())
-    if not steps:
-        print("  The cluster would do nothing.")
-    for step in steps:
-        print(f"  {step.sentence}")
+    return [step.sentence for step in steps] or ["The cluster would do nothing."]
 
 
-def show_findings(level: ConfigureLevel) -> None:
-    """Print the findings for the working copy that the committed configuration does not have."""
-    from pcsx.cib.check import check
-
-    known = set(check(level.session.base))
-    for finding in level.session.verify():
-        if finding not in known:
-            print(f"  {finding.severity.value}: {finding.text}")
+def _proposal(session: Session) -> _Proposal:
+    return _Proposal(_difference(session), session.findings_of(session.document()), _plan(session))
 
 
-def ask_commit(level: ConfigureLevel) -> bool:
-    """Show the changes and their effect; return whether the user wants to commit them."""
-    print("Changes:")
-    show_difference(level)
-    show_findings(level)
-    print("What the cluster will do:")
-    show_plan(level)
-    return _answer("Commit? [y]es [n]o", "yn") == "y"
+def _print_lines(lines: Iterable[str]) -> None:
+    """Print the *lines* of a difference or a plan, coloured for the terminal."""
+    is_plain = os.environ.get("NO_COLOR") or not sys.stdout.isatty()
+    for text in map(printable, lines):
+        colour = "" if is_plain else _COLOURS.get(text[:1], "")
+        print(f"  {colour}{text}\033[0m" if colour else f"  {text}")
+
+
+def show_plan(session: Session) -> list[str]:
+    """Print and return the actions that the cluster, as it is now, would take after a commit."""
+    catch_up(session)
+    plan = _plan(session)
+    _print_lines(plan)
+    return plan
+
+
+def ask_commit(session: Session) -> bool:
+    """Show the changes and their effect; return whether the user wants to commit them.
+
+    The cluster is read again after the answer. If the effect differs by then, ask again.
+    """
+    proposal = _proposal(session)
+    while True:
+        print("Changes:")
+        _print_lines(proposal.difference)
+        sys.stdout.flush()
+        session.run.judge(proposal.findings)
+        print("What the cluster will do:")
+        _print_lines(proposal.plan)
+        if choice("Commit? [y]es [n]o", "yn") != "y":
+            return False
+        catch_up(session)
+        shown, proposal = proposal, _proposal(session)
+        if proposal == shown or not session.changed:
+            return True
+        print("The cluster has changed meanwhile, so nothing was committed yet.")
 
 
 def ask_leave(interpreter: Interpreter) -> bool:
     """Ask what to do with uncommitted changes; return whether the level may be left."""
     count = interpreter.pending()
-    what = "1 change is" if count == 1 else f"{count} changes are"
-    print(f"{what} not committed.")
-    while True:
-        level = interpreter.level
-        question = "[y] commit  [n] discard  [d] diff  [p] plan  [s] save as a shadow  [c] stay"
-        match _answer(question, "yndpsc"):
-            case "y":
-                try:
-                    interpreter.commit()
-                except PcsxError as error:
-                    print_error(error)
-                    continue
-                interpreter.drop()
-                return True
-            case "n":
-                interpreter.drop()
-                return True
-            case "d":
-                show_difference(level)
-            case "p":
-                show_plan(level)
-            case "s":
-                if _save(interpreter):
-                    return True
-            case _:
-                return False
-
-
-def _save(interpreter: Interpreter) -> bool:
-    name = _line("Name of the shadow configuration: ")
-    if not name:
-        return False
-    try:
-        shadows.write(name, interpreter.level.session.document())
-    except PcsxError as error:
-        print_error(error)
-        return False
-    print(
-        f"It is saved. Continue with pcsx cib use {name}, or commit it with pcsx cib commit {name}."
-    )
+    print(f"{'1 change is' if count == 1 else f'{count} changes are'} not committed.")
+    question = "[y] commit  [n] discard  [d] diff  [p] plan  [s] save as a shadow  [c] stay"
+    shown: list[str] = []
+    while interpreter.pending():
+        try:
+            match choice(question, "yndpsc"):
+                case "y":
+                    is_outdated = shown and shown != _plan(interpreter.fresh_session())
+                    interpreter.commit([] if is_outdated else ["-y"])
+                case "n":
+                    interpreter.drop()
+                case "d":
+                    _print_lines(_difference(interpreter.fresh_session()))
+                case "p":
+                    shown = show_plan(interpreter.level.session)
+                case "s":
+                    _save(interpreter)
+                case _:
+                    return False
+        except PcsxError as error:
+            print_error(error)
     interpreter.drop()
     return True
 
 
-def _answer(question: str, letters: str) -> str:
-    """Return the letter of the answer; an empty string for an end of input or an interrupt."""
-    while True:
-        answer = _line(f"{question}: ")
-        if answer is None:
-            return ""
-        if answer[:1].lower() in letters and answer:
-            return answer[0].lower()
+def _save(interpreter: Interpreter) -> None:
+    name = line("Name of the shadow configuration: ")
+    if not name:
+        return
+    if (
+        shadows.path(name).exists()
+        and choice(f"{name} exists. Replace it? [y]es [n]o", "yn") != "y"
+    ):
+        return
+    session = interpreter.level.session
+    shadows.write(name, session.base, session.document())
+    print(
+        f"It is saved. Continue with pcsx cib use {name}, or commit it with pcsx cib commit {name}."
+    )
+    interpreter.drop()
 
 
-def _line(question: str) -> str | None:
-    try:
-        return input(question).strip()
-    except (EOFError, KeyboardInterrupt):
-        print()
-        return None
+def ask_resume(interpreter: Interpreter, draft: ShellDraft) -> bool:
+    """Offer the changes that an earlier shell left in *draft*; return whether they are open now."""
+    if (stored := draft.read()) is None:
+        draft.release()
+        return False
+    session = interpreter.level.session
+    session.begin_with(*stored)
+    follow(session)
+    answer = "d"  # unless others have committed the same changes
+    if session.changed:
+        print("An earlier shell ended with these uncommitted changes:")
+        _print_lines(_difference(session))
+        answer = choice("[c] continue with them  [d] discard them  [l] later", "cdl")
+    if answer == "c":
+        interpreter.path = CONFIGURE
+        return True
+    interpreter.drop()
+    if answer == "d":
+        draft.delete()
+    draft.release()
+    return False

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import select
 import time
 from collections.abc import Callable
 from typing import Any, Final
@@ -35,6 +36,12 @@ def fail_counts(cib: Cib) -> dict[str, int]:
             resource = name.removeprefix("fail-count-").partition("#")[0]
             counts[resource] = counts.get(resource, 0) + int(value)
     return counts
+
+
+def _has_ended(client: Client) -> bool:
+    poll = select.poll()
+    poll.register(client, select.POLLHUP)
+    return bool(poll.poll(0))
 
 
 class LiveSource:
@@ -158,4 +165,7 @@ class LiveSource:
 
     def call(self, request: Request, timeout_s: float | None = None) -> dict[str, Any]:
         """Return the daemon's answer to *request*, and report progress meanwhile."""
+        if self._client is not None and _has_ended(self._client):  # the daemon was restarted
+            self._client.close()
+            self._client = None
         return self.client.call(request, self._progress, timeout_s)

@@ -73,13 +73,13 @@ def read(name: str) -> tuple[Cib, Cib]:
     return Cib.from_bytes(base), Cib.from_bytes(now)
 
 
-def write(name: str, cib: Cib) -> None:
-    """Create the shadow *name* from *cib*."""
+def write(name: str, base: Cib, changed: Cib | None = None) -> None:
+    """Create the shadow *name* from *base*, with the changes that lead to *changed*."""
     try:
         path(name).parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-        for target in (base_path(name), path(name)):
+        for target, cib in ((base_path(name), base), (path(name), changed)):
             target.touch(mode=0o600)
-            target.write_bytes(cib.to_bytes())
+            target.write_bytes((base if cib is None else cib).to_bytes())
     except OSError as error:
         raise Failed(f"cannot write {path(name)}: {error.strerror}") from error
 

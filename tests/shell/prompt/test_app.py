@@ -304,3 +304,22 @@ def test_the_keys_of_the_live_screen(tmp_path: Path) -> None:
         assert b'name="standby" value="on"' in path.read_bytes()
     finally:
         opened.close()
+
+
+def test_changes_outlive_a_closed_terminal(terminal: Terminal, tmp_path: Path) -> None:
+    terminal.enter("configure\rprimitive a ocf:test:Stateful")
+    terminal.see("configure(+1)> ")
+    terminal.close()
+    words = ["-f", str(tmp_path / "cib.xml"), "configure"]
+    later = Terminal(words, environment(tmp_path, tmp_path / "agents.json"))
+    try:
+        assert "+ primitive a" in later.see("[c] continue")
+        later.enter("c")
+        later.see("configure(+1)> ")
+        later.enter("commit -y")
+        later.see("configure> ")
+        later.enter("quit")
+        assert later.ends() == 0
+    finally:
+        later.close()
+    assert _ids(tmp_path) == {"a"} and not list((tmp_path / "state" / "drafts").iterdir())

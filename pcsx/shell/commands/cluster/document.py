@@ -2,17 +2,13 @@
 
 from __future__ import annotations
 
-import os
-import shlex
-import subprocess
-import tempfile
 from pathlib import Path
 
 from pcsx.cib import patch, sections, upgrade
 from pcsx.cib.change_check import check_cib
 from pcsx.cib.document import MAX_BYTES, SECTIONS
 from pcsx.errors import Failed
-from pcsx.shell.core import args
+from pcsx.shell.core import args, editor
 from pcsx.shell.core.args import wrong_words
 from pcsx.shell.core.files import read_bytes, xml_of
 from pcsx.shell.core.run import Run
@@ -145,24 +141,19 @@ def edit(run: Run, words: list[str]) -> None:
     if names:
         raise args.misused(run.usage)
     scope = _scope(run, options)
-    editor = os.environ.get("EDITOR") or os.environ.get("VISUAL")
-    if not editor:
+    if not editor.named_editor():
         raise Failed("$EDITOR environment variable is not set")
     base = run.cib()
-    with tempfile.TemporaryDirectory(prefix="pcsx-") as directory:
-        path = Path(directory, "cib.xml")
-        before = sections.section_bytes(base, scope) if scope else base.to_bytes()
-        path.write_bytes(before)
-        status = subprocess.run([*shlex.split(editor), str(path)], check=False).returncode
-        if status:
-            raise Failed(f"the editor ended with status {status}; nothing is changed")
-        after = path.read_bytes()
-    if after == before:
+
+    def commit(path: str) -> None:
+        new = sections.from_section(base, Path(path).read_bytes(), scope)
+        run.change(lambda current: patch.merge(base, new, current), shape=True)
+
+    before = sections.section_bytes(base, scope) if scope else base.to_bytes()
+    load = "pcsx cluster cib-push {}" + (f" scope={scope}" if scope else "")
+    if not editor.edit(before, ".xml", commit, load=load):
         run.note("CIB not updated, no changes detected")
         run.changed = False
-        return
-    new = sections.from_section(base, after, scope)
-    run.change(lambda current: patch.merge(base, new, current), shape=True)
 
 
 def verify(run: Run, words: list[str]) -> None:

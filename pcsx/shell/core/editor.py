@@ -1,0 +1,93 @@
+"""Let the user edit a text. A text with errors is offered again, and is never lost.
+
+The file is in the user's state directory from the start, so it also outlives a closed terminal.
+"""
+
+from __future__ import annotations
+
+import itertools
+import os
+import shlex
+import signal
+import subprocess
+import sys
+import tempfile
+from collections.abc import Callable
+from pathlib import Path
+
+from pcsx.errors import Failed, Finding, PcsxError, Refused
+from pcsx.shell.core import user_dirs
+from pcsx.shell.core.asking import choice, print_error
+
+
+def named_editor() -> str:
+    """Return the command of the editor that the environment names, or an empty string."""
+    return os.environ.get("EDITOR") or os.environ.get("VISUAL") or ""
+
+
+def edit(text: bytes, suffix: str, take: Callable[[str], object], *, load: str) -> bool:
+    """Open *text* in the editor, and call *take* with the file's path; False if nothing changed.
+
+    If that fails, a terminal is offered the editor again. Otherwise the file stays, and the error
+    names it with the command *load*, in which `{}` stands for the path.
+    """
+    path = _new_file(text, suffix)
+    while True:
+        try:
+            _run_editor(path)
+            is_changed = _differs(path, text)
+            if is_changed:
+                take(str(path))
+            path.unlink(missing_ok=True)
+            return is_changed
+        except PcsxError as error:
+            if not _differs(path, text):
+                path.unlink(missing_ok=True)
+                raise
+            hint = f"Correct it there, then: {load.format(path)}"
+            kept = Finding.error("edit-kept", str(path), f"your text is in {path}", hint=hint)
+            if sys.stdin.isatty():
+                print_error(error)
+                if choice("Edit it again? [y]es [n]o", "yn", default="y") == "y":
+                    continue
+                raise Refused([kept]) from error
+            if isinstance(error, Refused):
+                raise Refused([*error.findings, kept]) from error
+            print(f"Your text is in {path}", file=sys.stderr)
+            raise
+
+
+def _new_file(text: bytes, suffix: str) -> Path:
+    """Write *text* to a new file that only this user can read; earlier texts stay."""
+    names = ("edited" + (f"-{n}" if n > 1 else "") + suffix for n in itertools.count(1))
+    path = next(path for path in map(user_dirs.directory, names) if not path.exists())
+    try:
+        try:
+            path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+            path.touch(mode=0o600, exist_ok=False)
+        except OSError:  # a user without a home directory
+            handle, name = tempfile.mkstemp(suffix, "pcsx-edited-")
+            os.close(handle)
+            path = Path(name)
+        path.write_bytes(text)
+    except OSError as error:
+        raise Failed(f"cannot write {path}: {error.strerror}") from error
+    return path
+
+
+def _differs(path: Path, text: bytes) -> bool:
+    return path.exists() and path.read_bytes() != text
+
+
+def _run_editor(path: Path) -> None:
+    editor = named_editor() or "vi"
+    handler = signal.signal(signal.SIGINT, lambda *_: None)  # Ctrl-C is meant for the editor
+    try:
+        status = subprocess.run([*shlex.split(editor), str(path)], check=False).returncode
+    except (OSError, ValueError) as error:
+        why = getattr(error, "strerror", error)
+        raise Failed(f"cannot run the editor {editor}: {why}", "Set EDITOR.") from error
+    finally:
+        signal.signal(signal.SIGINT, handler)
+    if status:
+        raise Failed(f"the editor ended with status {status}; nothing is changed")

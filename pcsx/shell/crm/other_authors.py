@@ -1,0 +1,98 @@
+"""Bring a working copy up to date with what others committed, and name them."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator
+from contextlib import suppress
+from typing import TYPE_CHECKING, Final
+
+from pcsx.cib.editable import unseal
+from pcsx.errors import Conflict, PcsxError
+from pcsx.lean import dataclass
+from pcsx.shell.changes import history_of, line_of
+from pcsx.shell.preview import change
+from pcsx.shell.secrets import private_in
+
+if TYPE_CHECKING:
+    from pcsx.cib.document import Cib
+    from pcsx.cib.history import Record
+    from pcsx.shell.crm.session import Session
+
+_LISTED_MAX: Final = 5
+"""Most changes of others that one message lists."""
+
+
+@dataclass(eq=False)
+class BothChanged(Conflict):
+    """The working copy and others changed the definitions *where*; *details* has who and how."""
+
+    details: tuple[str, ...] = ()
+
+    def __str__(self) -> str:
+        lead = f"others changed {self.where} too; nothing was committed"
+        return "\n".join((lead, *self.details))
+
+    @property
+    def hint(self) -> str:
+        return (
+            "In pcsx shell, 'merge mine' keeps your values and 'merge theirs' takes theirs. All "
+            "other changes of both sides stay."
+        )
+
+
+def catch_up(session: Session) -> None:
+    """Merge the newest configuration and status into *session*, and report others' changes.
+
+    Raises `BothChanged`, or the reason why the newest configuration is unknown.
+    """
+    base, present = session.base, session.read_again(newest=True)
+    if conflicts := session.merge(present):
+        details = tuple(_details(session, present, conflicts))
+        raise BothChanged(str(base.version), str(present.version), ", ".join(conflicts), details)
+    _report(session, base)
+
+
+def follow(session: Session, *, quietly: bool = False) -> None:
+    """Like `catch_up`, if that is possible at once. Otherwise the next commit names the reason."""
+    base = session.base
+    with suppress(PcsxError):
+        present = session.read_again(newest=False)
+        if not (session.run.source.doubt or session.merge(present) or quietly):
+            _report(session, base)
+
+
+def _report(session: Session, base: Cib) -> None:
+    by_people = [record for record in _since(session, base, session.base) if record.is_by_person]
+    if by_people:
+        session.run.note("Committed meanwhile, and merged into your working copy:", code="merged")
+        for line in _listed(by_people):
+            session.run.note(line, code="merged")
+
+
+def _since(session: Session, base: Cib, present: Cib) -> list[Record]:
+    """Return the changes from *base* to *present* that the history shows this user."""
+    first, last = base.version, present.version
+    if (first.admin_epoch, first.epoch) != (last.admin_epoch, last.epoch):
+        with suppress(PcsxError):
+            records = reversed(history_of(session.run).newest())
+            return [record for record in records if first < record.change.version <= last]
+    return []
+
+
+def _listed(records: list[Record]) -> Iterator[str]:
+    if len(records) > _LISTED_MAX:
+        yield f"  {len(records) - _LISTED_MAX} earlier changes: history --changes"
+    yield from (f"  {line_of(record)}" for record in records[-_LISTED_MAX:])
+
+
+def _details(session: Session, present: Cib, names: Collection[str]) -> Iterator[str]:
+    """Yield who changed the definitions *names*, and how the two sides differ in them."""
+    records = _since(session, session.base, present)
+    places = {record.name: " ".join(record.patch.summary()) for record in records}
+    about = [each for each in records if any(f"'{name}'" in places[each.name] for name in names)]
+    yield from _listed(about or records)
+    mine, theirs = (session.merged_with(present, mine_wins=wins) for wins in (True, False))
+    private = private_in(session.run, mine) | private_in(session.run, theirs)
+    if not unseal(mine).same(unseal(theirs)):
+        yield "Theirs (-) and yours (+):"
+        yield from (f"  {line}" for line in change.difference(theirs, mine, private).lines)

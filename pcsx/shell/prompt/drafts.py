@@ -1,0 +1,101 @@
+"""The shell's uncommitted changes on disk, so that they outlive a closed terminal or a crash.
+
+A draft is one file with the working copy and the configuration that it began with. Its shell holds
+the lock of a second file. A draft without a lock was left by a shell that has ended.
+"""
+
+from __future__ import annotations
+
+import fcntl
+import hashlib
+import json
+import os
+import sys
+from collections.abc import Iterator
+from contextlib import suppress
+from pathlib import Path
+
+from pcsx.cib.document import Cib
+from pcsx.cib.status import bare
+from pcsx.errors import PcsxError
+from pcsx.shell.core import user_dirs
+
+
+class ShellDraft:
+    """The place of one shell's uncommitted changes."""
+
+    def __init__(self, path: Path) -> None:
+        """Use the file *path*, which need not exist."""
+        self.path = path
+        self._lock: int | None = None
+        self._stored: tuple[str, str] | None = None
+
+    @classmethod
+    def new(cls, target: str) -> ShellDraft:
+        """Return a new draft for the cluster or file *target*."""
+        return cls(user_dirs.directory("drafts") / f"{_prefix(target)}-{os.urandom(4).hex()}.json")
+
+    def store(self, base: Cib, new: Cib) -> None:
+        """Store the changes from *base* to *new*; warn if that is impossible."""
+        base, new = bare(base), bare(new)
+        if self._stored == (base.digest, new.digest):
+            return
+        self._stored = (base.digest, new.digest)
+        part = self.path.with_suffix(".part")
+        try:
+            self.path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
+            self.lock()
+            part.touch(mode=0o600)
+            with part.open("w", encoding="utf-8") as file:
+                json.dump([base.to_bytes().decode(), new.to_bytes().decode()], file)
+                file.flush()
+                os.fsync(file.fileno())
+            part.replace(self.path)
+        except OSError as error:
+            text = f"cannot write {self.path}: {error.strerror}"
+            print(f"Warning: the changes end with this shell; {text}", file=sys.stderr)
+
+    def read(self) -> tuple[Cib, Cib] | None:
+        """Return the arguments of the last `store`, or None if the file is gone or damaged."""
+        try:
+            base, new = json.loads(self.path.read_bytes())
+            return Cib.from_bytes(base.encode()), Cib.from_bytes(new.encode())
+        except (OSError, ValueError, TypeError, AttributeError, PcsxError):
+            return None
+
+    def lock(self) -> bool:
+        """Take the draft for this shell; return False if another shell has it."""
+        if self._lock is None:
+            self._lock = os.open(self.path.with_suffix(".lock"), os.O_RDWR | os.O_CREAT, 0o600)
+        try:
+            fcntl.flock(self._lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            self.release()
+        return self._lock is not None
+
+    def release(self) -> None:
+        """Leave the draft to a later shell."""
+        if self._lock is not None:
+            os.close(self._lock)
+        self._lock = self._stored = None
+
+    def delete(self) -> None:
+        """Delete the draft, if this shell has one."""
+        if self._lock is not None:
+            for suffix in (".json", ".part", ".lock"):
+                with suppress(OSError):
+                    self.path.with_suffix(suffix).unlink()
+        self.release()
+
+
+def left_drafts(target: str) -> Iterator[ShellDraft]:
+    """Yield the drafts that ended shells have left for *target*, each locked for this shell."""
+    with suppress(OSError):
+        found = user_dirs.directory("drafts").glob(f"{_prefix(target)}-*.json")
+        for path in sorted(found, key=lambda path: -path.stat().st_mtime):
+            if (draft := ShellDraft(path)).lock():
+                yield draft
+
+
+def _prefix(target: str) -> str:
+    return hashlib.sha256(os.fsencode(target)).hexdigest()[:12]
