@@ -70,11 +70,6 @@ def lines(text: str) -> Iterator[LogicalLine]:
             comments = []
 
 
-def words_of(text: str) -> tuple[str, ...]:
-    """Return the words of one line; raises `Refused` for an open quote."""
-    return tuple(_words(_Scan(text), 1))
-
-
 def _end_of_line(text: str, start: int) -> int:
     end = text.find("\n", start)
     return len(text) if end < 0 else end

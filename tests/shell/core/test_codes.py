@@ -77,7 +77,8 @@ def test_nothing_is_explained_that_is_never_told() -> None:
             "user",
         )
     }
-    assert sorted({*MEANINGS} - _given() - made) == []
+    released = {"parameter-deprecated", "parameter-value"}  # `explain` goes on knowing them
+    assert sorted({*MEANINGS} - _given() - made - released) == []
 
 
 def test_a_code_is_explained_and_an_unknown_one_refused(shell: Shell) -> None:

@@ -5,7 +5,12 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from pcsx.errors import Refused
-from pcsx.shell.crm.lexer import lines, quote, words_of
+from pcsx.shell.crm.lexer import lines, quote
+
+
+def words_of(text: str) -> tuple[str, ...]:
+    (line,) = lines(text)
+    return line.words
 
 
 def words(text: str) -> list[tuple[str, ...]]:
