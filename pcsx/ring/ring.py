@@ -15,6 +15,7 @@ from typing import Final
 
 from pcsx.ring.codec import Malformed
 from pcsx.ring.config import WITNESS, Address, RingConfig
+from pcsx.ring.exposed_keys import unexposed
 from pcsx.ring.feature_levels import FEATURES, Range, misfit, speaks
 from pcsx.ring.log import Log
 from pcsx.ring.log.disk_faults import DiskFaults
@@ -477,8 +478,10 @@ class Ring:
         """Remember a caller that has the cluster's key and is unknown here, so that it is asked.
 
         Until it has answered, this boot elects no leader, because its own state may be very old.
+        A removed node could call under one id after the other, so its key delays only one election.
         """
-        if caller.node not in self.unknown_callers:
+        is_doubtful = unexposed(self.log.voters.newest, self._psks) != self._psks
+        if caller.node not in self.unknown_callers and not (is_doubtful and self.unknown_callers):
             self.log.wait_to_elect(now.ms + ASK_MS)
         self.unknown_callers[caller.node] = Address(caller.host, caller.port)
 

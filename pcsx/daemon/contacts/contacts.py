@@ -44,6 +44,7 @@ from pcsx.daemon.witness.line import (
 from pcsx.errors import Failed
 from pcsx.protocol import LinkChange
 from pcsx.ring.config import WITNESS, Address
+from pcsx.ring.exposed_keys import unexposed
 from pcsx.ring.port import FetchSnapshot, Mistrust, Note, Priority, ToWitness
 from pcsx.ring.transport.first_trust import Token
 from pcsx.ring.transport.frames import AskStats, Boot, Reach
@@ -159,7 +160,8 @@ class Contacts:
         member, effects = self._node.member, list[Effect]()
         if member is None:
             return effects
-        for each in self._unknown.step(event, member.keys.rotation.keys):
+        keys = unexposed(member.ring.log.voters.newest, member.keys.rotation.keys)
+        for each in self._unknown.step(event, keys):
             if isinstance(each, Newer):
                 note = "a node that is unknown here has a newer configuration of this cluster"
                 effects += [Note("node", note), *member.learn(each.index, each.config, now)]

@@ -2,8 +2,8 @@
 
 They have the cluster's key, so they joined while this node was away, or its disk is an old copy.
 Without asking, it would go on alone with the cluster of that time, and run resources that run
-elsewhere. A node that was removed also calls until it learns of that, but its configuration is
-older than this one.
+elsewhere. A node that was removed also calls, and may invent a configuration. So the keys that it
+has do not count (`ring/exposed_keys.py`).
 """
 
 from __future__ import annotations
@@ -61,7 +61,7 @@ class UnknownCallers:
         return closing
 
     def step(self, event: StreamEvent, keys: tuple[bytes, ...]) -> list[Effect | Newer]:
-        """Handle an event of the stream. Trust only callers that know a key of the cluster."""
+        """Handle an event of the stream. Trust only callers that know one of the *keys*."""
         if self._dialogue is None:
             return []
         heard = self._dialogue.step(event)

@@ -7,12 +7,13 @@ nodes have reported that they use the new key, and the overlap is over, the old 
 accepted.
 
 A leader that does not have the announced key cancels the preparation, so that the loss of the node
-that made the key cannot block the cluster.
+that made the key cannot block the cluster. While a removed node may have the newest key, each
+leader begins another rotation.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Callable, Collection
 from hashlib import sha256
 from typing import Final
 
@@ -92,9 +93,10 @@ class Rotation:
         """Keys from a node without quorum. They are also accepted until this node has quorum."""
         self._borrowed_until_ms: int | None = None
 
-    def deadline_ms(self, trust: Trust, *, leading: bool) -> int | None:
-        """Return when the next step is due, of the leader or for borrowed keys."""
-        if not leading or self._proposed is not None or not (trust.pending or trust.overlaps):
+    def deadline_ms(self, trust: Trust, *, leading: bool, is_owed: bool = False) -> int | None:
+        """Return when the next step is due. *is_owed*: the newest key must be replaced."""
+        has_work = is_owed or trust.pending or trust.overlaps
+        if not leading or self._proposed is not None or not has_work:
             return self._borrowed_until_ms
         return earlier(self._offer_ms, self._borrowed_until_ms)
 
@@ -108,6 +110,24 @@ class Rotation:
         self.keys = (*self.keys, key)
         self._proposed = KeyPrepared(sha256(key).digest(), why)
         return [Keep(self.keys), CommitKeyFact(self._proposed)]
+
+    def newest(self, trust: Trust) -> bytes:
+        """Return the SHA-256 of the key that is in use once a running rotation has ended."""
+        return trust.pending or trust.active or sha256(self.keys[0]).digest()
+
+    def digests(self, trust: Trust) -> list[bytes]:
+        """Return the SHA-256 of each key that a node may have now."""
+        return [trust.active, trust.pending, *(sha256(key).digest() for key in self.keys)]
+
+    def replace(
+        self, trust: Trust, entropy: Callable[[int], bytes], now: Now
+    ) -> list[RotationEffect]:
+        """Begin to replace the newest key, as the leader. A refused attempt is repeated."""
+        if self._proposed is not None or now.ms < self._offer_ms:
+            return []
+        effects = self.decided(trust, now)  # drops the key of a refused attempt
+        self._offer_ms = now.ms + OFFER_MS
+        return effects + self.begin(entropy(32), "a node was removed")
 
     def offered(self, key: bytes, trust: Trust) -> list[RotationEffect]:
         """Take a key from the leader, if the log has announced it."""
@@ -168,7 +188,9 @@ class Rotation:
 
     def decided(self, trust: Trust, now: Now) -> list[RotationEffect]:
         """Follow the committed state of the rotation: order the keys, drop the retired ones."""
-        self._proposed = None
+        proposed = self._proposed.sha256 if isinstance(self._proposed, KeyPrepared) else b""
+        if proposed in (b"", trust.pending):  # otherwise its entry follows this one
+            self._proposed, proposed = None, b""
         self._offer_ms = now.ms
         active = self._has(trust.active) if trust.active else self.keys[0]
         if active is None:
@@ -176,8 +198,7 @@ class Rotation:
         keys = [active]
         if trust.overlaps:
             keys += [key for key in self.keys if key != active][-1:]
-        if trust.pending and (coming := self._has(trust.pending)) is not None:
-            keys.append(coming)
+        keys += [key for digest in (trust.pending, proposed) if (key := self._has(digest))]
         kept = self._with_borrowed(tuple(keys))
         if kept == self.keys:
             return self._report(trust)

@@ -14,6 +14,7 @@ from pcsx.daemon.ports.proposals import Proposals
 from pcsx.daemon.state import messages
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.ring import port
+from pcsx.ring.exposed_keys import is_exposed
 from pcsx.ring.ring import Ring
 from pcsx.values import Now, earlier
 
@@ -29,7 +30,9 @@ class Keys:
         ring: Ring,
         proposals: Proposals,
         member_port: MemberPort,
+        entropy: Callable[[int], bytes],
     ) -> None:
+        self._entropy = entropy
         self.rekeying, self.rotation = rekeying, rotation
         self._cluster_state, self._ring = cluster_state, ring
         self._proposals, self._member_port = proposals, member_port
@@ -40,10 +43,15 @@ class Keys:
     @property
     def deadline_ms(self) -> int | None:
         """Return when the next step of a rotation is due."""
-        due_ms = self.rotation.deadline_ms(
-            self._cluster_state.ledger.trust, leading=self._cluster_state.leading
-        )
+        trust, leading = self._cluster_state.ledger.trust, self._cluster_state.leading
+        due_ms = self.rotation.deadline_ms(trust, leading=leading, is_owed=leading and self.is_owed)
         return earlier(due_ms, self.rekeying.deadline_ms)
+
+    @property
+    def is_owed(self) -> bool:
+        """Return whether a removed node may have the cluster's newest key."""
+        newest = self.rotation.newest(self._cluster_state.ledger.trust)
+        return is_exposed(self._cluster_state.config, newest)
 
     def tick(self, now: Now) -> list[Effect]:
         """Take the steps that are due."""
@@ -117,6 +125,9 @@ class Keys:
 
     def lead(self, now: Now) -> list[Effect]:
         """Take the leader's next step in the rotation of the cluster's key."""
+        if self.is_owed:
+            trust = self._cluster_state.ledger.trust
+            return self._rotated(self.rotation.replace(trust, self._entropy, now), now)
         key_effects = self.rotation.lead(
             self._cluster_state.ledger.trust,
             nodes=self.awaited(now),

@@ -127,8 +127,9 @@ class Member:
         self.proposals = Proposals(self.cluster_state, self.ring, self)
         self.forwards = Forwards(boot, self.cluster_state, self.proposals, self)
         self.keys = Keys(
-            rekeying, Rotation(me, psks), self.cluster_state, self.ring, self.proposals, self
-        )
+            rekeying, Rotation(me, psks), self.cluster_state, self.ring, self.proposals, self,
+            own.entropy,
+        )  # fmt: skip
         self.local = LocalNode(
             me,
             executor.Executor(

@@ -15,6 +15,7 @@ from pcsx.daemon.fencing.pair import Pair
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.errors import Finding, Refused
 from pcsx.ring.config import WITNESS, RingConfig
+from pcsx.ring.exposed_keys import EXPOSED
 from pcsx.ring.log.reconfiguration import owed_votes, without_leaver
 from pcsx.ring.quorum import Voters, is_on, tally, tie_breaker
 from pcsx.ring.ring import Ring
@@ -48,7 +49,7 @@ def explained(
         "admitted": ring.log.solo.is_admitted,
         "nodes": nodes,
         "options": {name: value for name, value in config.options if "_votes" not in name
-                    and name != "left_lives"},
+                    and name not in ("left_lives", EXPOSED)},
         "solo": pair.words(now),
         "newer_elsewhere": newer_elsewhere(cluster_state, ring),
         "waits": waits_of(cluster_state, controller, now),

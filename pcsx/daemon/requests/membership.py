@@ -33,6 +33,7 @@ from pcsx.protocol import (
 )
 from pcsx.ring import config_changes
 from pcsx.ring.config import Address, RingConfig, RingNode
+from pcsx.ring.exposed_keys import with_exposed
 from pcsx.ring.port import Proposed
 from pcsx.ring.transport.first_trust import fingerprint, public_of
 from pcsx.values import Now
@@ -125,7 +126,7 @@ def remove(context: RequestContext, request: NodeRemove, now: Now) -> list[Effec
                 raise Failed(f"{request.node} came back into the ring", "Try again.")
             changed = config_changes.without_node(config, request.node)
             require_quorum(member.ring, cluster_state.members, changed)
-            return changed
+            return with_exposed(changed, member.keys.rotation.digests(member.ledger.trust))
 
         def then(proposed: Proposed, later: Now) -> list[Effect]:
             if not proposed.index:
@@ -134,8 +135,6 @@ def remove(context: RequestContext, request: NodeRemove, now: Now) -> list[Effec
                 member, lambda cib: nodes.without_core_node(cib, request.node), later
             )
             effects += revoke_known_to(node.id, member, context.user, later)
-            key = context.node.own.entropy(32)  # also in place of a prepared one, which it may have
-            effects += member.keys.rotate(key, f"{request.node} was removed", later)
             return [*effects, *context.ok({"removed": request.node})]
 
         # The tokens end first, so that no crash of this node leaves them valid.
@@ -266,7 +265,7 @@ def rotate(context: RequestContext, _request: KeyRotate, now: Now) -> list[Effec
     """Begin the rotation to a new key of the cluster."""
 
     def here(member: Member) -> list[Effect]:
-        if member.ledger.trust.pending or member.ledger.trust.overlaps:
+        if member.ledger.trust.pending or member.ledger.trust.overlaps or member.keys.is_owed:
             raise Failed("the key is being changed already", "pcsx cluster authkey status")
         began = member.keys.rotate(context.node.own.entropy(32), f"asked by {context.user}", now)
         return [*began, *context.ok({"rotating": True})]
@@ -308,7 +307,8 @@ def key_status(context: RequestContext, _request: KeyStatus, now: Now) -> list[E
     """Answer with the state of the rotation of the cluster's key."""
     member = context.member
     trust, config = member.ledger.trust, member.cluster_state.config
-    stage = "prepare" if trust.pending else "overlap" if trust.overlaps else "settled"
+    prepares = trust.pending or member.keys.is_owed
+    stage = "prepare" if prepares else "overlap" if trust.overlaps else "settled"
     waits: list[str] = []
     later: list[str] = []
     if stage != "settled":
