@@ -233,9 +233,9 @@ class Lobby:
             case "survey":
                 return self.surveyed(stream, (), now)
             case "adopt" if not self.cluster and not self.adopted:
-                return self._adopt(stream, message)
+                return self._adopt(stream, message, visitor.channel)
             case "serve" if not self.cluster and not self.adopted:
-                return self._serve(stream, message)
+                return self._serve(stream, message, visitor.channel)
             case "begin" if stream == self._server:
                 self._server = 0
                 return [Note("lobby", "this machine begins as a remote node"), BeginRemote(AGAIN)]
@@ -255,7 +255,9 @@ class Lobby:
                 return [*self.say(stream, {"ok": True})]
         return [*self.say(stream, {"error": f"{self._own.me.name} cannot {ask} now"})]
 
-    def _adopt(self, stream: int, message: dict[str, Any]) -> list[Effect | Outcome]:
+    def _adopt(
+        self, stream: int, message: dict[str, Any], channel: TrustChannel
+    ) -> list[Effect | Outcome]:
         try:
             config = RingConfig.from_bytes(bytes.fromhex(message["config"]))
             me, psk = natural(message["me"]), bytes.fromhex(message["psk"])
@@ -265,6 +267,8 @@ class Lobby:
                 raise ValueError("not for this node")
         except (ValueError, KeyError, TypeError, StopIteration) as error:
             return [*self.say(stream, {"error": f"the adoption is incomplete: {error}"})]
+        if fault := channel.fault_at(config.level):
+            return [*self.say(stream, {"error": fault})]
         self.adopted, self.ignited, self._founder = config.cluster, False, stream
         ticket = next(self._numbers)
         self._store_tickets[ticket] = stream
@@ -275,12 +279,16 @@ class Lobby:
             Note("lobby", f"adopted into cluster {config.name} as {mine.name}"),
         ]
 
-    def _serve(self, stream: int, message: dict[str, Any]) -> list[Effect | Outcome]:
+    def _serve(
+        self, stream: int, message: dict[str, Any], channel: TrustChannel
+    ) -> list[Effect | Outcome]:
         """Store this machine's credentials as a remote node of the cluster that asks."""
         try:
             seat = RemoteSeat.from_bytes(message["seat"].encode())
         except (ValueError, KeyError, TypeError, AttributeError) as error:
             return [*self.say(stream, {"error": f"its credentials are invalid: {error}"})]
+        if fault := channel.fault_at(seat.config.level):
+            return [*self.say(stream, {"error": fault})]
         self._server, ticket = stream, next(self._numbers)
         self._store_tickets[ticket] = stream
         text = f"a remote node of cluster {seat.config.name} as {seat.name}"

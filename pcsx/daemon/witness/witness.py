@@ -211,6 +211,8 @@ class Hub:
         key = guest.channel.peer_key
         if all(node.key != key for node in config.nodes):
             return [*self._send(stream, {"error": "this node is not in that cluster"})]
+        if fault := guest.channel.fault_at(config.level):
+            return [*self._send(stream, {"error": fault}), *self._end(stream)]
         known = self._tables.get(config.cluster)
         if known is None:
             # A new seat: it has made no promise and given no vote.

@@ -25,6 +25,7 @@ from cryptography.hazmat.primitives.asymmetric.x25519 import X25519PrivateKey
 
 from pcsx.lean import dataclass
 from pcsx.ring.config import Address
+from pcsx.ring.feature_levels import NOISE
 from pcsx.ring.transport.noise import KEY_BYTES, BadMessage, product, public_bytes
 from pcsx.ring.transport.old_handshakes import OLD_MAGIC, OldTcpHandshake
 from pcsx.ring.transport.tcp_handshake import TcpHandshake
@@ -215,6 +216,15 @@ class TrustChannel:
         """Return whether an opener whose connection has ended may try the old handshake next."""
         is_allowed = self._allows_old and self.way is not TrustMethod.CODE
         return is_allowed and not self.is_old and not self._is_answered
+
+    def fault_at(self, level: int) -> str:
+        """Return why the channel must not carry a cluster at the feature *level*, or "".
+
+        A lobby or witness learns the level only after the handshake.
+        """
+        if not self.is_old or level < NOISE:
+            return ""
+        return "the handshake of pcsx 0.2 was used without need: the connection may be intercepted"
 
     def start(self, *, is_old: bool = False) -> bytes:
         """Return the opener's first message. *is_old* needs `may_try_old`."""
