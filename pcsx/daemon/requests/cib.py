@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from functools import partial
+from typing import Any
 
 from pcsx.cib import Version
 from pcsx.cib.change_rights import require_patch
@@ -13,7 +14,7 @@ from pcsx.daemon.events import Depicted
 from pcsx.daemon.member.answers import cluster_of, nodes_of, rest_of
 from pcsx.daemon.member.member import Member
 from pcsx.daemon.member.rest_waiters import RestWaiter
-from pcsx.daemon.requests.context import RequestContext
+from pcsx.daemon.requests.context import RequestContext, reporting
 from pcsx.daemon.requests.newest import unchanged, when_newest
 from pcsx.daemon.requests.trial_plan import after_trial, must_try
 from pcsx.daemon.state.change_size import check_members, check_size
@@ -36,22 +37,24 @@ SETTLE_MS = 150
 """Time in ms for a client's own changes to reach the DC before its wait is answered."""
 
 
-def status(context: RequestContext, _request: GetStatus, _now: Now) -> list[Effect]:
-    """Answer with the cluster, the nodes and the whole CIB, as this node knows them."""
+@reporting
+def status(context: RequestContext, _request: GetStatus, _now: Now) -> dict[str, Any]:
+    """Return the cluster, the nodes and the whole CIB, as this node knows them."""
     text = context.readable(context.member.cluster_state.document()).packed().decode()
-    return context.ok({**_known(context), "cib": text})
+    return {**_known(context), "cib": text}
 
 
 def state(context: RequestContext, request: GetState, now: Now) -> list[Effect]:
     """Answer with the cluster's state, which a worker computes; empty while it is planning."""
     if context.member.controller.is_planning:
         return context.ok({})
-    document = context.readable(context.member.cluster_state.document())
+    with reading_input():
+        document, known = context.readable(context.member.cluster_state.document()), _known(context)
 
     def then(depicted: Depicted) -> list[Effect]:
         return context.ok(depicted.state or {})
 
-    return list(context.node.depict(document, _known(context), now, then, request.hide_inactive))
+    return list(context.node.depict(document, known, now, then, request.hide_inactive))
 
 
 def next_change(context: RequestContext, request: NextChange, now: Now) -> list[Effect]:
@@ -87,16 +90,18 @@ def cib(context: RequestContext, request: GetCib, now: Now) -> list[Effect]:
         text = "not yet caught up: this node lost its log, and fetches it from the other nodes"
         raise Failed(text, "Try again in a moment, or ask on another node.")
 
-    def answer() -> list[Effect]:
+    def read() -> dict[str, Any]:
         document = (
             cluster_state.ledger.replica.cib
             if request.bare
             else cluster_state.document(as_committed=True)
         )
         result: dict[str, object] = {"cib": context.readable(document).to_bytes().decode()}
-        return context.ok(result if ring.log.caught_up else result | {"behind": True})
+        return result if ring.log.caught_up else result | {"behind": True}
 
-    return when_newest(context, lambda _: answer(), now) if request.fresh else answer()
+    if request.fresh:
+        return when_newest(context, lambda _: context.report(read), now)
+    return context.report(read)
 
 
 def commit(context: RequestContext, request: Commit, now: Now) -> list[Effect]:
@@ -105,7 +110,8 @@ def commit(context: RequestContext, request: Commit, now: Now) -> list[Effect]:
     if not context.passed:  # else the node that was asked did this
         check_size(request.patch.encode())
         if subject.node is not None:  # a leader of release 0.2.0 knows only the user
-            require_patch(context.member.ledger.replica.cib, request.patch.encode(), subject)
+            with reading_input():
+                require_patch(context.member.ledger.replica.cib, request.patch.encode(), subject)
 
     def propose(member: Member, now: Now, *, is_tried: bool) -> list[Effect]:
         replica = member.ledger.replica
@@ -187,12 +193,13 @@ def confirm(context: RequestContext, request: Confirm, now: Now) -> list[Effect]
     return context.on_leader(here, now, lookup="pcsx history")
 
 
-def changes(context: RequestContext, _request: Changes, _now: Now) -> list[Effect]:
-    """Answer with the recorded changes, the oldest first, and the unconfirmed ones."""
+@reporting
+def changes(context: RequestContext, _request: Changes, _now: Now) -> dict[str, Any]:
+    """Return the recorded changes, the oldest first, and the unconfirmed ones."""
     ledger = context.member.ledger
     records = reversed(ledger.history.newest())
     texts = [record.change.to_bytes().decode() for record in records]
-    return context.ok({"changes": texts, "trials": dict(sorted(ledger.trials.items()))})
+    return {"changes": texts, "trials": dict(sorted(ledger.trials.items()))}
 
 
 def _commit_answer(version: Version, digest: str, *, changed: bool) -> dict[str, object]:

@@ -11,6 +11,7 @@ from typing import Any, Final
 from pcsx.agents.types import Invocation
 from pcsx.cib import Cib
 from pcsx.cib.history_names import histories_of
+from pcsx.daemon.border import reading_input
 from pcsx.daemon.controller.past_decisions import Decision
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.events import ChildExited
@@ -18,7 +19,7 @@ from pcsx.daemon.joining import managers
 from pcsx.daemon.joining.port import describe
 from pcsx.daemon.joining.start_stop import NodeAnswers, answer_of
 from pcsx.daemon.member.member import Member
-from pcsx.daemon.requests.context import RequestContext
+from pcsx.daemon.requests.context import RequestContext, reporting
 from pcsx.daemon.requests.kept_off import forget_fencings
 from pcsx.daemon.requests.reading import node_named
 from pcsx.daemon.state import messages
@@ -286,15 +287,17 @@ def diary(context: RequestContext, request: Diary, now: Now) -> list[Effect]:
 
     def here(member: Member) -> list[Effect]:
         kept = member.local.operation_log
-        stories = [story.to_json() for story in kept.stories(request.resource)]
-        times = kept.times(request.resource)
+        with reading_input():
+            stories = [story.to_json() for story in kept.stories(request.resource)]
+            times = kept.times(request.resource)
         return context.ok({"node": member.cluster_state.name, "stories": stories, "times": times})
 
     return context.on_node(request.node, here, now)
 
 
-def ring(context: RequestContext, _request: RingStatus, now: Now) -> list[Effect]:
-    """Answer with the state of the view, the log and the failure detector of this node."""
+@reporting
+def ring(context: RequestContext, _request: RingStatus, now: Now) -> dict[str, Any]:
+    """Return the state of the view, the log and the failure detector of this node."""
     member = context.member
     reach = {
         str(node.name): asdict(member.cluster_state.reach[node.id])
@@ -313,16 +316,14 @@ def ring(context: RequestContext, _request: RingStatus, now: Now) -> list[Effect
         "held_back": member.remotes.level_check.behind
         | {names[id]: text for id, text in sorted(ring.held_back.items())},
     }
-    return context.ok(
-        {
-            "log": asdict(ring.log.status(now)),
-            "reach": reach,
-            "skew_s": skew,
-            "held_out": held_out,
-            "feature": feature,
-            "links": len(member.cluster_state.config.node(member.me).addresses),
-        }
-    )
+    return {
+        "log": asdict(ring.log.status(now)),
+        "reach": reach,
+        "skew_s": skew,
+        "held_out": held_out,
+        "feature": feature,
+        "links": len(member.cluster_state.config.node(member.me).addresses),
+    }
 
 
 def transitions(context: RequestContext, request: Transitions, now: Now) -> list[Effect]:
@@ -332,7 +333,8 @@ def transitions(context: RequestContext, request: Transitions, now: Now) -> list
     asked = json.dumps(request.to_json()).encode()
     caller = context.subject.to_text()
     if not request.number:
-        rows = _decisions_of(member)
+        with reading_input():
+            rows = _decisions_of(member)
         while context.passed and len(json.dumps(rows)) > _FORWARDED_MAX:
             rows.pop()
         if not dc:
@@ -350,7 +352,7 @@ def transitions(context: RequestContext, request: Transitions, now: Now) -> list
         return list(member.forwards.send(dc, asked, caller, join, now))
     for each in member.decisions.kept:
         if each.number == request.number:
-            return context.ok(_decision(context, each))
+            return context.report(partial(_decision, context, each))
     if dc:
         return list(member.forwards.send(dc, asked, caller, context.answer, now))
     raise Failed(

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 from pcsx.cib import Cib
 from pcsx.cib.access import readable
 from pcsx.cib.subject import Subject
+from pcsx.daemon.border import reading_input
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.joining.original import COPY_CURE
 from pcsx.daemon.member.leader_requests import LeaderRequest
@@ -83,6 +84,15 @@ class RequestContext:
         """Send *answer* as the last reply."""
         return list(self.answer(answer, True))
 
+    def report(self, read: Callable[[], dict[str, Any]]) -> list[Effect]:
+        """Send the result of *read*, which changes no state. A bug in it ends only this request."""
+        try:
+            with reading_input():
+                answer = read()
+        except PcsxError as error:
+            return self.fail(error)
+        return self.ok(answer)
+
     def fail(self, error: PcsxError) -> list[Effect]:
         """Send *error* as the last reply."""
         return list(self.answer(error, True))
@@ -132,3 +142,8 @@ class RequestContext:
         caller = self.subject.to_text()
         asked = json.dumps(self.request.to_json()).encode()
         return list(member.forwards.send(node.id, asked, caller, self.answer, now))
+
+
+def reporting(read: Callable[[RequestContext, Any, Now], dict[str, Any]]) -> Handler:
+    """Return the handler that answers with the result of *read*; see `RequestContext.report`."""
+    return lambda context, request, now: context.report(lambda: read(context, request, now))

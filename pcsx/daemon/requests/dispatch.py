@@ -228,7 +228,8 @@ class RequestDispatch:
             if (member := self._node.member) is not None:
                 effects += member.follow(now)
             context.request = request
-            self.check(request, context.subject)
+            with reading_input():
+                self.check(request, context.subject)
             handle, _ = TABLE[type(request)]
             effects += handle(context, request, now)
         except PcsxError as error:

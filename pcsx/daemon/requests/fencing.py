@@ -11,7 +11,7 @@ from pcsx.daemon.events import ChildExited
 from pcsx.daemon.fencing.pair_duel import Proven
 from pcsx.daemon.member.answers import fencing_of, is_fencing_required
 from pcsx.daemon.member.member import Member
-from pcsx.daemon.requests.context import RequestContext
+from pcsx.daemon.requests.context import RequestContext, reporting
 from pcsx.daemon.requests.reading import node_named
 from pcsx.daemon.state.ledger import FencedAlone, FenceIntent, FencesForgotten
 from pcsx.errors import Failed, NoQuorum, Refused
@@ -120,8 +120,9 @@ def _confirm_alone(context: RequestContext, request: ConfirmFence, now: Now) -> 
     return list(member.fences.prove(member.fences.pair.record(word, by=context.user), now, then))
 
 
-def history(context: RequestContext, request: FenceHistory, _now: Now) -> list[Effect]:
-    """Answer with the recorded fencings, the newest first."""
+@reporting
+def history(context: RequestContext, request: FenceHistory, _now: Now) -> dict[str, Any]:
+    """Return the recorded fencings, the newest first."""
     cluster_state = context.member.cluster_state
     cases = [
         fencing_of(case, cluster_state)
@@ -130,7 +131,7 @@ def history(context: RequestContext, request: FenceHistory, _now: Now) -> list[E
     if request.node:
         cases = [case for case in cases if case["target"] == request.node]
     required = is_fencing_required(cluster_state.ledger.replica.cib)
-    return context.ok({"history": cases, "required": required})
+    return {"history": cases, "required": required}
 
 
 def forget(context: RequestContext, request: ForgetFences, now: Now) -> list[Effect]:

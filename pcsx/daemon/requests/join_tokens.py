@@ -9,7 +9,7 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 from pcsx.daemon.effects import Effect
-from pcsx.daemon.requests.context import RequestContext
+from pcsx.daemon.requests.context import RequestContext, reporting
 from pcsx.daemon.requests.reading import bytes_of
 from pcsx.daemon.state.tokens import TokenMade, hidden
 from pcsx.errors import Failed, NoQuorum, PcsxError
@@ -76,12 +76,11 @@ def record(context: RequestContext, request: TokenRecord, now: Now) -> list[Effe
     return context.on_leader(here, now, repeatable=True)
 
 
-def listed(context: RequestContext, _request: TokenList, now: Now) -> list[Effect]:
-    """Answer with the valid tokens, without their secrets."""
+@reporting
+def listed(context: RequestContext, _request: TokenList, now: Now) -> dict[str, Any]:
+    """Return the valid tokens, without their secrets."""
     valid = context.member.ledger.trust.valid(now.wall.timestamp())
-    return context.ok(
-        {"tokens": [{"id": t.id.hex(), "until_s": t.until_s, "by": t.by} for t in valid]}
-    )
+    return {"tokens": [{"id": t.id.hex(), "until_s": t.until_s, "by": t.by} for t in valid]}
 
 
 def revoke(context: RequestContext, request: TokenRevoke, now: Now) -> list[Effect]:

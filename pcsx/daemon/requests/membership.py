@@ -14,7 +14,7 @@ from pcsx.daemon.joining.survey import is_numeric, split_address
 from pcsx.daemon.member.cib_members import change_cib
 from pcsx.daemon.member.member import Member
 from pcsx.daemon.member.quorum_words import require_quorum
-from pcsx.daemon.requests.context import RequestContext
+from pcsx.daemon.requests.context import RequestContext, reporting
 from pcsx.daemon.requests.join_tokens import revoke_known_to
 from pcsx.daemon.requests.reading import addresses_of, bytes_of
 from pcsx.daemon.state.tokens import TokenUsed
@@ -303,8 +303,9 @@ def rotate_own(context: RequestContext, request: NodeKeyRotate, now: Now) -> lis
     return context.on_node(request.node, here, now)
 
 
-def key_status(context: RequestContext, _request: KeyStatus, now: Now) -> list[Effect]:
-    """Answer with the state of the rotation of the cluster's key."""
+@reporting
+def key_status(context: RequestContext, _request: KeyStatus, now: Now) -> dict[str, Any]:
+    """Return the state of the rotation of the cluster's key."""
     member = context.member
     trust, config = member.ledger.trust, member.cluster_state.config
     prepares = trust.pending or member.keys.is_owed
@@ -318,10 +319,9 @@ def key_status(context: RequestContext, _request: KeyStatus, now: Now) -> list[E
             for id in member.keys.rotation.waits_for(trust, awaited)
         ]
         later = [str(node.name) for node in config.nodes if node.id not in awaited]
-    result = {
+    return {
         "stage": stage, "waits_for": waits, "later": later, "active": trust.active.hex()[:16],
     }  # fmt: skip
-    return context.ok(result)
 
 
 def discover(context: RequestContext, request: ClusterDiscover, now: Now) -> list[Effect]:

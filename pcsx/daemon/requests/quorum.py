@@ -4,13 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import replace
+from typing import Any
 
 from pcsx.cib.quorum_options import quorum_findings
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.member.member import Member
 from pcsx.daemon.member.quorum_words import explained, foreseen, require_quorum
 from pcsx.daemon.requests import witness
-from pcsx.daemon.requests.context import RequestContext
+from pcsx.daemon.requests.context import RequestContext, reporting
 from pcsx.daemon.requests.newest import unchanged
 from pcsx.daemon.requests.reading import node_named
 from pcsx.daemon.state import messages
@@ -22,8 +23,9 @@ from pcsx.ring.port import Proposed
 from pcsx.values import Now
 
 
-def info(context: RequestContext, request: QuorumInfo, now: Now) -> list[Effect]:
-    """Answer with the state of quorum here, and with the effect of losing the nodes *lost*."""
+@reporting
+def info(context: RequestContext, request: QuorumInfo, now: Now) -> dict[str, Any]:
+    """Return the state of quorum here, and with the effect of losing the nodes *lost*."""
     member = context.member
     told = explained(member.cluster_state, member.ring, member.controller, member.fences.pair, now)
     told["witness"] = witness.described(context)
@@ -31,7 +33,7 @@ def info(context: RequestContext, request: QuorumInfo, now: Now) -> list[Effect]
         lost = sorted({node_named(member.cluster_state.config, name).id for name in request.lost})
         near = member.ring.log.with_witness(member.cluster_state.members)
         told["foreseen"] = foreseen(member.ring.log.voters, near, lost, request.how)
-    return context.ok(told)
+    return told
 
 
 def update(context: RequestContext, request: QuorumUpdate, now: Now) -> list[Effect]:

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import Any
+
 from pcsx.daemon.effects import Effect, TellHeart
 from pcsx.daemon.requests.context import RequestContext
 from pcsx.protocol import Request, RingStats, StoreGet
@@ -25,12 +27,12 @@ def store_get(context: RequestContext, request: StoreGet, _now: Now) -> list[Eff
     """Answer with a part of the store."""
     store = context.member.services.store
 
-    def read(_result: object = None, _last: bool = True) -> list[Effect]:
+    def read() -> dict[str, Any]:
         entries = [[e.key, e.kind, e.value] for e in store.read(request.prefix)]
-        return context.answer({"entries": entries, "revision": store.changes.revision}, True)
+        return {"entries": entries, "revision": store.changes.revision}
 
     if not "stats.".startswith(request.prefix[:6]) or not request.prefix:
-        return read()
+        return context.report(read)
     # The answer waits for new counters from the heart.
-    context.member.stats_waits.append(read)
+    context.member.stats_waits.append(lambda _stats, _last: context.report(read))
     return [TellHeart(AskStats())]

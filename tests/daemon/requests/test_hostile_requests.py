@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 
+from pcsx import protocol as ask
 from pcsx.daemon.requests import dispatch
 from pcsx.daemon.tools.table import TOOLS, searches
 from pcsx.protocol import REQUESTS, QuorumWatch, Tool
@@ -106,6 +107,28 @@ def test_a_bug_in_a_tool_ends_only_its_request(single, monkeypatch) -> None:
     assert told(single, "crm_node", "-n")["error"]["code"] == "internal-error"
     assert any("ZeroDivisionError" in line for line in single.story)
     assert told(single, "crm_mon", "-1")["status"] == 0
+
+
+@pytest.mark.parametrize(
+    ("function", "asked"),
+    [
+        ("dispatch.require_right", ask.Cleanup()),
+        ("context.readable", ask.GetStatus()),
+        ("context.readable", ask.GetState()),
+        ("context.readable", ask.GetCib()),
+        ("context.readable", ask.GetCib(fresh=True)),
+        ("cluster.asdict", ask.RingStatus()),
+        ("cluster._decisions_of", ask.Transitions()),
+        ("fencing.is_fencing_required", ask.FenceHistory()),
+        ("quorum.explained", ask.QuorumInfo()),
+    ],
+)
+def test_a_bug_in_reading_ends_only_its_request(single, monkeypatch, function, asked) -> None:
+    single.until(single.at_rest, 20_000)
+    monkeypatch.setattr(f"pcsx.daemon.requests.{function}", lambda *_: 1 // 0)
+    call = single.ask(1, asked)
+    single.until(lambda: call.done, 20_000)
+    assert call.replies[-1]["error"]["code"] == "internal-error" and single.machines[1].is_up
 
 
 def test_xpath_and_patterns_are_left_to_a_child_and_their_changes_are_made(single) -> None:
