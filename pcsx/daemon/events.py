@@ -145,6 +145,8 @@ class PlanTried:
 
     job: int
     failure: str
+    is_busy: bool = False
+    """Whether the change was not tried, because too many wait."""
 
 
 @dataclass(frozen=True, slots=True)

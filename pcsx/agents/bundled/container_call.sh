@@ -42,6 +42,7 @@ cd /run/pcsx/io && rm -f "$reply" && mkfifo "$reply" || exit 102
 trap 'rm -f "$reply"' EXIT
 trap 'exit 1' HUP INT PIPE TERM
 printf '%s\n' "$call" >ask
+status=
 {
     IFS=' ' read -r status lines
     while [ "${lines:-0}" -gt 0 ]; do
@@ -51,4 +52,5 @@ printf '%s\n' "$call" >ask
     done
     cat >&2
 } <"$reply"
+[ -n "$status" ] || echo "$tool: no answer: the daemon has ended, or too many calls are open" >&2
 exit "${status:-102}"

@@ -171,6 +171,7 @@ class ContainerDoors:
         if len(words) < 4 or not _REPLY.fullmatch(words[0]) or words[1] not in TOOLS:
             return
         if door.open_calls >= OPEN_CALLS_MAX:
+            _refuse(words[0], words[1], door.directory)
             return
         door.open_calls += 1
         reply, tool, resource, node, *rest = words
@@ -210,6 +211,21 @@ class ContainerDoors:
             return
         again = asyncio.get_running_loop().call_later
         again(AGAIN_S, self._send, door, name, text, tries - 1, pipe)
+
+
+def _refuse(name: str, tool: str, directory: int) -> None:
+    """Refuse the call that waits at the pipe *name*, and keep nothing of it.
+
+    A tool that has not opened its pipe yet fails, because the pipe is gone.
+    """
+    text = f"{tool}: this container is busy: {OPEN_CALLS_MAX} of its calls are open"
+    with contextlib.suppress(OSError):
+        pipe = open_pipe(name, os.O_RDWR, directory)
+        try:
+            os.unlink(name, dir_fd=directory)
+            os.write(pipe, _text_of({"error": {"message": text}}))
+        finally:
+            os.close(pipe)
 
 
 def _words_of(line: bytes) -> list[str]:

@@ -544,6 +544,9 @@ class _Files:
 
 # --- the thread -----------------------------------------------------------------------------------
 
+QUEUED_MAX: Final = 512 << 20
+"""Most bytes that wait for a slow or hung disk. Beyond them the disk counts as failed."""
+
 
 class Disk:
     """A thread that stores `Persist`s in *path* in order, and calls *answer* for each."""
@@ -553,6 +556,9 @@ class Disk:
         self._answer = answer
         self._queue: SimpleQueue[Persist | None] = SimpleQueue()
         """The items to store; None ends the thread."""
+        self._queued_bytes = self._done_bytes = 0
+        """Sizes of all items so far. Each number is written by one thread only."""
+        self._is_overrun = False
         self._failure = ""
         self.full = False
         """Whether the disk failed because it is full. A later boot may then succeed."""
@@ -561,8 +567,17 @@ class Disk:
         self._thread.start()
 
     def perform(self, persist: Persist) -> None:
-        """Queue *persist*. The answer is one `Persisted` or `PersistFailed`."""
-        self._queue.put(persist)
+        """Queue *persist*. The answer is one `Persisted` or `PersistFailed`.
+
+        From the first item beyond `QUEUED_MAX` on, all fail at once, so the log gets no gap.
+        """
+        self._is_overrun = self._is_overrun or self._queued_bytes - self._done_bytes > QUEUED_MAX
+        if self._is_overrun:
+            text = f"{self._path}: more than {QUEUED_MAX >> 20} MiB wait to be written"
+            self._answer(PersistFailed(persist.ticket, text))
+        else:
+            self._queued_bytes += _size_of(persist)
+            self._queue.put(persist)
 
     def close(self) -> None:
         """Store the queued items, then end the thread and close the files."""
@@ -603,6 +618,7 @@ class Disk:
             except OSError as error:
                 self._fail(error)
         for persist in group:
+            self._done_bytes += _size_of(persist)
             if self._failure:
                 self._answer(PersistFailed(persist.ticket, self._failure))
             else:
@@ -629,6 +645,12 @@ class Disk:
         if files is not None and not self._failure and self._queue.empty():
             with suppress(OSError):
                 files.prepare()
+
+
+def _size_of(persist: Persist) -> int:
+    """Return about how many bytes of memory *persist* holds."""
+    entries = sum(256 + len(entry.payload) for entry in persist.entries)
+    return 256 + entries + (len(persist.snapshot.state) if persist.snapshot is not None else 0)
 
 
 def _groups(queued: list[Persist]) -> Iterator[list[Persist]]:

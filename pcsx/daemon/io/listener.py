@@ -246,6 +246,8 @@ class _Connection(asyncio.BufferedProtocol):
         self._listener = listener
         self._client = 0
         self._caller: Caller | None = None
+        self._lacks_groups = False
+        """Whether the caller was looked up while access lists were off."""
         self._read = bytearray()
         self._is_lost = False
         self._descriptor = -1
@@ -267,9 +269,14 @@ class _Connection(asyncio.BufferedProtocol):
             return
         if uid == 0:
             self._caller = Caller(uid, gid, pid, "root")
-            return
+        else:
+            self._look_up(pid, uid, gid)
+
+    def _look_up(self, pid: int, uid: int, gid: int) -> None:
+        """Find the names of the caller. Its requests wait until then."""
         loop = asyncio.get_running_loop()
         with_groups = self._listener.needs_groups()
+        self._caller, self._lacks_groups = None, not with_groups
 
         def look_up() -> None:
             caller = caller_of(pid, uid, gid, with_groups=with_groups)
@@ -282,6 +289,13 @@ class _Connection(asyncio.BufferedProtocol):
         except RuntimeError as error:
             self._end_with(1, Failed(f"this node is busy: {error}", "Try again in a moment."))
             self._leave()
+
+    def _present_caller(self) -> Caller | None:
+        """Return the caller; None while it is looked up, as again once access lists are on."""
+        caller = self._caller
+        if caller is not None and self._lacks_groups and self._listener.needs_groups():
+            self._look_up(caller.pid, caller.uid, caller.gid)
+        return self._caller
 
     def _end_with(self, id: int, error: Failed) -> None:
         """Answer the request *id* with *error*, and close the connection."""
@@ -300,7 +314,7 @@ class _Connection(asyncio.BufferedProtocol):
         self.transport.resume_reading()
         if self._read:
             self._received(b"")
-        if self._is_lost:
+        if self._is_lost and self._caller is not None:
             self._leave()
 
     def get_buffer(self, _hint: int) -> memoryview:
@@ -326,13 +340,13 @@ class _Connection(asyncio.BufferedProtocol):
             read_quickly(self._descriptor, None)
 
     def _hurry(self, data: bytes, now_ms: int) -> None:
-        if not self._read and self._caller is not None:
-            data = self._listener.hurry(self._client, self._caller, data, now_ms)
+        if not self._read and (caller := self._present_caller()) is not None:
+            data = self._listener.hurry(self._client, caller, data, now_ms)
         if data:
             self._received(data)
 
     def _received(self, data: bytes) -> None:
-        if self._caller is None:
+        if (caller := self._present_caller()) is None:
             self._read += data
             if len(self._read) > SMALL:
                 self.transport.pause_reading()
@@ -342,7 +356,7 @@ class _Connection(asyncio.BufferedProtocol):
             self._read += data
             read = self._read
         try:
-            at = self._take(read, self._caller)
+            at = self._take(read, caller)
         except ValueError:
             self.transport.close()
             return

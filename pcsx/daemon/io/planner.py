@@ -30,6 +30,12 @@ _PAIR_S: Final = 0.002
 """Further time for a job, for each pair of a resource and a node."""
 _DOUBLINGS_MAX: Final = 5
 """The time for a plan doubles after each one that hung, this often at most."""
+STATES_MAX: Final = 16
+"""Most states that wait for the worker, and so before a plan. Further clients compute their own."""
+TRIALS_MAX: Final = 1024
+"""Most changes that wait for their trial. Further ones are refused."""
+_PREPARING_MAX: Final = 16
+"""A loss is not prepared for while so many orders wait."""
 
 _Job = PlanTransition | Depict | TryPlan
 
@@ -69,11 +75,20 @@ class Planner:
 
     def submit(self, order: _Job | PrepareLoss) -> None:
         """Send *order* to the worker. The answer comes as an event; `PrepareLoss` has none."""
-        self._orders.put_nowait(order)
-        if not isinstance(order, PrepareLoss):
-            self._began_s = self._began_s if self._open else time.monotonic()
-            self._open.append(order)
-            self._has_jobs.set()
+        waiting = sum(type(job) is type(order) for job in self._open)
+        match order:
+            case Depict() if waiting >= STATES_MAX:
+                self._feed(Depicted(order.job, None))
+            case TryPlan() if waiting >= TRIALS_MAX:
+                self._feed(PlanTried(order.job, "", is_busy=True))
+            case PrepareLoss():
+                if self._orders.qsize() < _PREPARING_MAX:
+                    self._orders.put_nowait(order)
+            case _:
+                self._orders.put_nowait(order)
+                self._began_s = self._began_s if self._open else time.monotonic()
+                self._open.append(order)
+                self._has_jobs.set()
 
     async def run(self) -> None:
         """Send jobs and read answers, with one worker after the other."""

@@ -9,7 +9,7 @@ from pcsx.daemon.effects import Effect, TryPlan
 from pcsx.daemon.events import PlanTried
 from pcsx.daemon.ports.member import NotLeading
 from pcsx.daemon.requests.context import RequestContext
-from pcsx.errors import Finding, PcsxError, Refused
+from pcsx.errors import Failed, Finding, PcsxError, Refused
 from pcsx.pe.trial import needs_trial
 from pcsx.values import Now
 
@@ -26,6 +26,9 @@ def after_trial(
     member = context.member
 
     def tried(event: PlanTried, later: Now) -> list[Effect]:
+        if event.is_busy:
+            text = "the DC is busy: too many changes wait for the scheduler; nothing was saved"
+            return context.fail(Failed(text, "Try again in a moment."))
         if event.failure:
             text = f"The scheduler cannot plan this change, so it was not saved: {event.failure}"
             hint = "This is a fault in pcsx. The journal of the DC has the details."

@@ -5,6 +5,7 @@ from __future__ import annotations
 import errno
 import os
 import queue
+import threading
 import tracemalloc
 from pathlib import Path
 from typing import Any
@@ -416,3 +417,18 @@ def test_an_end_that_is_told_keeps_no_segment_from_being_removed(place: Path) ->
     running.perform(Persist(9, snapshot=Snapshot(3, 1, CONFIG, b"three")))
     running.close()
     assert len(list((place / "wal").glob("*.seg"))) == 1
+
+
+def test_a_disk_that_is_too_far_behind_fails_and_its_log_has_no_gap(place: Path, monkeypatch):
+    goes_on, perform = threading.Event(), disk._Files.perform
+    monkeypatch.setattr(disk, "QUEUED_MAX", 1500)
+    monkeypatch.setattr(disk._Files, "perform", lambda *args: goes_on.wait(60) and perform(*args))
+    running = Running(place)
+    for index in (2, 3, 4):
+        running.disk.perform(Persist(index, entries=app(index, index, size=500)))
+    refused = running.answers.get(timeout=30)
+    assert isinstance(refused, PersistFailed) and refused.ticket == 4
+    goes_on.set()
+    assert [running.answers.get(timeout=30) for _ in "ab"] == [Persisted(2), Persisted(3)]
+    assert isinstance(running.perform(Persist(5, entries=app(5, 5)))[0], PersistFailed)
+    running.close()

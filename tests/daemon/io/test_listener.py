@@ -108,6 +108,28 @@ def test_a_user_whose_groups_are_looked_up_holds_up_nobody_else(
     assert asked.is_set()
 
 
+def test_groups_of_a_connected_client_are_found_once_access_lists_are_on(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(listener, "_peer", lambda sock: (1, 65534, 65534))
+    requests: list[Requested] = []
+
+    async def ask() -> None:
+        found: asyncio.Queue[Requested] = asyncio.Queue()
+        server = Listener(str(tmp_path / "s"), "nobody", found.put_nowait, lambda: bool(requests))
+        await server.start()
+        _, writer = await asyncio.open_unix_connection(str(tmp_path / "s"))
+        for _ in range(3):
+            writer.write(STATUS)
+            requests.append(await asyncio.wait_for(found.get(), 60))
+        writer.close()
+        await server.stop()
+
+    asyncio.run(ask())
+    group = grp.getgrgid(65534).gr_name
+    assert [each.caller.groups for each in requests] == [(), (group,), (group,)]
+
+
 def test_a_request_counts_though_its_client_has_gone_before_the_caller_was_known(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -21,7 +21,7 @@ from pcsx.daemon.effects import Depict, PlanTransition, PrepareLoss, TryPlan
 from pcsx.daemon.events import Depicted, PlanTried
 from pcsx.daemon.io import planner as brains_end
 from pcsx.daemon.io import worker
-from pcsx.daemon.io.planner import Planner
+from pcsx.daemon.io.planner import STATES_MAX, TRIALS_MAX, Planner
 from pcsx.daemon.io.worker import WorkerProcess
 from pcsx.pe import Transition
 from pcsx.pe.loss_plans import LossPlans
@@ -321,3 +321,14 @@ def test_the_successor_of_the_dc_waits_for_the_plan_that_was_begun(
             assert log.read_text() == wanted
 
     _with_worker(act, lambda: None)
+
+
+def test_states_and_trials_beyond_the_limits_are_answered_at_once() -> None:
+    answers: list[Any] = []
+    planner, cib = Planner(None, answers.append), _situation().configuration
+    for job in range(STATES_MAX + 1):
+        planner.submit(Depict(job, cib, {}, NOON, False))
+    for job in range(TRIALS_MAX + 1):
+        planner.submit(TryPlan(job, cib, cib, NOON))
+    planner.submit(PlanTransition(1, _situation(), NOON))
+    assert answers == [Depicted(STATES_MAX, None), PlanTried(TRIALS_MAX, "", is_busy=True)]

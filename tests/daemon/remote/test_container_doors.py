@@ -155,3 +155,10 @@ def test_scripts_that_cannot_be_written_are_tried_again(tmp_path: Path):
 
     asyncio.run(run())
     assert (tmp_path / "file/tools/crm_master").stat().st_mode & 0o777 == 0o755
+
+
+def test_a_call_beyond_the_limit_is_refused(tmp_path: Path, monkeypatch, capfd):
+    monkeypatch.setattr(containers, "OPEN_CALLS_MAX", 0)
+    status, heard = called(tmp_path, "sh", "-G")
+    assert status in (1, 102) and not heard
+    assert "calls are open" in capfd.readouterr().err
