@@ -1,10 +1,11 @@
 """How long a fence agent takes from its order to its answer: `python -m tests.bench.blow`.
 
-    python -m tests.bench.blow fence_ipmilan action=status ip=127.0.10.1 lanplus=1 cipher=3 \\
+    python -m tests.bench.blow fence_pcsx_ipmi action=status ip=127.0.10.1 \\
         username=admin password=secret
 
 The agent is called five times as if nothing had been known, and five times after it was loaded when
-the node fell silent. Take a device of a test bed, or an action that switches nothing.
+the node fell silent; only bundled agents are loaded. Take a device of a test bed, or an action that
+switches nothing.
 """
 
 from __future__ import annotations

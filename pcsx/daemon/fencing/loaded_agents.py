@@ -2,8 +2,9 @@
 
 A fence agent is a program that needs up to a second until it can act. `LoadedAgents` has the first
 ones started as soon as a node is silent. They get their options, and with them the order to switch,
-only from the fencer. Bundled agents log in meanwhile, beside the question for the node's power,
-unless `pcmk_action_limit` is 1. Agents that are not needed are ended.
+only from the fencer. They log in meanwhile, beside the question for the node's power, unless
+`pcmk_action_limit` is 1. Agents that are not needed are ended. `io/children.py` loads only bundled
+agents; it starts any other one when the fencer calls it.
 """
 
 from __future__ import annotations

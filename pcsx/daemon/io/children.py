@@ -30,7 +30,7 @@ from typing import Final
 from pcsx.agents.types import Exit, Invocation, Kept, Secret
 from pcsx.daemon.io import started
 from pcsx.daemon.io.evidence import evidence_of
-from pcsx.daemon.io.held_input import WITH_PARENT, HeldInput, is_bundled, waits_for_options
+from pcsx.daemon.io.held_input import WITH_PARENT, HeldInput, is_bundled
 from pcsx.daemon.io.memory_file import memory_file
 from pcsx.lean import dataclass
 from pcsx.redact import without_values
@@ -164,12 +164,12 @@ class Children:
         was called.
         """
         argv, env = program
-        if not waits_for_options(argv):
+        if not is_bundled(argv):
             return
         invocation = Invocation((*WITH_PARENT, *argv), env, b"", 0)
         with contextlib.suppress(OSError, ValueError):  # `spawn` will start it, or report why not
             held = HeldInput()
-            if login and is_bundled(argv):
+            if login:
                 held.log_in(login)
             self._loaded[number] = program, self._begin(number, invocation, 0, held)
 

@@ -4,12 +4,12 @@ A fence agent reads its options until its input ends. If the input ended because
 the agent would act on its defaults. So the agent itself holds a copy of the writing end: its input
 ends only when the daemon says so, after all options. The kernel kills the agent with the daemon.
 
-A bundled agent gets the options without the action beforehand, and logs in with them.
+Only bundled agents are loaded early: pcsx cannot know what another program does before it reads
+its options. They get the options without the action beforehand, and log in with them.
 """
 
 from __future__ import annotations
 
-import re
 import socket
 from pathlib import Path
 from typing import Final
@@ -23,35 +23,13 @@ WITH_PARENT: Final = ("/usr/bin/setpriv", "--pdeathsig", "KILL", "--")
 _OPTIONS_MAX: Final = 64 << 10
 """Most bytes of options: a socket takes so many at once."""
 
-_PROGRAM_MAX: Final = 1 << 20
 
 _OWN: Final = tuple(str(Path(bundled.__file__).parent / file) for file in FENCE_AGENTS.values())
-_PYTHON: Final = re.compile(rb"#!.*python")
-_LIBRARY: Final = re.compile(rb"^from fencing import .*^[^#\n]*\bprocess_input\(", re.M | re.S)
-"""An agent that gets its options from the library of the fence-agents package."""
 
 
 def is_bundled(argv: tuple[str, ...]) -> bool:
-    """Return whether *argv* is a bundled fence agent: it can log in early, and logs out."""
+    """Return whether *argv* is a bundled fence agent: it waits for its options, and logs out."""
     return argv[-1] in _OWN
-
-
-def waits_for_options(argv: tuple[str, ...]) -> bool:
-    """Return whether the fence agent *argv* surely does nothing before its input has ended.
-
-    The bundled agents wait, and so do those that use the library of the fence-agents package: what
-    they do before they read their options, they also do when they are asked for their metadata.
-    """
-    if is_bundled(argv):
-        return True
-    if len(argv) > 1:
-        return False
-    try:
-        with open(argv[0], "rb") as file:
-            text = file.read(_PROGRAM_MAX)
-    except OSError:
-        return False
-    return _PYTHON.match(text) is not None and _LIBRARY.search(text) is not None
 
 
 class HeldInput:

@@ -18,8 +18,8 @@ import pytest
 from pcsx.agents import Exit, Host, Invocation
 from pcsx.agents.invoke import fence_argv
 from pcsx.daemon.io import children as io
+from pcsx.daemon.io import held_input
 from pcsx.daemon.io.children import Children
-from pcsx.daemon.io.held_input import waits_for_options
 from tests.daemon.io.test_children import is_alive, wait_gone
 
 LIBRARY = """
@@ -47,7 +47,8 @@ sys.exit(4 if not options else 0)
 OFF = b"action=off\nplug=b\n"
 DAEMON = """
 import asyncio, os, signal, sys, time
-from pcsx.daemon.io import children
+from pcsx.daemon.io import children, held_input
+held_input._OWN = (sys.argv[1],)
 if len(sys.argv) > 3:
     children.WITH_PARENT = ()
 async def main():
@@ -61,7 +62,9 @@ asyncio.run(main())
 
 
 @pytest.fixture
-def agent(tmp_path: Path) -> Path:
+def agent(tmp_path: Path, monkeypatch) -> Path:
+    """Return an agent that counts as bundled."""
+    monkeypatch.setattr(held_input, "_OWN", (str(tmp_path / "fence_x"),))
     (tmp_path / "fencing.py").write_text(LIBRARY)
     path = tmp_path / "fence_x"
     path.write_text(AGENT)
@@ -220,19 +223,12 @@ def test_agent_that_never_read_its_options_has_not_succeeded(agent: Path):
     run(act)
 
 
-def test_only_agents_that_surely_wait_are_loaded(agent: Path, tmp_path: Path):
-    assert waits_for_options((str(agent),))
-    assert waits_for_options(fence_argv("fence_pcsx_ipmi", Host()))
-    assert waits_for_options(fence_argv("fence_pcsx_redfish", Host()))
-    others = {
-        "shell": "#!/bin/sh\n# from fencing import *\n# process_input(\nread line\n",
-        "own": f"#!{sys.executable}\nimport sys\nsys.stdin.read()\n",
-        "half": f"#!{sys.executable}\nfrom fencing import fail_usage\n# process_input(\n",
-        "binary": "\x7fELF from fencing import x\nprocess_input(",
-    }
-    for name, text in others.items():
-        (tmp_path / name).write_text(text)
-        assert not waits_for_options((str(tmp_path / name),))
-    assert not waits_for_options((str(agent), "--action=off"))
-    assert not waits_for_options((str(tmp_path / "missing"),))
-    assert not waits_for_options((str(tmp_path),))
+def test_only_bundled_agents_are_loaded(agent: Path, monkeypatch):
+    monkeypatch.undo()
+    assert io.is_bundled(fence_argv("fence_pcsx_ipmi", Host()))
+    assert io.is_bundled(fence_argv("fence_pcsx_redfish", Host()))
+
+    async def act(children: Children, exits: asyncio.Queue[Exit]) -> None:
+        children.load(1, program(agent))
+
+    assert run(act) == []
