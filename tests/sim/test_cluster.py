@@ -352,7 +352,7 @@ def test_what_is_said_to_a_group_moves_no_other_part_of_a_node():
             due_ms = earlier(log_due_ms, member.ring._quorum_until_ms)
             assert member.ring.deadline_ms == earlier(member.ring.views.deadline_ms, due_ms)
             if member._parts_known:
-                assert member._parts_ms == member._find_parts_deadline_ms()
+                assert member._parts_ms == member.parts.deadline_ms
     assert quiet > 200
     assert len(watcher.replies) == 101
 

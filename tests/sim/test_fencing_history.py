@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -100,7 +101,10 @@ def test_a_success_whose_word_was_lost_is_told_again_to_who_orders_the_case_agai
     executor.fences._results[999] = done  # told before the other was in charge
     order = messages.FenceOrder(executor.cluster_state.term, 999, 2, "n3", "reboot", 60_000)
     told: list[messages.ViewMessage] = []
-    monkeypatch.setattr(executor, "multicast", lambda message, now: told.append(message) or [])
+    member_port = replace(
+        executor.member_port, multicast=lambda message, now: told.append(message) or []
+    )
+    monkeypatch.setattr(executor.fences, "_member_port", member_port)
     executor.fences.order(order, now)
     assert told == [done]
 

@@ -144,7 +144,7 @@ class Contacts:
                 case Whereabouts(addresses):
                     effects += self.move(member, addresses)
                 case NotFollowed(reason) if reason != member.cluster_state.left_out:
-                    member.cluster_state.left_out = reason
+                    member.state_writer.set_left_out(reason)
                     text = f"the other nodes do not use this node's new address yet: {reason}"
                     effects.append(Note("node", text, Priority.WARNING))
                 case NotFollowed():

@@ -195,9 +195,6 @@ class Controller:
     def step(self, event: ControllerEvent, now: Now) -> list[ControllerEffect]:
         """Handle *event*; return the effects. Do nothing while another node is in charge."""
         self._seen_ms = now.ms
-        self.cluster_state.node_table.keep_time(now)
-        if isinstance(event, Stir | Came):
-            self.cluster_state.recall()
         if not self.cluster_state.in_charge:
             if isinstance(event, FenceTold):
                 self._cases.overheard(event.node, event.result)

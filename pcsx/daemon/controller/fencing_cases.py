@@ -11,11 +11,10 @@ from dataclasses import field
 from typing import Final
 
 from pcsx.cib.fencing import devices_of
-from pcsx.daemon.fencing.fencer import CEDED
 from pcsx.daemon.ports.controller import CommitFact, TellAll
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.ledger import FenceClosed, Fencing
-from pcsx.daemon.state.messages import FenceOrder, FenceResult
+from pcsx.daemon.state.messages import CEDED, FenceOrder, FenceResult
 from pcsx.daemon.state.takeover_wait import watchdog_wait_ms
 from pcsx.lean import dataclass
 from pcsx.ring.port import Note, ViewId

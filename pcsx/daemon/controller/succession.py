@@ -11,6 +11,9 @@ from typing import Final
 
 from pcsx.cib.status import Situation
 from pcsx.daemon.effects import PrepareLoss
+from pcsx.daemon.ports.part import (
+    Part,
+)
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.ring.transport.frames import Reach
 from pcsx.values import Now
@@ -21,7 +24,7 @@ LOOK_MS: Final = 5000
 """How often to look whether anything has changed."""
 
 
-class Succession:
+class Succession(Part):
     """Has the loss of the DC planned when nothing has changed for `LOOK_MS`, or it is silent."""
 
     def __init__(self, cluster_state: ClusterState) -> None:
@@ -29,26 +32,30 @@ class Succession:
         self._seen: tuple[int, Situation] | None = None
         """The DC and the situation when this part last looked."""
         self._is_prepared = self._was_silent = False
-        self.deadline_ms: int | None = None
-        """When to look again; None: there is nothing to prepare."""
+        self._due_ms: int | None = None
+
+    @property
+    def deadline_ms(self) -> int | None:
+        """Return when to `look` again; None: there is nothing to prepare."""
+        return self._due_ms
 
     def look(self, now: Now) -> list[PrepareLoss]:
         """Order the plan if it is due."""
         cluster_state = self._cluster_state
         dc = cluster_state.dc
         if not dc or cluster_state.in_charge or not self._is_worth_it(dc):
-            self._seen, self.deadline_ms = None, None
+            self._seen, self._due_ms = None, None
             return []
         is_silent = cluster_state.reaches(dc) is not Reach.UP
         fell_silent, self._was_silent = is_silent and not self._was_silent, is_silent
-        if self.deadline_ms is None:
-            self.deadline_ms = now.ms + LOOK_MS
-        if now.ms < self.deadline_ms and not fell_silent:
+        if self._due_ms is None:
+            self._due_ms = now.ms + LOOK_MS
+        if now.ms < self._due_ms and not fell_silent:
             return []
         if cluster_state.gather():
-            self.deadline_ms = now.ms  # the rest of it in turns of their own, at once
+            self._due_ms = now.ms  # the rest of it in turns of their own, at once
             return []
-        self.deadline_ms = now.ms + LOOK_MS
+        self._due_ms = now.ms + LOOK_MS
         situation = cluster_state.situation()
         attributes = {**dict(situation.attributes), "dc_uuid": str(cluster_state.me)}
         situation = replace(situation, attributes=tuple(attributes.items()))

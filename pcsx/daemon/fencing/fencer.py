@@ -45,6 +45,7 @@ from pcsx.daemon.fencing.power_watch import (
     WellNodes,
 )
 from pcsx.daemon.fencing.unfencing import levels_to_switch_on, levels_to_unfence
+from pcsx.daemon.state.messages import CEDED
 from pcsx.lean import dataclass
 from pcsx.ring.port import Note
 from pcsx.values import Now, Tick, count_of, earlier
@@ -70,8 +71,6 @@ LINGER_MS: Final = 15_000
 NO_POWER: Final = "it had no power"
 """The reason of a success for which no device had to switch."""
 
-CEDED: Final = "ceded"
-"""The reason of a result that does not concern the target: another member has the case."""
 
 POWER: Final = frozenset(("off", "on", "reboot"))
 

@@ -6,9 +6,14 @@ reach the `Fencer`, and its results reach the other members, the log, or the sol
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import replace
+from functools import partial
 
+from pcsx.cib import Cib
+from pcsx.cib.fencing import devices_of
 from pcsx.daemon.effects import Effect, Kill, LoadAgent, Spawn
+from pcsx.daemon.fencing.case_json import fencing_of
 from pcsx.daemon.fencing.fencer import Cede, FenceDone, Fencer, FencerEvent, FenceTarget, Withdraw
 from pcsx.daemon.fencing.left_off import LeftOff
 from pcsx.daemon.fencing.pair import Pair
@@ -16,10 +21,14 @@ from pcsx.daemon.fencing.pair_duel import SoloEffect
 from pcsx.daemon.fencing.silent_nodes import SilentNodes
 from pcsx.daemon.fencing.switch_on import CASE as SWITCH_ON
 from pcsx.daemon.fencing.unfencing import unfencers
-from pcsx.daemon.member.alert_events import AlertEvents
-from pcsx.daemon.member.answers import fencing_of
 from pcsx.daemon.ports import controller as dc
 from pcsx.daemon.ports.member import Answerer, MemberPort, Then
+from pcsx.daemon.ports.part import (
+    FencingEnded,
+    NewsHandler,
+    Part,
+    StatusStored,
+)
 from pcsx.daemon.ports.proposals import Proposals
 from pcsx.daemon.state import messages
 from pcsx.daemon.state.cluster_state import ClusterState
@@ -31,7 +40,7 @@ from pcsx.ring.transport.frames import Reach
 from pcsx.values import Now, earlier
 
 
-class Fences:
+class Fences(Part):
     """Connects this node's fencer to the log, the view and the solo rule."""
 
     def __init__(
@@ -40,12 +49,11 @@ class Fences:
         ring: Ring,
         fencer: Fencer,
         pair: Pair,
-        alert_events: AlertEvents,
         proposals: Proposals,
         member_port: MemberPort,
     ) -> None:
         self._cluster_state, self._ring, self._member_port = cluster_state, ring, member_port
-        self._alert_events, self._proposals = alert_events, proposals
+        self._proposals = proposals
         self.fencer, self.pair = fencer, pair
         self._results: dict[int, FenceResult] = {}
         """Results of the cases that this node carried out, until the log has closed the cases."""
@@ -64,6 +72,19 @@ class Fences:
     def deadline_ms(self) -> int | None:
         """Return when to `look` again, if time alone may change the facts."""
         return earlier(self.pair.deadline_ms(), self._left_off.deadline_ms)
+
+    def news_handlers(self) -> Mapping[type, NewsHandler]:
+        """Return the handlers of orders to fence, of closed cases, and of returning nodes."""
+        return {
+            messages.FenceOrder: self.order,
+            FencingEnded: self._closed,
+            StatusStored: self._returned,
+        }
+
+    def read_settings(self, cib: Cib) -> None:
+        """Have the fencer use the devices of *cib*, and the ring know whether it must fence."""
+        self.fencer.known.follow(partial(devices_of, cib))
+        self._ring.require_fencing(self._cluster_state.fencing)
 
     def executors(self, target: int, action: str) -> list[int]:
         """Return the members that could do *action* to *target*, those with a device first.
@@ -142,14 +163,20 @@ class Fences:
                 return True
         return False
 
+    def _returned(self, status: StatusStored, now: Now) -> list[Effect]:
+        """Cancel this node's cases against a lost node whose status has come."""
+        effects: list[Effect] = []
+        for case in self._cluster_state.ledger.open_cases():
+            if case.lost and case.target == status.node and case.case in self.fencer.cases:
+                effects += self.withdraw(case.case, now)
+        return effects
+
     def withdraw(self, case: int, now: Now) -> list[Effect]:
         """Cancel *case*, unless its agent was already told to switch."""
         return self.step(Withdraw(case), now)
 
     def order(self, order: messages.FenceOrder, now: Now) -> list[Effect]:
         """Carry out a case if this node was ordered to, or leave it to the node that was."""
-        self._cluster_state.ordered[order.case] = order.executor
-        self.is_at(order.executor, order.case)
         if order.executor != self._cluster_state.me:
             return self.step(Cede(order.case), now)
         if (result := self._results.get(order.case)) is not None:
@@ -185,12 +212,6 @@ class Fences:
             self._cluster_state.reaches(self._cluster_state.id_of(fence.target)) is Reach.DOWN
         )
         return fence if is_silent else replace(fence, boot=0)
-
-    def is_at(self, executor: int, case: int) -> None:
-        """Record that *executor* carries out *case*."""
-        node_state = self._cluster_state.node_table.nodes.get(executor)
-        if node_state is not None:
-            node_state.fencing = tuple(sorted({*node_state.fencing, case}))
 
     def step(self, event: FencerEvent, now: Now) -> list[Effect]:
         """Pass *event* to the fencer, and carry out its effects."""
@@ -236,22 +257,21 @@ class Fences:
         """Have *answer* called with the result of fencing *case*."""
         self._waits.setdefault(case, []).append(answer)
 
-    def closed(self, number: int, now: Now) -> list[Effect]:
-        """Handle the end of case *number*, which the log has closed."""
+    def _closed(self, ended: FencingEnded, now: Now) -> list[Effect]:
+        """Handle the end of a case, which the log has closed."""
+        number = ended.case
         self._results.pop(number, None)
         case = self._cluster_state.ledger.fencings.get(number)
         if case is None:
             return []
         self._left_off.closed(case, now)
-        effects: list[Effect] = self._alert_events.of_fencing(case, now)
+        effects: list[Effect] = []
         if number in self.fencer.cases:
             # The case was closed by another proof while it waited here, and the target may be up
             # again.
             effects += self.withdraw(number, now)
-        if case.verdict == "done" and case.action != "on":
-            self._cluster_state.node_table.over(case.target, case.boot, fenced=True)
-            if self._cluster_state.leading:
-                effects += self._proposals.refuse(case.target, case.boot, now)
+        if case.verdict == "done" and case.action != "on" and self._cluster_state.leading:
+            effects += self._proposals.refuse(case.target, case.boot, now)
         effects += self._also_closed(now)
         for answer in self._waits.pop(number, ()):
             effects += answer(fencing_of(case, self._cluster_state), True)

@@ -16,7 +16,6 @@ from pcsx.daemon.executor.running import running_on
 from pcsx.daemon.fencing.fencer import FenceDone, Fencer, FenceTarget
 from pcsx.daemon.fencing.pair_duel import Look, Proven, Solo
 from pcsx.daemon.fencing.switch_on import SwitchOn
-from pcsx.daemon.member.answers import is_fencing_required
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.ledger import FencedAlone
 from pcsx.daemon.state.node_states import NodeHistory
@@ -96,7 +95,7 @@ class Pair:
             return Look(None, name)
         action = cluster_options(cib).fencing_action
         lost_at_ms = self._lost_at_ms(partner)
-        able = is_fencing_required(cib) and bool(self._fencer.known.candidates(name))
+        able = cluster_options(cib).fencing_enabled and bool(self._fencer.known.candidates(name))
         return Look(
             target,
             name,
@@ -126,7 +125,7 @@ class Pair:
         name, cib = self._cluster_state.name_of(node), self._cluster_state.ledger.replica.cib
         if log.solo.target is not None or cluster_options(cib).fencing_action == "off":
             return []
-        if not is_fencing_required(cib) or not self._fencer.known.is_power(name):
+        if not cluster_options(cib).fencing_enabled or not self._fencer.known.is_power(name):
             return []
         return self._switch_on.look(
             name, lost_at_ms=self._lost_at_ms(node),

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 
 from pcsx.daemon import events
 from pcsx.daemon.effects import Effect, KeepIdentity, KeepKeys, TellHeart, UseIdentity
@@ -10,16 +10,23 @@ from pcsx.daemon.keys import cluster_key, node_key
 from pcsx.daemon.keys.cluster_key import Rotation
 from pcsx.daemon.keys.node_key import Rekeying
 from pcsx.daemon.ports.member import MemberPort
+from pcsx.daemon.ports.part import (
+    LedgerRestored,
+    MessageHandler,
+    NewsHandler,
+    Part,
+)
 from pcsx.daemon.ports.proposals import Proposals
 from pcsx.daemon.state import messages
 from pcsx.daemon.state.cluster_state import ClusterState
+from pcsx.daemon.state.tokens import KeyActive, KeyPrepared, KeyRetired
 from pcsx.ring import port
 from pcsx.ring.exposed_keys import is_exposed
 from pcsx.ring.ring import Ring
 from pcsx.values import Now, earlier
 
 
-class Keys:
+class Keys(Part):
     """The cluster's key and this node's own key, while this node is a member."""
 
     def __init__(
@@ -63,6 +70,18 @@ class Keys:
             self.rotation.tick(self._cluster_state.ledger.trust, now), now
         )
 
+    def message_handlers(self) -> Mapping[type, MessageHandler]:
+        """Return the handlers of the messages about keys."""
+        return {
+            messages.KeyHeld: self._held,
+            messages.KeyOffer: self._offered,
+            messages.KeyWish: self._wished,
+        }
+
+    def news_handlers(self) -> Mapping[type, NewsHandler]:
+        """Return the handler of each change of the rotation in the ledger."""
+        return dict.fromkeys((KeyPrepared, KeyActive, KeyRetired, LedgerRestored), self._decided)
+
     def configured(self, now: Now) -> list[Effect]:
         """Follow the ring's configuration, which has this node's valid key."""
         return self._rekeyed(self.rekeying.decided(self._cluster_state.config), now)
@@ -83,7 +102,7 @@ class Keys:
             return [port.Note("keys", f"cannot write the cluster's keys: {kept.failure}")]
         return self._rotated(self.rotation.kept(kept.keys, self._cluster_state.ledger.trust), now)
 
-    def decided(self, now: Now) -> list[Effect]:
+    def _decided(self, _news: object, now: Now) -> list[Effect]:
         """Follow the committed state of the rotation."""
         return self._rotated(self.rotation.decided(self._cluster_state.ledger.trust, now), now)
 
@@ -91,9 +110,15 @@ class Keys:
         """Report this node's keys in a new view."""
         return self._rotated(self.rotation.view_changed(self._cluster_state.ledger.trust), now)
 
-    def offered(self, key: bytes, now: Now) -> list[Effect]:
+    def _held(self, sender: int, held: messages.KeyHeld, _now: Now) -> list[Effect]:
+        self.rotation.heard(sender, held.sha256, used=held.used)
+        return []
+
+    def _offered(self, _sender: int, offer: messages.KeyOffer, now: Now) -> list[Effect]:
         """Take the cluster's next key from the leader."""
-        return self._rotated(self.rotation.offered(key, self._cluster_state.ledger.trust), now)
+        return self._rotated(
+            self.rotation.offered(offer.key, self._cluster_state.ledger.trust), now
+        )
 
     def rotate(self, key: bytes, why: str, now: Now) -> list[Effect]:
         """Begin the rotation to *key* as the cluster's key, as the leader."""
@@ -196,9 +221,9 @@ class Keys:
                         effects += self._member_port.step_ring(port.SendTo(leader, wish), now)
         return effects
 
-    def wished(self, sender: int, key: bytes, now: Now) -> list[Effect]:
-        """Put *key* into the configuration as the key of *sender*, as the leader."""
-        config = self._cluster_state.config
+    def _wished(self, sender: int, wish: messages.KeyWish, now: Now) -> list[Effect]:
+        """Put the key of *wish* into the configuration as the key of *sender*, as the leader."""
+        config, key = self._cluster_state.config, wish.public
         if not self._cluster_state.leading or config.with_key(sender, key) == config:
             return []
         return self._proposals.edit(lambda config: config.with_key(sender, key), now)

@@ -2,22 +2,38 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+
+from pcsx.cib import Cib
 from pcsx.cib.alerts import tellers_of
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.executor import alerts
 from pcsx.daemon.executor.alerts import Alerts
-from pcsx.daemon.state import ledger
+from pcsx.daemon.ports.part import (
+    FencingEnded,
+    NewsHandler,
+    Part,
+)
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.records import OpRecord
 from pcsx.ring.port import Note
 from pcsx.values import Now
 
 
-class AlertEvents:
+class AlertEvents(Part):
     """Turns cluster events into the alerts that this member sends."""
 
     def __init__(self, alerts: Alerts, cluster_state: ClusterState) -> None:
         self.alerts, self._cluster_state = alerts, cluster_state
+
+    def news_handlers(self) -> Mapping[type, NewsHandler]:
+        """Return the handler of closed fencing cases."""
+        return {FencingEnded: self._of_fencing}
+
+    def read_settings(self, cib: Cib) -> None:
+        """Note whether *cib* has any alert."""
+        listed = cib.section("alerts")  # `tree` would first have to be built as a whole
+        self.alerts.wanted = listed is not None and listed.find("alert") is not None
 
     @property
     def speaks(self) -> bool:
@@ -58,9 +74,10 @@ class AlertEvents:
         event = alerts.attribute_event(self._cluster_state.name_of(node), node, name, value)
         return self.tell(event, now)
 
-    def of_fencing(self, case: ledger.Fencing, now: Now) -> list[Effect]:
+    def _of_fencing(self, ended: FencingEnded, now: Now) -> list[Effect]:
         """Send alerts for the end of a fencing."""
-        if not self.speaks or case.verdict == "void":
+        case = self._cluster_state.ledger.fencings.get(ended.case)
+        if case is None or not self.speaks or case.verdict == "void":
             return []
         names = {node.id: str(node.name) for node in self._cluster_state.config.nodes}
         event = alerts.fence_event(

@@ -8,13 +8,12 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
-from pcsx.cib import Cib
-from pcsx.cib.cluster_options import cluster_options
 from pcsx.cib.fencing import Devices
 from pcsx.cib.remote import NodeKind
 from pcsx.daemon.controller.controller import Controller
 from pcsx.daemon.controller.scheduler_faults import scheduler_fault_of
 from pcsx.daemon.executor.local_node import TOOLS
+from pcsx.daemon.fencing.case_json import fencing_of
 from pcsx.daemon.fencing.device_params import static_names
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.ledger import Fencing
@@ -147,11 +146,10 @@ def fencing_summary(
     *watchdog_timeout_ms* is the wait for a lost node's watchdog. 0: watchdogs are not used; below
     0: the wait is computed from the node's own timeout.
     """
-    cib = cluster_state.ledger.replica.cib
     closed = [case for case in cluster_state.ledger.fencings.values() if case.verdict == "done"]
     last = max((case.ended_s for case in closed), default=0)
     return {
-        "required": is_fencing_required(cib),
+        "required": cluster_state.options.fencing_enabled,
         "devices": devices,
         "watchdog_timeout_ms": watchdog_timeout_ms,
         "last_done_s": last,
@@ -194,11 +192,6 @@ def failed_of(
     return list(failed.values())
 
 
-def is_fencing_required(cib: Cib) -> bool:
-    """Return whether `stonith-enabled` (or `fencing-enabled`) is on, which is the default."""
-    return cluster_options(cib).fencing_enabled
-
-
 def nodes_of(cluster_state: ClusterState) -> list[dict[str, Any]]:
     """Return each node of the cluster with its addresses and its state."""
     nodes = []
@@ -234,30 +227,6 @@ def nodes_of(cluster_state: ClusterState) -> list[dict[str, Any]]:
             }
         )
     return nodes
-
-
-def fencing_of(case: Fencing, cluster_state: ClusterState) -> dict[str, Any]:
-    """Return a fencing case as JSON."""
-
-    def name_of(id: int, unknown: str) -> str:
-        if cluster_state.knows(id):
-            return str(cluster_state.name_of(id))
-        return (id and cluster_state.former_name(id)) or unknown
-
-    return {
-        "case": case.case,
-        "target": name_of(case.target, str(case.target)),
-        "action": case.action,
-        "origin": case.by,
-        "verdict": case.verdict or "pending",
-        "ok": case.verdict == "done",
-        "reason": case.reason,
-        "device": case.device,
-        "delegate": name_of(case.executor, ""),
-        "began_s": case.began_s,
-        "ended_s": case.ended_s,
-        "took_ms": case.took_ms,
-    }
 
 
 def rest_of(cluster_state: ClusterState, controller: Controller, *, rested: bool) -> dict[str, Any]:

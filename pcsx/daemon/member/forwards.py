@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from dataclasses import replace
 from typing import Any
 
@@ -18,6 +18,10 @@ from pcsx.daemon.ports.member import (
     NotLeading,
     carried,
 )
+from pcsx.daemon.ports.part import (
+    MessageHandler,
+    Part,
+)
 from pcsx.daemon.ports.proposals import Proposals
 from pcsx.daemon.state import messages
 from pcsx.daemon.state.cluster_state import ClusterState
@@ -27,7 +31,7 @@ from pcsx.ring.transport.frames import Boot
 from pcsx.values import Now, earlier
 
 
-class Forwards:
+class Forwards(Part):
     """Forwards requests of this node's clients, and answers requests that others forward."""
 
     def __init__(
@@ -62,7 +66,29 @@ class Forwards:
             effects += self._member_port.step_ring(port.SendTo(to, messages.encode(errand)), now)
         return effects
 
-    def asked(self, sender: int, errand: messages.Errand, now: Now) -> list[Effect]:
+    def message_handlers(self) -> Mapping[type, MessageHandler]:
+        """Return the handlers of forwarded requests and of their answers."""
+        return {
+            messages.Forward: self._forwarded,
+            messages.ForwardReply: self._replied,
+            messages.Errand: self._asked,
+            messages.ErrandDone: self._done,
+        }
+
+    def _forwarded(self, sender: int, forward: messages.Forward, _now: Now) -> list[Effect]:
+        return [ServeForward(sender, forward)] if forward.leader == self._cluster_state.me else []
+
+    def _replied(self, _sender: int, reply: messages.ForwardReply, _now: Now) -> list[Effect]:
+        if reply.node != self._cluster_state.me:
+            return []
+        return self._answered(reply.ticket, reply.reply, reply.index, last=reply.last)
+
+    def _done(self, _sender: int, done: messages.ErrandDone, _now: Now) -> list[Effect]:
+        if done.boot != self._boot.counter:
+            return []
+        return self._answered(done.ticket, done.reply, done.index, last=True)
+
+    def _asked(self, sender: int, errand: messages.Errand, now: Now) -> list[Effect]:
         """Serve a direct request of *sender* once. Answer a repeated one with the first answer."""
         if self._errands.begin(sender, errand):
             return [ServeForward(sender, errand)]
@@ -129,7 +155,7 @@ class Forwards:
             effects = json.dumps({"error": error.to_json()}).encode()
             return self._member_port.multicast(replace(answer, reply=effects), now)
 
-    def answered(self, ticket: int, text: bytes, index: int, *, last: bool) -> list[Effect]:
+    def _answered(self, ticket: int, text: bytes, index: int, *, last: bool) -> list[Effect]:
         """Pass a reply to the client with *ticket*, once the log is applied here up to *index*."""
         known = self._waiting.get(ticket)
         if known is None:

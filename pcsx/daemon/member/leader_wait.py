@@ -13,7 +13,13 @@ from __future__ import annotations
 
 from typing import Final
 
-from pcsx.daemon.state.cluster_state import ClusterState
+from pcsx.daemon.effects import Effect
+from pcsx.daemon.member.state_writer import StateWriter
+from pcsx.daemon.ports.controller import Stir
+from pcsx.daemon.ports.member import MemberPort
+from pcsx.daemon.ports.part import (
+    Part,
+)
 from pcsx.ring.port import Quorum
 from pcsx.values import Now
 
@@ -21,15 +27,20 @@ LEADER_WAIT_MS: Final = 30_000
 """Longest time in ms for which the policy waits for a leader."""
 
 
-class LeaderWait:
+class LeaderWait(Part):
     """Sets `ClusterState.awaits_leader`, and clears it in time."""
 
-    def __init__(self, cluster_state: ClusterState) -> None:
-        self._cluster_state = cluster_state
-        self.deadline_ms: int | None = None
-        """When the policy takes effect if there is still no leader."""
+    def __init__(self, state_writer: StateWriter, member_port: MemberPort) -> None:
+        self._state_writer, self._cluster_state = state_writer, state_writer.cluster_state
+        self._member_port = member_port
+        self._due_ms: int | None = None
         self._young_ms: int | None = None
         """Until when this boot may lack votes; None before its first view."""
+
+    @property
+    def deadline_ms(self) -> int | None:
+        """Return when the policy takes effect if there is still no leader."""
+        return self._due_ms
 
     def quorum_changed(self, before: Quorum, now: Now) -> None:
         """Start the wait if only a leader is missing; end it if votes are missing."""
@@ -41,17 +52,16 @@ class LeaderWait:
         if quorum.quorate or not self._cluster_state.fencing:
             self._young_ms = 0
         if has_votes and not had_votes and may_wait:
-            self.deadline_ms = now.ms + LEADER_WAIT_MS
+            self._due_ms = now.ms + LEADER_WAIT_MS
         elif not has_votes:
-            self.deadline_ms = self._young_ms if now.ms < self._young_ms else None
-        self._cluster_state.awaits_leader = self.deadline_ms is not None
+            self._due_ms = self._young_ms if now.ms < self._young_ms else None
+        self._state_writer.set_awaits_leader(self._due_ms is not None)
 
-    def is_over(self, now: Now) -> bool:
-        """Return whether the wait has just ended without a leader."""
-        if self.deadline_ms is None or now.ms < self.deadline_ms:
-            return False
-        self.deadline_ms, self._cluster_state.awaits_leader = None, False
-        return True
+    def tick(self, now: Now) -> list[Effect]:
+        """End the wait, so that the policy takes effect."""
+        self._due_ms = None
+        self._state_writer.set_awaits_leader(False)
+        return self._member_port.control(Stir("no leader was confirmed in time"), now)
 
 
 def _has_only_votes(quorum: Quorum) -> bool:

@@ -1,7 +1,7 @@
 """This node as a member of its cluster.
 
-`Member` gives each event to one of its parts and carries out the effects. It updates the
-`ClusterState`, which the parts only read. Requests of clients come from `pcsx.daemon.requests`.
+`Member` makes the parts, gives each its events, and carries the values that they hand to their
+`MemberPort`. Requests of clients come from `pcsx.daemon.requests`.
 """
 
 from __future__ import annotations
@@ -16,7 +16,8 @@ from random import Random
 from typing import Any, Final
 
 from pcsx.agents import AgentDescription, Host
-from pcsx.cib.agents import agents_of
+from pcsx.cib import Cib
+from pcsx.cib.agents import agents_of, traced_of
 from pcsx.daemon import events
 from pcsx.daemon.controller.controller import Controller
 from pcsx.daemon.controller.past_decisions import Decisions
@@ -53,20 +54,31 @@ from pcsx.daemon.member.forwards import Forwards
 from pcsx.daemon.member.leader_wait import LeaderWait
 from pcsx.daemon.member.message_dispatch import MessageDispatch
 from pcsx.daemon.member.message_size import in_parts
+from pcsx.daemon.member.node_reports import NodeReports
+from pcsx.daemon.member.parts import Parts
+from pcsx.daemon.member.received_orders import ReceivedOrders
+from pcsx.daemon.member.remote_reports import RemoteReports
 from pcsx.daemon.member.rest_waiters import RestWaiters
 from pcsx.daemon.member.shutdown import Shutdown
 from pcsx.daemon.member.state_bytes import States
 from pcsx.daemon.member.state_repair import StateRepair
-from pcsx.daemon.member.unconfirmed_changes import UnconfirmedChanges
+from pcsx.daemon.member.state_writer import StateWriter
+from pcsx.daemon.member.unblocking import Unblocking
+from pcsx.daemon.member.unconfirmed_changes import TimedUndo
 from pcsx.daemon.owners import Owners, Take
 from pcsx.daemon.ports import controller as dc
 from pcsx.daemon.ports.dialogue import Credentials
-from pcsx.daemon.ports.member import Answerer, carried
+from pcsx.daemon.ports.member import Answerer, MemberPort, carried
+from pcsx.daemon.ports.part import (
+    BecameLeader,
+    CibApplied,
+)
 from pcsx.daemon.ports.proposals import Proposals
+from pcsx.daemon.remote.cluster_side.bundle_nodes import BundleNodes
 from pcsx.daemon.remote.cluster_side.member_remotes import MemberRemotes
 from pcsx.daemon.services.services import Services
 from pcsx.daemon.services.store import entries_of
-from pcsx.daemon.state import ledger, messages
+from pcsx.daemon.state import messages
 from pcsx.daemon.state.change_size import LARGE
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.ledger import Ledger
@@ -123,82 +135,18 @@ class Member:
         )  # fmt: skip
         state, config = recovered.snapshot.state, recovered.snapshot.config
         self.cluster_state = ClusterState(me, config, ledger or Ledger.restored(state))
+        self.state_writer = StateWriter(self.cluster_state)
         self.states = States(self.cluster_state, state, lambda take: next(numbers(take)))
-        self.proposals = Proposals(self.cluster_state, self.ring, self)
-        self.forwards = Forwards(boot, self.cluster_state, self.proposals, self)
-        self.keys = Keys(
-            rekeying, Rotation(me, psks), self.cluster_state, self.ring, self.proposals, self,
-            own.entropy,
+        self.parts = Parts()
+        self.member_port = MemberPort(
+            self.step_ring, self.multicast, self.run, self.of_local, self.control,
+            self.parts.publish,
         )  # fmt: skip
-        self.local = LocalNode(
-            me,
-            executor.Executor(
-                host,
-                children=numbers(self.run),
-                sees_lease=lambda term, now: (
-                    self.ring.log.sees_lease(term, now) or self.cluster_state.runs_alone
-                ),
-                metadata=metadata,
-                fenced_since=lambda wall_s: self.ledger.fenced_since(wall_s),
-            ),
-            lambda: self.cluster_state.options.start_failure_is_fatal,
-        )
-        self.local.set((LARGE,))
-        alerts = Alerts(host, children=numbers(lambda event, _: list(alerts.step(event))))
-        self.alert_events = AlertEvents(alerts, self.cluster_state)
+        self.proposals = Proposals(self.cluster_state, self.ring, self.member_port)
         self.takeover = Takeover()
-        fencer = Fencer(
-            host,
-            children=numbers(lambda event, now: self.fences.step(event, now)),
-            metadata=metadata,
-            sees_lease=self.ring.log.sees_lease,
-            is_heard=lambda case, target: self.fences.is_heard(case, target),
-            is_elsewhere=lambda case, target: self.fences.is_elsewhere(case, target),
-            later_boot=lambda case, target: self.fences.later_boot(case, target),
-            is_described_soon=lambda agent: self.metadata_reader.is_coming(("stonith", "", agent)),
-        )
-        fencer.silence_ms = 2 * self.cluster_state.config.timers.down_ms
-        pair = Pair(self.cluster_state, self.ring, fencer, recovered.intents)
-        self.fences = Fences(
-            self.cluster_state, self.ring, fencer, pair, self.alert_events, self.proposals, self
-        )
-        self.shutdown = Shutdown(
-            self.cluster_state, self.ring, self.local, fencer, self.takeover, self
-        )
-        self.state_repair = StateRepair(self.cluster_state, self.ring, self.local, self)
-        self.crash_news = CrashNews(self.cluster_state, self.local, self.state_repair, self)
-        self.metadata_reader = MetadataReader(
-            host, children=numbers(lambda event, now: list(self.metadata_reader.step(event, now))),
-            metadata=metadata,
-        )  # fmt: skip
-        self.attributes = attrs.Attributes()
         self.decisions = Decisions(decisions)
-        self.trials = UnconfirmedChanges()
-        self.controller = Controller(
-            self.cluster_state, self.decisions, self.fences.executors, self.takeover
-        )
-        self.succession = Succession(self.cluster_state)
-        self.cib_members = CibMembers()
-        self.rest_waiters = RestWaiters(self.cluster_state, self.controller)
-        self.leader_wait = LeaderWait(self.cluster_state)
-        self.services = Services(me, boot, self._name_of, self._multicast_served)
-        self.ring.views.readers_of = self.services.readers_of
-        self.decided_facts = DecidedFacts(
-            self.cluster_state, self.ring, self.local, self.metadata_reader, self.takeover,
-            self.trials, self.alert_events, self.proposals, self.keys, self.fences, self.shutdown,
-            self.state_repair, self.states, self,
-            told=recovered.entries[-1].index if recovered.entries else recovered.snapshot.index,
-        )  # fmt: skip
-        self.decided_facts.read_configuration()
-        self.remotes = MemberRemotes(
-            self.cluster_state, self.ring, self.local, self.takeover, own, numbers, self, boot
-        )
-        self.message_dispatch = MessageDispatch(
-            boot.counter, self.cluster_state, self.local, self.controller, self.services,
-            self.takeover, self.alert_events, self.forwards, self.keys,
-            self.fences, self.shutdown, self,
-            self.remotes,
-        )  # fmt: skip
+        self._add_agents(host, metadata, numbers, recovered)
+        self._add_parts(own, numbers, rekeying, psks, recovered)
         self.stats_waits: list[Answerer] = []
         self._after_change: list[Callable[[port.Snapshot, Now], list[Effect]]] = []
         """Functions that want a snapshot once the voters are not being changed any more."""
@@ -218,20 +166,105 @@ class Member:
         self._others_calm: bool | None = None
         """Whether no other part depends on the log's rounds, if known."""
 
+    def _add_agents(
+        self,
+        host: Host,
+        metadata: dict[tuple[str, str, str], AgentDescription],
+        numbers: Callable[[Take], Iterator[int]],
+        recovered: port.Recovered,
+    ) -> None:
+        """Make the parts that call agents: of resources, alerts and fence devices."""
+        parts, state, ring = self.parts, self.cluster_state, self.ring
+        own_executor = executor.Executor(
+            host,
+            children=numbers(self.run),
+            sees_lease=lambda term, now: ring.log.sees_lease(term, now) or state.runs_alone,
+            metadata=metadata,
+            fenced_since=lambda wall_s: state.ledger.fenced_since(wall_s),
+        )
+        parts.add_machine(own_executor, self.run)
+        self.local = LocalNode(self.me, own_executor, lambda: state.options.start_failure_is_fatal)
+        self.local.set((LARGE,))
+        alerts = Alerts(host, children=numbers(lambda event, _: list(alerts.step(event))))
+        self.alert_events = parts.add(AlertEvents(alerts, state))
+        fencer = Fencer(
+            host,
+            children=numbers(lambda event, now: self.fences.step(event, now)),
+            metadata=metadata,
+            sees_lease=ring.log.sees_lease,
+            is_heard=lambda case, target: self.fences.is_heard(case, target),
+            is_elsewhere=lambda case, target: self.fences.is_elsewhere(case, target),
+            later_boot=lambda case, target: self.fences.later_boot(case, target),
+            is_described_soon=lambda agent: self.metadata_reader.is_coming(("stonith", "", agent)),
+        )
+        fencer.silence_ms = 2 * state.config.timers.down_ms
+        pair = Pair(state, ring, fencer, recovered.intents)
+        self.fences = parts.add(Fences(state, ring, fencer, pair, self.proposals, self.member_port))
+        parts.add_machine(fencer, self.fences.step)
+        reader = MetadataReader(host, children=numbers(self._read_metadata), metadata=metadata)
+        self.metadata_reader = parts.add_machine(reader, self._read_metadata)
+        parts.follow(CibApplied, lambda _, now: self._want_metadata(now))
+
+    def _add_parts(
+        self,
+        own: Credentials,
+        numbers: Callable[[Take], Iterator[int]],
+        rekeying: Rekeying,
+        psks: tuple[bytes, ...],
+        recovered: port.Recovered,
+    ) -> None:
+        """Make the other parts. They get ticks, messages and news in this order."""
+        parts, add, boot, member_port = self.parts, self.parts.add, self.boot, self.member_port
+        state, writer, ring, local = self.cluster_state, self.state_writer, self.ring, self.local
+        proposals, takeover, fences = self.proposals, self.takeover, self.fences
+        self.attributes = parts.add_machine(attrs.Attributes(), self.set_attributes)
+        controller = Controller(state, self.decisions, fences.executors, takeover)
+        self.controller = parts.add_machine(controller, self.control)
+        self.succession = add(Succession(state))
+        self.leader_wait = add(LeaderWait(writer, member_port))
+        self.remotes = add(
+            MemberRemotes(state, ring, local, takeover, own, numbers, member_port, boot)
+        )
+        self.forwards = add(Forwards(boot, state, proposals, member_port))
+        self.shutdown = add(Shutdown(writer, ring, local, fences.fencer, takeover, member_port))
+        self.state_repair = add(StateRepair(writer, ring, local, member_port))
+        self.timed_undo = add(TimedUndo(state, proposals))
+        rotation = Rotation(self.me, psks)
+        self.keys = add(Keys(rekeying, rotation, state, ring, proposals, member_port, own.entropy))
+        self.rest_waiters = add(RestWaiters(state, controller))
+        self.received_orders = add(ReceivedOrders(writer, local, self.remotes, member_port))
+        add(NodeReports(writer, takeover, self.alert_events, member_port, self._in_transition))
+        add(Unblocking(proposals, member_port))
+        remote_reports = add(RemoteReports(writer, local, takeover, member_port))
+        readers: dict[str, Callable[[Cib], None]] = {
+            "options": lambda _: writer.read_options(),
+            "fencing": fences.read_settings,
+            "traces": self._read_traces,
+            "alerts": self.alert_events.read_settings,
+            "stopping": self.shutdown.read_settings,
+        }
+        noted = recovered.entries[-1].index if recovered.entries else recovered.snapshot.index
+        self.decided_facts = add(DecidedFacts(writer, proposals, member_port, readers, noted))
+        self.crash_news = CrashNews(state, local, self.state_repair, member_port)
+        self.cib_members = CibMembers(state, proposals, boot.counter, self.next_wish)
+        self.bundle_nodes = BundleNodes(state, ring, proposals, member_port)
+        self.services = Services(self.me, boot, self._name_of, self._multicast_served)
+        ring.views.readers_of = self.services.readers_of
+        self.message_dispatch = MessageDispatch(state, parts, self.services, remote_reports)
+
     @property
     def ledger(self) -> Ledger:
         """Return the committed state."""
         return self.cluster_state.ledger
 
-    # --- life -------------------------------------------------------------------------------------
+    # --- steps ------------------------------------------------------------------------------------
 
     def begin(self, now: Now) -> list[Effect]:
         """Configure the heart and start the ring's machine."""
         self.shutdown.began_ms = now.ms
         work: list[Effect] = [TellHeart(self.ring.heart_config(self.cluster_state.config))]
         work += self.keys.configured(now)
-        self.trials.follow(self.ledger.trials, now)
-        work += self.metadata_reader.want(agents_of(self.ledger.replica.cib), now)
+        work += [*self.timed_undo.follow(now), *self._want_metadata(now)]
         return work + self.step_ring(Tick(), now)
 
     @property
@@ -247,7 +280,7 @@ class Member:
     @property
     def _parts_deadline_ms(self) -> int | None:
         if not self._parts_known:
-            self._parts_known, self._parts_ms = True, self._find_parts_deadline_ms()
+            self._parts_known, self._parts_ms = True, self.parts.deadline_ms
         return self._parts_ms
 
     def wake(self, now: Now) -> None:
@@ -258,30 +291,6 @@ class Member:
     def moved(self) -> None:
         """Note that the deadlines of other parts may have changed."""
         self._parts_known, self._others_calm = False, None
-
-    def _find_parts_deadline_ms(self) -> int | None:
-        due_ms: int | None = None
-        for moment_ms in (
-            self.local.executor.deadline_ms,
-            self.fences.fencer.deadline_ms,
-            self.metadata_reader.deadline_ms,
-            self.attributes.deadline_ms,
-            self.forwards.deadline_ms,
-            self.controller.deadline_ms,
-            self.succession.deadline_ms,
-            self.trials.deadline_ms,
-            self.fences.deadline_ms,
-            self.shutdown.deadline_ms,
-            self.state_repair.deadline_ms,
-            self.keys.deadline_ms,
-            self.rest_waiters.deadline_ms,
-            self.leader_wait.deadline_ms,
-            self.decided_facts.deadline_ms,
-            self.remotes.deadline_ms,
-        ):
-            if moment_ms is not None and (due_ms is None or moment_ms < due_ms):
-                due_ms = moment_ms
-        return due_ms
 
     def step(self, event: events.Event, now: Now) -> list[Effect]:
         """Handle *event*; return the effects for the world."""
@@ -305,8 +314,8 @@ class Member:
             effects += locks.arbitrate(may_grant=may, over=over)
         if self.cluster_state.leading and not self.shutdown.leaving:
             effects += self.keys.lead(now)
-            effects += self.cib_members.follow(self, now)
-            effects += self.remotes.bundles.follow(self, now)
+            effects += self.cib_members.follow(now)
+            effects += self.bundle_nodes.follow(now, at_rest=self.controller.at_rest)
         if not (self.shutdown.leaving or self.cluster_state.diverged):
             effects += self.fences.look(now)
             effects += self.succession.look(now)
@@ -393,29 +402,8 @@ class Member:
         if self._parts_known and not _due(self._parts_ms, now):
             effects = self._quietly(self.ring.step(Tick(), now), now)
             return effects if self.unmoved else [*effects, *self.rest_waiters.serve(now)]
-        effects = []
-        if _due(self.ring.deadline_ms, now):
-            effects += self.step_ring(Tick(), now)
-        if _due(self.local.executor.deadline_ms, now):
-            effects += self.run(Tick(), now)
-        if _due(self.fences.fencer.deadline_ms, now):
-            effects += self.fences.step(Tick(), now)
-        if _due(self.metadata_reader.deadline_ms, now):
-            effects += self.metadata_reader.step(Tick(), now)
-        if _due(self.attributes.deadline_ms, now):
-            effects += self.set_attributes(Tick(), now)
-        if _due(self.controller.deadline_ms, now):
-            effects += self.control(Tick(), now)
-        if self.leader_wait.is_over(now):
-            effects += self.control(dc.Stir("no leader was confirmed in time"), now)
-        effects += self.remotes.tick(now)
-        effects += self.forwards.tick(now)
-        effects += self.shutdown.tick(now)
-        if _due(self.state_repair.deadline_ms, now):
-            effects += self.state_repair.fetch(now)
-        if _due(self.trials.deadline_ms, now):
-            effects += self.decided_facts.end_trials(now)
-        return [*effects, *self.keys.tick(now), *self.rest_waiters.serve(now)]
+        effects = self.step_ring(Tick(), now) if _due(self.ring.deadline_ms, now) else []
+        return [*effects, *self.parts.tick(now), *self.rest_waiters.serve(now)]
 
     # --- the ring ---------------------------------------------------------------------------------
 
@@ -446,12 +434,10 @@ class Member:
 
     def _carry_out(self, pending: deque[port.MachineEffect], now: Now) -> list[Effect]:
         effects: list[Effect] = []
-        self.cluster_state.partner, self.cluster_state.held_out = (
-            self.ring.log.solo.partner,
-            self.ring.held_out,
+        away, held_out = self.crash_news.away, self.ring.held_out
+        self.state_writer.set_peers(
+            self.ring.log.solo.partner, away | held_out if away else held_out
         )
-        if self.crash_news.away:
-            self.cluster_state.held_out = self.crash_news.away | self.cluster_state.held_out
         while pending:
             effect = pending.popleft()
             match effect:
@@ -477,11 +463,11 @@ class Member:
                 case port.Examine(snapshot):
                     effects += self.snapshot_fetched(snapshot.index, snapshot, now)
                 case port.Restore(_, state):
-                    effects += self.decided_facts.restore(state, now)
+                    effects += self.decided_facts.restore(self.states.restored(state), now)
                 case port.Transitional(together):
-                    self.message_dispatch.view_ends, self._together = True, together
+                    self.received_orders.view_ends, self._together = True, together
                 case port.Regular():
-                    self.message_dispatch.view_ends = False
+                    self.received_orders.view_ends = False
                     effects += self._regular(effect, now)
                 case port.Deliver(_, place, sender, payload):
                     effects += self.message_dispatch.deliver(sender, payload, place, now)
@@ -505,8 +491,8 @@ class Member:
                     effects += self._led(term, leader, mine, now)
                 case port.Quorum():
                     effects += self._quorum(effect, now)
-                case port.PeerReach(node):
-                    self.cluster_state.reach[node] = effect
+                case port.PeerReach():
+                    self.state_writer.set_reach(effect)
                 case port.Verdict(kind, reason):
                     effects += self.shutdown.refused(kind, reason, now)
                 case port.DiskTrouble():
@@ -571,34 +557,20 @@ class Member:
         return [note, *self.step_ring(port.WitnessReach(here), now)]
 
     def _regular(self, regular: port.Regular, now: Now) -> list[Effect]:
-        cluster_state, wall_s = self.cluster_state, int(now.wall.timestamp())
+        cluster_state = self.cluster_state
         old, were_heard = cluster_state.members, cluster_state.all_heard
-        cluster_state.view = regular.view
-        cluster_state.left_out = ""
-        self.fences.pair.view_changed(now)
-        for id in set(old) - set(regular.view.nodes):
-            cluster_state.lost_ms[id] = now.ms
-        for id in regular.view.nodes:
-            cluster_state.lost_ms.pop(id, None)
         self.crash_news.view_changed(regular.view.nodes, regular.left)
-        for gone in regular.left:
-            cluster_state.node_table.gone(gone.node, gone.boot, gone.why, wall_s)
-        for id in regular.view.nodes:
-            # Every member sends its status again: until then it is not counted on.
-            known = cluster_state.node_table.nodes.get(id)
-            if known is not None:
-                known.present = False
-        cluster_state.committed.clear()
-        cluster_state.ordered.clear()
+        self.state_writer.enter_view(regular, now)
+        self.fences.pair.view_changed(now)
         effects: list[Effect] = []
         apart = {*old, *regular.view.nodes} - {*self._together, self.me}
         if old and apart:
             effects += self.forwards.lost(now, apart)
         effects += self.run(executor.Anew(), now)
         effects += self.state_repair.say_log(now)
-        self.remotes.disconnect({gone.node for gone in regular.left})
+        self.state_writer.disconnect_remotes({gone.node for gone in regular.left})
         is_short = were_heard and self._may_be_short(regular.view)
-        cluster_state.node_table.has_unshared_records = False
+        self.state_writer.records_shared()
         status = self._my_status(now, whole=not is_short)
         effects += self.multicast(ShortStatus(regular.view.id, status) if is_short else status, now)
         effects += self.remotes.view_changed(now)
@@ -640,32 +612,26 @@ class Member:
 
     def _led(self, term: int, leader: int, mine: bool, now: Now) -> list[Effect]:
         cluster_state = self.cluster_state
-        if (cluster_state.term, cluster_state.leader, cluster_state.leading) == (
-            term,
-            leader,
-            mine,
-        ):
+        before = (cluster_state.term, cluster_state.leader, cluster_state.leading)
+        if before == (term, leader, mine):
             return []
-        if cluster_state.leading and not mine:
-            self.ledger.replica.forget_pending()
-        cluster_state.term, cluster_state.leader, cluster_state.leading = term, leader, mine
+        self.state_writer.set_leader(term, leader, leading=mine)
         self.keys.led_ms = now.ms
         self.fences.pair.led(leader)
-        by = ""
         if mine:
-            by, self.message_dispatch.unblocked_by = self.message_dispatch.unblocked_by, ""
             self.proposals.refuse_all()
         name = cluster_state.name_of(leader) if leader else "nobody"
         weight = port.Priority.NOTICE if leader else port.Priority.INFO
         effects: list[Effect] = [port.Note("node", f"term {term}, leader {name}", weight)]
         effects += self.forwards.lost(now)
         effects += self.proposals.next_edit(now)
-        if by:
-            effects += self.proposals.decide(ledger.Unblocked(by, int(now.wall.timestamp())), now)
+        if mine:
+            effects += self.parts.publish(BecameLeader(), now)
         return effects + self.control(dc.Came("leadership changed"), now)
 
     def _quorum(self, quorum: port.Quorum, now: Now) -> list[Effect]:
-        before, self.cluster_state.quorum = self.cluster_state.quorum, quorum
+        before = self.cluster_state.quorum
+        self.state_writer.set_quorum(quorum)
         if before == quorum:
             return []
         self.leader_wait.quorum_changed(before, now)
@@ -688,9 +654,8 @@ class Member:
         if not config.has(self.me):
             text = f"this node was removed from {config.name}"
             return self.shutdown.refused("REMOVED", text, now)
-        before, self.cluster_state.config = self.cluster_state.config, config
-        removed = (node for node in before.nodes if not config.has(node.id))
-        self.cluster_state.former |= {node.id: str(node.name) for node in removed}
+        before = self.cluster_state.config
+        self.state_writer.set_config(config)
         self.fences.fencer.silence_ms = 2 * config.timers.down_ms
         self._use_name(str(config.node(self.me).name))
         self.takeover.timed(keep_ms(config.timers))
@@ -799,6 +764,15 @@ class Member:
         """Have the executor handle *event*."""
         return self.of_local(self.local.step(event, now), now)
 
+    def _want_metadata(self, now: Now) -> list[Effect]:
+        return list(self.metadata_reader.want(agents_of(self.ledger.replica.cib), now))
+
+    def _read_metadata(self, event: Any, now: Now) -> list[Effect]:
+        return list(self.metadata_reader.step(event, now))
+
+    def _read_traces(self, cib: Cib) -> None:
+        self.local.executor.traced = traced_of(cib)
+
     def of_local(self, pending: list[LocalEffect], now: Now) -> list[Effect]:
         """Carry out the effects of this node's resources."""
         effects: list[Effect] = []
@@ -817,8 +791,14 @@ class Member:
 
     # --- the DC's work ----------------------------------------------------------------------------
 
+    def _in_transition(self) -> bool:
+        return self.controller.run is not None
+
     def control(self, event: dc.ControllerEvent, now: Now) -> list[Effect]:
         """Have the controller handle *event*."""
+        self.state_writer.keep_time(now)
+        if isinstance(event, dc.Stir | dc.Came):
+            self.state_writer.recall()
         effects: list[Effect] = []
         for effect in self.controller.step(event, now):
             match effect:

@@ -7,6 +7,9 @@ from pcsx.daemon.effects import Effect
 from pcsx.daemon.member.answers import rest_of
 from pcsx.daemon.member.change_waiters import ChangeWaiters
 from pcsx.daemon.ports.member import Answerer
+from pcsx.daemon.ports.part import (
+    Part,
+)
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.lean import dataclass
 from pcsx.values import Now, earlier
@@ -22,7 +25,7 @@ class RestWaiter:
     """Earliest time of the answer, because the client's own change may still be on its way."""
 
 
-class RestWaiters:
+class RestWaiters(Part):
     """Answers the clients that wait until the cluster is at rest."""
 
     def __init__(self, cluster_state: ClusterState, controller: Controller) -> None:

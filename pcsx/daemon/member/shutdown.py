@@ -6,9 +6,11 @@ expect.
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from datetime import datetime
 from typing import Final
 
+from pcsx.cib import Cib
 from pcsx.cib.cluster_options import QuorumPolicy, cluster_options
 from pcsx.cib.left_alone import instances_of, left_alone, nodes_left_alone
 from pcsx.cib.stop_time import Stopping, stopping_of
@@ -17,9 +19,17 @@ from pcsx.daemon.executor import executor
 from pcsx.daemon.executor.local_node import LocalNode
 from pcsx.daemon.fencing.fencer import Fencer
 from pcsx.daemon.fencing.watchdog_policy import WatchdogPolicy
+from pcsx.daemon.member.state_writer import StateWriter
 from pcsx.daemon.ports.member import MemberPort
+from pcsx.daemon.ports.part import (
+    CibApplied,
+    MessageHandler,
+    NewsHandler,
+    Part,
+    StatusStored,
+)
 from pcsx.daemon.state import left_running, messages
-from pcsx.daemon.state.cluster_state import ClusterState
+from pcsx.daemon.state.node_states import WATCHDOG
 from pcsx.daemon.state.records import ActionOrder
 from pcsx.daemon.state.takeover_wait import Takeover
 from pcsx.ring import port
@@ -46,19 +56,20 @@ SWITCH_MS: Final = 60_000
 """Longest time in ms that a leaving node takes to end the fencing that it has begun."""
 
 
-class Shutdown:
+class Shutdown(Part):
     """Stops all resources here when this node leaves, is refused, or must not go on."""
 
     def __init__(
         self,
-        cluster_state: ClusterState,
+        state_writer: StateWriter,
         ring: Ring,
         local: LocalNode,
         fencer: Fencer,
         takeover: Takeover,
         member_port: MemberPort,
     ) -> None:
-        self._cluster_state, self._ring, self._local = cluster_state, ring, local
+        self._state_writer, self._cluster_state = state_writer, state_writer.cluster_state
+        self._ring, self._local = ring, local
         self._fencer, self._takeover, self._member_port = fencer, takeover, member_port
         self.watchdog_policy = WatchdogPolicy()
         self.rules = Stopping(False, "never", (), ())
@@ -87,6 +98,26 @@ class Shutdown:
         """When this node leaves although it has not given a fenced node its power back."""
         self._stopping = False
         self._ends_boot = False
+
+    def message_handlers(self) -> Mapping[type, MessageHandler]:
+        """Return the handlers of orders to leave, and of the attribute of the watchdog."""
+        return {
+            messages.AskedToStop: self._asked_to_stop,
+            messages.GoAway: self._released,
+            messages.AttributesChanged: self._attributes,
+        }
+
+    def news_handlers(self) -> Mapping[type, NewsHandler]:
+        """Return the handlers that keep the watchdog and its attribute up to date."""
+        return {CibApplied: lambda _, now: self.guard(now), StatusStored: self._status}
+
+    def read_settings(self, cib: Cib) -> None:
+        """Read how resources are stopped without quorum, if other nodes rely on that."""
+        state = self._cluster_state
+        self._takeover.timed(keep_ms(state.config.timers))
+        if not state.fencing or state.options.no_quorum_policy is QuorumPolicy.FENCE:
+            self.rules = stopping_of(cib)
+            self._takeover.configured(self.rules)
 
     # --- leaving ----------------------------------------------------------------------------------
 
@@ -153,9 +184,12 @@ class Shutdown:
     def _escalation_ms(self) -> int:
         return self._cluster_state.options.shutdown_escalation_ms
 
-    def released(self, now: Now) -> list[Effect]:
+    def _asked_to_stop(self, _sender: int, asked: messages.AskedToStop, now: Now) -> list[Effect]:
+        return self.go(now) if asked.node == self._cluster_state.me else []
+
+    def _released(self, _sender: int, consent: messages.GoAway, now: Now) -> list[Effect]:
         """Leave with the DC's consent. Ignore a late consent that was meant for an earlier boot."""
-        return self.leave(now) if self._going_since_ms is not None else []
+        return self.leave(now) if consent.node == self._cluster_state.me and self.is_going else []
 
     def go(self, now: Now) -> list[Effect]:
         """Empty this node, then leave: the DC moves its resources and releases it."""
@@ -284,9 +318,9 @@ class Shutdown:
         """
         rules, policy = self.rules, self._cluster_state.options.no_quorum_policy
         self._ends_boot = policy is QuorumPolicy.FENCE and not self._ring.log.solo.partner
-        self._cluster_state.stops_resources = (
-            self._ends_boot or (not self._cluster_state.fencing and not self._ring.log.solo.partner)
-        ) and rules.stops_on(self._cluster_state.me)
+        is_unfenced = not self._cluster_state.fencing and not self._ring.log.solo.partner
+        stops = (self._ends_boot or is_unfenced) and rules.stops_on(self._cluster_state.me)
+        self._state_writer.set_stops_resources(stops)
         if not self._cluster_state.stops_resources:
             return []
         self._must_stop(now)
@@ -307,7 +341,7 @@ class Shutdown:
         for left in left_running.read(state.ledger.tickets):
             if (left.node, left.boot.counter) == (state.me, before):
                 return []
-        state.stops_resources = self.rules.stops_on(state.me)
+        self._state_writer.set_stops_resources(self.rules.stops_on(state.me))
         if not state.stops_resources:
             return []
         return self._stop_without_quorum("this boot has found no quorum", now)
@@ -325,7 +359,7 @@ class Shutdown:
         self._awaits_quorum = False
         if not self._cluster_state.stops_resources or self._ends_boot:
             return []
-        self._cluster_state.stops_resources = False
+        self._state_writer.set_stops_resources(False)
         self.watchdog_policy.stops_by_ms = None
         return [] if self._stopping else self._member_port.run(executor.Resume(), now)
 
@@ -340,7 +374,7 @@ class Shutdown:
         """Stop all resources and end this boot, because the other nodes refuse it."""
         note = port.Note("node", f"refused by the other nodes: {kind} {reason}")
         if kind in ("EXCLUDED", "LINEAGE"):
-            self._cluster_state.left_out = reason
+            self._state_writer.set_left_out(reason)
         if kind in ("EXCLUDED", "LINEAGE") or self.verdict:
             return [note]
         self.verdict, self.reason = kind, reason
@@ -401,6 +435,19 @@ class Shutdown:
                 changed = messages.AttributesChanged(self._cluster_state.me, ((name, value),))
                 effects += self._member_port.multicast(changed, now)
         return effects
+
+    def _status(self, status: StatusStored, _now: Now) -> list[Effect]:
+        if status.node == self._cluster_state.me:
+            self.watchdog_policy.told(dict(status.attributes).get(WATCHDOG, ""))
+        return []
+
+    def _attributes(
+        self, sender: int, changed: messages.AttributesChanged, _now: Now
+    ) -> list[Effect]:
+        is_own = changed.node == sender == self._cluster_state.me
+        if is_own and WATCHDOG in (attributes := dict(changed.attributes)):
+            self.watchdog_policy.told(attributes[WATCHDOG])
+        return []
 
     def dismiss_watchdog(self) -> list[Effect]:
         """Disarm the watchdog, unless only it can end a resource that still runs here."""

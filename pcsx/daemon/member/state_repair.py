@@ -7,14 +7,21 @@ good.
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import Final
 
 from pcsx.cib.replica import Diverged
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.executor.local_node import LocalNode
+from pcsx.daemon.member.state_writer import StateWriter
 from pcsx.daemon.ports.member import MemberPort
+from pcsx.daemon.ports.part import (
+    EntryFailed,
+    LedgerRestored,
+    NewsHandler,
+    Part,
+)
 from pcsx.daemon.state import messages
-from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.node_states import LOG
 from pcsx.ring import port
 from pcsx.ring.ring import Ring
@@ -30,20 +37,15 @@ DIVERGED: Final = "has a state that is not what was decided, and fetches it anew
 """The value of the attribute `LOG` on a node that cannot apply an entry."""
 
 
-class StateRepair:
+class StateRepair(Part):
     """Detects that this node's state does not match the log, and fetches the cluster's."""
 
     def __init__(
-        self, cluster_state: ClusterState, ring: Ring, local: LocalNode, member_port: MemberPort
+        self, state_writer: StateWriter, ring: Ring, local: LocalNode, member_port: MemberPort
     ) -> None:
-        self._cluster_state, self._ring, self._local, self._member_port = (
-            cluster_state,
-            ring,
-            local,
-            member_port,
-        )
-        self.deadline_ms: int | None = None
-        """When to request the cluster's state; None while this node's own is right."""
+        self._state_writer, self._cluster_state = state_writer, state_writer.cluster_state
+        self._ring, self._local, self._member_port = ring, local, member_port
+        self._due_ms: int | None = None
         self._diverged_at = 0
         self._term = 0
         """The term of the entry `_diverged_at`."""
@@ -55,24 +57,35 @@ class StateRepair:
         self.news = ""
         """Other news of this node for `pcsx status`, as text that follows its name."""
 
-    def mistrust(self, index: int, term: int, error: Exception, now: Now) -> list[Effect]:
+    @property
+    def deadline_ms(self) -> int | None:
+        """Return when to request the cluster's state; None while this node's own is right."""
+        return self._due_ms
+
+    def news_handlers(self) -> Mapping[type, NewsHandler]:
+        """Return the handlers of an entry that failed, and of a state that is right again."""
+        return {EntryFailed: self._mistrust, LedgerRestored: self._restored}
+
+    def _mistrust(self, failed: EntryFailed, now: Now) -> list[Effect]:
         """Stop using this node's state, and request the leader's.
 
         This node still votes on entries and stores them, but applies none until it has a right
         state.
         """
-        self._cluster_state.ledger.index = index - 1
-        self._cluster_state.diverged, self._diverged_at, self._term = True, index, term
+        index, error = failed.index, failed.error
+        self._state_writer.set_applied(index - 1)
+        self._state_writer.set_diverged(True)
+        self._diverged_at, self._term = index, failed.term
         self._fault = str(error) if isinstance(error, Diverged) else f"{error!r}"
-        self.deadline_ms = self._since_ms = now.ms
+        self._due_ms = self._since_ms = now.ms
         text = f"this node's state does not match the log: entry {index}: {self._fault}"
         note = port.Note("cib", text)
         return [note, *self._member_port.step_ring(port.Mistrust(), now), *self.say_log(now)]
 
-    def fetch(self, now: Now) -> list[Effect]:
+    def tick(self, now: Now) -> list[Effect]:
         """Request the state of the leader, or of any other member if this node leads."""
         others = [id for id in self._cluster_state.members if id != self._cluster_state.me]
-        self.deadline_ms = now.ms + MEND_MS
+        self._due_ms = now.ms + MEND_MS
         if self._is_hopeless(others, now):
             return self._leave_out(now)
         if not others or not self._cluster_state.quorum.quorate:
@@ -100,7 +113,7 @@ class StateRepair:
         """Skip the entry that cannot be applied, and continue from the state before it."""
         index, ledger = self._diverged_at, self._cluster_state.ledger
         self._left_out = f"skipped entry {index} of the log, which cannot be applied: {self._fault}"
-        ledger.index = index
+        self._state_writer.set_applied(index)
         ledger.replica.forget_pending()
         here = port.Snapshot(index, self._term, self._cluster_state.config, ledger.snapshot())
         note = port.Note("cib", f"this node {self._left_out}")
@@ -159,10 +172,11 @@ class StateRepair:
             f"cluster force-new --accept-loss {name}; on {name}, pcsx cluster rejoin"
         )
 
-    def restored(self, now: Now) -> list[Effect]:
+    def _restored(self, _news: LedgerRestored, now: Now) -> list[Effect]:
         """Note that the state is one of the cluster's again."""
         mended: list[Effect] = []
         if self._cluster_state.diverged:
-            self._cluster_state.diverged, self.deadline_ms = False, None
+            self._state_writer.set_diverged(False)
+            self._due_ms = None
             mended.append(port.Note("cib", "this node's state matches the cluster's again"))
         return mended + self.say_log(now)

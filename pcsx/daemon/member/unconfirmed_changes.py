@@ -8,11 +8,21 @@ late, but does no other harm.
 from __future__ import annotations
 
 from collections.abc import Mapping
+from functools import partial
 from typing import Final
 
-from pcsx.cib.replica import ChangeCommitted, propose
+from pcsx.cib.replica import Change, ChangeCommitted, propose
+from pcsx.daemon.effects import Effect
+from pcsx.daemon.ports.part import (
+    CibApplied,
+    NewsHandler,
+    Part,
+)
+from pcsx.daemon.ports.proposals import Proposals
+from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.ledger import ChangeConfirmed, CibChange, Ledger
 from pcsx.errors import Conflict, PcsxError
+from pcsx.ring.port import Note, Proposed
 from pcsx.values import Now
 
 AUTHOR: Final = "pcsx"
@@ -44,6 +54,47 @@ class UnconfirmedChanges:
         for name in names:
             self._due_ms[name] = now.ms + AGAIN_MS
         return names
+
+
+class TimedUndo(Part):
+    """Undoes, as the leader, the changes that were not confirmed in time."""
+
+    def __init__(self, cluster_state: ClusterState, proposals: Proposals) -> None:
+        self._cluster_state, self._proposals = cluster_state, proposals
+        self._changes = UnconfirmedChanges()
+
+    @property
+    def deadline_ms(self) -> int | None:
+        """Return when the next change is due."""
+        return self._changes.deadline_ms
+
+    def news_handlers(self) -> Mapping[type, NewsHandler]:
+        """Return the handler of each change of the unconfirmed changes in the ledger."""
+        return dict.fromkeys((CibApplied, ChangeConfirmed), lambda _, now: self.follow(now))
+
+    def follow(self, now: Now) -> list[Effect]:
+        """Take over the unconfirmed changes from the ledger."""
+        self._changes.follow(self._cluster_state.ledger.trials, now)
+        return []
+
+    def tick(self, now: Now) -> list[Effect]:
+        """Propose to undo the changes that are due."""
+        state, effects = self._cluster_state, list[Effect]()
+        for name in self._changes.due(now):
+            if not state.leading:
+                continue
+            fact, text = taken_back(state.ledger, name, now, origin=state.name)
+            effects.append(Note("cib", text))
+            if fact is not None:
+                effects += self._proposals.decide(fact, now, partial(self._proposed, fact))
+        return effects
+
+    def _proposed(
+        self, fact: CibChange | ChangeConfirmed, answer: Proposed, _: Now
+    ) -> list[Effect]:
+        if not answer.index and isinstance(fact, CibChange):
+            self._cluster_state.ledger.replica.forget_pending(Change.from_bytes(fact.change))
+        return []
 
 
 def _from_wall(until_s: int, now: Now) -> int:

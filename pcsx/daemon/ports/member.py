@@ -1,12 +1,12 @@
-"""The interface by which the parts of a member reach the ring, the other members and each other.
+"""The port by which the parts of a member reach the ring, the other members and each other.
 
-Each part owns its state and decides on it. `Member` implements `MemberPort`.
+Each part owns its state and decides on it. It hands values to the port, and `Member` carries them.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any, Final, Protocol
+from typing import Any, Final
 
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.executor import executor
@@ -14,6 +14,7 @@ from pcsx.daemon.executor.local_node import LocalEffect
 from pcsx.daemon.ports import controller as dc
 from pcsx.daemon.state import messages
 from pcsx.errors import Failed, NoQuorum, PcsxError
+from pcsx.lean import dataclass
 from pcsx.ring import port
 from pcsx.ring.ring import PAYLOAD_MAX
 from pcsx.values import Now
@@ -38,25 +39,22 @@ class NotLeading(NoQuorum):
     """The member that was asked as the leader does not lead. Nothing was done."""
 
 
-class MemberPort(Protocol):
-    """The requests that a part of a member may send to the other parts."""
+@dataclass(frozen=True, slots=True)
+class MemberPort:
+    """All that a part may ask of its member. Each function takes a value and returns effects."""
 
-    def step_ring(self, event: port.MachineEvent, now: Now) -> list[Effect]:
-        """Have the ring's machine take *event*, and carry out its effects."""
-
-    def multicast(
-        self, message: messages.ViewMessage, now: Now, *, safe: bool = False
-    ) -> list[Effect]:
-        """Multicast *message* to all members, this one included, in total order."""
-
-    def run(self, event: executor.ExecutorEvent, now: Now) -> list[Effect]:
-        """Have the executor take *event*."""
-
-    def of_local(self, pending: list[LocalEffect], now: Now) -> list[Effect]:
-        """Carry out the effects of the local node's resources."""
-
-    def control(self, event: dc.ControllerEvent, now: Now) -> list[Effect]:
-        """Have the controller take *event*."""
+    step_ring: Callable[[port.MachineEvent, Now], list[Effect]]
+    """Has the ring take an event."""
+    multicast: Callable[[messages.ViewMessage, Now], list[Effect]]
+    """Sends a message to all members, this one included, in total order."""
+    run: Callable[[executor.ExecutorEvent, Now], list[Effect]]
+    """Has the executor take an event."""
+    of_local: Callable[[list[LocalEffect], Now], list[Effect]]
+    """Carries out the effects of this node's resources."""
+    control: Callable[[dc.ControllerEvent, Now], list[Effect]]
+    """Has the controller take an event."""
+    publish: Callable[[object, Now], list[Effect]]
+    """Passes news to the parts that follow it (`part.py`)."""
 
 
 def carried(payload: bytes) -> bytes:

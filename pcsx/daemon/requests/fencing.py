@@ -8,8 +8,8 @@ from typing import Any
 from pcsx.agents import Exit, Invocation, outcome_of
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.events import ChildExited
+from pcsx.daemon.fencing.case_json import fencing_of
 from pcsx.daemon.fencing.pair_duel import Proven
-from pcsx.daemon.member.answers import fencing_of, is_fencing_required
 from pcsx.daemon.member.member import Member
 from pcsx.daemon.requests.context import RequestContext, reporting
 from pcsx.daemon.requests.reading import node_named
@@ -130,7 +130,7 @@ def history(context: RequestContext, request: FenceHistory, _now: Now) -> dict[s
     ]
     if request.node:
         cases = [case for case in cases if case["target"] == request.node]
-    required = is_fencing_required(cluster_state.ledger.replica.cib)
+    required = cluster_state.options.fencing_enabled
     return {"history": cases, "required": required}
 
 

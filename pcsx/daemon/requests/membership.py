@@ -11,7 +11,6 @@ from pcsx.daemon.effects import Effect
 from pcsx.daemon.events import ChildExited
 from pcsx.daemon.joining.moved_addresses import attempt, tried
 from pcsx.daemon.joining.survey import is_numeric, split_address
-from pcsx.daemon.member.cib_members import change_cib
 from pcsx.daemon.member.member import Member
 from pcsx.daemon.member.quorum_words import require_quorum
 from pcsx.daemon.requests.context import RequestContext, reporting
@@ -90,7 +89,7 @@ def admit(context: RequestContext, request: NodeAdmit, now: Now) -> list[Effect]
                     cib = nodes.with_core_node(cib, str(node.id), request.name)
                     return nodes.with_node_id(cib, request.name, str(node.id))
 
-                effects += change_cib(member, change, later)
+                effects += member.cib_members.change(change, later)
             return [*effects, *member.proposals.decide(TokenUsed(id, request.name), later, used_up)]
 
         edit(member.ring.log.voters.newest)  # so that its faults are told at once
@@ -131,8 +130,8 @@ def remove(context: RequestContext, request: NodeRemove, now: Now) -> list[Effec
         def then(proposed: Proposed, later: Now) -> list[Effect]:
             if not proposed.index:
                 return list(context.fail(NoQuorum(f"not removed: {proposed.refusal}")))
-            effects = change_cib(
-                member, lambda cib: nodes.without_core_node(cib, request.node), later
+            effects = member.cib_members.change(
+                lambda cib: nodes.without_core_node(cib, request.node), later
             )
             effects += revoke_known_to(node.id, member, context.user, later)
             return [*effects, *context.ok({"removed": request.node})]
@@ -418,7 +417,9 @@ def _done(
             return list(context.fail(Failed(f"not changed: {reason}")))
         effects: list[Effect] = []
         if member is not None and renames is not None:
-            effects += change_cib(member, lambda cib: nodes.with_node_renamed(cib, *renames), later)
+            effects += member.cib_members.change(
+                lambda cib: nodes.with_node_renamed(cib, *renames), later
+            )
         return [*effects, *context.ok(result)]
 
     return then

@@ -18,7 +18,7 @@ from pcsx.daemon.effects import Effect, Search
 from pcsx.daemon.events import Searched
 from pcsx.daemon.executor.attributes import Update, merged
 from pcsx.daemon.executor.running import running_on
-from pcsx.daemon.member.answers import fencing_of
+from pcsx.daemon.fencing.case_json import fencing_of
 from pcsx.daemon.member.member import Member
 from pcsx.daemon.member.message_size import check_attributes
 from pcsx.daemon.requests.cib import commit

@@ -20,14 +20,14 @@ from pcsx.cib.remote import (
     without_connections,
 )
 from pcsx.cib.status import HELD, NodeStateRecord, Situation, left_alone
-from pcsx.daemon.member.cib_members import like_ring
 from pcsx.daemon.state.fence_limits import causes_of, go_on_without, may_be_fenced, with_limits
 from pcsx.daemon.state.ledger import Ledger
-from pcsx.daemon.state.left_running import covers, is_record, read
+from pcsx.daemon.state.left_running import covers, is_record
 from pcsx.daemon.state.node_states import LOG, WATCHDOG, NodeTable
 from pcsx.daemon.state.open_orders import OpenOrders
 from pcsx.daemon.state.remote_registry import RemoteEntry
 from pcsx.daemon.state.removed_replicas import with_containers
+from pcsx.daemon.state.ring_nodes import like_ring
 from pcsx.lean import dataclass
 from pcsx.ring.config import RingConfig
 from pcsx.ring.port import PeerReach, Quorum, View
@@ -40,7 +40,7 @@ GATHERED_AT_ONCE: Final = 400
 
 @dataclass(slots=True)
 class ClusterState:
-    """The state that all parts of a member share. Only `Member` changes it."""
+    """The state that all parts of a member share. Only `member/state_writer.py` changes it."""
 
     me: int
     config: RingConfig
@@ -308,12 +308,6 @@ class ClusterState:
         if self._implied is None or self._implied[0] is not cib:
             self._implied = cib, implied_nodes(cib)
         return self._implied[1]
-
-    def recall(self) -> None:
-        """Restore from the log the resources that run on without their daemon."""
-        for record in read(self.ledger.tickets):
-            if not self.ledger.boots.is_over(record.node, record.boot.counter):
-                self.node_table.left(record)
 
     def document(self, *, as_committed: bool = False) -> Cib:
         """Return the CIB with the status section of all nodes, as the scheduler reads it.

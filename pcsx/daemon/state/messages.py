@@ -163,6 +163,10 @@ class FenceOrder:
     delay_ms: int = 0
 
 
+CEDED: Final = "ceded"
+"""The reason of a result that does not concern the target: another member has the case."""
+
+
 @dataclass(frozen=True, slots=True)
 class FenceResult:
     """The result of fencing *case*, repeated until the log has closed the case."""

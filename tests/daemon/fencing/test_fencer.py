@@ -15,7 +15,6 @@ from pcsx.cib.fencing import Device, DeviceLevel, Devices
 from pcsx.daemon.effects import Kill, Spawn
 from pcsx.daemon.events import ChildExited
 from pcsx.daemon.fencing.fencer import (
-    CEDED,
     LISTEN_MS,
     UNCOUNTED,
     AskDevices,
@@ -28,6 +27,7 @@ from pcsx.daemon.fencing.fencer import (
     Withdraw,
 )
 from pcsx.daemon.fencing.known_devices import FAILED_MS, KNOWN_MS
+from pcsx.daemon.state.messages import CEDED
 from pcsx.values import Now, Tick
 
 HOST = Host(node="a", python="/usr/bin/python3")

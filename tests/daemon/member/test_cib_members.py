@@ -5,7 +5,7 @@ from __future__ import annotations
 from pcsx.cib import Cib
 from pcsx.cib.edit.nodes import attributes
 from pcsx.cib.members import members_of
-from pcsx.daemon.member.cib_members import like_ring
+from pcsx.daemon.state.ring_nodes import like_ring
 
 TEXT = b"""<cib validate-with="pacemaker-3.9" epoch="1" num_updates="0" admin_epoch="0">
 <configuration><crm_config/><nodes>

@@ -8,6 +8,8 @@ from types import SimpleNamespace
 import pytest
 
 from pcsx.daemon.member.leader_wait import LEADER_WAIT_MS, LeaderWait
+from pcsx.daemon.member.parts import Parts
+from pcsx.daemon.member.state_writer import StateWriter
 from pcsx.ring.port import Quorum
 from pcsx.values import Now
 
@@ -26,7 +28,7 @@ def after(
 ) -> tuple[LeaderWait, SimpleNamespace]:
     config = SimpleNamespace(timers=SimpleNamespace(down_ms=DOWN_MS))
     state = SimpleNamespace(quorum=ALONE, fencing=fencing, awaits_leader=False, config=config)
-    wait = LeaderWait(state)
+    wait = LeaderWait(StateWriter(state), SimpleNamespace(control=lambda stir, _now: [stir]))
     for quorum in (first, *changes):
         before, state.quorum = state.quorum, quorum
         wait.quorum_changed(before, now(0))
@@ -53,9 +55,11 @@ def test_it_waits_only_for_a_leader(changes: tuple[Quorum, ...], fencing: bool, 
 
 def test_the_wait_ends_once():
     wait, state = after(UNLED)
-    assert not wait.is_over(now(LEADER_WAIT_MS - 1)) and state.awaits_leader
-    assert wait.is_over(now(LEADER_WAIT_MS)) and not state.awaits_leader
-    assert not wait.is_over(now(2 * LEADER_WAIT_MS))
+    parts = Parts()
+    parts.add(wait)
+    assert not parts.tick(now(LEADER_WAIT_MS - 1)) and state.awaits_leader
+    assert parts.tick(now(LEADER_WAIT_MS)) and not state.awaits_leader
+    assert not parts.tick(now(2 * LEADER_WAIT_MS))
 
 
 def test_a_boot_that_is_alone_at_first_waits_one_down_and_only_with_fencing():

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from pcsx.daemon.remote.cluster_side.member_remotes import MemberRemotes
+from pcsx.daemon.member.remote_reports import RemoteReports
 from pcsx.daemon.remote.node_side.remote_node import RemoteNode
 from tests.sim.judge import Violation
 from tests.sim.remotes.test_bundles import bundled, promoted
@@ -51,7 +51,7 @@ def cut_off() -> RemoteCluster:
 
 
 def test_recovery_before_fencing_is_caught(monkeypatch: pytest.MonkeyPatch):
-    monkeypatch.setattr(MemberRemotes, "gone", EarlyLost.gone)
+    monkeypatch.setattr(RemoteReports, "gone", EarlyLost.gone)
     with pytest.raises(Violation, match="S1"):
         cut_off()
 

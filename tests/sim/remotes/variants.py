@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from pcsx.daemon.effects import Effect
-from pcsx.daemon.remote.cluster_side.member_remotes import MemberRemotes
+from pcsx.daemon.member.remote_reports import RemoteReports
 from pcsx.daemon.remote.node_side.remote_node import RemoteNode
 from pcsx.daemon.state.messages import RemoteGone
 from pcsx.values import Now
@@ -19,7 +19,7 @@ class AnyClaim(RemoteNode):
         return super()._attend(stream, said, now)
 
 
-class EarlyLost(MemberRemotes):
+class EarlyLost(RemoteReports):
     """`earlylost`: a lost remote node counts as over before it is fenced."""
 
     def gone(self, sender: int, gone: RemoteGone, now: Now) -> list[Effect]:
@@ -27,4 +27,4 @@ class EarlyLost(MemberRemotes):
         return _gone(self, sender, gone, now)
 
 
-_gone = MemberRemotes.gone
+_gone = RemoteReports.gone

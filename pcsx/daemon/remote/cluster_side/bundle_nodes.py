@@ -7,19 +7,20 @@ deleted from the configuration and its container is not in use.
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from pcsx.cib.remote import ImpliedNode, NodeKind
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.ports.controller import Stir
+from pcsx.daemon.ports.member import MemberPort
+from pcsx.daemon.ports.proposals import Proposals
+from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.remote_registry import RemoteAdded, RemoteRemoved
 from pcsx.ring.config import RingConfig
 from pcsx.ring.feature_levels import ON_DEMAND, REMOTE_NODES
 from pcsx.ring.port import Proposed
+from pcsx.ring.ring import Ring
 from pcsx.values import Now
-
-if TYPE_CHECKING:
-    from pcsx.daemon.member.member import Member
 
 BY: Final = "the cluster"
 AGAIN_MS: Final = 2_000
@@ -37,14 +38,18 @@ def with_remote_nodes(config: RingConfig) -> RingConfig:
 class BundleNodes:
     """Adds and removes the log's entries for the nodes of bundles, as the leader."""
 
-    def __init__(self) -> None:
+    def __init__(
+        self, cluster_state: ClusterState, ring: Ring, proposals: Proposals, member_port: MemberPort
+    ) -> None:
+        self._cluster_state, self._ring = cluster_state, ring
+        self._proposals, self._member_port = proposals, member_port
         self._again_ms = 0
         self._wanted: tuple[dict[str, ImpliedNode], list[str]] = ({}, [])
         """Cache: the implied nodes, and the names of those in containers."""
 
-    def follow(self, member: Member, now: Now) -> list[Effect]:
+    def follow(self, now: Now, *, at_rest: bool) -> list[Effect]:
         """Propose the next entry that is missing, or the removal of one that is not needed."""
-        cluster_state, remotes = member.cluster_state, member.ledger.remotes
+        cluster_state, remotes = self._cluster_state, self._cluster_state.ledger.remotes
         if (not cluster_state.implied and not remotes) or now.ms < self._again_ms:
             return []
         implied = cluster_state.implied
@@ -59,23 +64,23 @@ class BundleNodes:
             is_whole = all(remotes.named(name) is not None for name in wanted)
             if not answer.index or not is_whole:
                 return []
-            return member.control(Stir("the nodes of bundles are known"), later)
+            return self._member_port.control(Stir("the nodes of bundles are known"), later)
 
         if missing is not None:
-            if member.ring.log.committed_config.level >= REMOTE_NODES:
+            if self._ring.log.committed_config.level >= REMOTE_NODES:
                 self._again_ms = now.ms + AGAIN_MS
-                return member.proposals.decide(RemoteAdded(missing, b"", BY), now, then)
+                return self._proposals.decide(RemoteAdded(missing, b"", BY), now, then)
             if (
-                member.ring.held_back
+                self._ring.held_back
                 or with_remote_nodes(cluster_state.config) == cluster_state.config
             ):
                 return []
             self._again_ms = now.ms + AGAIN_MS
-            return member.proposals.edit(with_remote_nodes, now, then)
-        for remote in remotes.inside if member.controller.at_rest else ():
+            return self._proposals.edit(with_remote_nodes, now, then)
+        for remote in remotes.inside if at_rest else ():
             node_state = cluster_state.node_table.nodes.get(remote.id)
             is_used = node_state is not None and node_state.present
             if remote.name not in wanted and not is_used:
                 self._again_ms = now.ms + AGAIN_MS
-                return member.proposals.decide(RemoteRemoved(remote.id, BY), now, then)
+                return self._proposals.decide(RemoteRemoved(remote.id, BY), now, then)
         return []

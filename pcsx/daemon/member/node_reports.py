@@ -1,0 +1,129 @@
+"""Reports of the nodes: status, attributes and results. Each is stored, then given to the DC."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+
+from pcsx.cib.status import placed
+from pcsx.daemon.effects import Effect
+from pcsx.daemon.member.alert_events import AlertEvents
+from pcsx.daemon.member.state_writer import Answer, StateWriter
+from pcsx.daemon.ports import controller as dc
+from pcsx.daemon.ports.member import MemberPort
+from pcsx.daemon.ports.part import MessageHandler, Part, StatusStored
+from pcsx.daemon.state import messages
+from pcsx.daemon.state.messages import NodeStatus
+from pcsx.daemon.state.node_states import DONE, PRIVATE, is_unprobed
+from pcsx.daemon.state.takeover_wait import Takeover
+from pcsx.values import Now
+
+
+class NodeReports(Part):
+    """Handles the reports of all nodes. *in_transition* returns whether this DC runs one."""
+
+    def __init__(
+        self,
+        state_writer: StateWriter,
+        takeover: Takeover,
+        alert_events: AlertEvents,
+        member_port: MemberPort,
+        in_transition: Callable[[], bool],
+    ) -> None:
+        self._state_writer, self._cluster_state = state_writer, state_writer.cluster_state
+        self._takeover, self._alert_events = takeover, alert_events
+        self._member_port, self._in_transition = member_port, in_transition
+
+    def message_handlers(self) -> Mapping[type, MessageHandler]:
+        """Return the handler of each kind of report."""
+        return {
+            NodeStatus: self._whole_status,
+            messages.ShortStatus: self._short_status,
+            messages.AttributesChanged: self._attributes,
+            messages.Ran: self._ran,
+            messages.Declined: self._answered,
+            messages.Forgot: self._answered,
+            messages.Acknowledged: self._answered,
+            messages.FenceResult: self._fence_result,
+        }
+
+    def _whole_status(self, sender: int, status: NodeStatus, now: Now) -> list[Effect]:
+        self._state_writer.store_status(sender, status, now, short=False)
+        return self._status(sender, status, [lost.node for lost in status.lost], now)
+
+    def _short_status(self, sender: int, short: messages.ShortStatus, now: Now) -> list[Effect]:
+        """Store a status without records. A whole one follows one that is late for its view."""
+        state = self._cluster_state
+        if state.view is None or short.view != state.view.id:
+            return []
+        self._state_writer.store_status(sender, short.status, now, short=True)
+        lost = [
+            id
+            for id, known in state.node_table.nodes.items()
+            if not known.present and id not in state.members
+        ]
+        return self._status(sender, short.status, lost, now)
+
+    def _status(self, sender: int, status: NodeStatus, lost: list[int], now: Now) -> list[Effect]:
+        """Follow a *status* that was stored. Its sender knows of the nodes *lost*."""
+        self._takeover.heard(sender, up_to_date=status.applied >= self._cluster_state.ledger.index)
+        for node in lost:  # it may keep the present configuration, whatever follows
+            self._takeover.heard(node, up_to_date=False)
+        effects = self._member_port.publish(StatusStored(sender, status.attributes), now)
+        for result in status.fenced:
+            effects += self._member_port.control(dc.FenceTold(sender, result), now)
+        return effects + self._member_port.control(dc.Came(f"status of node {sender}"), now)
+
+    def _attributes(
+        self, sender: int, changed: messages.AttributesChanged, now: Now
+    ) -> list[Effect]:
+        state, node = self._cluster_state, changed.node
+        known = state.node_table.nodes.get(node)
+        if known is None:
+            return []
+        pairs = [pair for pair in changed.attributes if not pair[0].startswith(PRIVATE)]
+        fresh = [(name, value) for name, value in pairs if known.attributes.get(name, "") != value]
+        self._state_writer.store_attributes(node, changed.attributes)
+        if not pairs:
+            return []
+        effects: list[Effect] = []
+        for kept, value in fresh if self._alert_events.speaks else ():
+            effects += self._alert_events.of_attribute(node, placed(kept)[1], value, now)
+        only_clears = not any(value for _, value in pairs)
+        if sender == state.me and only_clears and self._in_transition():
+            return effects
+        why = f"attributes of {state.name_of(node)} changed: {' '.join(name for name, _ in pairs)}"
+        return effects + self._member_port.control(dc.Stir(why), now)
+
+    def _ran(self, sender: int, ran: messages.Ran, now: Now) -> list[Effect]:
+        if not self._is_known(sender):
+            return []
+        self._state_writer.store_operation(sender, ran, now)
+        record = ran.record
+        if is_unprobed(record):
+            return self._member_port.control(dc.Stir(f"{record.resource} must be probed"), now)
+        if record.task == "stop" and record.status == DONE:
+            self._takeover.stopped(record.resource, record.exec_ms)
+        is_own = sender == self._cluster_state.me
+        alerts = self._alert_events.of_operation(record, now) if is_own else []
+        return alerts + self._member_port.control(dc.OpCame(sender, record), now)
+
+    def _answered(self, sender: int, answer: Answer, now: Now) -> list[Effect]:
+        if not isinstance(answer, messages.Declined) and not self._is_known(sender):
+            return []
+        self._state_writer.store_answer(sender, answer, now)
+        if isinstance(answer, messages.Forgot) and not answer.action and not answer.term:
+            name = self._cluster_state.name_of(sender)
+            why = f"history of {answer.resource or 'all'} on {name} forgotten"
+            return self._member_port.control(dc.Stir(why), now)
+        failure = answer.why if isinstance(answer, messages.Declined) else ""
+        answered = dc.Answered(answer.term, answer.transition, answer.action, failure)
+        return self._member_port.control(answered, now)
+
+    def _fence_result(self, sender: int, result: messages.FenceResult, now: Now) -> list[Effect]:
+        if not self._is_known(sender):
+            return []
+        self._state_writer.store_fence_result(sender, result.case)
+        return self._member_port.control(dc.FenceTold(sender, result), now)
+
+    def _is_known(self, node: int) -> bool:
+        return node in self._cluster_state.node_table.nodes

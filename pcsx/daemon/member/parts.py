@@ -1,0 +1,79 @@
+"""The parts of a member. Each is entered once; its timer, messages and news follow from that."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Protocol, TypeVar
+
+from pcsx.daemon.effects import Effect
+from pcsx.daemon.owners import Take
+from pcsx.daemon.ports.part import MessageHandler, NewsHandler, Part
+from pcsx.values import Now, Tick
+
+
+class _Timed(Protocol):
+    @property
+    def deadline_ms(self) -> int | None: ...
+
+
+_P = TypeVar("_P", bound=Part)
+_T = TypeVar("_T", bound=_Timed)
+
+
+class Parts:
+    """Passes ticks, messages and news to the parts, in the order in which they were entered."""
+
+    def __init__(self) -> None:
+        self._timers: list[tuple[_Timed, Callable[[Now], list[Effect]]]] = []
+        self._message_handlers: dict[type, list[MessageHandler]] = {}
+        self._news_handlers: dict[type, list[NewsHandler]] = {}
+
+    def add(self, part: _P) -> _P:
+        """Enter *part*, and return it."""
+        self._timers.append((part, part.tick))
+        for kind, handler in part.message_handlers().items():
+            self._message_handlers.setdefault(kind, []).append(handler)
+        for kind, follower in part.news_handlers().items():
+            self.follow(kind, follower)
+        return part
+
+    def add_machine(self, machine: _T, take: Take) -> _T:
+        """Enter a state *machine* whose events *take* handles, and return it."""
+        self._timers.append((machine, lambda now: take(Tick(), now)))
+        return machine
+
+    def follow(self, kind: type, handler: NewsHandler) -> None:
+        """Have *handler* receive the news of class *kind*."""
+        self._news_handlers.setdefault(kind, []).append(handler)
+
+    @property
+    def deadline_ms(self) -> int | None:
+        """Return the earliest deadline of all parts."""
+        due_ms: int | None = None
+        for part, _ in self._timers:
+            moment_ms = part.deadline_ms
+            if moment_ms is not None and (due_ms is None or moment_ms < due_ms):
+                due_ms = moment_ms
+        return due_ms
+
+    def tick(self, now: Now) -> list[Effect]:
+        """Give a tick to each part whose deadline has come."""
+        effects: list[Effect] = []
+        for part, tick in self._timers:
+            if (due_ms := part.deadline_ms) is not None and due_ms <= now.ms:
+                effects += tick(now)
+        return effects
+
+    def receive(self, sender: int, message: object, now: Now) -> list[Effect]:
+        """Pass a *message* of the node *sender* to the parts that handle its kind."""
+        effects: list[Effect] = []
+        for handler in self._message_handlers.get(message.__class__, ()):
+            effects += handler(sender, message, now)
+        return effects
+
+    def publish(self, news: object, now: Now) -> list[Effect]:
+        """Pass *news* to the parts that follow its kind."""
+        effects: list[Effect] = []
+        for handler in self._news_handlers.get(news.__class__, ()):
+            effects += handler(news, now)
+        return effects

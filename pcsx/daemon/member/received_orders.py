@@ -1,0 +1,116 @@
+"""Orders that the members receive: actions, fencing, cleanups, and attributes to set."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from pcsx.cib.left_alone import nodes_left_alone
+from pcsx.daemon.effects import Effect
+from pcsx.daemon.executor import executor
+from pcsx.daemon.executor.local_node import LocalNode
+from pcsx.daemon.member.state_writer import StateWriter
+from pcsx.daemon.ports import controller as dc
+from pcsx.daemon.ports.member import MemberPort
+from pcsx.daemon.ports.part import MessageHandler, Part
+from pcsx.daemon.remote.cluster_side.member_remotes import MemberRemotes
+from pcsx.daemon.state import messages
+from pcsx.daemon.state.records import STARTS, ActionOrder
+from pcsx.values import Now, parse_bool
+
+
+class ReceivedOrders(Part):
+    """Stores the orders to all nodes, and carries out those to this node and its remote nodes."""
+
+    def __init__(
+        self,
+        state_writer: StateWriter,
+        local: LocalNode,
+        remotes: MemberRemotes,
+        member_port: MemberPort,
+    ) -> None:
+        self._state_writer, self._cluster_state = state_writer, state_writer.cluster_state
+        self._local, self._remotes, self._member_port = local, remotes, member_port
+        self.view_ends = False
+        """Whether the transitional configuration has come, but not the next view."""
+
+    def message_handlers(self) -> Mapping[type, MessageHandler]:
+        """Return the handler of each kind of order."""
+        return {
+            messages.Orders: self._actions,
+            messages.FenceOrder: self._fence,
+            messages.Clean: self._clean,
+            messages.AttributesChanged: self._attributes,
+        }
+
+    def _actions(self, sender: int, message: messages.Orders, now: Now) -> list[Effect]:
+        state = self._cluster_state
+        if state.view is None or message.view != state.view.id:
+            return []
+        own: list[ActionOrder] = []
+        passed: dict[str, list[ActionOrder]] = {}
+        for order in message.orders:
+            self._state_writer.count_transition(order.transition)
+            name = dict(order.meta).get("on_node", "") if state.ledger.remotes else ""
+            if name and (remote := state.ledger.remotes.named(name)) is not None:
+                self._state_writer.add_orders(remote.id, (order,), now)
+                passed.setdefault(name, []).append(order)
+            else:
+                own.append(order)
+        is_mine, effects = message.node == state.me, list[Effect]()
+        for name, orders in passed.items() if is_mine else ():
+            effects += self._remotes.order(name, orders, now)
+        self._state_writer.add_orders(message.node, tuple(own), now)
+        return effects + self._obey(sender, own, now) if is_mine else effects
+
+    def _obey(self, sender: int, orders: list[ActionOrder], now: Now) -> list[Effect]:
+        """Carry out *orders*, but start nothing between two views.
+
+        A node that is not in the next view may never have received the order. It judges what runs
+        here by the messages that it got. Of a member that has no quorum yet, a node with quorum
+        takes no orders.
+        """
+        state, effects = self._cluster_state, list[Effect]()
+        led = state.quorum.quorate and state.leader not in (0, sender)
+        for order in orders:
+            if (led and order.term <= state.term) or (self.view_ends and order.task in STARTS):
+                no = messages.Declined(order.term, order.transition, order.action, "STALE")
+                effects += self._member_port.multicast(no, now)
+            else:
+                effects += self._member_port.run(executor.Obey(order), now)
+        return effects
+
+    def _fence(self, _sender: int, order: messages.FenceOrder, now: Now) -> list[Effect]:
+        self._state_writer.add_fence_order(order)
+        return self._member_port.publish(order, now)
+
+    def _clean(self, sender: int, clean: messages.Clean, now: Now) -> list[Effect]:
+        effects = self._remotes.tell(sender, clean.node, clean, now)
+        if clean.refresh and self._state_writer.unlock(clean.node, clean.resource):
+            why = f"{clean.resource or 'all'} is not locked to a node any more"
+            effects += self._member_port.control(dc.Stir(why), now)
+        if clean.node not in (0, self._cluster_state.me):
+            return effects
+        cleaned = self._local.clean(
+            clean.resource, refresh=clean.refresh, operation=clean.operation,
+            interval_ms=clean.interval_ms, lets_go=self._may_let_go,
+        )  # fmt: skip
+        if self._local.attributes.get("shutdown"):
+            cleaned += self._local.report_unrecorded(now)  # a leaving node is not probed
+        return effects + self._member_port.of_local(cleaned, now)
+
+    @property
+    def _may_let_go(self) -> bool:
+        """Return whether the cluster would leave a deleted resource running on this node."""
+        state = self._cluster_state
+        return bool(
+            not state.options.stop_removed_resources
+            or parse_bool(self._local.attributes.get("maintenance", ""))
+            or nodes_left_alone(state.ledger.replica.cib, (state.name,))
+        )
+
+    def _attributes(
+        self, sender: int, changed: messages.AttributesChanged, now: Now
+    ) -> list[Effect]:
+        if changed.node == self._cluster_state.me != sender:
+            self._local.set(changed.attributes)
+        return self._remotes.tell(sender, changed.node, changed, now)

@@ -1,0 +1,86 @@
+"""Reports about remote nodes, which reach all members through the member connected to each."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from pcsx.cib.remote import NodeKind
+from pcsx.daemon.effects import Effect
+from pcsx.daemon.executor.local_node import LocalNode
+from pcsx.daemon.member.state_writer import StateWriter
+from pcsx.daemon.ports import controller as dc
+from pcsx.daemon.ports.member import MemberPort
+from pcsx.daemon.ports.part import MessageHandler, Part
+from pcsx.daemon.state import messages
+from pcsx.daemon.state.takeover_wait import Takeover
+from pcsx.ring.port import Note, Priority
+from pcsx.ring.transport.frames import ReachReason
+from pcsx.values import Now
+
+
+class RemoteReports(Part):
+    """Stores the status, the loss and the return of remote nodes, and gives them to the DC."""
+
+    def __init__(
+        self,
+        state_writer: StateWriter,
+        local: LocalNode,
+        takeover: Takeover,
+        member_port: MemberPort,
+    ) -> None:
+        self._state_writer, self._cluster_state = state_writer, state_writer.cluster_state
+        self._local, self._takeover, self._member_port = local, takeover, member_port
+
+    def message_handlers(self) -> Mapping[type, MessageHandler]:
+        """Return the handlers of a remote node's loss and return."""
+        return {messages.RemoteGone: self.gone, messages.RemoteBack: self._back}
+
+    def status(self, sender: int, node: int, status: messages.NodeStatus, now: Now) -> list[Effect]:
+        """Store the *status* of the remote *node*, which the member *sender* forwards."""
+        known = self._cluster_state.node_table.nodes.get(node)
+        if known is not None and status.boot < known.boot:
+            return []  # repeated in a new view by a member that had not heard of the next boot
+        self._takeover.heard(node, up_to_date=True)
+        self._state_writer.store_remote_status(sender, node, status, now)
+        why = f"status of {self._cluster_state.name_of(node)}"
+        return self._member_port.control(dc.Came(why), now)
+
+    def gone(self, sender: int, gone: messages.RemoteGone, now: Now) -> list[Effect]:
+        """Mark a remote node as lost, unless another member than *sender* is connected to it."""
+        cluster_state, node, why = self._cluster_state, gone.node, gone.why
+        attending = cluster_state.attended.get(node, sender)
+        is_known = node in cluster_state.ledger.remotes.by_id
+        known = cluster_state.node_table.nodes.get(node)
+        is_others = attending != sender and attending in cluster_state.members
+        # A member whose connection has ended does not hide that a new one finds nobody.
+        is_news = known is not None and not known.present and why is ReachReason.SILENCE
+        if not is_known or (is_others and not is_news):
+            return []
+        # A start without an answer knows no boot, so the last known boot is lost.
+        boot = gone.boot if gone.boot.counter or known is None else known.boot
+        self._state_writer.remote_gone(node, boot, why, now)
+        if why is ReachReason.HEARD:  # as the DC has ordered
+            return [Note("node", f"{self._called(node)} is disconnected")]
+        word = "has left" if why is ReachReason.LEFT else "is lost"
+        note = Note("node", f"{self._called(node)} {word}", Priority.NOTICE)
+        came = dc.Came(f"{cluster_state.name_of(node)} {word}")
+        return [note, *self._member_port.control(came, now)]
+
+    def _called(self, node: int) -> str:
+        """Return the name of *node* with its kind, such as `the remote node r1`."""
+        name = self._cluster_state.name_of(node)
+        implied = self._cluster_state.implied.get(name)
+        is_guest = implied is not None and implied.kind is not NodeKind.REMOTE
+        return f"the {'guest' if is_guest else 'remote'} node {name}"
+
+    def _back(self, _sender: int, back: messages.RemoteBack, now: Now) -> list[Effect]:
+        """Delete the failures of a remote node that answers, so that its connection starts."""
+        known = self._cluster_state.node_table.nodes.get(back.node)
+        remote = self._cluster_state.ledger.remotes.by_id.get(back.node)
+        if known is None or remote is None or known.present:
+            return []
+        self._state_writer.remote_back(back.node)
+        cleaned = self._member_port.of_local(self._local.clean(remote.name, refresh=False), now)
+        text = f"{remote.name} answers again"
+        note = Note("node", f"the remote node {text}")
+        return [note, *cleaned, *self._member_port.control(dc.Came(text), now)]

@@ -1,0 +1,241 @@
+"""All changes of a member's `ClusterState`. The parts below `member/` cannot import this module."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable
+
+from pcsx.daemon.state import messages
+from pcsx.daemon.state.cluster_state import ClusterState
+from pcsx.daemon.state.ledger import Fact, Ledger
+from pcsx.daemon.state.left_running import read
+from pcsx.daemon.state.messages import NodeStatus
+from pcsx.daemon.state.node_states import PENDING, is_unprobed
+from pcsx.daemon.state.records import ActionOrder
+from pcsx.ring import port
+from pcsx.ring.config import RingConfig
+from pcsx.ring.transport.frames import Boot, ReachReason
+from pcsx.values import Now
+
+Answer = messages.Declined | messages.Forgot | messages.Acknowledged
+"""A node's answer to an order that ran no operation."""
+
+
+class StateWriter:
+    """Stores in *cluster_state* what the ring, the log and the nodes report. It has no effects."""
+
+    def __init__(self, cluster_state: ClusterState) -> None:
+        self.cluster_state = cluster_state
+
+    # --- the ring ---------------------------------------------------------------------------------
+
+    def enter_view(self, regular: port.Regular, now: Now) -> None:
+        """Store a new view, and mark the nodes that left the last one."""
+        state, members = self.cluster_state, regular.view.nodes
+        for id in set(state.members) - set(members):
+            state.lost_ms[id] = now.ms
+        state.view, state.left_out = regular.view, ""
+        for gone in regular.left:
+            state.node_table.gone(gone.node, gone.boot, gone.why, _wall_s(now))
+        for id in members:
+            state.lost_ms.pop(id, None)
+            # Every member sends its status again: until then it is not counted on.
+            if (known := state.node_table.nodes.get(id)) is not None:
+                known.present = False
+        state.committed.clear()
+        state.ordered.clear()
+
+    def records_shared(self) -> None:
+        """Note that this node's next status has all records that other members may lack."""
+        self.cluster_state.node_table.has_unshared_records = False
+
+    def set_leader(self, term: int, leader: int, *, leading: bool) -> None:
+        """Store the log's leader. A former leader drops the changes that it has not committed."""
+        state = self.cluster_state
+        if state.leading and not leading:
+            state.ledger.replica.forget_pending()
+        state.term, state.leader, state.leading = term, leader, leading
+
+    def set_quorum(self, quorum: port.Quorum) -> None:
+        """Store this partition's quorum."""
+        self.cluster_state.quorum = quorum
+
+    def set_config(self, config: RingConfig) -> None:
+        """Store the ring's committed configuration, and the names of the nodes that it removes."""
+        state = self.cluster_state
+        removed = (node for node in state.config.nodes if not config.has(node.id))
+        state.former |= {node.id: str(node.name) for node in removed}
+        state.config = config
+
+    def set_reach(self, reach: port.PeerReach) -> None:
+        """Store the failure detector's verdict on a peer."""
+        self.cluster_state.reach[reach.node] = reach
+
+    def set_peers(self, partner: int, held_out: dict[int, str]) -> None:
+        """Store the other voter of a pair, and the reasons why nodes are not in the view."""
+        self.cluster_state.partner, self.cluster_state.held_out = partner, held_out
+
+    # --- this node --------------------------------------------------------------------------------
+
+    def set_left_out(self, reason: str) -> None:
+        """Store why the other nodes form a view without this one."""
+        self.cluster_state.left_out = reason
+
+    def set_awaits_leader(self, awaits: bool) -> None:
+        """Store whether `no-quorum-policy` waits for a leader."""
+        self.cluster_state.awaits_leader = awaits
+
+    def set_stops_resources(self, stops: bool) -> None:
+        """Store whether this node stops its resources for lack of quorum."""
+        self.cluster_state.stops_resources = stops
+
+    def keep_time(self, now: Now) -> None:
+        """Correct all stored times if this machine's clock was set."""
+        self.cluster_state.node_table.keep_time(now)
+
+    # --- the log ----------------------------------------------------------------------------------
+
+    def apply(self, index: int, fact: Fact) -> None:
+        """Apply the committed *fact* to the ledger; raise an exception if it does not fit."""
+        self.cluster_state.ledger.apply(index, fact)
+
+    def restore(self, ledger: Ledger) -> None:
+        """Replace the ledger."""
+        self.cluster_state.ledger = ledger
+
+    def set_diverged(self, diverged: bool) -> None:
+        """Store whether the ledger differs from the committed one."""
+        self.cluster_state.diverged = diverged
+
+    def set_applied(self, index: int) -> None:
+        """Store the index of the last entry that counts as applied, around one that failed."""
+        self.cluster_state.ledger.index = index
+
+    def read_options(self) -> None:
+        """Store whether the committed configuration requires fencing."""
+        self.cluster_state.fencing = self.cluster_state.options.fencing_enabled
+
+    def end_boot(self, node: int, boot: int, *, fenced: bool = False) -> None:
+        """Delete the state of *node*'s boots up to *boot*, which the log records as over."""
+        self.cluster_state.node_table.over(node, boot, fenced=fenced)
+
+    def recall(self) -> None:
+        """Restore from the log the resources that run on without their daemon."""
+        state = self.cluster_state
+        for record in read(state.ledger.tickets):
+            if not state.ledger.boots.is_over(record.node, record.boot.counter):
+                state.node_table.left(record)
+
+    # --- orders -----------------------------------------------------------------------------------
+
+    def count_transition(self, transition: int) -> None:
+        """Note that a member has seen orders of *transition*."""
+        self.cluster_state.last_transition = max(self.cluster_state.last_transition, transition)
+
+    def add_orders(self, node: int, orders: tuple[ActionOrder, ...], now: Now) -> None:
+        """Store that the DC has sent *orders* to *node*."""
+        self.cluster_state.open_orders.add(node, orders, now)
+        if (known := self.cluster_state.node_table.nodes.get(node)) is not None:
+            known.told(orders)
+
+    def add_fence_order(self, order: messages.FenceOrder) -> None:
+        """Store which member carries out a fencing case."""
+        self.cluster_state.ordered[order.case] = order.executor
+        self._add_cases(order.executor, (order.case,))
+
+    def _add_cases(self, executor: int, cases: Iterable[int]) -> None:
+        known = self.cluster_state.node_table.nodes.get(executor)
+        for case in cases:
+            if known is not None:
+                known.fencing = tuple(sorted({*known.fencing, case}))
+
+    def unlock(self, node: int, resource: str) -> bool:
+        """Delete the shutdown locks of *resource* to *node*; return whether any existed."""
+        return self.cluster_state.node_table.unlock(node, resource)
+
+    # --- reports of nodes -------------------------------------------------------------------------
+
+    def store_status(self, sender: int, status: NodeStatus, now: Now, *, short: bool) -> None:
+        """Store the status of the member *sender*. A *short* one keeps the known records."""
+        state, table = self.cluster_state, self.cluster_state.node_table
+        (table.renew if short else table.take)(sender, status, _wall_s(now))
+        state.open_orders.reported(sender, status, table.nodes[sender].history, now)
+        self._add_cases(sender, (case for case, at in state.ordered.items() if at == sender))
+        state.skew_s[sender] = status.wall_s - _wall_s(now)
+        state.committed[sender] = status.applied
+        state.order_terms[sender] = status.term
+        self.count_transition(status.transition)
+        for node, boot in state.ledger.boots.over.items():
+            table.over(node, boot)
+
+    def store_attributes(self, node: int, pairs: messages.Pairs) -> None:
+        """Store changed transient attributes of the known *node*."""
+        self.cluster_state.node_table.nodes[node].set(pairs)
+
+    def store_operation(self, sender: int, ran: messages.Ran, now: Now) -> None:
+        """Store the record of an operation on the known node *sender*."""
+        known, record = self.cluster_state.node_table.nodes[sender], ran.record
+        known.hear(record, ran.attributes, _wall_s(now))
+        if is_unprobed(record):
+            return
+        order = (record.term, record.transition, record.action)
+        known.answered(*order)
+        if record.status != PENDING:
+            self.cluster_state.open_orders.answered(*order, now)
+
+    def store_answer(self, sender: int, answer: Answer, now: Now) -> None:
+        """Store that *sender* has declined an order, or deleted operation history."""
+        known = self.cluster_state.node_table.nodes.get(sender)
+        order = (answer.term, answer.transition, answer.action)
+        self.cluster_state.open_orders.answered(*order, now)
+        if known is None:
+            return
+        match answer:
+            case messages.Declined():
+                known.answered(*order)
+            case messages.Forgot(resource):
+                known.forget(resource)
+            case messages.Acknowledged(resource=resource, key=key) if key:
+                known.history.drop(resource, key)
+
+    def store_fence_result(self, sender: int, case: int) -> None:
+        """Store that the known member *sender* does not carry out *case* any more."""
+        state, known = self.cluster_state, self.cluster_state.node_table.nodes[sender]
+        if state.ordered.get(case) == sender:
+            del state.ordered[case]
+        known.fencing = tuple(number for number in known.fencing if number != case)
+
+    # --- remote nodes -----------------------------------------------------------------------------
+
+    def store_remote_status(self, host: int, node: int, status: NodeStatus, now: Now) -> None:
+        """Store the status of the remote *node*, to which the member *host* is connected."""
+        state = self.cluster_state
+        state.attended[node] = host
+        if (known := state.node_table.nodes.get(host)) is not None:
+            state.attended_by[node] = known.boot
+        state.node_table.take(node, status, _wall_s(now))
+        state.open_orders.reported(node, status, state.node_table.nodes[node].history, now)
+
+    def remote_gone(self, node: int, boot: Boot, why: ReachReason, now: Now) -> None:
+        """Mark the *boot* of the remote *node* as lost, left or disconnected."""
+        self.cluster_state.node_table.gone(node, boot, why, _wall_s(now))
+        self.end_boot(node, self.cluster_state.ledger.boots.over.get(node, 0), fenced=True)
+
+    def remote_back(self, node: int) -> None:
+        """Mark the lost remote *node* as answering, though not connected."""
+        self.cluster_state.node_table.nodes[node].why = ReachReason.HEARD
+
+    def disconnect_remotes(self, left: Collection[int]) -> None:
+        """Mark remote nodes as disconnected if their host is not in the view or had *left* it.
+
+        Their state is kept, and new members get it with that of lost nodes.
+        """
+        state = self.cluster_state
+        for id in state.ledger.remotes.by_id:
+            known, host = state.node_table.nodes.get(id), state.attended.get(id)
+            is_lost = host not in state.members or host in left
+            if known is not None and known.present and is_lost:
+                known.present, known.why = False, ReachReason.HEARD
+
+
+def _wall_s(now: Now) -> int:
+    return int(now.wall.timestamp())

@@ -1,0 +1,38 @@
+"""`pcsx quorum unblock`: an administrator ends the wait for all voters, and the log records who."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from pcsx.daemon.effects import Effect
+from pcsx.daemon.ports.member import MemberPort
+from pcsx.daemon.ports.part import BecameLeader, MessageHandler, NewsHandler, Part
+from pcsx.daemon.ports.proposals import Proposals
+from pcsx.daemon.state.ledger import Unblocked
+from pcsx.daemon.state.messages import UnblockQuorum
+from pcsx.ring.port import Unblock
+from pcsx.values import Now
+
+
+class Unblocking(Part):
+    """Ends the wait on this node. The next leader records the administrator."""
+
+    def __init__(self, proposals: Proposals, member_port: MemberPort) -> None:
+        self._proposals, self._member_port = proposals, member_port
+        self._by = ""
+
+    def message_handlers(self) -> Mapping[type, MessageHandler]:
+        """Return the handler of the administrator's order."""
+        return {UnblockQuorum: self._unblock}
+
+    def news_handlers(self) -> Mapping[type, NewsHandler]:
+        """Return the handler that records the order."""
+        return {BecameLeader: self._record}
+
+    def _unblock(self, _sender: int, unblock: UnblockQuorum, now: Now) -> list[Effect]:
+        self._by = unblock.by
+        return self._member_port.step_ring(Unblock(unblock.by), now)
+
+    def _record(self, _news: BecameLeader, now: Now) -> list[Effect]:
+        by, self._by = self._by, ""
+        return self._proposals.decide(Unblocked(by, int(now.wall.timestamp())), now) if by else []

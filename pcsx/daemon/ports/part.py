@@ -1,0 +1,75 @@
+"""The interface of a member's part, and the news that the member carries between its parts."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from typing import Any
+
+from pcsx.daemon.effects import Effect
+from pcsx.lean import dataclass
+from pcsx.values import Now
+
+MessageHandler = Callable[[int, Any, Now], list[Effect]]
+"""Handles a message of a node: the sender's id, the message, and the time."""
+NewsHandler = Callable[[Any, Now], list[Effect]]
+"""Handles a fact that was applied to the ledger, or one of the values below."""
+
+
+class Part:
+    """A part of a member. It overrides what it needs; `member/parts.py` calls it."""
+
+    @property
+    def deadline_ms(self) -> int | None:
+        """Return when `tick` is due; None: never."""
+        return None
+
+    def tick(self, now: Now) -> list[Effect]:
+        """Do the work that is due. Called only once `deadline_ms` has come."""
+        return []
+
+    def message_handlers(self) -> Mapping[type, MessageHandler]:
+        """Return the handler of each kind of message that this part receives."""
+        return {}
+
+    def news_handlers(self) -> Mapping[type, NewsHandler]:
+        """Return the handler of each kind of news that this part follows."""
+        return {}
+
+
+@dataclass(frozen=True, slots=True)
+class CibApplied:
+    """The committed CIB has changed, and the settings in it have been read."""
+
+
+@dataclass(frozen=True, slots=True)
+class LedgerRestored:
+    """The ledger was replaced by that of a snapshot. `CibApplied` follows."""
+
+
+@dataclass(frozen=True, slots=True)
+class EntryFailed:
+    """The entry *index* of *term* cannot be applied to the ledger."""
+
+    index: int
+    term: int
+    error: Exception
+
+
+@dataclass(frozen=True, slots=True)
+class FencingEnded:
+    """The log has closed the fencing *case*."""
+
+    case: int
+
+
+@dataclass(frozen=True, slots=True)
+class StatusStored:
+    """The member *node* has sent its status, with these transient *attributes*."""
+
+    node: int
+    attributes: tuple[tuple[str, str], ...]
+
+
+@dataclass(frozen=True, slots=True)
+class BecameLeader:
+    """This node leads the log now."""

@@ -1,0 +1,29 @@
+"""The nodes of a CIB, made equal to those of the ring."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+
+from pcsx.cib import Cib
+from pcsx.cib.edit.nodes import with_core_node, with_node_id, with_node_renamed, without_core_node
+from pcsx.cib.members import members_of
+
+
+def like_ring(cib: Cib, ring: dict[str, str], former: Collection[str] = ()) -> Cib:
+    """Return *cib* with the members of *ring*, ids by name; a renamed one keeps all else.
+
+    *former* are ids of nodes that left the ring. Other nodes stay: they may join yet.
+    """
+    if members_of(cib) == sorted((id, name) for name, id in ring.items()):
+        return cib
+    names = {id: name for name, id in ring.items()}
+    for id, name in members_of(cib):
+        if name in ring:
+            cib = with_node_id(cib, name, ring[name])
+        elif id in names and names[id] not in dict(members_of(cib)).values():
+            cib = with_node_renamed(cib, name, names[id])
+        elif id in former or id in names:
+            cib = without_core_node(cib, name)
+    for name in sorted(ring.keys() - dict(members_of(cib)).values()):
+        cib = with_core_node(cib, ring[name], name)
+    return cib
