@@ -6,6 +6,7 @@ import pytest
 from lxml import etree
 
 from tests.sim.cluster import set_property
+from tests.sim.remotes.test_guests import hosted
 from tests.sim.remotes.test_remotes import UNFENCED, served
 from tests.sim.remotes.world import RemoteCluster
 from tests.sim.test_left_running import set_meta
@@ -59,6 +60,40 @@ def test_a_restart_of_the_daemon_leaves_its_services_running(scope):
     assert made.online("n4") and made.active("db") == ["n4"] and not made.judge.fencings
     assert not made.machines[1].node.member.ledger.tickets
     assert not [line for line in made.story[since:] if "db st" in line]
+
+
+@pytest.mark.parametrize("properties", [(), UNFENCED], ids=["fencing", "no fencing"])
+@pytest.mark.parametrize("scope", ["node", "resource"])
+def test_a_restart_of_a_guests_daemon_leaves_services_and_machine_running(scope, properties):
+    made = hosted(properties=properties)
+    since = len(made.story)
+    maintain(made, scope, on=True)
+    terminate(made)
+    made.run(3000)
+    made.boot(4)
+    made.run(8000)
+    maintain(made, scope, on=False)
+    made.run(8000)
+    assert made.online("n4") and made.active("db") == ["n4"] and not made.judge.fencings
+    assert not [line for line in made.story[since:] if "db st" in line or "vm st" in line]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("properties", [(), UNFENCED], ids=["fencing", "no fencing"])
+@pytest.mark.parametrize("scope", ["node", "resource"])
+def test_services_of_a_guests_ended_daemon_end_with_its_machine(scope, properties):
+    made = hosted(properties=properties)
+    since = len(made.story)
+    maintain(made, scope, on=True)
+    terminate(made)
+    made.run(3000)
+    maintain(made, scope, on=False)
+    if properties and scope == "node":  # they wait for their node, as those of a remote node do
+        made.run(90_000)
+        assert made.active("db") == ["n4"]
+        return
+    made.until(lambda: any("db start" in line for line in made.story[since:]), 200_000, 1000)
+    assert any("vm stop" in line for line in made.story[since:])
 
 
 @pytest.mark.parametrize("scope", SCOPES)

@@ -225,9 +225,15 @@ class Connections:
             why = ReachReason.LEFT
             if self._cluster_state.node_table.nodes[id].history.left_running:
                 effects.append(Report(AttributesChanged(id, ((SHUTDOWN, ""),))))  # it is not empty
+                if self._is_guest(name):  # an absent guest is not scheduled at all
+                    why = ReachReason.HEARD
         if line.boot.counter:
             effects.append(Report(RemoteGone(line.remote.id, line.boot, why)))
         return [*effects, *self._drop(line)]
+
+    def _is_guest(self, name: str) -> bool:
+        implied = self._cluster_state.implied.get(name)
+        return implied is not None and implied.kind is NodeKind.GUEST
 
     def _is_leaving(self, line: _Line) -> bool:
         """Return whether the daemon at the other end of *line* waits for the consent to end."""
@@ -471,6 +477,8 @@ class Connections:
                 for report in reports:
                     line.unconfirmed.reported(report)
                 return [Report(self._forwarded(line, reports))]
+            if "leaving" in received and self._is_left_alone(line):
+                return self._let_end(line)
             if "leaving" in received:
                 stamp = str(int(now.wall.timestamp()))
                 return [Report(AttributesChanged(line.remote.id, ((SHUTDOWN, stamp),)))]
