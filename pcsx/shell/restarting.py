@@ -1,14 +1,14 @@
 """Restart a node's daemon with a new version while its resources continue to run.
 
 The node is in maintenance during the restart: the daemon leaves its resources running when it
-stops, and no other node takes them over. The new daemon finds them running. A remote node
-cannot leave resources running: they move away, as at every stop of its daemon.
+stops, and no other node takes them over. The new daemon finds them running. A cluster node
+of release 0.2 cannot let a remote node do that: then the remote node's resources move away.
 """
 
 from __future__ import annotations
 
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from typing import Any, Final
 
 from pcsx.errors import Failed
@@ -27,6 +27,7 @@ def restart(
     restart_daemon: Callable[[], None],
     *,
     holds_locks: bool = False,
+    outdated: Callable[[], Collection[str]] = tuple,
     back_s: float = BACK_S,
 ) -> bool:
     """Restart the daemon, and return whether its resources kept running.
@@ -34,14 +35,17 @@ def restart(
     Raises `Failed` if that would stop the resources of a cluster node, or the node stays offline.
     *status* returns None if this node is not in a cluster, and raises `Failed` if that is unknown.
     *maintain* puts a node into maintenance, or ends it. *holds_locks* means that the kernel's lock
-    manager is in use.
+    manager is in use. *outdated* returns the nodes that keep the cluster from a higher feature
+    level.
     """
     now = status()
     if now is None:
         restart_daemon()
         return True
     name = str(now["cluster"]["me"])
-    if _node(now, name).get("type") in ("remote", "guest"):
+    if _is_remote(_node(now, name)) and any(
+        _node(now, each).get("online") and not _is_remote(_node(now, each)) for each in outdated()
+    ):
         if _node(now, name).get("maintenance"):
             raise Failed(
                 f"the old version runs on: {name} is in maintenance, so its resources cannot move",
@@ -81,6 +85,10 @@ def restart(
 
 def _node(status: Status, name: str) -> dict[str, Any]:
     return next((node for node in status["nodes"] if node["name"] == name), {})
+
+
+def _is_remote(node: dict[str, Any]) -> bool:
+    return node.get("type") in ("remote", "guest")
 
 
 def _is_back(status: Callable[[], Status | None], name: str) -> bool:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import socket
 import struct
@@ -13,8 +14,10 @@ import pytest
 
 import pcsx
 from pcsx.client import Client
+from pcsx.errors import Failed
 from pcsx.protocol import RingStatus
 from pcsx.ring.transport.first_trust import TrustChannel, TrustMethod
+from pcsx.shell import restarting
 from tests.loopback.conftest import Town
 from tests.loopback.test_witness import Stand
 from tests.released.tree import unpack_released
@@ -67,6 +70,27 @@ class Releases(Town):
         self.until_online("n2" if name == "n1" else "n1", 3)
         self.until_online(name, 3)
         self.must(f"node unmaintenance {name} --wait=60")
+
+    def upgrade_itself(self, name: str) -> None:
+        """Run the steps of `pcsx install-unit --restart` on the node *name*."""
+
+        def ask(*words: str) -> dict:
+            ran = self.run(name, "--json", *words)
+            if ran.returncode:
+                raise Failed(ran.stderr)
+            return json.loads(ran.stdout)["data"]
+
+        def restart_daemon() -> None:
+            self[name].daemon.terminate()
+            assert self[name].daemon.wait(60) == 0
+            self.start_from(HERE, name)
+
+        assert restarting.restart(
+            lambda: ask("status"),
+            lambda node, on: self.must(f"node {'' if on else 'un'}maintenance {node}", name),
+            restart_daemon,
+            outdated=lambda: ask("ring", "status")["feature"]["held_back"],
+        )
 
     def services(self) -> dict[Path, int]:
         """Return when each running service was started."""
@@ -123,7 +147,7 @@ def test_node_by_node_and_then_only_the_new_handshakes(town: Releases, tmp_path:
     town.upgrade("n2")
     assert set(town.feature()["held_back"]) == {"n3", "the witness"}
     until(lambda: town.json("n2", "quorum", "witness", "status")["witness"]["here"], town.logs)
-    town.upgrade("n3")
+    town.upgrade_itself("n3")
     until(lambda: set(town.feature()["held_back"]) == {"the witness"}, town.logs)
     assert town.feature()["level"] == 2
     assert [answer_to_the_old_handshake(*door) for door in doors] == [""] * 4
@@ -133,9 +157,7 @@ def test_node_by_node_and_then_only_the_new_handshakes(town: Releases, tmp_path:
     until(lambda: town.feature("n1")["level"] == town.feature("n2")["level"] == 3, town.logs)
     for door in doors:
         until(lambda door=door: "upgrade pcsx" in answer_to_the_old_handshake(*door), str(door))
-    # A remote node gives up its resources when its daemon ends. Those of members run on.
-    anew = [file.name for file, began in town.services().items() if services[file] != began]
-    assert len(town.services()) == 3 and anew in ([], ["dummy-on-n3.state"])
+    assert town.services() == services
 
     town.start_from(old, "n4")
     token = town.must("cluster token").strip()

@@ -17,6 +17,7 @@ class Town:
         self.done: list[str] = []
         self.quorate, self.maintenance, self.away = quorate, maintenance, away
         self.in_cluster, self.type = True, "member"
+        self.outdated: list[str] = []
 
     def status(self) -> dict[str, Any] | None:
         is_online = "restart" not in self.done or self.away <= 0
@@ -26,15 +27,16 @@ class Town:
         node = {"name": "n2", "online": is_online, "pending": False, "left_running": [],
                 "maintenance": self.maintenance, "type": self.type}  # fmt: skip
         cluster = {"me": "n2", "quorate": self.quorate, "maintenance": False}
-        return {"cluster": cluster, "nodes": [{"name": "n1"}, node]}
+        return {"cluster": cluster, "nodes": [{"name": "n1", "online": True}, node]}
 
     def maintain(self, node: str, on: bool) -> None:
         self.done.append(f"{node} {'in' if on else 'out'}")
 
     def restart(self, back_s: float = 60) -> list[str]:
         restarting.restart(
-            self.status, self.maintain, lambda: self.done.append("restart"), back_s=back_s
-        )
+            self.status, self.maintain, lambda: self.done.append("restart"),
+            outdated=lambda: self.outdated, back_s=back_s,
+        )  # fmt: skip
         return self.done
 
 
@@ -53,9 +55,16 @@ def test_a_node_in_maintenance_stays_in_it():
     assert Town(maintenance=True).restart() == ["restart"]
 
 
-def test_a_remote_node_is_restarted_only_outside_of_maintenance():
+@pytest.mark.parametrize("kind", ["remote", "guest"])
+def test_resources_of_a_remote_node_are_left_alone_too(kind):
+    town = Town()
+    town.type, town.outdated = kind, ["n2", "the witness"]
+    assert town.restart() == ["n2 in", "restart", "n2 out"]
+
+
+def test_beside_an_old_member_a_remote_node_is_restarted_only_outside_of_maintenance():
     town = Town(maintenance=True)
-    town.type = "remote"
+    town.type, town.outdated = "remote", ["n1"]
     with pytest.raises(Failed, match="cannot move"):
         town.restart()
     town.maintenance = False

@@ -101,8 +101,8 @@ def _restart(run: Run) -> bool:
         return False
     program = installing.program()
 
-    def status() -> restarting.Status | None:
-        done = subprocess.run([*program, "--json", "status"], capture_output=True, check=False)
+    def ask(*words: str) -> restarting.Status | None:
+        done = subprocess.run([*program, "--json", *words], capture_output=True, check=False)
         if done.returncode == NoCluster.exit_status:
             return None
         if done.returncode:
@@ -122,7 +122,14 @@ def _restart(run: Run) -> bool:
         if _systemctl("restart", "pcsx.service"):
             raise Failed("the daemon did not start again", "See the reason: journalctl -u pcsx")
 
-    is_kept = restarting.restart(status, maintain, restart_daemon, holds_locks=holds_locks())
-    fate = "kept running" if is_kept else "were moved away first, because it is a remote node"
+    def outdated() -> list[str]:
+        ring = ask("ring", "status")
+        return list(ring["feature"]["held_back"]) if ring is not None else []
+
+    is_kept = restarting.restart(
+        lambda: ask("status"), maintain, restart_daemon,
+        holds_locks=holds_locks(), outdated=outdated,
+    )  # fmt: skip
+    fate = "kept running" if is_kept else "were moved away first, as a cluster node has an old pcsx"
     run.print(f"The daemon was restarted. Its resources {fate}.")
     return True
