@@ -103,7 +103,9 @@ def _edited(name: str, options: Options, cib: Cib) -> ToolResult:
         return ToolResult(INVALID, stderr=f"cibadmin: {refused}\n")
     if new == cib:
         return ToolResult()
-    errors = [each for each in check_change(cib, new) if each.severity is Severity.ERROR]
+    errors = [
+        each for each in check_change(cib, new, patterns=False) if each.severity is Severity.ERROR
+    ]
     if errors:
         lines = "".join(f"cibadmin: {each.text}\n" for each in errors)
         return ToolResult(INVALID, stderr=lines)
