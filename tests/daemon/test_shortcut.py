@@ -138,7 +138,10 @@ def test_a_client_s_bytes_are_taken_up_to_the_first_request_for_the_long_way():
     ]
     for rest in rests:
         assert (
-            machine.node.shortcut.send(client, root, plain * 2 + rest, machine.node.now.ms) == rest
+            machine.node.shortcut.send(
+                client, root, plain * 2 + rest, machine.node.life_cycle.now.ms
+            )
+            == rest
         )
     last = send()
     made.run(1000)

@@ -40,7 +40,7 @@ def test_a_copy_at_the_same_address_stays_out_and_costs_no_view(id: int, age: st
     assert all(said(cluster, turn) for turn in range(3))
     # Both answer the calls of the others, which see the copy only when its answer is the first.
     cluster.until(lambda: copy.out == "ever", 60_000)
-    assert "is a copy" in copy.node.misfit and not copy.services
+    assert "is a copy" in copy.node.life_cycle.misfit and not copy.services
     assert cluster.machines[2].node.member.cluster_state.view == view
     cluster.scrap(copy)
     cluster.until(cluster.at_rest, 1000)
@@ -78,5 +78,5 @@ def test_a_node_whose_later_boots_have_ended_begins_beyond_them():
     config = replace(member.cluster_state.config, nodes=nodes)
     effects = member._configured(config, machine.clock.now(cluster.now_ms))
     assert member.shutdown.verdict == "CLONED"
-    left = machine.node._barred("CLONED", member)
+    left = machine.node.life_cycle._restart("CLONED", member)
     assert effects and isinstance(left[0], Disown) and left[0].boot >= ended

@@ -83,6 +83,6 @@ def test_an_answer_for_a_member_that_has_left_the_ring_is_dropped() -> None:
     (first,), (second,) = member.states.write(then), member.states.write(then)
     assert isinstance(first, out.WriteState) and isinstance(second, out.WriteState)
     node.step(StateWritten(first.job, b"1"), now)
-    node.drop()
+    node.life_cycle.drop()
     node.step(StateWritten(second.job, b"2"), now)
     assert written == [b"1"]

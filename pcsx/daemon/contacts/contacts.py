@@ -240,7 +240,7 @@ class Contacts:
         def then(event: events.ChildExited) -> list[Effect]:
             lost, _ = tried(event.exit)
             self._lacking = {link: each for link, each in enumerate(own) if each.host in lost}
-            now, cluster = self._node.now, member.cluster_state.config.cluster
+            now, cluster = self._node.life_cycle.now, member.cluster_state.config.cluster
             if not self._lacking:
                 self._recovery.has_lost((), 0)
                 return []
@@ -248,8 +248,8 @@ class Contacts:
                 log.wait_to_elect(now.ms + SEARCH_MS)
             return self._search.begin([*self._lacking.values()], cluster, member.boot.nonce, now)
 
-        trial = attempt(self._node.host.python, (address.host for address in own))
-        return self._node.ask_child(trial, then)
+        trial = attempt(self._node.life_cycle.host.python, (address.host for address in own))
+        return self._node.life_cycle.ask_child(trial, then)
 
     def _searched(self, results: list[Effect | SearchEnded], now: Now) -> list[Effect]:
         """End this boot if the original has answered; else ask the nodes to follow this one."""

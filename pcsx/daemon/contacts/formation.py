@@ -74,7 +74,9 @@ class Formation:
         node = self._node
 
         def begin(others: tuple[str, ...], later: Now) -> list[Effect]:
-            founder = Founder(request, node.own, self._numbers, node.cluster_name, others)
+            founder = Founder(
+                request, node.own, self._numbers, node.life_cycle.cluster_name, others
+            )
             return self._begin(founder, later)
 
         return self._prepare(answer, begin, now)
@@ -85,8 +87,10 @@ class Formation:
         if self._answer is not None and self._token == request.token:
             self._answer = _both(self._answer, answer)
             return []
-        joiner = Joiner(request, node.own, self._numbers, node.cluster_name)
-        in_it = bool(node.cluster) and node.cluster == cluster_of_token(request.token)
+        joiner = Joiner(request, node.own, self._numbers, node.life_cycle.cluster_name)
+        in_it = bool(node.life_cycle.cluster) and node.life_cycle.cluster == cluster_of_token(
+            request.token
+        )
         if in_it and self._answer is None and node.member is not None:
             cluster_state = node.member.cluster_state
             is_in = cluster_state.quorum.quorate and cluster_state.is_online(cluster_state.me)
@@ -96,7 +100,7 @@ class Formation:
                 self._answer, self._token, self.running = answer, request.token, joiner
                 return self._do(joiner.resume(cluster_state.config, now), now)
         if in_it:
-            text = f"{name} is in this cluster already: {node.cluster_name}"
+            text = f"{name} is in this cluster already: {node.life_cycle.cluster_name}"
             return answer(in_this_cluster(name, text), True)
 
         def begin(others: tuple[str, ...], later: Now) -> list[Effect]:
@@ -110,7 +114,7 @@ class Formation:
 
     def rejoin(self, request: ClusterRejoin, answer: Answerer, now: Now) -> list[Effect]:
         """Begin to rejoin a cluster that was begun anew without this node."""
-        away = self._node.away
+        away = self._node.life_cycle.away
         if away is None:
             hint = "Only a stopped node can rejoin, if its cluster was begun anew without it."
             return answer(Failed("this node has nothing to rejoin", hint), True)
@@ -129,7 +133,7 @@ class Formation:
         if self._answer is not None:
             return answer(_busy(), True)
         self._answer = answer
-        return self._node.find_managers(begin, now)
+        return self._node.life_cycle.find_managers(begin, now)
 
     def compared(self, node: str, same: bool, now: Now) -> list[Effect]:
         """Pass on whether the user here saw the same code as on *node*."""
@@ -137,8 +141,8 @@ class Formation:
 
     def accept(self, answer: Answerer, until_ms: int) -> list[Effect]:
         """Accept founders with a code until *until_ms*. *answer* receives the code."""
-        if self._node.cluster_name:
-            text = f"this node is in the cluster {self._node.cluster_name}"
+        if self._node.life_cycle.cluster_name:
+            text = f"this node is in the cluster {self._node.life_cycle.cluster_name}"
             return answer(Failed(text), True)
         self._acceptance = _Acceptance(answer, until_ms)
         lobby = self._node.visitors.lobby
@@ -153,7 +157,7 @@ class Formation:
             case Accept():
                 return self._end_acceptance({"accepted": False})
             case ClusterSetup() if isinstance(self.running, Founder):
-                return self._do(self.running.abandon(), self._node.now)
+                return self._do(self.running.abandon(), self._node.life_cycle.now)
         return []
 
     def show_code(self, compare: port.Compare) -> list[Effect]:
@@ -255,7 +259,7 @@ class Formation:
                     effects += answer({"progress": {"code": digits, "node": peer}}, False)
                 case port.Ignite():
                     assert self.running is not None
-                    effects += node.reopen(self.running.cluster)
+                    effects += node.life_cycle.reopen(self.running.cluster)
                 case port.Founded(config, warnings):
                     effects += self._end(
                         {
@@ -267,11 +271,13 @@ class Formation:
                     )
                 case port.Ruined(error):
                     effects += self._end(error)
-                    effects += node.announce(on=node.member is None and not node.stopped)
+                    effects += node.life_cycle.announce(
+                        on=node.member is None and not node.life_cycle.stopped
+                    )
                 case port.Newcomer() | port.Returning() | port.AskSurvey() | port.TriesUsedUp():
                     raise AssertionError(f"only a lobby says {outcome}")
                 case Forget():
-                    effects += [*node.drop(), outcome]
+                    effects += [*node.life_cycle.drop(), outcome]
                 case _:
                     effects.append(outcome)
         return effects

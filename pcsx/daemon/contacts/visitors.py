@@ -42,10 +42,10 @@ class Visitors:
 
     def __init__(self, node: Brain) -> None:
         self._node = node
-        self.lobby = Lobby(node.own, node.owners.numbers(self.take), node.cluster_name)
+        self.lobby = Lobby(node.own, node.owners.numbers(self.take), node.life_cycle.cluster_name)
         self.lobby.tokens = self._token
         self.lobby.is_node = self._is_node
-        self.lobby.looks = node.is_the_machines
+        self.lobby.looks = node.life_cycle.is_the_machines
         self._tokens: dict[bytes, TokenMade] = {}
         """Tokens with which nodes began to join here. An interrupted node may use its again."""
         self._wait_for_end: list[int] = []
@@ -83,11 +83,15 @@ class Visitors:
                 case port.TriesUsedUp():
                     effects += node.formation.give_up(outcome)
                 case port.Ignite():
-                    effects += node.reopen(self.lobby.adopted)
+                    effects += node.life_cycle.reopen(self.lobby.adopted)
                 case Forget():
-                    effects += [*node.drop(), outcome, *node.announce(on=True)]
+                    effects += [
+                        *node.life_cycle.drop(),
+                        outcome,
+                        *node.life_cycle.announce(on=True),
+                    ]
                 case port.AskSurvey(stream):
-                    effects += node.find_managers(partial(self._surveyed, stream), now)
+                    effects += node.life_cycle.find_managers(partial(self._surveyed, stream), now)
                 case port.Newcomer():
                     effects += self._let_in(outcome, now)
                 case port.Returning():
@@ -172,28 +176,28 @@ class Visitors:
 
     def _is_node(self, key: bytes) -> bool:
         """Return whether *key* is in the last configuration, also while its state is moved away."""
-        config = self._node.last_config or self._node.forgetting
+        config = self._node.life_cycle.last_config or self._node.life_cycle.forgetting
         return config is not None and any(node.key == key for node in config.nodes)
 
     def _returned(self, asks: port.Returning, now: Now) -> list[Effect]:
         """Answer a node that has authenticated with its own key."""
         node, member = self._node, self._node.member
-        if node.forgetting and asks.said.get("ask") == "forgotten":
+        if node.life_cycle.forgetting and asks.said.get("ask") == "forgotten":
             self._wait_for_end.append(asks.stream)
             return []
         if asks.said.get("ask") == original.ASK and asks.key == public_of(node.own.me.identity):
             return self._answer_copy(asks, now)
-        if member is None and node.away is not None:
+        if member is None and node.life_cycle.away is not None:
             return self._start(asks, now)
         if member is None or member.cluster_state.config.cluster != asks.cluster:
             text = f"{node.own.me.name} is not running in that cluster"
             return self._send(asks.stream, {"error": text})
         known = any(each.key == asks.key for each in member.cluster_state.config.nodes)
         if known and asks.said.get("ask") == "start":
-            return node.start(partial(self._done, asks.stream), now)
+            return node.life_cycle.start(partial(self._done, asks.stream), now)
         if known and asks.said.get("ask") == "stop":
             effects = self._send(asks.stream, {"ok": True, "already": False})
-            return effects + node.stop(lambda _answer_of, _last: [], now)
+            return effects + node.life_cycle.stop(lambda _answer_of, _last: [], now)
         return self._answer(member, asks, now)
 
     def _answer_copy(self, asks: port.Returning, now: Now) -> list[Effect]:
@@ -201,7 +205,7 @@ class Visitors:
         member = self._node.member
         # This boot asks itself if its address has just come.
         is_own = member is not None and asks.said.get("nonce") == member.boot.nonce
-        if is_own or self._node.is_copy:
+        if is_own or self._node.life_cycle.is_copy:
             return self._send(asks.stream, {original.ASK: False})
         text = f"has a copy at {asks.host}, which was told to stay out. Switch the copy off"
         note = Note("node", f"this node {text}", Priority.WARNING)
@@ -211,16 +215,20 @@ class Visitors:
     def _start(self, asks: port.Returning, now: Now) -> list[Effect]:
         """Start this stopped node if the question asks for that."""
         node = self._node
-        assert node.away is not None
+        assert node.life_cycle.away is not None
         word, starts = start_of_stopped(
-            asks.said, key=asks.key, cluster=asks.cluster, config=node.away,
-            fault=node.superseded or node.misfit,
+            asks.said, key=asks.key, cluster=asks.cluster, config=node.life_cycle.away,
+            fault=node.life_cycle.superseded or node.life_cycle.misfit,
         )  # fmt: skip
         if "error" in word:
             return self._send(asks.stream, word)
         done = partial(self._done, asks.stream)
         force = asks.said.get("force") is True
-        return node.start(done, now, force=force) if starts else node.stop(done, now)
+        return (
+            node.life_cycle.start(done, now, force=force)
+            if starts
+            else node.life_cycle.stop(done, now)
+        )
 
     def _done(self, stream: int, result: Any, _last: bool) -> list[Effect]:
         return self._send(stream, answer_of(result))

@@ -42,7 +42,8 @@ from pcsx.daemon.io.streams import Streams
 from pcsx.daemon.io.units import Units
 from pcsx.daemon.io.watchdog import reset_machine
 from pcsx.daemon.io.worker import WorkerProcess
-from pcsx.daemon.node import EXIT_REFUSED, Brain
+from pcsx.daemon.life_cycle import EXIT_REFUSED
+from pcsx.daemon.node import Brain
 from pcsx.daemon.remote.node_side.remote_node import RemoteNode
 from pcsx.daemon.remote.seat import RemoteSeat
 from pcsx.daemon.settings import Settings
@@ -224,7 +225,7 @@ class World:
         is_late = not late_address.has_address(host)
         if not is_late:
             await self._streams.listen(host, port)
-        elif isinstance(node, Brain) and not cluster and not node.stopped:
+        elif isinstance(node, Brain) and not cluster and not node.life_cycle.stopped:
             raise OSError(late_address.lacking(host))
         try:
             async with asyncio.TaskGroup() as self._tasks:

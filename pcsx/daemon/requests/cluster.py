@@ -72,9 +72,9 @@ def accept_answer(context: RequestContext, request: AcceptAnswer, now: Now) -> l
 
 def info(context: RequestContext, request: LobbyInfo, now: Now) -> list[Effect]:
     """Answer with a description of this daemon."""
-    config = context.node.last_config
+    config = context.node.life_cycle.last_config
     names = [str(node.name) for node in config.nodes] if config is not None else []
-    result = {**describe(context.node.own.me, context.node.cluster_name), "nodes": names}
+    result = {**describe(context.node.own.me, context.node.life_cycle.cluster_name), "nodes": names}
     if (asking := context.subject.node) is not None:  # the rest describes the member's machine
         mine = {"name": asking.name, "address": "", "port": 0, "fingerprint": "", "version": ""}
         return context.ok(result | mine | ({"managers": []} if request.managers else {}))
@@ -86,7 +86,7 @@ def info(context: RequestContext, request: LobbyInfo, now: Now) -> list[Effect]:
         findings = [managers.refusal(name, others).to_json()] if others else []
         return context.ok({**result, "managers": findings})
 
-    return context.node.find_managers(answer, now)
+    return context.node.life_cycle.find_managers(answer, now)
 
 
 def stop(context: RequestContext, request: NodeStop, now: Now) -> list[Effect]:
@@ -95,10 +95,10 @@ def stop(context: RequestContext, request: NodeStop, now: Now) -> list[Effect]:
     Another node answers when it begins to stop, this node when it has left the ring.
     """
     name = request.node
-    if context.node.last_config is None:
+    if context.node.life_cycle.last_config is None:
         raise NoCluster("this node is in no cluster")
-    if not name or context.node.is_me(node := _named(context, name)):
-        return context.node.stop(context.answer, now)
+    if not name or context.node.life_cycle.is_me(node := _named(context, name)):
+        return context.node.life_cycle.stop(context.answer, now)
     member = context.node.member
     if member is None:
         return context.node.ask_others(
@@ -139,7 +139,7 @@ def start(context: RequestContext, request: NodeStart, now: Now) -> list[Effect]
     """Start this node or others again. Nodes that are not in the ring are asked over TCP."""
     node, force = context.node, request.force
     if not request.nodes:
-        return node.start(context.answer, now, force=force)
+        return node.life_cycle.start(context.answer, now, force=force)
     result: NodeAnswers = {}
     waits = {str(_named(context, name).name) for name in request.nodes}
 
@@ -153,8 +153,8 @@ def start(context: RequestContext, request: NodeStart, now: Now) -> list[Effect]
     wish = json.dumps(NodeStart().to_json()).encode()
     for name in sorted(waits):
         target, own = _named(context, name), partial(_as_answer, name, answer)
-        if node.is_me(target):
-            effects += node.start(own, now, force=force)
+        if node.life_cycle.is_me(target):
+            effects += node.life_cycle.start(own, now, force=force)
         elif member is not None and target.id in member.cluster_state.members:
             # Only that member knows whether it is about to leave.
             effects += member.forwards.send(target.id, wish, context.subject.to_text(), own, now)
@@ -172,7 +172,7 @@ def at_boot(context: RequestContext, request: AtBoot, now: Now) -> list[Effect]:
     def here(member: Member) -> list[Effect]:
         name = member.cluster_state.name
         hint = f"On {name}: systemctl {word} {SERVICE}"
-        if context.node.host.var_run:
+        if context.node.life_cycle.host.var_run:
             raise Failed(f"the daemon of {name} is not a service of its machine", hint)
 
         def then(event: ChildExited) -> list[Effect]:
@@ -183,14 +183,14 @@ def at_boot(context: RequestContext, request: AtBoot, now: Now) -> list[Effect]:
 
         env = (("PATH", "/usr/sbin:/usr/bin:/sbin:/bin"),)
         order = Invocation(("systemctl", word, SERVICE), env, b"", 30_000)
-        return list(context.node.ask_child(order, then))
+        return list(context.node.life_cycle.ask_child(order, then))
 
     return context.on_node(request.node, here, now)
 
 
 def _named(context: RequestContext, name: str) -> RingNode:
     """Return the node *name* of this node's cluster, which may be stopped here."""
-    config = context.node.last_config
+    config = context.node.life_cycle.last_config
     if config is None:
         raise NoCluster("this node is in no cluster")
     return node_named(config, name)
@@ -212,7 +212,7 @@ def _one(context: RequestContext, result: dict[str, Any]) -> list[Effect]:
 
 def destroy(context: RequestContext, request: Destroy, now: Now) -> list[Effect]:
     """Leave the cluster for good. The request must have its name, to prevent mistakes."""
-    name = context.node.cluster_name
+    name = context.node.life_cycle.cluster_name
     if request.cluster != name:
         text = f"this node is in the cluster {name!r}, not {request.cluster!r}"
         raise Refused([Finding.error("other-cluster", request.cluster, text)])
@@ -235,12 +235,12 @@ def destroy(context: RequestContext, request: Destroy, now: Now) -> list[Effect]
                 "forgotten",
                 (request.node,),
                 lambda _result: context.answer(done, True),
-                context.node.now,
+                context.node.life_cycle.now,
             )
 
         asked = member.forwards.send(node.id, wish, caller, left, now)
         return [*asked, *([] if request.wait else context.ok(done))]
-    return context.node.destroy(context.answer, now)
+    return context.node.life_cycle.destroy(context.answer, now)
 
 
 def cleanup(context: RequestContext, request: Cleanup, now: Now) -> list[Effect]:

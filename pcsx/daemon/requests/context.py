@@ -54,7 +54,7 @@ class RequestContext:
         """Return this node's member, or raise `NoCluster`."""
         member = self.node.member
         if member is None:
-            stopped = self.node.stopped
+            stopped = self.node.life_cycle.stopped
             reason = (
                 f"the cluster {stopped} is not running on this node"
                 if stopped
@@ -63,13 +63,13 @@ class RequestContext:
             advice = (
                 "pcsx cluster start" if stopped else "pcsx cluster setup NAME NODE... makes one."
             )
-            if self.node.superseded:
-                reason = self.node.superseded
+            if self.node.life_cycle.superseded:
+                reason = self.node.life_cycle.superseded
                 advice = "pcsx cluster rejoin gives up this node's state and comes over."
-            elif self.node.is_copy:
-                reason, advice = self.node.misfit, COPY_CURE
-            elif self.node.misfit:
-                reason = self.node.misfit
+            elif self.node.life_cycle.is_copy:
+                reason, advice = self.node.life_cycle.misfit, COPY_CURE
+            elif self.node.life_cycle.misfit:
+                reason = self.node.life_cycle.misfit
                 advice = "Its state is kept. Install a release that fits, then it takes part again."
             raise NoCluster(reason, advice)
         return member

@@ -178,7 +178,7 @@ class RequestDispatch:
             )
             if isinstance(reply, NotLeading):
                 text[AGAIN] = True
-            return member.forwards.answer(node, forward, text, self._node.now, last=last)
+            return member.forwards.answer(node, forward, text, self._node.life_cycle.now, last=last)
 
         subject, origin = Subject.from_text(forward.caller), member.cluster_state.name_of(node)
         context = RequestContext(self._node, _UNREAD, subject, answer, True, origin=origin)
@@ -201,7 +201,7 @@ class RequestDispatch:
                     notes = note(context.request, context.user, reply["error"])
             elif last:
                 reply = {"ok": reply}
-            now = self._node.now
+            now = self._node.life_cycle.now
             return [*notes, *member.remotes.answer(asked.node, asked.ticket, reply, now, last=last)]
 
         try:
@@ -244,8 +244,8 @@ class RequestDispatch:
         require_served(request, subject)
         require_observing(request, subject)
         node, (_, right) = self._node, TABLE[type(request)]
-        member, cib = node.member, node.last_cib
-        if member is None and not node.cluster:
+        member, cib = node.member, node.life_cycle.last_cib
+        if member is None and not node.life_cycle.cluster:
             return
         if cib is not None and is_own_business(request, subject, cib):
             return

@@ -210,7 +210,9 @@ def _try_address(context: RequestContext, request: LinkChange, now: Now) -> list
             return context.ok({"tried": text, "listens": listens})
 
         return list(
-            context.node.ask_child(attempt(context.node.host.python, (split[0],), peers), then)
+            context.node.life_cycle.ask_child(
+                attempt(context.node.life_cycle.host.python, (split[0],), peers), then
+            )
         )
 
     return context.on_node(name, here, now)

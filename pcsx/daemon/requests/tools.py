@@ -262,7 +262,7 @@ def _commit(
 
 def _private(context: RequestContext) -> set[str]:
     """Return the parameters that the agents of this cluster declare private."""
-    return {name for agent in context.node.metadata.values() for name in agent.secrets}
+    return {name for agent in context.node.life_cycle.metadata.values() for name in agent.secrets}
 
 
 def _told(said: ToolResult) -> dict[str, Any]:

@@ -204,7 +204,7 @@ def test_access_lists_hold_on_a_stopped_node():
     made.until(made.at_rest, 20_000)
     call = made.commit(3, enable_lists)
     made.until(lambda: call.done, 5000)
-    cib = made.machines[3].node.last_cib
+    cib = made.machines[3].node.life_cycle.last_cib
     assert code_of(asked(made, 3, ask.NodeStop())) == 0
     for request in (ask.Destroy("sim"), ask.NodeStop("n2"), ask.NodeStart(), ask.ClusterRejoin()):
         assert {code_of(asked(made, 3, request, each)) for each in (BOB, CAROL)} == {DENIED}

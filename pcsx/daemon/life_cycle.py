@@ -1,0 +1,468 @@
+"""The life cycle of a node: it enters a cluster, leaves its ring, stays out, and forgets it.
+
+`phases.py` has the phases and the steps between them; `LifeCycle` adds the effects of each step.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import replace
+from datetime import UTC, datetime
+from random import Random
+from typing import Final, Protocol
+
+from pcsx.agents import AgentDescription, Host
+from pcsx.agents.types import Invocation
+from pcsx.cib import Cib
+from pcsx.daemon import events
+from pcsx.daemon.effects import (
+    Announce,
+    Disown,
+    Effect,
+    ExitDaemon,
+    Forget,
+    LeftRing,
+    RememberStopped,
+    Reopen,
+    RunsHere,
+    Spawn,
+    TellHeart,
+)
+from pcsx.daemon.joining import managers
+from pcsx.daemon.joining.original import COPY_CURE
+from pcsx.daemon.joining.start_stop import still_stopping, stop_result
+from pcsx.daemon.member.member import Member
+from pcsx.daemon.owners import Owners
+from pcsx.daemon.phases import FORGETTING, IN_RING, OPENING, STEPS, NodePhase, NodeTrigger
+from pcsx.daemon.ports.dialogue import Credentials, Me
+from pcsx.daemon.ports.member import Answerer
+from pcsx.errors import Failed, NoCluster
+from pcsx.lean import dataclass
+from pcsx.ring.config import RingConfig, RingNode
+from pcsx.ring.log.wal import BOOTS_AHEAD
+from pcsx.ring.port import Note, Priority
+from pcsx.ring.transport.first_trust import fingerprint, public_of
+from pcsx.ring.transport.frames import Unconfigure
+from pcsx.values import Now
+
+EXIT_OK: Final = 0
+EXIT_REFUSED: Final = 10
+"""Exit status if the other nodes refuse this boot. The supervisor then starts the daemon again."""
+
+_TRIGGERS: Final = {
+    "": NodeTrigger.LEFT,
+    "SUPERSEDED": NodeTrigger.LEFT,
+    "COPY": NodeTrigger.LEFT,
+    "VERSION": NodeTrigger.LEFT,
+    "REMOVED": NodeTrigger.REMOVED,
+}
+"""What it means to have left the ring, by the other nodes' verdict. Any other ends this boot."""
+
+
+@dataclass(frozen=True, slots=True)
+class NodeLife:
+    """The phase of a node, and what it has in that phase."""
+
+    phase: NodePhase
+    cluster: str = ""
+    """The UUID of the cluster whose state is on this disk."""
+    member: Member | None = None
+    config: RingConfig | None = None
+    """The last configuration of the cluster, while this node is stopped in it or forgets it."""
+    cib: Cib | None = None
+    """The CIB with which this node left the ring; None if it is unknown."""
+    not_stopped: tuple[str, ...] = ()
+    """The resources whose stop failed when this node left the ring."""
+    verdict: str = ""
+    """Why the other nodes keep this stopped node out: SUPERSEDED, COPY, VERSION, or empty."""
+    reason: str = ""
+    """The verdict as a sentence."""
+
+
+class LifeObserver(Protocol):
+    """Follows the life cycle for the parts that exist in all phases."""
+
+    def entered(self, cluster_name: str) -> None:
+        """Note that this node has become a member."""
+
+    def left(self) -> list[Effect]:
+        """End what waits for the member, which has left the ring."""
+
+    def stays_out(self, cluster_name: str) -> None:
+        """Note that this node is stopped."""
+
+    def forgotten(self, failure: str) -> list[Effect]:
+        """Note that the cluster's state was moved away, or why it was not."""
+
+
+class LifeCycle:
+    """A node in all of its phases. Only `_move` changes the phase."""
+
+    def __init__(
+        self,
+        me: Me,
+        observer: LifeObserver,
+        *,
+        host: Host,
+        random: Random,
+        entropy: Callable[[int], bytes],
+        away: RingConfig | None,
+        away_cib: Cib | None,
+        discovery: bool,
+    ) -> None:
+        """Begin stopped in the cluster of *away*, or else in the lobby."""
+        self.host, self._random, self._discovery = host, random, discovery
+        self.own = Credentials(me, entropy, self._level)
+        self.owners = Owners()
+        self.now = Now(0, datetime.min.replace(tzinfo=UTC))
+        """The time of the present step."""
+        self.metadata: dict[tuple[str, str, str], AgentDescription] = {}
+        self.life = NodeLife(NodePhase.LOBBY)
+        if away is not None:
+            self.life = NodeLife(NodePhase.STOPPED, away.cluster, config=away, cib=away_cib)
+        self._observer = observer
+        self._stops: list[Answerer] = []
+        """The requests that wait until this node has left the ring."""
+        self._destroys: list[Answerer] = []
+        """The requests that wait until the cluster's state is moved away."""
+
+    def _move(self, trigger: NodeTrigger, life: NodeLife | None = None) -> bool:
+        """Go to the phase after *trigger*, with the values of *life*; False if there is none."""
+        phase = STEPS[self.life.phase].get(trigger)
+        if phase is None:
+            return False
+        self.life = replace(life or self.life, phase=phase)
+        assert (self.life.member is not None) == (phase in IN_RING), phase
+        return True
+
+    # --- facts ------------------------------------------------------------------------------------
+
+    @property
+    def member(self) -> Member | None:
+        """Return this node's part in its cluster, while it is in the ring."""
+        return self.life.member
+
+    @property
+    def cluster(self) -> str:
+        """Return the UUID of the cluster whose state is on this disk, or an empty string."""
+        return self.life.cluster
+
+    @property
+    def away(self) -> RingConfig | None:
+        """Return the last configuration of the cluster, while this node is stopped in it."""
+        return None if self.life.phase in FORGETTING else self.life.config
+
+    @property
+    def forgetting(self) -> RingConfig | None:
+        """Return the last configuration of the cluster whose state is being moved away."""
+        return self.life.config if self.life.phase in FORGETTING else None
+
+    @property
+    def stopped(self) -> str:
+        """Return the name of the cluster in which this node is stopped, or an empty string."""
+        return str(self.away.name) if self.away is not None else ""
+
+    @property
+    def superseded(self) -> str:
+        """Return why the cluster no longer accepts this node; empty if no reason is known."""
+        return self.life.reason if self.life.verdict == "SUPERSEDED" else ""
+
+    @property
+    def misfit(self) -> str:
+        """Return why the cluster refuses this release of pcsx or this machine, or nothing."""
+        return "" if self.superseded else self.life.reason
+
+    @property
+    def is_copy(self) -> bool:
+        """Return whether this machine stays out because another one is the same node."""
+        return self.life.verdict == "COPY"
+
+    @property
+    def last_config(self) -> RingConfig | None:
+        """Return the newest known configuration of this node's cluster, even if it is stopped."""
+        member = self.life.member
+        return member.cluster_state.config if member is not None else self.away
+
+    @property
+    def last_cib(self) -> Cib | None:
+        """Return the newest known CIB of this node's cluster, even if it is stopped."""
+        member = self.life.member
+        return member.ledger.replica.cib if member is not None else self.life.cib
+
+    def _level(self) -> int:
+        return self.last_config.level if self.last_config is not None else 0
+
+    @property
+    def cluster_name(self) -> str:
+        """Return the name of this node's cluster, or an empty string in the lobby."""
+        return str(self.last_config.name) if self.last_config is not None else ""
+
+    @property
+    def is_the_machines(self) -> bool:
+        """Return whether this is the machine's real daemon, not one of a demonstration."""
+        return not self.host.var_run
+
+    def is_me(self, node: RingNode) -> bool:
+        """Return whether *node* of the last configuration is this node."""
+        if self.member is not None:
+            return node.id == self.member.me
+        return node.key == public_of(self.own.me.identity)
+
+    # --- this machine -----------------------------------------------------------------------------
+
+    def ask_child(
+        self, invocation: Invocation, then: Callable[[events.ChildExited], list[Effect]]
+    ) -> list[Effect]:
+        """Run the read-only command *invocation* and call *then* with the event of its end."""
+        return [Spawn(self.owners.number(lambda event, _: then(event)), invocation)]
+
+    def find_managers(
+        self, then: Callable[[tuple[str, ...], Now], list[Effect]], now: Now
+    ) -> list[Effect]:
+        """Call *then* with the names of other cluster managers that run on this machine."""
+        if not self.is_the_machines:
+            return then((), now)
+        return self.ask_child(
+            managers.look(), lambda event: then(managers.found_by(event.exit), self.now)
+        )
+
+    def announce(self, *, on: bool) -> list[Effect]:
+        """Start or stop announcing this lobby by mDNS."""
+        if not self._discovery:
+            return []
+        return [Announce(on, self.own.me.name, fingerprint(public_of(self.own.me.identity)))]
+
+    # --- entering a cluster -----------------------------------------------------------------------
+
+    def begin(self, boot_record: events.BootRecord | None, now: Now) -> list[Effect]:
+        """Enter the cluster of *boot_record*; without one, report where this node waits."""
+        if boot_record is not None:
+            self._move(NodeTrigger.OPEN)
+            return self._enter(boot_record, now)
+        text = f"stopped, in cluster {self.stopped}" if self.stopped else "waiting in the lobby"
+        return [*self.announce(on=not self.stopped), Note("node", text), RunsHere(text, True)]
+
+    def start(self, answer: Answerer, now: Now, *, force: bool = False) -> list[Effect]:
+        """Enter the ring again. If another cluster manager runs here, *force* is needed."""
+
+        def then(others: tuple[str, ...], _now: Now) -> list[Effect]:
+            if others and not force:
+                return answer(managers.refused(self.own.me.name, others), True)
+            if self.life.phase is not NodePhase.STOPPED:  # changed during the search for managers
+                return self._not_started(answer)
+            return self.reopen(self.cluster, answer)
+
+        if self.life.phase is not NodePhase.STOPPED:
+            return self._not_started(answer)
+        if self.superseded:
+            return answer(NoCluster(self.superseded, "pcsx cluster rejoin"), True)
+        return self.find_managers(then, now)
+
+    def _not_started(self, answer: Answerer) -> list[Effect]:
+        """Answer a start in a phase that has nothing to start."""
+        phase, name = self.life.phase, self.own.me.name
+        if phase is NodePhase.MEMBER or phase in OPENING:
+            return answer({"started": name, "already": True}, True)
+        if phase is NodePhase.LOBBY or phase in FORGETTING:
+            return answer(NoCluster("this node is in no cluster"), True)
+        return answer(still_stopping(name), True)
+
+    def reopen(self, cluster: str, answer: Answerer = lambda _reply, _last: []) -> list[Effect]:
+        """Begin a new boot in *cluster* (a UUID), whose state is on this disk; then *answer*."""
+
+        def failed(failure: str) -> list[Effect]:
+            text = f"cannot enter the cluster: {failure}"
+            return [Note("node", text), *answer(Failed(f"{self.own.me.name} {text}"), True)]
+
+        def then(stored: events.Stored, later: Now) -> list[Effect]:
+            if self.life.phase is NodePhase.ENDED:
+                return failed("the daemon is ending")
+            if stored.boot_record is None:
+                self._move(NodeTrigger.NOT_OPENED)
+                return failed(stored.failure)
+            entered = self._enter(stored.boot_record, later)
+            return [*entered, *answer({"started": self.own.me.name}, True)]
+
+        if not self._move(NodeTrigger.OPEN):
+            return failed("this node is busy with another start or stop")
+        return [Reopen(self.owners.number(then), cluster)]
+
+    def _enter(self, boot_record: events.BootRecord, now: Now) -> list[Effect]:
+        member = Member(
+            boot_record.me,
+            boot_record.boot,
+            boot_record.recovered,
+            identity=self.own.me.identity,
+            former=boot_record.former,
+            coming=boot_record.coming,
+            psks=boot_record.psks,
+            host=self.host,
+            metadata=self.metadata,
+            owners=self.owners,
+            random=self._random,
+            decisions=boot_record.decisions,
+            features=self.own.me.features,
+            ledger=boot_record.ledger,
+            own=self.own,
+        )
+        config = member.cluster_state.config
+        self._move(NodeTrigger.OPENED, NodeLife(self.life.phase, config.cluster, member))
+        self._observer.entered(config.name)
+        text = f"member of {config.name}, boot {boot_record.boot.counter}"
+        entering = [*self.announce(on=False), Note("node", text), RunsHere(text, True)]
+        return entering + member.begin(now)
+
+    # --- requests to leave it ---------------------------------------------------------------------
+
+    def stop(self, answer: Answerer, now: Now) -> list[Effect]:
+        """Stop the resources here and leave the ring, then answer. The daemon runs on."""
+        if self.life.phase in OPENING:
+            return self._too_early(answer)
+        if not self._move(NodeTrigger.STOP):
+            return answer(stop_result(self.own.me.name, self.life.not_stopped, already=True), True)
+        self._stops.append(answer)
+        return self._leave(now)
+
+    def destroy(self, answer: Answerer, now: Now) -> list[Effect]:
+        """Stop the resources here, leave the ring, and move the cluster's state away."""
+        before = self.life.phase
+        if not self._move(NodeTrigger.DESTROY):
+            return self._too_early(answer)
+        self._destroys.append(answer)
+        if before in IN_RING:
+            return self._leave(now)
+        return [] if before in FORGETTING else self._forget()
+
+    def terminate(self, _event: events.Event, now: Now) -> list[Effect]:
+        """Handle SIGTERM: leave the ring, then end the daemon."""
+        if not self._move(NodeTrigger.TERMINATE):
+            return []
+        if self.life.phase is NodePhase.ENDED:
+            return [*self.announce(on=False), ExitDaemon(EXIT_OK)]
+        return [RunsHere("stopping"), *self._leave(now)]
+
+    def _too_early(self, answer: Answerer) -> list[Effect]:
+        doing = "ending" if self.life.phase is NodePhase.ENDED else "starting"
+        return answer(Failed(f"{self.own.me.name} is {doing}", "Try again in a moment."), True)
+
+    def _leave(self, now: Now) -> list[Effect]:
+        assert self.life.member is not None
+        return self.life.member.shutdown.go(now)
+
+    def disk_returned(self, _effect: Effect, _now: Now) -> list[Effect]:
+        """Begin a new boot, which votes again. A node that is leaving ends this boot anyway."""
+        member = self.life.member
+        if self.life.phase is not NodePhase.MEMBER or member is None or member.shutdown.verdict:
+            return []
+        note = Note("node", "the disk works again: restarting the daemon")
+        return [note, ExitDaemon(EXIT_REFUSED)]
+
+    # --- outside of the ring ----------------------------------------------------------------------
+
+    def drop(self) -> list[Effect]:
+        """Leave the ring at once, without notice to others: the cluster was never formed."""
+        member = self.life.member
+        if member is None:
+            return []
+        self._move(NodeTrigger.DROP, self._without(member))
+        ended = [*member.fences.fencer.end_agents(), *member.shutdown.dismiss_watchdog()]
+        answers = [*self._answer_stops(), *self._answer_destroys("")]
+        return [*ended, TellHeart(Unconfigure()), *answers, *self._exit_if_ended()]
+
+    def left_ring(self, effect: LeftRing, _now: Now) -> list[Effect]:
+        """Continue outside of the ring: stopped, in the lobby, or in a new boot of the daemon."""
+        member, before = self.life.member, self.life.phase
+        if member is None:
+            return []
+        verdict = effect.refused if before is NodePhase.MEMBER else ""
+        life = replace(self._without(member), config=member.cluster_state.config)
+        self._move(_TRIGGERS.get(verdict, NodeTrigger.REFUSED), life)
+        effects: list[Effect] = [*member.services.ended(NoCluster("this node has left the ring"))]
+        effects += member.forwards.end()
+        effects += self._observer.left()
+        effects += member.fences.fencer.end_agents()
+        if before is NodePhase.MEMBER_TO_EXIT:
+            return [*effects, ExitDaemon(EXIT_REFUSED if effect.refused else EXIT_OK)]
+        if self.life.phase is NodePhase.RESTARTING:
+            return effects + self._restart(verdict, member)
+        effects += self._forget() if self.life.phase in FORGETTING else self._stay(verdict, member)
+        return [*effects, *self._answer_stops(), *self._exit_if_ended()]
+
+    def _without(self, member: Member) -> NodeLife:
+        """End *member*; return what this node keeps of it."""
+        member.gone = True
+        cib, failed = member.ledger.replica.cib, member.shutdown.failed
+        return NodeLife(self.life.phase, self.cluster, cib=cib, not_stopped=failed)
+
+    def _stay(self, verdict: str, member: Member) -> list[Effect]:
+        """Stay stopped in the cluster. The *verdict* is why the other nodes refuse this one."""
+        name = member.cluster_state.config.name
+        self._observer.stays_out(name)
+        effects: list[Effect] = [RememberStopped(True, lasting=True)]
+        match verdict:
+            case "SUPERSEDED":
+                reason = f"the cluster {name} was begun anew without this node"
+                text = f"{reason}; it is stopped; to join that cluster: pcsx cluster rejoin"
+                effects += [Note("node", text), RunsHere(text)]
+            case "COPY":
+                reason = f"{member.shutdown.reason}: this machine is a copy, and stays out"
+                note = Note("node", f"{reason}. {COPY_CURE}", Priority.ERROR)
+                effects += [note, RunsHere(reason)]
+            case "VERSION":
+                reason = f"{name} refuses this node: {member.shutdown.reason}"
+                effects = [Note("node", reason), RunsHere(reason)]
+            case _:
+                return [RememberStopped(True), RunsHere(f"stopped, in {name}")]
+        self.life = replace(self.life, verdict=verdict, reason=reason)
+        return effects
+
+    def _restart(self, verdict: str, member: Member) -> list[Effect]:
+        """End this boot because of the *verdict*.
+
+        CLONED means that the other nodes have seen a later state of this node, so its disk was
+        restored or copied. It distrusts its log, and its next boot gets a higher counter.
+        """
+
+        def disowned(stored: events.Stored, _now: Now) -> list[Effect]:
+            text = stored.failure or "its log is not trusted any more, and is fetched again"
+            note = Note("node", f"the others have seen a later boot of this node; {text}")
+            return [note, ExitDaemon(EXIT_REFUSED)]
+
+        if verdict != "CLONED":
+            return [Note("node", f"ending this boot: {verdict}"), ExitDaemon(EXIT_REFUSED)]
+        known = [node.over for node in member.cluster_state.config.nodes if node.id == member.me]
+        boot = max([member.boot.counter, *known])
+        return [Disown(self.owners.number(disowned), self.cluster, boot + BOOTS_AHEAD)]
+
+    def _forget(self) -> list[Effect]:
+        """Move the cluster's state away, and return to the lobby."""
+        name = self.life.config.name if self.life.config is not None else ""
+
+        def then(stored: events.Stored, _now: Now) -> list[Effect]:
+            failure, was_asked = stored.failure, bool(self._destroys)
+            if not self._move(NodeTrigger.FORGOTTEN, NodeLife(self.life.phase)):
+                return self._answer_destroys(failure)  # SIGTERM came meanwhile
+            effects = [*self._answer_destroys(failure), *self._observer.forgotten(failure)]
+            if not was_asked:
+                moved = f"removed from {name}: its state was moved away, back in the lobby"
+                text = f"{moved} {failure}".rstrip()
+                effects += [Note("node", text), *self.announce(on=True), RunsHere(text)]
+            elif not failure:
+                effects += [*self.announce(on=True), RunsHere("waiting in the lobby")]
+            return effects + self._exit_if_ended()
+
+        return [Forget(self.owners.number(then), self.cluster)]
+
+    def _answer_stops(self) -> list[Effect]:
+        answers, self._stops = self._stops, []
+        result = stop_result(self.own.me.name, self.life.not_stopped)
+        return [effect for answer in answers for effect in answer(result, True)]
+
+    def _answer_destroys(self, failure: str) -> list[Effect]:
+        answers, self._destroys = self._destroys, []
+        result = Failed(failure) if failure else {"destroyed": self.own.me.name}
+        return [effect for answer in answers for effect in answer(result, True)]
+
+    def _exit_if_ended(self) -> list[Effect]:
+        """End the daemon if SIGTERM came while this node was leaving for another reason."""
+        return [ExitDaemon(EXIT_OK)] if self.life.phase is NodePhase.ENDED else []

@@ -1,0 +1,56 @@
+"""A node's life cycle: each request to leave is answered, whatever else is asked meanwhile."""
+
+from __future__ import annotations
+
+import pytest
+
+from pcsx.daemon.phases import IN_RING, STEPS, NodePhase, NodeTrigger
+from pcsx.protocol import Destroy, NodeStop
+from tests.sim.test_left_running import made_of
+
+
+def reachable(start: NodePhase) -> set[NodePhase]:
+    found, new = set(), {start}
+    while new:
+        found |= new
+        new = {after for phase in new for after in STEPS[phase].values()} - found
+    return found
+
+
+def test_each_phase_can_be_reached_and_can_end():
+    assert reachable(NodePhase.LOBBY) == set(STEPS) == set(NodePhase)
+    assert all(NodePhase.ENDED in reachable(phase) for phase in NodePhase)
+
+
+def test_a_node_that_got_sigterm_never_runs_on():
+    for steps in STEPS.values():
+        if NodeTrigger.TERMINATE in steps:
+            later = reachable(steps[NodeTrigger.TERMINATE])
+            assert not later & {NodePhase.LOBBY, NodePhase.MEMBER, NodePhase.STOPPED}
+
+
+def test_a_member_can_be_ended_in_each_way_in_each_phase():
+    ways = {NodeTrigger.LEFT, NodeTrigger.REMOVED, NodeTrigger.REFUSED, NodeTrigger.DROP}
+    for phase in IN_RING:
+        assert not {STEPS[phase][way] for way in ways} & IN_RING
+
+
+@pytest.mark.parametrize("order", ["stop destroy destroy", "destroy stop"])
+def test_requests_to_leave_are_all_answered(order):
+    made = made_of()
+    made.faults.agent_ms = (1000, 1000)
+    requests = {"stop": NodeStop(), "destroy": Destroy("sim")}
+    calls = [made.ask(2, requests[word]) for word in order.split()]
+    made.until(lambda: all(call.replies for call in calls), 30_000)
+    assert all(call.ok for call in calls)
+    assert made.machines[2].node.life_cycle.life.phase is NodePhase.LOBBY
+
+
+def test_a_node_that_is_starting_is_not_destroyed():
+    made = made_of()
+    stop = made.ask(2, NodeStop())
+    made.until(lambda: stop.ok, 30_000)
+    life_cycle, answers = made.machines[2].node.life_cycle, []
+    life_cycle.reopen(life_cycle.cluster)
+    life_cycle.destroy(lambda reply, _last: answers.append(reply) or [], life_cycle.now)
+    assert "is starting" in str(*answers) and life_cycle.life.phase is NodePhase.STARTING
