@@ -7,14 +7,13 @@ log, or without quorum as the local DC. It reads the `ClusterState` and returns 
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import Final
 
 from pcsx.agents import plain
+from pcsx.daemon.controller.admissions import Admissions
 from pcsx.daemon.controller.awaited_nodes import AwaitedNodes
-from pcsx.daemon.controller.failed_resources import cause_of, must_wait
-from pcsx.daemon.controller.fencing_backoff import FencingBackoff
-from pcsx.daemon.controller.fencing_cases import Cases
+from pcsx.daemon.controller.fencing_cases import Cases, FencingActions, FencingStep
 from pcsx.daemon.controller.live_migrations import find_moved, moving, targets_first, was_sent_to
 from pcsx.daemon.controller.owed_notifications import Office, OwedNotifications
 from pcsx.daemon.controller.past_decisions import Decisions
@@ -47,14 +46,8 @@ from pcsx.daemon.ports.controller import (
 )
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.ledger import (
-    LEFT,
-    Admitted,
-    BootEnded,
-    FenceIntent,
-    Fencing,
     TicketDecided,
 )
-from pcsx.daemon.state.left_running import LeftRunning, covers, ended, read, recorded
 from pcsx.daemon.state.messages import (
     AttributesChanged,
     Clean,
@@ -69,10 +62,8 @@ from pcsx.pe.run import Abort, ActionConfirmed, Fail, Perform, RunBegins, RunEff
 from pcsx.pe.run import RunEnded as RunOver
 from pcsx.pe.unknown import with_safe_orders
 from pcsx.ring.config import RingNode
-from pcsx.ring.feature_levels import FENCING_CAUSES
 from pcsx.ring.port import Note, Priority
-from pcsx.ring.transport.frames import ReachReason
-from pcsx.values import TIMER_MS_MAX, Now, Tick, earlier, parse_duration_ms
+from pcsx.values import TIMER_MS_MAX, Now, Tick, earlier
 
 PLAN_GAP_MS: Final = 50
 """Shortest time between the starts of two plans, in ms, while the CIB changes again and again.
@@ -118,29 +109,23 @@ class Controller:
         self._hold_why = ""
         self._recheck_ms: int | None = None
         self._cases = Cases(cluster_state, executors)
-        self._waiting: dict[int, list[int]] = {}
-        """Target -> actions of the run that wait until it is fenced."""
         self._postponed: list[int] = []
         """Actions that cannot be done now: fencing and starts without quorum, and the fencing of a
         node that was removed, or that answers and must wait (`failed_resources.py`).
 
         They hold up only what waits for them, and fail at their time limit or with their run.
         """
-        self.pauses = FencingBackoff()
+        self._slow = SlowOperations()
+        self._fencing = FencingActions(cluster_state, lambda: self.run, self._postponed, self._slow)
+        self._admissions = Admissions(cluster_state)
         self._repeats = Repeats()
         self.faults = SchedulerFaults(cluster_state)
-        self._admitting: dict[int, int] = {}
-        self._ending: dict[int, int] = {}
-        self._intending: set[int] = set()
         self._going: dict[int, tuple[int, int]] = {}
         """Released node -> the `do_shutdown` action that ends when it has left, and its boot."""
         self._parting: dict[int, TicketDecided] = {}
         """Node to release once its record of resources left running is committed -> that record."""
-        self._forgetting: set[int] = set()
-        """Nodes for which the end of such a record has been proposed to the log."""
         self._ordered: dict[int, tuple[int, int]] = {}
         """Action of the run -> the node that was ordered to do it, and that node's boot counter."""
-        self._slow = SlowOperations()
         self._owed = OwedNotifications()
         self.waits = UnfencedTakeover(cluster_state, takeover)
         self._awaited = AwaitedNodes(cluster_state, self.waits)
@@ -158,7 +143,7 @@ class Controller:
         moments: list[int] = []
         if self._may_fence:
             moments += self._cases.deadlines_ms
-            moments += [self.pauses.until_ms(target) for target in self._paused()]
+            moments += self._fencing.deadlines_ms
         if self._hold_ms and self._may_plan:
             moments.append(self._hold_ms)
         if self.run is not None and self.run.deadline_ms is not None:
@@ -180,10 +165,7 @@ class Controller:
     @property
     def waits_for(self) -> str:
         """Return what the controller is waiting for, as text for users; empty if nothing."""
-        waits = [
-            self.pauses.told(target, self.cluster_state.name_of(target))
-            for target in self._paused()
-        ]
+        waits = self._fencing.waits
         if self._dirty and self._hold_why:
             waits.append(self._hold_why)
         waits.append(self._repeats.told)
@@ -214,7 +196,7 @@ class Controller:
         match event:
             case Stir(why, paced, anew):
                 if anew:
-                    self.pauses.clear()
+                    self._fencing.backoff.clear()
                     self._repeats.clear()
                 effects += find_moved(self.cluster_state)
                 effects += self._stir(why, now, paced=paced)
@@ -235,16 +217,16 @@ class Controller:
             case Answered():
                 effects += self._answered(event, now)
             case CaseOpened(case):
-                self._intending.discard(self.cluster_state.ledger.fencings[case].target)
+                self._fencing.opened(case)
             case CaseClosed(case):
-                effects += self._case_closed(self.cluster_state.ledger.fencings[case], now)
+                effects += self._of_fencing(self._fencing.closed(case, now), now)
             case FenceTold(node, result):
                 effects += self._cases.told(node, result, now)
             case Planned():
                 effects += self._planned(event, now)
             case Tick():
                 effects += self._tick(now)
-        effects += self._let_in_and_out(now)
+        effects += self._admissions.look(now, at_rest=self.at_rest)
         effects += self._let_go()
         effects += self._resume(now)
         effects += self.waits.take_over(now)
@@ -264,15 +246,9 @@ class Controller:
         self._hold_ms, self._recheck_ms, self.at_rest = 0, None, False
         self.waits.end()
         self._cases.clear()
-        self._waiting.clear()
-        self._postponed.clear()
-        self._admitting.clear()
-        self._ending.clear()
-        self._intending.clear()
-        self._going.clear()
-        self._parting.clear()
-        self._forgetting.clear()
-        self._ordered.clear()
+        self._fencing.clear()
+        self._admissions.clear()
+        self._forget_actions()
         self._awaited.clear()
         self._slow.clear()
         self._owed.clear()
@@ -290,7 +266,7 @@ class Controller:
     def _may_plan(self) -> bool:
         """Return whether a plan is wanted and only a wait can still delay it."""
         busy = (self._planning and not self.faults.is_plan_obsolete) or self.run is not None
-        unsettled = self._admitting or self._ending or self._intending
+        unsettled = self._admissions.is_unsettled or self._fencing.is_unsettled
         may = self._dirty and not busy and not unsettled and self.cluster_state.all_heard
         return may and not self.cluster_state.stops_resources
 
@@ -394,11 +370,7 @@ class Controller:
         run, self.run = self.run, None
         left = len(run.actions) - len(run.done)
         outcome = aborted or (f"{left} actions could never run" if left else "")
-        self._ordered.clear()
-        self._waiting.clear()
-        self._postponed.clear()
-        self._going.clear()
-        self._parting.clear()
+        self._forget_actions()
         effects: list[ControllerEffect] = [*self.decisions.ended(self.number, outcome)]
         if aborted:
             self._dirty = True
@@ -414,6 +386,14 @@ class Controller:
             self.at_rest = True
             effects.append(AtRest(self.blocked))
         return effects
+
+    def _forget_actions(self) -> None:
+        """Clear all state that is valid only for one run."""
+        self._ordered.clear()
+        self._postponed.clear()
+        self._going.clear()
+        self._parting.clear()
+        self._fencing.run_ended()
 
     def _leave_slow(self, now: Now) -> list[ControllerEffect]:
         """End an aborted run with slow last operations, so that other resources need not wait."""
@@ -479,7 +459,10 @@ class Controller:
         text = f"{what} {action.node}"
         effects.append(RunProgress(text, self.run.did, self.run.to_do))
         if action.task == "stonith" and target:
-            return self._perform_fence(action, target, effects, now)
+            if self._fencing.is_done(action, target):
+                return self.run.step(ActionConfirmed(action.id), now)
+            effects += self._fencing.begin(action, target, now)
+            return []
         if node is None and action.task == "stonith":
             self._postponed.append(action.id)
             return []
@@ -496,7 +479,7 @@ class Controller:
                 self._going[node.id] = (action.id, boot)
                 runs = self.cluster_state.node_table.nodes[node.id].history.left_running
                 if runs and self.cluster_state.quorum.quorate:
-                    self._parting[node.id] = fact = self._left_running(node.id, now)
+                    self._parting[node.id] = fact = self._admissions.left_running(node.id, now)
                     effects.append(CommitFact(fact))
                 else:
                     if runs:  # nothing can be recorded without quorum, so tell that it is not empty
@@ -607,76 +590,37 @@ class Controller:
             and action in self.run.in_flight
         )
 
-    # --- who is in, who is out --------------------------------------------------------------------
+    # --- fencing ----------------------------------------------------------------------------------
 
-    def _let_in_and_out(self, now: Now) -> list[ControllerEffect]:
-        """Commit the new boots of members, and the end of boots that left in order."""
-        cluster_state = self.cluster_state
-        if not cluster_state.quorum.quorate:
-            return []
+    def _of_fencing(self, steps: Iterator[FencingStep], now: Now) -> list[ControllerEffect]:
+        """Carry out each of *steps* before the next is made, because it may end the run."""
         effects: list[ControllerEffect] = []
-        for id, node in sorted(cluster_state.node_table.nodes.items()):
-            boot = node.boot.counter
-            if node.present and cluster_state.ledger.boots.is_admitted(id, boot):  # by far the most
-                self._admitting.pop(id, None)
-                self._ending.pop(id, None)
-                continue
-            if not cluster_state.must_admit(id):
-                self._admitting.pop(id, None)
-            elif self._admitting.get(id) != boot:
-                self._admitting[id] = boot
-                effects.append(CommitFact(Admitted(id, boot)))
-            is_lost = (
-                not cluster_state.fencing
-                and cluster_state.is_absent(id)
-                and id in cluster_state.ledger.remotes.by_id
-            )
-            if not node.present and (node.why is ReachReason.LEFT or is_lost):
-                if cluster_state.is_clean_down(id) or covers(
-                    cluster_state.ledger.tickets, id, node.boot
-                ):
-                    self._ending.pop(id, None)
-                elif self._ending.get(id) != boot:
-                    self._ending[id] = boot
-                    runs = node.left_running
-                    effects.append(
-                        CommitFact(
-                            self._left_running(id, now) if runs else BootEnded(id, boot, LEFT)
-                        )
-                    )
-            else:
-                self._ending.pop(id, None)
-        for record in read(cluster_state.ledger.tickets):
-            effects += self._forget_left(record, now)
+        for step in steps:
+            match step:
+                case ActionConfirmed() | Fail():
+                    if self.run is not None:
+                        effects += self._of_run(self.run.step(step, now), now)
+                case Stir(why):
+                    effects += self._stir(why, now)
+                case _:
+                    effects.append(step)
         return effects
 
-    def _left_running(self, id: int, now: Now) -> TicketDecided:
-        """Return the record, for the log, of the resources that run on *id* without its daemon."""
-        node_state = self.cluster_state.node_table.nodes[id]
-        runs = node_state.history.left_running
-        records = [each for each in node_state.history.records() if each.resource in runs]
-        by, wall_s = f"the cluster, from {self.cluster_state.name}", int(now.wall.timestamp())
-        return recorded(id, node_state.boot, records, by=by, wall_s=wall_s)
+    def _resume(self, now: Now) -> list[ControllerEffect]:
+        """Fail the postponed actions of an aborted run, and continue the fencing that waits."""
+        effects: list[ControllerEffect] = []
+        while self._postponed and self.run is not None and self.run.aborted:
+            ended = Fail(self._postponed.pop(), "it cannot be done now")
+            effects += self._of_run(self.run.step(ended, now), now)
+        if self._fencing.has_waiting and self._may_fence:
+            effects += self._of_fencing(self._fencing.resume(now), now)
+        return effects
 
-    def _forget_left(self, record: LeftRunning, now: Now) -> list[ControllerEffect]:
-        """End *record* if its node's boot is over, or if the node is back and was probed."""
-        cluster_state, id = self.cluster_state, record.node
-        over = cluster_state.ledger.boots.is_over(id, record.boot.counter)
-        known = cluster_state.node_table.nodes.get(id)
-        is_remote_back = (
-            id in cluster_state.ledger.remotes.by_id
-            and known is not None
-            and known.present
-            and known.boot != record.boot
-        )
-        if not over and not (self.at_rest and (id in cluster_state.members or is_remote_back)):
-            self._forgetting.discard(id)
-            return []
-        if id in self._forgetting:
-            return []
-        self._forgetting.add(id)
-        by, wall_s = f"the cluster, from {cluster_state.name}", int(now.wall.timestamp())
-        return [CommitFact(ended(id, by=by, wall_s=wall_s))]
+    @property
+    def _may_fence(self) -> bool:
+        return self.cluster_state.quorum.quorate and self.cluster_state.all_heard
+
+    # --- nodes that leave -------------------------------------------------------------------------
 
     def _let_go(self) -> list[ControllerEffect]:
         """Release the nodes whose record of resources left running is now committed."""
@@ -686,132 +630,6 @@ class Controller:
                 del self._parting[node]
                 effects.append(Release(node))
         return effects
-
-    # --- fencing ----------------------------------------------------------------------------------
-
-    def _perform_fence(
-        self, action: GraphAction, target: int, effects: list[ControllerEffect], now: Now
-    ) -> list[RunEffect]:
-        assert self.run is not None
-        cluster_state = self.cluster_state
-        verb = action.meta_value("stonith_action", "reboot")
-        if not cluster_state.quorum.quorate:
-            self._postponed.append(action.id)
-            return []
-        if verb != "on" and cluster_state.is_clean_down(target):
-            return self.run.step(ActionConfirmed(action.id), now)
-        self._waiting.setdefault(target, []).append(action.id)
-        if not self.pauses.holds(target, now):
-            effects += self._intend(action, target, now)
-        return []
-
-    def _intend(self, action: GraphAction, target: int, now: Now) -> list[ControllerEffect]:
-        """Commit the intent to fence *target*, unless that is done or under way."""
-        assert self.run is not None
-        cluster_state = self.cluster_state
-        if cluster_state.ledger.open_case(target) is not None or target in self._intending:
-            return []
-        verb = action.meta_value("stonith_action", "reboot")
-        cause = cause_of(self.run.transition, target, cluster_state, now) if verb != "on" else None
-        if cause is not None and must_wait(cause, cluster_state, self._intending):
-            self._postponed += self._waiting.pop(target)
-            return []
-        node_state, boot = (
-            cluster_state.node_table.nodes.get(target),
-            cluster_state.newest_boot(target),
-        )
-        limit = self.run.transition.fencing_timeout_ms * 12 // 10
-        lost = node_state is None or not node_state.present
-        wall_s = int(now.wall.timestamp())
-        why = f"the cluster, from {cluster_state.name}"
-        delay_ms = parse_duration_ms(action.meta_value("priority-fencing-delay", "")) or 0
-        self._intending.add(target)
-        intent = CommitFact(FenceIntent(target, boot, verb, limit, lost, why, wall_s, delay_ms))
-        if cause is None or cluster_state.config.level < FENCING_CAUSES:
-            return [intent]
-        return [CommitFact(cause), intent]
-
-    def _paused(self) -> list[int]:
-        """Return the nodes that must be fenced, but whose fencing waits after a failure."""
-        open_cases = {case.target for case in self.cluster_state.ledger.open_cases()}
-        return [id for id in sorted(self._waiting) if id not in open_cases | self._intending]
-
-    def _resume(self, now: Now) -> list[ControllerEffect]:
-        """Fence nodes whose wait after a failure is over. An aborted run does not wait for that."""
-        effects: list[ControllerEffect] = []
-        while self._postponed and self.run is not None and self.run.aborted:
-            ended = Fail(self._postponed.pop(), "it cannot be done now")
-            effects += self._of_run(self.run.step(ended, now), now)
-        for target in self._paused() if self._waiting and self._may_fence else ():
-            if self.run is None:
-                break
-            if self.run.aborted:
-                for action in self._waiting.pop(target):
-                    text = (
-                        self.run.step(Fail(action, "fencing waits after a failure"), now)
-                        if self.run
-                        else []
-                    )
-                    effects += self._of_run(text, now)
-            elif not self.pauses.holds(target, now):
-                effects += self._intend(self.run.actions[self._waiting[target][0]], target, now)
-        return effects
-
-    @property
-    def _may_fence(self) -> bool:
-        return self.cluster_state.quorum.quorate and self.cluster_state.all_heard
-
-    def _case_closed(self, case: Fencing, now: Now) -> list[ControllerEffect]:
-        waiting = self._waiting.pop(case.target, [])
-        target = self.cluster_state.name_of(case.target)
-        text = f"fencing of {target} {case.verdict} {case.reason}".rstrip()
-        effects: list[ControllerEffect] = [Note("controller", text)]
-        others = [action for action in waiting if not self._is_for(action, case)]
-        if others and self.run is not None:
-            # A case that unfences a node does not complete an action that fences it, and vice
-            # versa.
-            waiting = [action for action in waiting if action not in others]
-            self._waiting[case.target] = others
-            effects += self._intend(self.run.actions[others[0]], case.target, now)
-        if case.verdict == "done":
-            self.pauses.done(case.target)
-            if case.action == "on":
-                effects += self._unfenced(case.target, waiting, now)
-        elif case.verdict == "failed":
-            most = self.cluster_state.options.fencing_attempts_max
-            self.pauses.failed(case.target, case.reason, now, attempts_max=most)
-        if self._postponed or self.cluster_state.ledger.failure_fencings.kept_off:
-            effects += self._stir(text, now)  # before anything starts that may be kept off now
-        later = case.action != "on" and case.boot < self.cluster_state.newest_boot(case.target)
-        for action in waiting:
-            if self.run is None:
-                break
-            done = case.verdict == "done" and not later
-            event = ActionConfirmed(action) if done else Fail(action, text)
-            effects += self._of_run(self.run.step(event, now), now)
-        # Beside slow operations, the plan has left out the actions that follow a fencing.
-        if not waiting or self.run is None or self._slow.operations:
-            effects += self._stir(text, now)
-        return effects
-
-    def _unfenced(self, target: int, actions: list[int], now: Now) -> list[ControllerEffect]:
-        """Store the devices that unfenced the node *target* in its attributes, as *actions* say."""
-        if self.run is None or not actions:
-            return []
-        meta = self.run.actions[actions[0]].meta_value
-        pairs = (
-            ("#digests-all", meta("digests-all")),
-            ("#digests-secure", meta("digests-secure")),
-            ("#node-unfenced", str(int(now.wall.timestamp()))),
-        )
-        return [TellAll(AttributesChanged(target, pairs))]
-
-    def _is_for(self, action: int, case: Fencing) -> bool:
-        """Return whether *case* and *action* both unfence the node, or both fence it."""
-        if self.run is None:
-            return True
-        verb = self.run.actions[action].meta_value("stonith_action", "reboot")
-        return (verb == "on") == (case.action == "on")
 
     def _see_off(self, now: Now) -> list[ControllerEffect]:
         """Confirm the shutdown of released nodes that have left the view."""

@@ -1,31 +1,186 @@
-"""Open fencing cases as the DC manages them: the executor, the time limit, and the next executor.
+"""Fencing as the DC manages it: a transition's actions open cases, and members carry them out.
 
-The log decides which cases exist and when they are closed. Any member that can fence the target may
-be the executor. If it does not answer in time or is lost, another one follows.
+`FencingActions` commits the intent to fence, and ends the actions when the log closes the case.
+`Cases` gives each open case to a member that can fence the target. If that executor does not answer
+in time or is lost, another one follows.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import field
 from typing import Final
 
 from pcsx.cib.fencing import devices_of
-from pcsx.daemon.ports.controller import CommitFact, TellAll
+from pcsx.daemon.controller.failed_resources import cause_of, must_wait
+from pcsx.daemon.controller.fencing_backoff import FencingBackoff
+from pcsx.daemon.controller.slow_operations import SlowOperations
+from pcsx.daemon.ports.controller import CommitFact, Stir, TellAll
 from pcsx.daemon.state.cluster_state import ClusterState
-from pcsx.daemon.state.ledger import FenceClosed, Fencing
-from pcsx.daemon.state.messages import CEDED, FenceOrder, FenceResult
+from pcsx.daemon.state.ledger import FenceClosed, FenceIntent, Fencing
+from pcsx.daemon.state.messages import CEDED, AttributesChanged, FenceOrder, FenceResult
 from pcsx.daemon.state.takeover_wait import watchdog_wait_ms
 from pcsx.lean import dataclass
+from pcsx.pe import GraphAction
+from pcsx.pe.run import ActionConfirmed, Fail, TransitionRun
+from pcsx.ring.feature_levels import FENCING_CAUSES
 from pcsx.ring.port import Note, ViewId
 from pcsx.ring.quorum import keep_ms
 from pcsx.ring.transport.frames import Boot, Reach
-from pcsx.values import Now
+from pcsx.values import Now, parse_duration_ms
 
 CaseEffect = TellAll | CommitFact | Note
+FencingStep = CaseEffect | ActionConfirmed | Fail | Stir
+"""An effect, the end of an action of the run, or a reason for a new plan."""
 
 TURN_MS: Final = 200
 """How often a case that waits for another one looks again, in ms."""
+
+
+class FencingActions:
+    """The fencing actions of the transition that *run* returns, from their start to their end.
+
+    Actions that cannot be done now are added to *postponed*.
+    """
+
+    def __init__(
+        self,
+        cluster_state: ClusterState,
+        run: Callable[[], TransitionRun | None],
+        postponed: list[int],
+        slow: SlowOperations,
+    ) -> None:
+        self._cluster_state, self._run = cluster_state, run
+        self._postponed, self._slow = postponed, slow
+        self.backoff = FencingBackoff()
+        self._waiting: dict[int, list[GraphAction]] = {}
+        """Target -> actions of the run that wait until it is fenced."""
+        self._intending: set[int] = set()
+        """Targets whose intent is proposed and not yet committed."""
+
+    @property
+    def is_unsettled(self) -> bool:
+        """Return whether an intent is proposed and not yet committed."""
+        return bool(self._intending)
+
+    @property
+    def has_waiting(self) -> bool:
+        """Return whether any action waits for a fencing."""
+        return bool(self._waiting)
+
+    @property
+    def deadlines_ms(self) -> list[int]:
+        """Return when each fencing that has failed is tried again."""
+        return [self.backoff.until_ms(target) for target in self._paused()]
+
+    @property
+    def waits(self) -> list[str]:
+        """Return a text for users about each fencing that waits after a failure."""
+        return [self.backoff.told(id, self._cluster_state.name_of(id)) for id in self._paused()]
+
+    def _paused(self) -> list[int]:
+        """Return the nodes that must be fenced, but whose fencing waits after a failure."""
+        open_cases = {case.target for case in self._cluster_state.ledger.open_cases()}
+        return [id for id in sorted(self._waiting) if id not in open_cases | self._intending]
+
+    def run_ended(self) -> None:
+        """Forget the actions of the run."""
+        self._waiting.clear()
+
+    def clear(self) -> None:
+        """Forget the proposed intents, which may never be answered."""
+        self._intending.clear()
+
+    def is_done(self, action: GraphAction, target: int) -> bool:
+        """Return whether *action* needs no case, because *target* is known to be down."""
+        state = self._cluster_state
+        return state.quorum.quorate and _verb(action) != "on" and state.is_clean_down(target)
+
+    def begin(self, action: GraphAction, target: int, now: Now) -> list[CommitFact]:
+        """Have *action* wait for a case against *target*; return the facts that open one."""
+        if not self._cluster_state.quorum.quorate:
+            self._postponed.append(action.id)
+            return []
+        self._waiting.setdefault(target, []).append(action)
+        return [] if self.backoff.holds(target, now) else self._intend(action, target, now)
+
+    def _intend(self, action: GraphAction, target: int, now: Now) -> list[CommitFact]:
+        """Commit the intent to fence *target*, unless that is done or under way."""
+        state, run, verb = self._cluster_state, self._run(), _verb(action)
+        assert run is not None
+        if state.ledger.open_case(target) is not None or target in self._intending:
+            return []
+        cause = cause_of(run.transition, target, state, now) if verb != "on" else None
+        if cause is not None and must_wait(cause, state, self._intending):
+            self._postponed += (each.id for each in self._waiting.pop(target))
+            return []
+        node_state, boot = state.node_table.nodes.get(target), state.newest_boot(target)
+        limit = run.transition.fencing_timeout_ms * 12 // 10
+        lost = node_state is None or not node_state.present
+        why, wall_s = f"the cluster, from {state.name}", int(now.wall.timestamp())
+        delay_ms = parse_duration_ms(action.meta_value("priority-fencing-delay", "")) or 0
+        self._intending.add(target)
+        intent = CommitFact(FenceIntent(target, boot, verb, limit, lost, why, wall_s, delay_ms))
+        if cause is None or state.config.level < FENCING_CAUSES:
+            return [intent]
+        return [CommitFact(cause), intent]
+
+    def opened(self, number: int) -> None:
+        """Note that the intent of case *number* is committed."""
+        self._intending.discard(self._cluster_state.ledger.fencings[number].target)
+
+    def resume(self, now: Now) -> Iterator[FencingStep]:
+        """Fence nodes whose wait after a failure is over. An aborted run does not wait for that."""
+        for target in self._paused():
+            if (run := self._run()) is None:
+                return
+            if run.aborted:
+                for action in self._waiting.pop(target):
+                    yield Fail(action.id, "fencing waits after a failure")
+            elif not self.backoff.holds(target, now):
+                yield from self._intend(self._waiting[target][0], target, now)
+
+    def closed(self, number: int, now: Now) -> Iterator[FencingStep]:
+        """End the actions that waited for case *number*, which the log has closed."""
+        state = self._cluster_state
+        case = state.ledger.fencings[number]
+        text = f"fencing of {state.name_of(case.target)} {case.verdict} {case.reason}".rstrip()
+        yield Note("controller", text)
+        # A case that unfences a node does not complete an action that fences it, and vice versa.
+        waiting, is_on = self._waiting.pop(case.target, []), case.action == "on"
+        ended = [action for action in waiting if (_verb(action) == "on") == is_on]
+        if others := [action for action in waiting if (_verb(action) == "on") != is_on]:
+            self._waiting[case.target] = others
+            yield from self._intend(others[0], case.target, now)
+        if case.verdict == "done":
+            self.backoff.done(case.target)
+            if is_on and ended:
+                yield _unfenced(case.target, ended[0], now)
+        elif case.verdict == "failed":
+            most = state.options.fencing_attempts_max
+            self.backoff.failed(case.target, case.reason, now, attempts_max=most)
+        if self._postponed or state.ledger.failure_fencings.kept_off:
+            yield Stir(text)  # before anything starts that may be kept off now
+        is_done = case.verdict == "done" and (is_on or case.boot >= state.newest_boot(case.target))
+        for action in ended:
+            yield ActionConfirmed(action.id) if is_done else Fail(action.id, text)
+        # Beside slow operations, the plan has left out the actions that follow a fencing.
+        if not ended or self._run() is None or self._slow.operations:
+            yield Stir(text)
+
+
+def _verb(action: GraphAction) -> str:
+    return action.meta_value("stonith_action", "reboot")
+
+
+def _unfenced(target: int, action: GraphAction, now: Now) -> TellAll:
+    """Return the attributes of *target* that name the devices by which *action* unfenced it."""
+    pairs = (
+        ("#digests-all", action.meta_value("digests-all")),
+        ("#digests-secure", action.meta_value("digests-secure")),
+        ("#node-unfenced", str(int(now.wall.timestamp()))),
+    )
+    return TellAll(AttributesChanged(target, pairs))
 
 
 @dataclass(slots=True)

@@ -1,0 +1,101 @@
+"""The DC admits the new boots of nodes, and records the end of boots that left in order."""
+
+from __future__ import annotations
+
+from pcsx.daemon.ports.controller import CommitFact
+from pcsx.daemon.state.cluster_state import ClusterState
+from pcsx.daemon.state.ledger import LEFT, Admitted, BootEnded, TicketDecided
+from pcsx.daemon.state.left_running import LeftRunning, covers, ended, read, recorded
+from pcsx.ring.transport.frames import ReachReason
+from pcsx.values import Now
+
+
+class Admissions:
+    """Proposes each of these facts once, and knows which are not committed yet."""
+
+    def __init__(self, cluster_state: ClusterState) -> None:
+        self._cluster_state = cluster_state
+        self._admitting: dict[int, int] = {}
+        self._ending: dict[int, int] = {}
+        self._forgetting: set[int] = set()
+        """Nodes for which the end of a record of resources left running has been proposed."""
+
+    @property
+    def is_unsettled(self) -> bool:
+        """Return whether the start or the end of a boot is proposed and not yet committed."""
+        return bool(self._admitting or self._ending)
+
+    def clear(self) -> None:
+        """Forget all proposals, which may never be answered."""
+        self._admitting.clear()
+        self._ending.clear()
+        self._forgetting.clear()
+
+    def look(self, now: Now, *, at_rest: bool) -> list[CommitFact]:
+        """Commit the new boots of members, and the end of boots that left in order."""
+        cluster_state = self._cluster_state
+        if not cluster_state.quorum.quorate:
+            return []
+        effects: list[CommitFact] = []
+        for id, node in sorted(cluster_state.node_table.nodes.items()):
+            boot = node.boot.counter
+            if node.present and cluster_state.ledger.boots.is_admitted(id, boot):  # by far the most
+                self._admitting.pop(id, None)
+                self._ending.pop(id, None)
+                continue
+            if not cluster_state.must_admit(id):
+                self._admitting.pop(id, None)
+            elif self._admitting.get(id) != boot:
+                self._admitting[id] = boot
+                effects.append(CommitFact(Admitted(id, boot)))
+            is_lost = (
+                not cluster_state.fencing
+                and cluster_state.is_absent(id)
+                and id in cluster_state.ledger.remotes.by_id
+            )
+            if not node.present and (node.why is ReachReason.LEFT or is_lost):
+                if cluster_state.is_clean_down(id) or covers(
+                    cluster_state.ledger.tickets, id, node.boot
+                ):
+                    self._ending.pop(id, None)
+                elif self._ending.get(id) != boot:
+                    self._ending[id] = boot
+                    runs = node.left_running
+                    effects.append(
+                        CommitFact(
+                            self.left_running(id, now) if runs else BootEnded(id, boot, LEFT)
+                        )
+                    )
+            else:
+                self._ending.pop(id, None)
+        for record in read(cluster_state.ledger.tickets):
+            effects += self._forget_left(record, now, at_rest)
+        return effects
+
+    def left_running(self, id: int, now: Now) -> TicketDecided:
+        """Return the record, for the log, of the resources that run on *id* without its daemon."""
+        node_state = self._cluster_state.node_table.nodes[id]
+        runs = node_state.history.left_running
+        records = [each for each in node_state.history.records() if each.resource in runs]
+        by, wall_s = f"the cluster, from {self._cluster_state.name}", int(now.wall.timestamp())
+        return recorded(id, node_state.boot, records, by=by, wall_s=wall_s)
+
+    def _forget_left(self, record: LeftRunning, now: Now, at_rest: bool) -> list[CommitFact]:
+        """End *record* if its node's boot is over, or if the node is back and was probed."""
+        cluster_state, id = self._cluster_state, record.node
+        over = cluster_state.ledger.boots.is_over(id, record.boot.counter)
+        known = cluster_state.node_table.nodes.get(id)
+        is_remote_back = (
+            id in cluster_state.ledger.remotes.by_id
+            and known is not None
+            and known.present
+            and known.boot != record.boot
+        )
+        if not over and not (at_rest and (id in cluster_state.members or is_remote_back)):
+            self._forgetting.discard(id)
+            return []
+        if id in self._forgetting:
+            return []
+        self._forgetting.add(id)
+        by, wall_s = f"the cluster, from {cluster_state.name}", int(now.wall.timestamp())
+        return [CommitFact(ended(id, by=by, wall_s=wall_s))]
