@@ -243,12 +243,10 @@ def run_brain(
 
 
 def _run(world: World, node: Brain | RemoteNode, cluster: str) -> int:
-    from pcsx.daemon.io.quick_loop import QuickLoop
     from pcsx.daemon.io.world import log
 
     try:
-        with asyncio.Runner(loop_factory=QuickLoop) as runner:
-            return runner.run(world.run(node, cluster))
+        return asyncio.run(world.run(node, cluster))
     except OSError as error:
         # Only errors of opening the local socket or the lobby's port arrive here.
         log("main", f"{error}")

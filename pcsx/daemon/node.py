@@ -42,11 +42,6 @@ from pcsx.ring.config import RingConfig
 from pcsx.ring.port import DiskReturned, FetchSnapshot, ToWitness
 from pcsx.values import Now, Tick, earlier
 
-LOOK_MS: Final = 50
-"""Shortest interval in ms at which ticks of the ring make the idle parts check their state."""
-_ONLY_FOR_THE_MEMBER: Final = (events.HeartSays, Tick)
-"""Events that only the member takes, unless a cluster is being formed."""
-
 
 class Brain:
     """All state machines of a node in one: call `begin` once, then `step` for each event."""
@@ -73,12 +68,8 @@ class Brain:
         self._lobby_name = me.name
         """The name by the settings or the host. In a cluster, the node has its name there."""
         self._named_by: RingConfig | None = None
-        self._calm: bool | None = None
-        """The last value of `_is_calm`, if no step since could have changed it."""
         self.shortcut: Shortcut | None = None
-        """Takes messages of groups, as long as nothing else has happened since a quiet step."""
-        self._look_ms = 0
-        """From this time on, a `Tick` has the idle parts check their state."""
+        """Takes messages of groups, until the next event of another kind."""
         self.requests = RequestDispatch(self)
         self.formation = Formation(self, discovery=discovery)
         self.visitors = Visitors(self)
@@ -111,13 +102,15 @@ class Brain:
     @property
     def deadline_ms(self) -> int | None:
         """Return when this machine needs its next `Tick`; None: never."""
-        if self._calm and self.member is not None:
-            return self.member.deadline_ms
+        if self.shortcut is not None:
+            return self.shortcut.deadline_ms
+        member = self.member
+        return earlier(self._own_deadline_ms(), member.deadline_ms if member is not None else None)
+
+    def _own_deadline_ms(self) -> int | None:
+        """Return when a part other than the member needs a `Tick`."""
         due_ms = earlier(self.start_stop.deadline_ms, self.formation.deadline_ms)
-        if self.member is not None:
-            due_ms = earlier(due_ms, self.contacts.deadline_ms)
-            due_ms = earlier(self.member.deadline_ms, due_ms)
-        return due_ms
+        return earlier(due_ms, self.contacts.deadline_ms) if self.member is not None else due_ms
 
     def begin(self, now: Now) -> list[Effect]:
         """Enter the cluster, or report that this node is stopped or waits in the lobby."""
@@ -141,38 +134,14 @@ class Brain:
         if member is not None:
             member.wake(now)
             member.ring.out.batching = more and event.__class__ is not Tick
-        if event.__class__ is events.HeartSays and member is not None:
-            work = member.step(event, now)
-        else:
-            work = self._take(event, now)
-        is_due = event.__class__ is Tick and now.ms >= self._look_ms
-        if member is not None and member.unmoved and not is_due and self._is_calm:
-            if not member.services.groups.table.is_empty and (order := member.ring.settled_order):
-                self.shortcut = Shortcut(member, order)
-            return work
-        self._calm, self._look_ms = None, now.ms + LOOK_MS
-        effects = self._outside(work, now)
+        effects = self._outside(self._take(event, now), now)
         self._follow_name()
-        seen: list[Effect] = []
-        if not (more and event.__class__ is events.Requested):  # of these, the last one of a turn
-            seen = [*self.formation.watch(now), *self.contacts.look(self.member, now)]
-            effects += self._outside(seen, now)
-        if self.member is not None and (
-            seen
-            or self.formation.running is not None
-            or event.__class__ not in _ONLY_FOR_THE_MEMBER
-        ):
-            self.member.moved()
+        if more and event.__class__ is events.Requested:  # the parts look after the last request
+            return effects
+        seen = [*self.formation.watch(now), *self.contacts.look(self.member, now)]
+        effects += self._outside(seen, now)
+        self.shortcut = Shortcut.open(self.member, self._own_deadline_ms)
         return effects
-
-    @property
-    def _is_calm(self) -> bool:
-        """Return whether all parts but the member are idle and wait for no time."""
-        if self._calm is None:
-            parts = (self.formation, self.start_stop, self.contacts)
-            is_idle = self.formation.running is None
-            self._calm = is_idle and all(each.deadline_ms is None for each in parts)
-        return self._calm
 
     def _take(self, event: events.Event, now: Now) -> list[Effect]:
         """Pass *event* to the part that owns it."""

@@ -4,15 +4,16 @@ Such a message concerns only the total order and the members of its group. A `Sh
 between the two as bytes, and remembers what it has looked up on the way. That stays true because
 the node closes the shortcut at the first event that it does not take.
 
-`step` is for events and effects. `io/short_turns.py` saves those too: it calls `hear`, `send` and
-`tick`, and takes `packets` and `replies` itself.
+A node uses only `open`, `step`, `deadline_ms` and `close`, and behaves the same without them.
 """
 
 from __future__ import annotations
 
 import struct
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from dataclasses import replace
+from functools import cached_property
 from typing import Final
 
 from pcsx.daemon import events
@@ -22,7 +23,7 @@ from pcsx.daemon.requests.dispatch import answerer_of, require_right_to_send
 from pcsx.daemon.services.interface import Answerer
 from pcsx.daemon.state.compression import PACK_FROM
 from pcsx.errors import NotAuthorised
-from pcsx.group_wire import NO_ANSWER, SEND, SEND_START, Placed, pack_reply, pack_send
+from pcsx.group_wire import NO_ANSWER, Placed, pack_reply
 from pcsx.protocol import HEADER, GroupSend
 from pcsx.ring.codec import Malformed
 from pcsx.ring.fixed_format import DATA, ORDERED, OrderedMessage, head_of, read_data, read_ordered
@@ -30,7 +31,7 @@ from pcsx.ring.messages import MESSAGES, Ack, Data, Ordered
 from pcsx.ring.services.service_messages import SENT_HEAD, SENT_MARK, is_sent
 from pcsx.ring.transport.frames import Boot, PeerMessage, Transmit
 from pcsx.ring.view.total_order import TotalOrder
-from pcsx.values import Tick
+from pcsx.values import Tick, earlier
 
 _OF_THE_ORDER: Final = tuple(MESSAGES.head(kind) for kind in (Ordered, Data, Ack))
 _NAME_AT: Final = SENT_HEAD.size
@@ -39,8 +40,7 @@ _GROUP_AT: Final = _NAME_AT - 1
 _LARGE_FROM: Final = PACK_FROM - SENT_HEAD.size
 """Size of name and message from which the long way compresses them."""
 _LENGTH_SIZE: Final = HEADER.size
-_SEND_SIZE: Final = SEND_START.size
-_pack_length, _read_send = HEADER.pack, SEND_START.unpack_from
+_pack_length = HEADER.pack
 _pack_sent, _read_sent = SENT_HEAD.pack, SENT_HEAD.unpack_from
 
 
@@ -48,16 +48,16 @@ class Shortcut:
     """Takes the events of *member* that concern only messages of groups.
 
     *order* holds no message that is still to be delivered. Until `close`, this is its outlet.
+    *node_deadline_ms* returns when a part outside of *member* needs a `Tick`.
     """
 
-    def __init__(self, member: Member, order: TotalOrder) -> None:
+    def __init__(
+        self, member: Member, order: TotalOrder, node_deadline_ms: Callable[[], int | None]
+    ) -> None:
         self.order = order
-        self.packets: list[tuple[Sequence[int], bytes]] = []
-        """Messages for the direct path, each after its receivers."""
-        self.replies: defaultdict[int, bytearray] = defaultdict(bytearray)
+        self._replies: defaultdict[int, bytearray] = defaultdict(bytearray)
         """By client, in the format of `group_wire.py`."""
-        self.other_deadline_ms = member.other_deadline_ms
-        """When the node needs a `Tick` for anything but *order*."""
+        self._node_deadline_ms = node_deadline_ms
         self._member, self._me = member, member.me
         self._views, self._out = member.ring.views, member.ring.out
         self._place = member.services.place
@@ -74,42 +74,53 @@ class Shortcut:
         self._effects: list[Effect] = []
         self._usual_outlet, order.outlet = order.outlet, self
 
+    @classmethod
+    def open(
+        cls, member: Member | None, node_deadline_ms: Callable[[], int | None]
+    ) -> Shortcut | None:
+        """Return a shortcut if there are groups, and the order of *member* is settled."""
+        if member is None or member.services.groups.table.is_empty:
+            return None
+        order = member.ring.settled_order
+        return cls(member, order, node_deadline_ms) if order is not None else None
+
+    @property
+    def deadline_ms(self) -> int | None:
+        """Return when the node needs its next `Tick`."""
+        return earlier(self.order.deadline_ms, self._other_deadline_ms)
+
+    @cached_property
+    def _other_deadline_ms(self) -> int | None:
+        """Return the deadline of all other parts. They get no event while this shortcut is open."""
+        return earlier(self._member.other_deadline_ms, self._node_deadline_ms())
+
     def close(self) -> None:
         """Give the order its usual outlet again."""
         self.order.outlet = self._usual_outlet
 
     def step(self, event: events.Event, now_ms: int, more: bool) -> list[Effect] | None:
         """Return the effects of *event*, as `Brain.step`; None if it must go the long way."""
-        match event:
-            case events.HeartSays(PeerMessage() as message):
-                is_taken = self.hear(message, now_ms, more)
-            case events.Requested(client, id, GroupSend() as request, caller):
-                is_taken = not self.send(client, caller, pack_send(id, request), now_ms, more)
-            case _:
-                is_taken = isinstance(event, Tick) and self.tick(now_ms)
+        if event.__class__ is events.HeartSays and event.frame.__class__ is PeerMessage:
+            is_taken = self._hear(event.frame, now_ms, more)
+        elif event.__class__ is events.Requested and event.request.__class__ is GroupSend:
+            is_taken = self._send(event, event.request, now_ms, more)
+        else:
+            is_taken = event.__class__ is Tick and self._tick(now_ms)
         if not is_taken:
             return None
-        effects: list[Effect] = [
-            *(TellHeart(Transmit(tuple(nodes), data, True)) for nodes, data in self.packets),
-            *(PackedReplies(client, bytes(data)) for client, data in self.replies.items()),
-        ]
-        self.packets.clear()
-        self.replies.clear()
-        return effects + self.take_effects()
-
-    @property
-    def has_effects(self) -> bool:
-        """Return whether there are results beside `packets` and `replies`."""
-        return bool(self._out.effects or self._effects)
-
-    def take_effects(self) -> list[Effect]:
-        """Return those results."""
         effects, self._effects = self._effects, []
-        return [*self._out.take(), *effects]  # type: ignore[list-item]
+        if self._replies:
+            effects += [
+                PackedReplies(client, bytes(data)) for client, data in self._replies.items()
+            ]
+            self._replies.clear()
+        if self._out.effects:
+            effects += self._out.take()  # type: ignore[arg-type]
+        return effects
 
     # --- input ------------------------------------------------------------------------------------
 
-    def hear(self, message: PeerMessage, now_ms: int, more: bool = False) -> bool:
+    def _hear(self, message: PeerMessage, now_ms: int, more: bool) -> bool:
         """Give *message* to the total order, unless it has anything but messages of groups."""
         node, data = message.node, message.payload
         if self._boots.get(node) is not message.boot:
@@ -147,47 +158,35 @@ class Shortcut:
             self.order.on_data(node, message.first, message.offers, now_ms)
         return True
 
-    def send(
-        self, client: int, caller: events.Caller, data: bytes, now_ms: int, more: bool = False
-    ) -> bytes:
-        """Give the order the messages to groups with which a client's requests *data* begin.
+    def _send(self, event: events.Requested, request: GroupSend, now_ms: int, more: bool) -> bool:
+        """Give a client's message to the order, unless it is safe, large or to be refused."""
+        client, name, message = event.client, request.group.encode(), request.message
+        if request.safe or len(name) + len(message) >= _LARGE_FROM or self._place.is_full:
+            return False
+        if (client, name) not in self._senders and not self._admit(event, request.group):
+            return False
+        answer = self._senders[client, name] if event.id == NO_ANSWER else answerer_of(event)
+        head = _pack_sent(SENT_MARK, client, self._place.wait(answer), len(name))
+        self._out.batching = more
+        self._views.multicast(head + name + message, safe=False, now_ms=now_ms)
+        return True
 
-        Return the rest, from the first that is incomplete, safe, large or to be refused.
-        """
-        at, size, place = 0, len(data), self._place
-        while at + _SEND_SIZE <= size:
-            length, kind, id, safe, name_length = _read_send(data, at)
-            start, end = at + _SEND_SIZE, at + _LENGTH_SIZE + length
-            if kind != SEND or safe or not start + name_length <= end <= size:
-                break
-            group = data[start : start + name_length]
-            answer = self._senders.get((client, group)) or self._admit(client, caller, group)
-            if answer is None or end - start >= _LARGE_FROM or place.is_full:
-                break
-            if id != NO_ANSWER:
-                answer = _answerer(client, id, caller, group.decode())
-            sent = _pack_sent(SENT_MARK, client, place.wait(answer), name_length) + data[start:end]
-            at = end
-            self._out.batching = more or at < size
-            self._views.multicast(sent, safe=False, now_ms=now_ms)
-        return data[at:]
-
-    def _admit(self, client: int, caller: events.Caller, group: bytes) -> Answerer | None:
-        """Return the answerer for `NO_ANSWER`, if the *client* may send to *group*."""
+    def _admit(self, event: events.Requested, group: str) -> bool:
+        """Return whether the client of *event* may send to *group*, and remember if it may."""
         try:
-            name = group.decode()
-            require_right_to_send(self._member, caller)
-        except (NotAuthorised, UnicodeDecodeError):
-            return None
-        if not self._member.services.groups.has_joined(client, name):
-            return None
-        answer = self._senders[client, group] = _answerer(client, NO_ANSWER, caller, name)
+            require_right_to_send(self._member, event.caller)
+        except NotAuthorised:
+            return False
+        if not self._member.services.groups.has_joined(event.client, group):
+            return False
+        answer = answerer_of(replace(event, id=NO_ANSWER, request=GroupSend(group, b"")))
+        self._senders[event.client, group.encode()] = answer
         self._silent.add(answer)
-        return answer
+        return True
 
-    def tick(self, now_ms: int) -> bool:
+    def _tick(self, now_ms: int) -> bool:
         """Handle the timers of the total order, unless another part needs the time too."""
-        other_ms = self.other_deadline_ms
+        other_ms = self._other_deadline_ms
         if self.order.has_paused or (other_ms is not None and other_ms <= now_ms):
             return False
         self._out.batching = False
@@ -197,11 +196,11 @@ class Shortcut:
     # --- the outlet of the order ------------------------------------------------------------------
 
     def send_direct(self, nodes: Sequence[int], data: bytes) -> None:
-        """Add *data* for *nodes* to `packets`."""
-        self.packets.append((nodes, data))
+        """Send *data* to *nodes* on the direct path."""
+        self._effects.append(TellHeart(Transmit(tuple(nodes), data, True)))
 
     def deliver(self, first: int, items: Sequence[OrderedMessage]) -> None:
-        """Add to `replies` what clients get of *items*, which have the places from *first* on."""
+        """Collect what clients get of *items*, which have the places from *first* on."""
         place = first - 1
         for sender, _, _, data in items:
             place += 1
@@ -214,7 +213,7 @@ class Shortcut:
                 continue
             message = data[end:]
             for client, head in readers:
-                self.replies[client] += _pack_length(len(head) + len(message)) + head + message
+                self._replies[client] += _pack_length(len(head) + len(message)) + head + message
             if sender == self._me:
                 answer = self._place.delivered(sender, ticket)
                 if answer not in self._silent:
@@ -239,10 +238,6 @@ class Shortcut:
     def _keep(self, effects: list[Effect]) -> None:
         for effect in effects:
             if isinstance(effect, Reply):
-                self.replies[effect.client] += pack_reply(effect.id, effect.reply)
+                self._replies[effect.client] += pack_reply(effect.id, effect.reply)
             else:
                 self._effects.append(effect)
-
-
-def _answerer(client: int, id: int, caller: events.Caller, group: str) -> Answerer:
-    return answerer_of(events.Requested(client, id, GroupSend(group, b""), caller))

@@ -6,12 +6,13 @@ from random import Random
 
 import pytest
 
-from pcsx.daemon import events, node
+from pcsx.daemon import events
 from pcsx.daemon.services.interface import UNORDERED_MAX
 from pcsx.daemon.shortcut import Shortcut
 from pcsx.daemon.state.compression import PACK_FROM
-from pcsx.group_wire import NO_ANSWER, pack_send
-from pcsx.protocol import GroupJoin, GroupLeave, GroupList, GroupSend, StoreSet, pack
+from pcsx.group_wire import NO_ANSWER
+from pcsx.protocol import GroupJoin, GroupLeave, GroupSend, StoreSet
+from pcsx.values import earlier
 from tests.sim.chaos import RESOURCES
 from tests.sim.cluster import Call, Cluster
 from tests.sim.faults import Faults
@@ -72,7 +73,7 @@ def test_clients_get_the_same_replies_with_and_without_it(seed, monkeypatch):
     monkeypatch.setattr(Shortcut, "step", counted)
     short = talk(seed)
     assert len(taken) > 300
-    monkeypatch.setattr(node, "Shortcut", lambda *_: None)
+    monkeypatch.setattr(Shortcut, "open", lambda *_: None)
     assert talk(seed) == short
 
 
@@ -122,31 +123,28 @@ def test_messages_beyond_the_bound_are_refused():
     assert all(call.ok for call in calls)
 
 
-def test_a_client_s_bytes_are_taken_up_to_the_first_request_for_the_long_way():
+def test_safe_large_and_misdirected_messages_are_left_to_the_long_way():
     made, root = cluster(), events.Caller(0, 0, 1, "root")
-    send = sender(made, 2, root)
-    client, joined, machine = made._clients, made.calls[made._clients, 1], made.machines[2]
-    plain = pack_send(NO_ANSWER, GroupSend("g", b"plain"))
-    rests = [
-        *(plain[:end] for end in range(len(plain))),
-        pack({"id": 9, **GroupList().to_json()}) + plain,
-        pack_send(9, GroupSend("g", b"x", safe=True)) + plain,
-        pack_send(9, GroupSend("other", b"x")) + plain,
-        pack_send(9, GroupSend("g", bytes(PACK_FROM))) + plain,
-        plain.replace(b"\x01g", b"\x01\xff"),
-        plain.replace(b"\x01g", b"\x7fg"),
-    ]
-    for rest in rests:
-        assert (
-            machine.node.shortcut.send(
-                client, root, plain * 2 + rest, machine.node.life_cycle.now.ms
-            )
-            == rest
-        )
-    last = send()
-    made.run(1000)
-    lines = [reply["progress"].get("message") for reply in joined.replies]
-    assert last.ok and lines.count(b"plain") == 2 * len(rests)
+    sender(made, 2, root)
+    node = made.machines[2].node
+    for request in (
+        GroupSend("g", b"x", safe=True),
+        GroupSend("other", b"x"),
+        GroupSend("g", bytes(PACK_FROM)),
+    ):
+        event = events.Requested(made._clients, NO_ANSWER, request, root)
+        assert node.shortcut.step(event, node.life_cycle.now.ms, False) is None
+
+
+def test_its_deadline_is_that_of_the_whole_node():
+    made = cluster()
+    send = sender(made, 2, events.Caller(0, 0, 1, "root"))
+    for _ in range(100):
+        send()
+        made.run(7)
+        for node in (machine.node for machine in made.machines.values()):
+            due_ms = earlier(node._own_deadline_ms(), node.member.deadline_ms)
+            assert node.shortcut.deadline_ms == due_ms
 
 
 def test_a_node_without_groups_makes_none():

@@ -334,7 +334,7 @@ def test_members_of_a_group_see_the_same_messages_in_the_same_order():
     assert heard[0] == heard[1] == heard[2]
 
 
-def test_what_is_said_to_a_group_moves_no_other_part_of_a_node():
+def test_messages_to_a_group_take_the_shortcut_and_hide_no_deadline_of_the_ring():
     made = cluster()
     made.until(made.at_rest, 20_000)
     watcher = made.ask(2, GroupJoin("g"))
@@ -347,12 +347,10 @@ def test_what_is_said_to_a_group_moves_no_other_part_of_a_node():
         for machine in made.machines.values():
             assert machine.node is not None and machine.node.member is not None
             member = machine.node.member
-            quiet += member.unmoved
+            quiet += machine.node.shortcut is not None
             log_due_ms = member.ring.log.deadline_ms
             due_ms = earlier(log_due_ms, member.ring._quorum_until_ms)
             assert member.ring.deadline_ms == earlier(member.ring.views.deadline_ms, due_ms)
-            if member._parts_known:
-                assert member._parts_ms == member.parts.deadline_ms
     assert quiet > 200
     assert len(watcher.replies) == 101
 

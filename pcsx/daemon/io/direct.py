@@ -5,12 +5,10 @@ from __future__ import annotations
 import asyncio
 import socket
 from collections.abc import Callable, Sequence
-from functools import partial
 from typing import Final
 
 from pcsx.daemon.io.children import boottime_ms
 from pcsx.daemon.io.link import DATAGRAM_MAX, send_all
-from pcsx.daemon.io.quick_loop import read_quickly
 from pcsx.ring.transport.direct import DirectPath
 from pcsx.ring.transport.frames import DirectSessions, PeerMessage, ToHeart
 
@@ -19,13 +17,9 @@ BUDGET: Final = 64
 
 
 class DirectSockets:
-    """Carries the packets of `DirectPath`.
+    """Carries the packets of `DirectPath`. *take* gets the messages that arrived together."""
 
-    *take* gets each message that arrives, and the time. It returns whether it has handled the
-    message; if it has only queued it, the messages behind it are read too.
-    """
-
-    def __init__(self, take: Callable[[PeerMessage, int], bool]) -> None:
+    def __init__(self, take: Callable[[list[PeerMessage]], None]) -> None:
         self.path = DirectPath()
         self._take = take
         self._links: dict[int, socket.socket] = {}
@@ -38,16 +32,13 @@ class DirectSockets:
         for link, descriptor in zip(frame.links, descriptors, strict=False):
             self._links[link] = socket.socket(fileno=descriptor)
             self._links[link].setblocking(False)
-            read = partial(self._read, link, self._links[link].recv)
-            loop.add_reader(descriptor, lambda read=read: read(boottime_ms()))  # type: ignore[misc]
-            read_quickly(descriptor, read)
+            loop.add_reader(descriptor, self._read, link)
         self.path.use(frame)
 
     def close(self) -> None:
         """Close the sockets."""
         for each in self._links.values():
             asyncio.get_running_loop().remove_reader(each.fileno())
-            read_quickly(each.fileno(), None)
             each.close()
         self._links.clear()
 
@@ -64,12 +55,14 @@ class DirectSockets:
                 continue
         return frames
 
-    def _read(self, link: int, receive: Callable[[int], bytes], now_ms: int) -> None:
+    def _read(self, link: int) -> None:
+        messages, now_ms = [], boottime_ms()
         for _ in range(BUDGET):
             try:
-                data = receive(DATAGRAM_MAX)
+                data = self._links[link].recv(DATAGRAM_MAX)
             except OSError:
-                return
-            message = self.path.receive(link, data, now_ms)
-            if message is not None and self._take(message, now_ms):
-                return
+                break
+            if (message := self.path.receive(link, data, now_ms)) is not None:
+                messages.append(message)
+        if messages:
+            self._take(messages)

@@ -20,9 +20,7 @@ from collections.abc import Callable
 from typing import Any, Final
 
 from pcsx.daemon.events import Caller, ClientGone, Requested
-from pcsx.daemon.io.children import boottime_ms
 from pcsx.daemon.io.journal import line
-from pcsx.daemon.io.quick_loop import read_quickly
 from pcsx.errors import Failed
 from pcsx.group_wire import Arrived, Placed, is_json, pack_reply, read_send
 from pcsx.json_input import check_json, unchecked_json
@@ -45,8 +43,6 @@ USER_UNFINISHED_MAX: Final = MAX_MESSAGE
 DEPTH_MAX: Final = 16
 """Most levels of lists and objects in a request. Valid ones have four."""
 READ_MAX: Final = 256 << 10
-QUICK_READ_MAX: Final = 96 << 10
-"""So small that the memory for a read comes without a call of the kernel."""
 MAX_UNSENT: Final = 96 << 20
 """Most bytes of unread answers. A client with more is disconnected."""
 USER_UNSENT_MAX: Final = 4 * MAX_UNSENT
@@ -67,14 +63,8 @@ class Listener:
         group: str,
         feed: Callable[[Requested | ClientGone], None],
         needs_groups: Callable[[], bool] = lambda: True,
-        hurry: Callable[[int, Caller, bytes, int], bytes] = lambda _c, _w, data, _ms: data,
     ) -> None:
-        """Prepare to listen at *path*. *needs_groups* returns whether ACLs are on.
-
-        *hurry* is the first to see the bytes of a client that has sent to a group. It gets client,
-        caller, bytes and time, and returns the requests that it leaves to *feed*.
-        """
-        self.hurry = hurry
+        """Prepare to listen at *path*. *needs_groups* returns whether ACLs are on."""
         self._path, self._group, self._feed = path, group, feed
         self.needs_groups = needs_groups
         self._clients: dict[int, _Connection] = {}
@@ -251,8 +241,6 @@ class _Connection(asyncio.BufferedProtocol):
         self._read = bytearray()
         self._is_lost = False
         self._descriptor = -1
-        self._is_quick = False
-        """Whether the client has sent to a group, and is read by `_read_quickly`."""
         self._writable: asyncio.Future[None] | None = None
 
     def connection_made(self, transport: asyncio.BaseTransport) -> None:
@@ -321,29 +309,7 @@ class _Connection(asyncio.BufferedProtocol):
         return self._listener.buffer
 
     def buffer_updated(self, size: int) -> None:
-        data = bytes(self._listener.buffer[:size])
-        if self._is_quick:
-            self._hurry(data, boottime_ms())
-        else:
-            self._received(data)
-
-    def _read_quickly(self, now_ms: int) -> None:
-        """Read in place of the transport, which still sees errors and the end."""
-        try:
-            data = os.read(self._descriptor, QUICK_READ_MAX)
-        except OSError:
-            data = b""
-        if data:
-            self._hurry(data, now_ms)
-        else:
-            self._is_quick = False
-            read_quickly(self._descriptor, None)
-
-    def _hurry(self, data: bytes, now_ms: int) -> None:
-        if not self._read and (caller := self._present_caller()) is not None:
-            data = self._listener.hurry(self._client, caller, data, now_ms)
-        if data:
-            self._received(data)
+        self._received(bytes(self._listener.buffer[:size]))
 
     def _received(self, data: bytes) -> None:
         if (caller := self._present_caller()) is None:
@@ -385,9 +351,6 @@ class _Connection(asyncio.BufferedProtocol):
                 self._take_json(body, caller)
             else:
                 id, request = read_send(body)
-                if not self._is_quick and not self._is_lost:
-                    self._is_quick = True
-                    read_quickly(self._descriptor, self._read_quickly)
                 self._listener.asked(Requested(self._client, id, request, caller, length))
         return at
 
@@ -418,7 +381,6 @@ class _Connection(asyncio.BufferedProtocol):
         if self._writable is not None and not self._writable.done():
             self._writable.set_result(None)
         self._is_lost = True
-        read_quickly(self._descriptor, None)
         if self._caller is None and self._client:  # until then, its thread counts as a connection
             asyncio.get_running_loop().call_later(LOOK_UP_S, self._leave)
         else:

@@ -28,15 +28,14 @@ from pcsx.daemon import events
 from pcsx.daemon.io import faults, journal, late_address, remote, started, states
 from pcsx.daemon.io.children import Children, boottime_ms
 from pcsx.daemon.io.containers import PLACE, ContainerDoors
+from pcsx.daemon.io.direct import DirectSockets
 from pcsx.daemon.io.discovery import LobbyDiscovery
 from pcsx.daemon.io.disk import Disk
 from pcsx.daemon.io.frame_socket import FrameSocket
 from pcsx.daemon.io.listener import Listener
 from pcsx.daemon.io.planner import Planner
-from pcsx.daemon.io.quick_loop import QuickLoop
 from pcsx.daemon.io.request_queue import RequestQueue
 from pcsx.daemon.io.searches import Searches
-from pcsx.daemon.io.short_turns import ShortTurns
 from pcsx.daemon.io.state import StateDirectory, read_bootstrap_key
 from pcsx.daemon.io.streams import Streams
 from pcsx.daemon.io.units import Units
@@ -50,7 +49,14 @@ from pcsx.daemon.settings import Settings
 from pcsx.errors import Failed, PcsxError
 from pcsx.ring import port
 from pcsx.ring.port import Note, Persist, Priority
-from pcsx.ring.transport.frames import DirectSessions, HeartStats, Pulse, ToHeart, Transmit
+from pcsx.ring.transport.frames import (
+    DirectSessions,
+    HeartStats,
+    PeerMessage,
+    Pulse,
+    ToHeart,
+    Transmit,
+)
 from pcsx.values import Now, Tick
 
 PULSE_MS: Final = 400
@@ -126,9 +132,8 @@ class World:
             lambda text: log("worker", text, Priority.ERROR),
         )
         self._listener = Listener(
-            settings.socket_path, settings.group, self._feed_asked, self._needs_groups,
-            self._hurry,
-        )  # fmt: skip
+            settings.socket_path, settings.group, self._feed_asked, self._needs_groups
+        )
         self._searches = Searches()
         self._streams = Streams(self.feed)
         pipes = Path(settings.run_dir, PLACE)
@@ -142,15 +147,14 @@ class World:
         self._place = asyncio.Lock()
         """Lock for changes of the stored state, so that they happen in order."""
         self._queue: deque[events.Event] = deque()
-        self._short = ShortTurns(self._listener, self.feed, self._perform_now, fail)
-        self._direct = self._short.direct
+        self._direct = DirectSockets(self._hear_direct)
         self._asked = RequestQueue(settings.requests_max)
         """Requests of clients. They wait for all other events, and so never delay the ring."""
         self._refusing = False
         """Whether a request was refused since the queue was last empty."""
         self._node: Brain | RemoteNode | None = None
         self._due_ms: int | None = None
-        """When the node needs a `Tick`. The timers of a shortcut are not counted."""
+        """When the node needs a `Tick`."""
         self._turn_comes = False
         """Whether the loop will call `_turn` soon."""
         self._timer: asyncio.TimerHandle | None = None
@@ -173,10 +177,6 @@ class World:
         self._queue.append(event)
         self._turn()
 
-    def _hurry(self, client: int, caller: events.Caller, data: bytes, now_ms: int) -> bytes:
-        """Offer a client's requests to the shortcut, unless others wait before them."""
-        return data if self._asked else self._short.send(client, caller, data, now_ms)
-
     def _feed_asked(self, event: events.Requested | events.ClientGone) -> None:
         """Queue a client's request, or refuse it if too many wait."""
         why = self._asked.put(event)
@@ -195,8 +195,6 @@ class World:
     async def run(self, node: Brain | RemoteNode, cluster: str) -> int:
         """Run *node* until it ends. *cluster* is the UUID of the cluster on disk, or ""."""
         loop = asyncio.get_running_loop()
-        assert isinstance(loop, QuickLoop)
-        loop.use_alarm(self._short.alarm)
         loop.set_exception_handler(self._callback_failed)
         threading.excepthook = self._thread_failed
         self._ended = loop.create_future()
@@ -284,7 +282,6 @@ class World:
             await self._ended
         finally:
             self._node = None
-            self._short.use(None)
             if self._timer is not None:
                 self._timer.cancel()
 
@@ -319,7 +316,6 @@ class World:
             self._ended.set_result(None)
 
     def _take_turn(self, node: Brain | RemoteNode) -> None:
-        self._short.use(None)
         now = self._read_now()
         if self._queue or self._asked:
             until_ms = now.ms + TURN_MS
@@ -347,10 +343,6 @@ class World:
             journal.send_kept()
             if self._disk is not None and self._disk.full:
                 self._spawn_task(self._look_for_room(self._disk))
-        shortcut = node.shortcut if isinstance(node, Brain) and self._status is None else None
-        if shortcut is not None:
-            self._short.use(shortcut)
-            self._due_ms = shortcut.other_deadline_ms
         if self._queue or self._asked:
             self._turn_soon()
             return
@@ -393,10 +385,6 @@ class World:
     def _awake(self) -> None:
         self._timer = None
         self._turn()
-
-    def _perform_now(self, effects: list[out.Effect]) -> None:
-        self._perform_all(effects)
-        self._let_go()
 
     def _perform_all(self, effects: list[out.Effect]) -> None:
         for effect in effects:
@@ -524,6 +512,10 @@ class World:
             loop.add_writer(self._heart.fileno(), self._flush)
         else:
             loop.remove_writer(self._heart.fileno())
+
+    def _hear_direct(self, messages: list[PeerMessage]) -> None:
+        self._queue += map(events.HeartSays, messages)
+        self._turn()
 
     def _hear(self) -> None:
         for frame in self._heart.receive():

@@ -90,7 +90,6 @@ from pcsx.ring.feature_levels import FEATURES, SHORT_STATUS, Range, speaks
 from pcsx.ring.log.reconfiguration import without_leaver
 from pcsx.ring.quorum import Voters, keep_ms
 from pcsx.ring.ring import Ring
-from pcsx.ring.services.service_messages import is_sent
 from pcsx.ring.transport.frames import Armed, Boot, Doubt, HeartStats, PeerMessage, Unconfigure
 from pcsx.values import Now, Tick, earlier
 
@@ -158,13 +157,6 @@ class Member:
         self._pending: deque[port.MachineEffect] | None = None
         """The effects that the outermost call of `_rung` still has to carry out."""
         self._wishes = 0
-        self.unmoved = False
-        """Whether the last step concerned only the ring, the heart and group members."""
-        self._parts_known = False
-        self._parts_ms: int | None = None
-        """The next deadline of the other parts, if known. Rounds of the log do not change it."""
-        self._others_calm: bool | None = None
-        """Whether no other part depends on the log's rounds, if known."""
 
     def _add_agents(
         self,
@@ -270,27 +262,16 @@ class Member:
     @property
     def deadline_ms(self) -> int | None:
         """Return when the next part wants a `Tick`."""
-        return earlier(self.ring.deadline_ms, self._parts_deadline_ms)
+        return earlier(self.ring.deadline_ms, self.parts.deadline_ms)
 
     @property
     def other_deadline_ms(self) -> int | None:
         """Return when a `Tick` is due for anything but the order of messages."""
-        return earlier(self.ring.other_deadline_ms, self._parts_deadline_ms)
-
-    @property
-    def _parts_deadline_ms(self) -> int | None:
-        if not self._parts_known:
-            self._parts_known, self._parts_ms = True, self.parts.deadline_ms
-        return self._parts_ms
+        return earlier(self.ring.other_deadline_ms, self.parts.deadline_ms)
 
     def wake(self, now: Now) -> None:
         """Begin a step of the node at *now*."""
         self._now = now
-        self.unmoved = False
-
-    def moved(self) -> None:
-        """Note that the deadlines of other parts may have changed."""
-        self._parts_known, self._others_calm = False, None
 
     def step(self, event: events.Event, now: Now) -> list[Effect]:
         """Handle *event*; return the effects for the world."""
@@ -305,9 +286,6 @@ class Member:
         effects += take(event, now)
         if not waits:
             effects += self.follow(now)
-        if self.unmoved:
-            return effects
-        self.moved()
         locks = self.services.locks
         if locks.table.count() and self.cluster_state.leading:
             may, over = self.cluster_state.locks_may_move()
@@ -330,7 +308,7 @@ class Member:
 
     def _step(self, event: events.Event, now: Now) -> list[Effect]:
         if event.__class__ is events.HeartSays and event.frame.__class__ is PeerMessage:
-            return self._quietly(self.ring.step(event, now), now)  # by far the most frequent
+            return self.step_ring(event, now)  # by far the most frequent
         match event:
             case events.HeartSays(Doubt(silent_until_ms=until_ms)):
                 self.fences.pair.doubts(until_ms)
@@ -341,7 +319,7 @@ class Member:
             case events.HeartSays(HeartStats(text=text)):
                 return self._stats(json.loads(text))
             case events.HeartSays():
-                return self._quietly(self.ring.step(event, now), now)
+                return self.step_ring(event, now)
             case events.DiskPersisted(ticket):
                 return self.step_ring(port.Persisted(ticket), now)
             case events.DiskFailed(ticket, reason):
@@ -368,40 +346,7 @@ class Member:
                 return self._tick(now)
         return []
 
-    def _quietly(self, pending: list[port.MachineEffect], now: Now) -> list[Effect]:
-        """Carry out effects of the ring's machine, without the other parts if they are not
-        concerned.
-
-        Most steps are of this kind: the log's rounds in a quiet cluster, and group messages.
-        """
-        if not self._is_alone(pending):
-            return self._rung(pending, now)
-        self.unmoved = True
-        effects: list[Effect] = []
-        for effect in pending:
-            if effect.__class__ is port.SendFrame:
-                effects.append(effect)
-            elif isinstance(effect, port.Deliver):
-                effects += self.services.receive(effect.sender, effect.payload, effect.gseq)
-        return effects
-
-    def _is_alone(self, pending: list[port.MachineEffect]) -> bool:
-        """Return whether the effects *pending* concern only the heart and group members."""
-        for effect in pending:
-            if effect.__class__ is port.SendFrame:
-                continue
-            if not (isinstance(effect, port.Deliver) and is_sent(effect.payload)):
-                return False
-        if self._others_calm is None:
-            trust = self.ledger.trust
-            looks = trust.pending or trust.overlaps or self.services.locks.table.count()
-            self._others_calm = not (looks or self.fences.pair.concerned)
-        return self._others_calm
-
     def _tick(self, now: Now) -> list[Effect]:
-        if self._parts_known and not _due(self._parts_ms, now):
-            effects = self._quietly(self.ring.step(Tick(), now), now)
-            return effects if self.unmoved else [*effects, *self.rest_waiters.serve(now)]
         effects = self.step_ring(Tick(), now) if _due(self.ring.deadline_ms, now) else []
         return [*effects, *self.parts.tick(now), *self.rest_waiters.serve(now)]
 
@@ -732,10 +677,7 @@ class Member:
 
     def _multicast_served(self, message: bytes, safe: bool) -> list[Effect]:
         payload = carried(messages.encode(messages.Served(message)))
-        pending = self.ring.step(port.Multicast(payload, safe), self._now)
-        if is_sent(message):  # which is all that comes of its request
-            return self._quietly(pending, self._now)
-        return self._rung(pending, self._now)
+        return self.step_ring(port.Multicast(payload, safe), self._now)
 
     def client_gone(self, client: int) -> list[Effect]:
         """End the groups, locks and watches of a client that closed its connection."""
