@@ -197,7 +197,7 @@ _pcsx_options() {
         'agent describe') printf '%s\n' '--full' ;;
         'alert') printf '%s\n' '--show-secrets' ;;
         'alert config') printf '%s\n' '--show-secrets' ;;
-        'apply') printf '%s\n' '--plan' '--prune' '--yes' '--format=' ;;
+        'apply') printf '%s\n' '--plan' '--prune' '--owner=' '--yes' '--format=' ;;
         'booth') printf '%s\n' '--booth-conf=' '--booth-key=' '--name=' ;;
         'booth config') printf '%s\n' '--booth-conf=' '--booth-key=' '--name=' ;;
         'booth create') printf '%s\n' '--name=' ;;

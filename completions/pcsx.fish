@@ -389,7 +389,7 @@ function __pcsx_options
         case 'alert config'
             printf '%s\n' '--show-secrets	Show passwords in clear text.'
         case 'apply'
-            printf '%s\n' '--plan	Show what would be done, and change nothing.' '--prune	Delete what an earlier apply created and the file no longer has.' '--yes	Do not ask for confirmation.' '--format=	Use this format: crm, xml, cmd or json.'
+            printf '%s\n' '--plan	Show what would be done, and change nothing.' '--prune	Delete what an earlier apply created and the file no longer has.' '--owner=	Mark the elements with this name; --prune deletes only such elements.' '--yes	Do not ask for confirmation.' '--format=	Use this format: crm, xml, cmd or json.'
         case 'booth'
             printf '%s\n' '--booth-conf=	Path of booth\'s configuration.' '--booth-key=	Path of booth\'s key.' '--name=	Name of the booth configuration.'
         case 'booth config'

@@ -54,3 +54,38 @@ def test_the_file_decides_what_it_names(shell: Shell, web: str, tmp_path: Path):
 @pytest.mark.parametrize("command", ["apply {} --plan", "config load {} --dry-run"])
 def test_plan_without_changes_says_so(shell: Shell, web: str, command: str):
     assert shell(command.format(web.removeprefix("apply "))).out == "Nothing would change.\n"
+
+
+def applied(shell: Shell, ids: str, options: str):
+    path = shell.path.with_name("some.crm")
+    path.write_text("".join(f"primitive {id} ocf:test:Newer\n" for id in ids.split()))
+    ran = shell(f"apply {path} --prune --json {options}")
+    assert ran.status == 0, ran.out
+    return ran.json
+
+
+def test_prune_deletes_only_what_its_owner_alone_has(shell: Shell):
+    applied(shell, "a both", "--owner web")
+    applied(shell, "b both", "--owner=db")
+    applied(shell, "c both", "")
+    assert sorted(shell.ids("primitive")) == ["a", "b", "both", "c"]
+    for ids, options in (("a both", "--owner web"), ("b both", "--owner db"), ("c both", "")):
+        assert applied(shell, ids, options)["changed"] is False
+    applied(shell, "a2", "--owner web")
+    assert sorted(shell.ids("primitive")) == ["a2", "b", "both", "c"]
+    applied(shell, "b", "--owner db")
+    assert sorted(shell.ids("primitive")) == ["a2", "b", "c"]
+
+
+def test_an_owner_takes_over_from_an_apply_without_one(shell: Shell):
+    shell.must("resource create hand ocf:test:Newer")
+    applied(shell, "a b", "")
+    applied(shell, "a hand", "--owner web")
+    (warning,) = applied(shell, "c", "")["warnings"]
+    assert "no longer has: b." in warning and "--owner" in warning
+    applied(shell, "d", "--owner web")
+    assert sorted(shell.ids("primitive")) == ["c", "d", "hand"]
+
+
+def test_an_empty_owner_is_refused(shell: Shell, web: str):
+    assert shell(f"{web} --prune --owner=").status == 1

@@ -3,29 +3,24 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Collection, Iterator
+from collections.abc import Collection
 from typing import TYPE_CHECKING, Final
 
-from pcsx.cib.editable import COMMENTS, Element, unseal
+from pcsx.cib.editable import Element, unseal
 from pcsx.cib.elements import RESOURCES
 from pcsx.errors import Failed
 from pcsx.shell.changes import changes_command
 from pcsx.shell.core import args
 from pcsx.shell.core.asking import yes
-from pcsx.shell.crm import formats
+from pcsx.shell.crm import formats, owners
 from pcsx.shell.crm.session import Session, read_file, refuse_to_empty
-from pcsx.shell.crm.workspace import Workspace, name_of
+from pcsx.shell.crm.workspace import Workspace
 
 if TYPE_CHECKING:
     from pcsx.shell.core.run import Run
 
-MARK: Final = "# made by pcsx apply"
-"""Comment on each element that an earlier `pcsx apply` created. --prune deletes only these."""
-
 HELD: Final = ("target-role", "is-managed", "maintenance")
 """Meta attributes that operators set by hand. They stay unless the file sets them."""
-
-_OWNABLE: Final = ("resources", "constraints", "tags", "alerts", "acls")
 
 
 def apply(run: Run, words: list[str]) -> None:
@@ -34,26 +29,39 @@ def apply(run: Run, words: list[str]) -> None:
         raise args.misused(run.usage)
     if run.flag("plan"):
         run.take({"dry-run": True, "exit-code": True})
+    owner = run.option("owner")
+    if "owner" in run.given and not owners.OWNER.fullmatch(owner):
+        hint = "Use letters, digits and . : / @ + - _"
+        raise args.wrong_words(f"--owner='{owner}' is not a valid name", hint=hint)
     text = read_file(words[0])
     session = Session(run)
-    before = _names(session.workspace)
-    owned = _owned(session.workspace)
+    before = owners.owners_in(session.workspace)
     named = _names_in(run, text)
     run.wanted.names |= named
     formats.load(session, text, way="update", format=formats.format_of(text, run.option("format")))
     _keep_held(Workspace(unseal(session.base)), session.workspace, named)
-    if run.flag("prune"):
-        gone = [name for name in owned if name not in named and session.workspace.find(name)]
-        if gone:
-            if not named:
-                refuse_to_empty(run)
-            for note in session.workspace.delete(gone):
-                run.note(note, code="also-changed")
-    _own(session.workspace, {name for name in named if name not in before or name in owned})
+    after = owners.after_apply(before, owner, named, prunes=run.flag("prune"))
+    gone = [name for name in before if name not in named and after.get(name) == set()]
+    if gone := [name for name in gone if session.workspace.find(name)]:
+        if not named:
+            refuse_to_empty(run)
+        _prune(run, session.workspace, gone)
+    owners.mark(session.workspace, after)
     if not run.flag("dry-run") and session.changed and not _agreed(run, session):
         raise Failed("nothing was changed", "Use --yes to apply without a question.")
     session.commit()
     run.changed = bool(run.changed)
+
+
+def _prune(run: Run, workspace: Workspace, names: list[str]) -> None:
+    """Delete *names*. Without an owner they may be another file's, so warn."""
+    text = f"Deleting what the file no longer has: {', '.join(names)}"
+    if run.option("owner"):
+        run.note(text, code="removed")
+    else:
+        run.warn(f"{text}. If you apply several files, give each an --owner", code="removed")
+    for note in workspace.delete(names):
+        run.note(note, code="also-changed")
 
 
 def _names_in(run: Run, text: str) -> set[str]:
@@ -92,35 +100,6 @@ def _keep_held(old: Workspace, new: Workspace, names: Collection[str]) -> None:
                 target.children.insert(block.children.index(pair), pair.copy())
 
 
-def _ownable(workspace: Workspace) -> Iterator[Element]:
-    """Yield the elements that a file can own: those with an id of their own."""
-    for section in workspace.root.children:
-        if section.tag in _OWNABLE:
-            for top in section.children:
-                inner = top.walk() if section.tag == "resources" else iter((top,))
-                yield from (e for e in inner if e is top or e.tag in ("primitive", "group"))
-
-
-def _names(workspace: Workspace) -> set[str]:
-    return {name_of(element) for element in _ownable(workspace)}
-
-
-def _owned(workspace: Workspace) -> list[str]:
-    return [name_of(element) for element in _ownable(workspace) if MARK in _comments(element)]
-
-
-def _own(workspace: Workspace, names: Collection[str]) -> None:
-    """Mark the elements *names* as created by `pcsx apply`."""
-    for element in _ownable(workspace):
-        comments = _comments(element)
-        if name_of(element) in names and MARK not in comments:
-            element.attributes[COMMENTS] = "\n".join([*comments, MARK])
-
-
-def _comments(element: Element) -> list[str]:
-    return [line for line in element.get(COMMENTS).split("\n") if line]
-
-
 def _agreed(run: Run, session: Session) -> bool:
     """Show the difference and ask whether to apply it. Without a terminal, return True at once."""
     asks = sys.stdin.isatty() and sys.stderr.isatty() and not (run.flag("yes") or run.as_json)
@@ -139,20 +118,22 @@ command = changes_command(
     Elements that the file defines are created or changed; all others stay. Resources that an
     operator disabled, unmanaged or put into maintenance stay so, unless the file sets target-role,
     is-managed or maintenance. With --prune, elements that an earlier apply created are deleted if
-    the file no longer has them; a comment marks such elements. With --plan nothing is changed: the
-    difference and the actions of the cluster are shown, and the exit status is 2 if there is
-    anything to do.
+    the file no longer has them; a comment marks such elements. If several files are applied, give
+    each its own --owner: --prune then deletes only the elements of that owner. With --plan nothing
+    is changed: the difference and the actions of the cluster are shown, and the exit status is 2 if
+    there is anything to do.
 
     \b
     Example:
         pcsx apply web.crm --plan
-        pcsx apply web.crm --prune --yes
+        pcsx apply web.crm --prune --owner web --yes
     """,
     usage="FILE",
     body=apply,
     options={
         "plan": "Show what would be done, and change nothing.",
         "prune": "Delete what an earlier apply created and the file no longer has.",
+        "owner": "Mark the elements with this name; --prune deletes only such elements.",
         "yes": "Do not ask for confirmation.",
         "format": "Use this format: crm, xml, cmd or json.",
     },

@@ -85,8 +85,9 @@ VALUES: Final = {
     "after": "ID", "at": "TIME", "before": "ID", "booth-conf": "FILE", "booth-key": "FILE",
     "corosync_conf": "FILE", "dr-conf": "FILE", "for": "TIME", "format": "FORMAT", "from": "TIME",
     "group": "ID", "limit": "N", "listen": "ADDRESS", "name": "NAME", "node": "NODE",
-    "output": "FILE", "output-format": "FORMAT", "p": "PASSWORD", "profile": "NAME",
-    "resource": "ID", "revision": "R", "since": "TIME", "to": "TIME", "token": "FILE", "u": "USER",
+    "output": "FILE", "output-format": "FORMAT", "owner": "NAME", "p": "PASSWORD",
+    "profile": "NAME", "resource": "ID", "revision": "R", "since": "TIME", "to": "TIME",
+    "token": "FILE", "u": "USER",
 }  # fmt: skip
 """Options of single commands that take a value, and the name of the value in the help.
 

@@ -1,0 +1,70 @@
+"""Which `pcsx apply` owns an element. A comment on the element names each owner.
+
+`--prune` deletes an element when its last owner no longer defines it. An apply without `--owner`
+is an owner too, whose name is empty.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping, Set
+from typing import Final
+
+from pcsx.cib.editable import COMMENTS, Element
+from pcsx.shell.crm.workspace import Workspace, name_of
+
+MARK: Final = "# made by pcsx apply"
+OWNER: Final = re.compile(r"[\w.:/@+-]{1,200}")
+_MARKED: Final = re.compile(rf"{MARK}(?: for ({OWNER.pattern}))?")
+_OWNABLE: Final = ("resources", "constraints", "tags", "alerts", "acls")
+
+Owners = Mapping[str, Set[str]]
+"""The owners of each element, by its name; none if it was made in another way."""
+
+
+def owners_in(workspace: Workspace) -> Owners:
+    """Return the owners of all elements that a file can own."""
+    return {
+        name_of(element): {
+            found[1] or "" for line in _comments(element) if (found := _MARKED.fullmatch(line))
+        }
+        for element in _ownable(workspace)
+    }
+
+
+def after_apply(before: Owners, owner: str, named: Set[str], *, prunes: bool) -> Owners:
+    """Return the new owners of the elements that a file with the definitions *named* concerns.
+
+    A named owner takes elements over from the empty one. What was made by hand gets no owner.
+    """
+    after: dict[str, Set[str]] = {}
+    for name in named:
+        old = before.get(name, {owner})
+        after[name] = (old - {""}) | {owner} if old and owner else old
+    if prunes:
+        after |= {n: old - {owner} for n, old in before.items() if owner in old and n not in named}
+    return after
+
+
+def mark(workspace: Workspace, owners: Owners) -> None:
+    """Write *owners* into the comments of their elements."""
+    present = owners_in(workspace)
+    for element in _ownable(workspace):
+        name = name_of(element)
+        if owners.get(name, present[name]) != present[name]:
+            others = [line for line in _comments(element) if not _MARKED.fullmatch(line)]
+            marks = [f"{MARK} for {each}" if each else MARK for each in sorted(owners[name])]
+            element.attributes[COMMENTS] = "\n".join([*others, *marks])
+
+
+def _ownable(workspace: Workspace) -> Iterator[Element]:
+    """Yield the elements that a file can own: those with an id of their own."""
+    for section in workspace.root.children:
+        if section.tag in _OWNABLE:
+            for top in section.children:
+                inner = top.walk() if section.tag == "resources" else iter((top,))
+                yield from (e for e in inner if e is top or e.tag in ("primitive", "group"))
+
+
+def _comments(element: Element) -> list[str]:
+    return [line for line in element.get(COMMENTS).split("\n") if line]
