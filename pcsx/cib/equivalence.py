@@ -62,10 +62,22 @@ def unwrapped(cib: Cib, ids: list[str]) -> Cib:
 
 
 def added(before: Cib, after: Cib) -> list[str]:
-    """Return the ids of the children of sections that only *after* has."""
-    known = {element.get("id") for element in before.tree.iterfind("configuration/*/*")}
-    ids = [element.get("id", "") for element in after.tree.iterfind("configuration/*/*")]
-    return [id for id in ids if id and id not in known]
+    """Return the ids of the children of sections, and of recipients, that only *after* has."""
+
+    def ids(cib: Cib) -> list[str]:
+        found = [*cib.tree.iterfind("configuration/*/*"), *cib.tree.iter("recipient")]
+        return [element.get("id", "") for element in found]
+
+    known = set(ids(before))
+    return [id for id in ids(after) if id and id not in known]
+
+
+def repeats_sibling(cib: Cib, id: str) -> bool:
+    """Return whether the last child of the element *id* has the same content as an earlier one."""
+    parent = by_id(cib.tree, id)
+    assert parent is not None
+    *earlier, last = (_essence(child) for child in parent.iterchildren("*"))
+    return last in earlier
 
 
 def is_like(present: Cib, wished: Cib, id: str, name: str = "") -> bool:
@@ -105,7 +117,9 @@ def completed(present: Cib, wished: Cib, id: str, name: str = "") -> Cib:
     return wished.edited(change)
 
 
-_COMPLETED: Final = (*_WRAPPERS, "primitive", "template", "alert", "acl_role", "tag")
+_COMPLETED: Final = (
+    *_WRAPPERS, "group", "primitive", "template", "alert", "recipient", "acl_role", "tag",
+)  # fmt: skip
 _SETS: Final = ("instance_attributes", "meta_attributes", "utilization")
 
 
@@ -115,6 +129,8 @@ def _complete(there: etree._Element, here: etree._Element) -> None:
             there.set(attribute, value)
     places: dict[etree._Element, int] = {}
     for at, child in enumerate(here):
+        if here.tag == "group" and child.tag in RESOURCES:
+            continue  # members stay in the wished order
         alike = [own for own in there if own not in places and _thing(own) == _thing(child)]
         alike.sort(key=lambda own: own.get("interval") != child.get("interval"))
         twin = alike[0] if alike else None
@@ -185,4 +201,6 @@ def _essence(element: etree._Element) -> bytes:
     for inner in copy.iter(*_UNORDERED):
         if not any(child.tag in RESOURCES for child in inner):
             inner[:] = sorted(inner, key=canonical)
+    for inner in copy.iter("group"):
+        inner[:] = sorted(inner, key=lambda child: child.tag in RESOURCES)
     return canonical(copy)

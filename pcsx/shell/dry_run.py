@@ -56,11 +56,20 @@ def foresee(run: Run, error: PcsxError) -> bool:
         return False
     request = error.request
     _check(run, request)
-    if _is_done(run, request):
+    if is_done(run, request):
         run.changed = bool(run.changed)
         run.print("Nothing would change.")
     else:
         run.acts(ACTIONS[type(request)].format_map(_fields(request)))
+    return True
+
+
+def is_repeated(run: Run, request: ask.Request) -> bool:
+    """Return whether `--idempotent` makes *request* needless; the command has then succeeded."""
+    if not (run.flag("idempotent") and is_done(run, request)):
+        return False
+    run.changed = False
+    run.note("Nothing to do: the cluster has this change already")
     return True
 
 
@@ -95,6 +104,8 @@ def _check(run: Run, request: ask.Request) -> None:
             run.judge(quorum_findings(dict(options), ask.PROFILES))
             voters = (name for name, _ in options if name.startswith("votes."))
             require_nodes(run, (name.removeprefix("votes.") for name in voters))
+        case ask.WitnessSet() if is_done(run, request):
+            raise Failed("this cluster has no witness")
         case ask.NodeStart(nodes):
             require_nodes(run, nodes)
         case ask.LinkChange(addresses=addresses):
@@ -103,7 +114,8 @@ def _check(run: Run, request: ask.Request) -> None:
             require_nodes(run, [getattr(request, "node", "")])
 
 
-def _is_done(run: Run, request: ask.Request) -> bool:
+def is_done(run: Run, request: ask.Request) -> bool:
+    """Return whether the cluster is known to be in the state that *request* asks for."""
     call = run.source.call
     match request:
         case ask.ClusterJoin():
@@ -122,6 +134,16 @@ def _is_done(run: Run, request: ask.Request) -> bool:
             return not call(ask.QuorumInfo())["blocked"]
         case ask.WitnessSet():
             return not call(ask.QuorumInfo())["witness"]
+        case ask.ClusterRename(to):
+            return bool(call(ask.LobbyInfo())["cluster"] == to)
+        case ask.NodeRename(node, to):
+            return {node, to} & set(call(ask.LobbyInfo())["nodes"]) == {to}
+        case ask.LinkChange("add", addresses=addresses) if addresses:
+            known = {node["name"]: node["addresses"] for node in call(ask.GetStatus())["nodes"]}
+            return all(
+                any(address in (each, each.rpartition(":")[0]) for each in known.get(name, ()))
+                for name, address in addresses
+            )
         case ask.ForgetFences(node):
             return not call(ask.FenceHistory(node))["history"]
     return False

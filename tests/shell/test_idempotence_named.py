@@ -79,3 +79,73 @@ def test_a_location_keeps_its_place_when_its_score_changes(shell: Shell):
     shell.must(A, B, "constraint location a prefers n1=5", "constraint location b prefers n1=5")
     shell.must("constraint location a prefers n1=6")
     assert shell.ids("rsc_location") == ["location-a-n1-6", "location-b-n1-5"]
+
+
+BUNDLE = "resource bundle create bu container docker image=x network control-port=3121"
+MAIL = "alert create path=/bin/true id=m; alert recipient add m value=ops"
+SHAPE = "recipe run active-passive services=a"
+
+
+@pytest.mark.parametrize(
+    ("before", "command", "shown"),
+    [
+        ("resource group add g b", f"{A} --group g", "group g b a"),
+        ("", f"{A} --group g", "group g a"),
+        ("resource group add h a c; resource group add g b", f"{A} --group g", "group g b a"),
+        ("resource group add g b a", f"{A} --group g --before b", "group g a b"),
+        ("resource group add g a c b", f"{A} --group g --after b", "group g c b a"),
+        ("resource group add g a b", f"{A} clone", "clone a-clone a"),
+        (BUNDLE, f"{A} bundle bu", "primitive a\n"),
+        ("resource group add g b a", "resource group add g a b c", "group g a b c"),
+        ("resource clone a", "resource clone a interleave=true", "interleave=true"),
+        (MAIL, "alert recipient add m value=ops options from=ha", "from=ha"),
+        (MAIL, "alert recipient add m value=ops description=night", "night"),
+        ("", "resource op add a monitor interval=15s timeout=77s", "timeout=77s"),
+        (f"{SHAPE} nodes=n1", f"{SHAPE} nodes=n2", "ne n2"),
+    ],
+)  # fmt: skip
+def test_all_that_a_command_names_is_compared(shell: Shell, before: str, command: str, shown: str):
+    shell.must(A, B, C, *filter(None, before.split("; ")))
+    ran = shell(f"{command} --idempotent")
+    assert ran.status == 3 and "\n  + " in ran.err, ran.err
+    shell.must(f"{command} --idempotent --update")
+    assert shown in shell("configure show").out
+    assert shell(f"{command} --idempotent --json").json["changed"] is False
+
+
+@pytest.mark.parametrize(
+    ("before", "command", "ids", "expected"),
+    [
+        ("resource group add g b", "resource group add g a b c", "group/primitive", "a b c"),
+        ("resource group add g a b", "resource ungroup g a c", "group/primitive", "b"),
+        ("resource group add g a b", "resource ungroup g c", "group/primitive", "a b"),
+        ("resource group add g a c b", f"{B} --group g --after a", "group/primitive", "a c b"),
+        ("tag create t a b", "tag update t add a c remove b x", "tag/obj_ref", "a c"),
+        (MAIL, "alert recipient delete x m-recipient y", "alert/recipient", ""),
+        ("tag create t a", "tag delete x t y", "tags/tag", ""),
+    ],
+)
+def test_the_part_that_is_not_done_yet_is_done(shell: Shell, before, command, ids, expected):
+    shell.must(A, B, C, *before.split("; "), f"{command} --idempotent")
+    assert [each.get("id") for each in shell.cib.tree.iterfind(f".//{ids}")] == expected.split()
+
+
+@pytest.mark.parametrize("command", ["resource create g ocf:test:Newer", "resource promotable c"])
+def test_an_object_of_another_kind_is_not_taken_for_the_named_one(shell: Shell, command: str):
+    shell.must(A, "resource group add g a", "resource create d ocf:test:Stateful clone c")
+    before = shell.path.read_bytes()
+    assert shell(f"{command} --idempotent --update").status == 1
+    assert shell.path.read_bytes() == before
+
+
+def test_a_recipe_keeps_what_operators_set(shell: Shell):
+    recipe = "recipe run web id=shop ip=192.0.2.80 --idempotent --force"
+    shell.must(recipe)
+    first = shell.ids("primitive")[0]
+    shell.must(f"resource disable {first}", f"resource disable {shell.ids('group')[0]}")
+    before = shell.path.read_bytes()
+    shell.must(recipe)
+    assert shell.path.read_bytes() == before
+    shell.must(recipe.replace(".80", ".81") + " --update")
+    text = shell("configure show").out
+    assert "192.0.2.81" in text and text.count("target-role=Stopped") == 2

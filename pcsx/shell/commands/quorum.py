@@ -240,8 +240,11 @@ def witness_remove(run: Run, words: list[str]) -> None:
         pcsx quorum witness remove
     """
     from pcsx.protocol import WitnessSet
+    from pcsx.shell.dry_run import is_repeated
 
     run.live_only("it changes how the cluster votes")
+    if is_repeated(run, WitnessSet()):
+        return
     answer = run.source.call(WitnessSet())
     run.give(answer)
     run.changed = bool(answer["changed"])

@@ -4,11 +4,15 @@ from __future__ import annotations
 
 import re
 
+from pcsx.cib.document import Cib
+from pcsx.cib.editable import unseal
+from pcsx.cib.equivalence import completed, is_like, replaced
 from pcsx.errors import Failed
 from pcsx.shell.core import args
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
 from pcsx.shell.crm.recipes import RECIPES, recipe_named
+from pcsx.shell.crm.workspace import Workspace
 
 command = CommandGroup(
     "recipe",
@@ -76,6 +80,8 @@ def show(run: Run, words: list[str]) -> None:
 def run_recipe(run: Run, words: list[str]) -> None:
     """Create the resources of a recipe, as one change; with --plan it is only shown.
 
+    With --idempotent, a second run changes nothing, and --update applies other values.
+
     \b
     Example:
         pcsx recipe run web id=shop ip=192.0.2.80
@@ -88,7 +94,7 @@ def run_recipe(run: Run, words: list[str]) -> None:
     text = recipe.made(args.pairs(words[1:]))
     session = Session(run)
     there = [name for name in _names(text) if session.workspace.find(name)]
-    if there:
+    if there and not run.flag("idempotent"):
         raise Failed(
             f"already exists: {', '.join(there)}",
             "Use another id, or delete the existing resources first.",
@@ -99,8 +105,29 @@ def run_recipe(run: Run, words: list[str]) -> None:
     for _, path, value in settings:
         owner, _, option = path.rpartition(".")
         session.set_meta(owner, option, value)
+        run.wanted.names.add(owner)
+    if there:
+        session.workspace = Workspace(unseal(_repeated(run, session.document(), there)))
     session.commit()
     run.changed = bool(run.changed)
+
+
+def _repeated(run: Run, wished: Cib, there: list[str]) -> Cib:
+    """Return *wished* with what others have set in the existing elements *there*.
+
+    Raise `Different` if the recipe would change one of them, unless `--update` is given.
+    """
+    from pcsx.shell.core.idempotence import require_update
+
+    present = run.cib()
+    for name in there:
+        wished = completed(present, wished, name)
+    for name in there:
+        if is_like(present, wished, name):
+            wished = replaced(wished, present, name)
+        else:
+            require_update(run, name, present, wished)
+    return wished
 
 
 def _names(text: str) -> list[str]:

@@ -88,4 +88,8 @@ def update(run: Run, words: list[str]) -> None:
         raise wrong_words("you cannot specify both --before and --after")
     if (before or after) and not add:
         raise wrong_words("you cannot use --before or --after without ids to add")
+    there = read.tag_members(run.cib(), words[0]) if run.flag("idempotent") else None
+    if there is not None:
+        add = [id for id in add if before or after or id in gone or id not in there]
+        gone = [id for id in gone if id in there or id in add]
     run.change(lambda base: tags.update(base, words[0], add, gone, before=before, after=after))

@@ -8,13 +8,17 @@ version of their code.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Final
 
+from pcsx.cib.edit.placing import placed_like
 from pcsx.cib.edit.tree import by_id
 from pcsx.cib.equivalence import added, completed, is_like, replaced, unwrapped, without
 from pcsx.errors import Different, Finding, PcsxError, Refused, Severity
+from pcsx.shell.agents import private_names
 from pcsx.shell.core.run import Run
+from pcsx.shell.core.words import split
 from pcsx.shell.preview import change
 from pcsx.shell.sources.memory import MemorySource
 
@@ -24,21 +28,14 @@ if TYPE_CHECKING:
     from pcsx.shell.core.context import Source
 
 CLONED: Final = "already-cloned"
-EXISTS: Final = frozenset(("id-exists", "constraint-duplicate", CLONED))
-SAME: Final = frozenset(
-    ("in-group", "level-exists", "recipient-exists", "role-assigned", "already-a-clone")
-)
+RECIPIENT: Final = "recipient-exists"
+EXISTS: Final = frozenset(("id-exists", "constraint-duplicate", CLONED, RECIPIENT))
+SAME: Final = frozenset(("level-exists", "role-assigned"))
 GONE_VERBS: Final = frozenset(
     ("delete", "remove", "clear", "unassign", "unclone", "ungroup", "del", "rm")
 )
-MANY: Final = frozenset(
-    (
-        "alert delete", "alert remove", "constraint delete", "constraint remove",
-        "resource delete", "resource remove", "stonith delete", "stonith remove", "tag delete",
-        "tag remove",
-    )
-)  # fmt: skip
-"""Commands that take any number of ids and delete each of them separately."""
+_NOTHING_TO_CHANGE: Final = "not changed: nothing had to change"
+"""The daemon's error for a change of nodes, links or names that the cluster has already."""
 
 
 class IdempotentSource(MemorySource):
@@ -60,6 +57,9 @@ def settled(run: Run, error: PcsxError, again: Callable[[Run], None]) -> PcsxErr
 
     *again* repeats the command for another `Run`, without output.
     """
+    if str(error) == _NOTHING_TO_CHANGE:
+        run.changed = bool(run.changed)
+        return None
     if not isinstance(error, Refused):
         return error
     errors = [finding for finding in error.findings if finding.severity is Severity.ERROR]
@@ -68,7 +68,8 @@ def settled(run: Run, error: PcsxError, again: Callable[[Run], None]) -> PcsxErr
         return error
     if _is_deleting(run) and all(_is_gone(code) for code in codes):
         return _delete_others(run, errors, again)
-    if codes <= SAME:
+    names_only_a_clone = run.path[-1:] == ("clone",) and len(_arguments(run)) == 1
+    if codes <= SAME or (codes == {"already-a-clone"} and names_only_a_clone):
         _leave(run, errors)
         return None
     if there := [finding for finding in errors if finding.code in EXISTS]:
@@ -95,15 +96,31 @@ def _delete_others(
     run: Run, errors: list[Finding], again: Callable[[Run], None]
 ) -> PcsxError | None:
     """Delete the objects that exist if some of those named do not."""
-    missing = {finding.subject for finding in errors}
-    left = [word for word in run.words[2:] if word not in missing and not word.startswith("-")]
-    if left and " ".join(run.words[:2]) in MANY:
+    repeated = re.fullmatch(r"([A-Z ]*?) ?\[?[A-Z]+\]?\.\.\.", _usage_of_arguments(run))
+    left = _arguments(run)[len(repeated[1].split()) :] if repeated else []
+    while (absent := {finding.subject for finding in errors}) & set(left):
+        if not (left := [word for word in left if word not in absent]):
+            break
         twin, paper = _twin(run, run.cib())
-        twin.argv = [word for word in run.argv if word not in missing]
-        again(twin)
-        run.change(lambda _: paper.cib())
+        twin.argv = [word for word in twin.argv if word not in absent]
+        try:
+            again(twin)
+        except Refused as error:
+            if not all(_is_gone(finding.code) for finding in error.findings):
+                raise
+            errors = [*errors, *error.findings]
+        else:
+            run.change(lambda _: paper.cib())  # noqa: B023
     _leave(run, errors)
     return None
+
+
+def _arguments(run: Run) -> list[str]:
+    return split(run.words)[1][len(run.path) :]
+
+
+def _usage_of_arguments(run: Run) -> str:
+    return " ".join(run.usage.split()[1 + len(run.path) :])
 
 
 def _twin(run: Run, cib: Cib) -> tuple[Run, IdempotentSource]:
@@ -117,27 +134,43 @@ def _twin(run: Run, cib: Cib) -> tuple[Run, IdempotentSource]:
 
 def _compare(run: Run, errors: list[Finding], again: Callable[[Run], None]) -> PcsxError | None:
     """Return None if the existing objects are as requested, or were made so by `--update`."""
-    ids = [finding.subject for finding in errors]
     present = run.cib()
-    ground = without(present, [f.subject for f in errors if f.code != CLONED])
-    ground = unwrapped(ground, [f.subject for f in errors if f.code == CLONED])
+    ids = [_id_of(run, finding) for finding in errors]
+    cloned = [finding.subject for finding in errors if finding.code == CLONED]
+    ground = unwrapped(without(present, [id for id in ids if id not in cloned]), cloned)
     twin, paper = _twin(run, ground)
     again(twin)
     wished = paper.cib()
     new = added(ground, wished)
+    changed = present
     for id in ids:
         name = id if by_id(wished.tree, id) is not None else new[0] if len(new) == 1 else ""
-        if not name or by_id(present.tree, id) is None:
+        here, there = by_id(changed.tree, id), by_id(wished.tree, name)
+        if here is None or there is None or here.tag != there.tag:
             return Refused(errors)
-        wished = completed(present, wished, id, name)
-        if is_like(present, wished, id, name):
-            continue
-        changed = replaced(present, wished, id, name)
-        if not run.flag("update"):
-            lines = change.difference(present, changed).lines
-            return Different(id, "\n".join(f"  {line}" for line in lines))
-        run.change(lambda _, changed=changed: changed)  # type: ignore[misc]
-        present = run.cib()
-    if not run.changed:
+        before, after = run.option("before"), run.option("after")
+        changed = placed_like(changed, wished, id, before=before, after=after)
+        wished = completed(changed, wished, id, name)
+        if not is_like(changed, wished, id, name):
+            changed = replaced(changed, wished, id, name)
+    if changed == present:
         _leave(run, errors)
+    else:
+        require_update(run, ids[0], present, changed)
+        run.change(lambda _: changed)
     return None
+
+
+def _id_of(run: Run, finding: Finding) -> str:
+    """Return the id of the existing object; a recipient is named by its alert and its value."""
+    alert = by_id(run.cib().tree, _arguments(run)[0]) if finding.code == RECIPIENT else None
+    recipients = () if alert is None else alert.iterfind("recipient")
+    ids = (str(each.get("id")) for each in recipients if each.get("value") == finding.subject)
+    return next(ids, finding.subject)
+
+
+def require_update(run: Run, id: str, present: Cib, changed: Cib) -> None:
+    """Raise `Different` if *changed* alters the existing object *id* without `--update`."""
+    if changed != present and not run.flag("update"):
+        lines = change.difference(present, changed, private_names(run, present, changed)).lines
+        raise Different(id, "\n".join(f"  {line}" for line in lines))

@@ -47,6 +47,7 @@ from pcsx.shell.commands.cluster.leaving import staying
 from pcsx.shell.core import args
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
+from pcsx.shell.dry_run import is_repeated
 from pcsx.values import parse_duration_ms
 
 JOIN_S: Final = 60.0
@@ -285,6 +286,8 @@ def remove(run: Run, words: list[str]) -> None:
         raise Refused([Finding.no_such("no-such-node", "node", name, known, hint)])
     if node["online"]:
         _retire(run, client, status, name)
+    if not run.acts(f"remove {name} from the cluster, and change the cluster's key"):
+        return
     client.call(NodeRemove(name, run.force))
     run.changed = True
     run.print(f"{name} was removed from the cluster. The cluster's key is being changed.")
@@ -300,6 +303,8 @@ def _retire(run: Run, client: Client, status: dict[str, Any], name: str) -> None
         text = f"without {name}, {rest} would have no quorum: {answer['foreseen']['reason']}"
         hint = f"First remove nodes that are lost for good: pcsx cluster node remove {away[0]}"
         raise Refused([Finding.error("quorum-lost", name, text, hint=hint if away else "")])
+    if not run.acts(f"stop all resources on {name}, and delete the cluster there"):
+        return
     votes = next(node["votes"] for node in answer["nodes"] if node["name"] == name)
     wait_s = run.wait_s or 600.0
     try:
@@ -335,7 +340,10 @@ def rename_node(run: Run, words: list[str]) -> None:
     Example:
         pcsx cluster node rename n3 db3
     """
-    _client(run).call(NodeRename(words[0], words[1]))
+    client, request = _client(run), NodeRename(words[0], words[1])
+    if is_repeated(run, request):
+        return
+    client.call(request)
     run.changed = True
     run.print(f"{words[0]} is now called {words[1]}.")
 
@@ -394,8 +402,11 @@ def link_add(run: Run, words: list[str]) -> None:
         pcsx cluster link add n1=198.51.100.1 n2=198.51.100.2 priority=5
     """
     addresses, priority = _pairs(words)
+    client, request = _client(run), LinkChange("add", -1, addresses, priority)
+    if is_repeated(run, request):
+        return
     _try_addresses(run, addresses)
-    _client(run).call(LinkChange("add", -1, addresses, priority))
+    client.call(request)
     run.changed = True
 
 
@@ -436,7 +447,8 @@ def link_remove(run: Run, words: list[str]) -> None:
             "no link would be left", "First add another link: pcsx cluster link add NODE=ADDRESS..."
         )
     for number in numbers:
-        client.call(LinkChange("remove", number))
+        if run.acts(f"remove the link {number}"):
+            client.call(LinkChange("remove", number))
     run.changed = True
 
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import constraints, references
 from pcsx.cib.edit.tree import configuration
+from pcsx.cib.equivalence import repeats_sibling
 from pcsx.shell.commands.constraint.location import rule_words
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
@@ -78,12 +79,15 @@ def add_rule(run: Run, words: list[str]) -> None:
         pcsx constraint rule add l-web score=50 site eq A
     """
     options, attributes, part = rule_words(words[1:], ("id",))
-    run.change(
-        lambda base: constraints.add_rule(
+
+    def change(base: Cib) -> Cib:
+        new = constraints.add_rule(
             base, words[0], part, rule_id=options.get("id", ""), attributes=attributes,
             force=run.force,
-        )
-    )  # fmt: skip
+        )  # fmt: skip
+        return base if run.flag("idempotent") and repeats_sibling(new, words[0]) else new
+
+    run.change(change)
 
 
 def delete_rule(run: Run, words: list[str]) -> None:

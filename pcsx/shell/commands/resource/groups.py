@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from pcsx.agents.names import parse_agent
 from pcsx.cib.edit import clones, groups, read
+from pcsx.cib.edit.placing import with_members, with_order
 from pcsx.errors import Finding
 from pcsx.shell.agents import Agents
 from pcsx.shell.core import args
@@ -55,7 +56,16 @@ def add(run: Run, words: list[str]) -> None:
     before, after = run.option("before"), run.option("after")
     if before and after:
         raise wrong_words("you cannot specify both --before and --after")
-    run.change(lambda base: groups.add(base, words[0], words[1:], before=before, after=after))
+    group, ids = words[0], words[1:]
+    there = read.groups(run.cib()).get(group, []) if run.flag("idempotent") else []
+    if before or after or not set(ids) & set(there):
+        run.change(lambda base: groups.add(base, group, ids, before=before, after=after))
+        return
+    from pcsx.shell.core.idempotence import require_update
+
+    ordered = with_order(run.cib(), group, [id for id in ids if id in there])
+    require_update(run, group, run.cib(), ordered)
+    run.change(lambda _: with_members(ordered, group, ids))
 
 
 def ungroup(run: Run, words: list[str]) -> None:

@@ -6,10 +6,10 @@ from collections.abc import Mapping
 from contextlib import suppress
 
 from pcsx.cib.document import Cib
-from pcsx.cib.edit import operations
+from pcsx.cib.edit import operations, resources
 from pcsx.cib.edit.tree import by_id
 from pcsx.cib.equivalence import is_like
-from pcsx.errors import PcsxError
+from pcsx.errors import PcsxError, Refused
 from pcsx.shell.commands.resource import defaults
 from pcsx.shell.core import args
 from pcsx.shell.core.run import Run
@@ -36,7 +36,16 @@ def add(run: Run, words: list[str]) -> None:
     if run.flag("idempotent") and _has(run.cib(), words[0], operation):
         run.changed = False
         return
-    run.change(lambda base: operations.add(base, words[0], operation, force=run.force))
+    try:
+        run.change(lambda base: operations.add(base, words[0], operation, force=run.force))
+    except Refused as error:
+        if not run.flag("idempotent") or error.findings[0].code != "operation-twice":
+            raise
+        from pcsx.shell.core.idempotence import require_update
+
+        updated = resources.update(run.cib(), words[0], instance={}, meta={}, ops=[operation])
+        require_update(run, words[0], run.cib(), updated)
+        run.change(lambda _: updated)
 
 
 def _has(cib: Cib, id: str, operation: Mapping[str, str]) -> bool:
