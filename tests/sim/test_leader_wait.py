@@ -52,3 +52,33 @@ def test_a_restarted_daemon_stops_its_services_only_if_it_stays_alone(alone_ms: 
     made.run(alone_ms)
     assert made.machines[3].node.member.cluster_state.members == (3,)
     assert ("sentry" not in made.machines[3].services) is stops
+
+
+def unfenced(profile: str) -> Cluster:
+    properties = (("stonith-enabled", "false"),)
+    made = Cluster(5, 3, profile=profile, resources=RESOURCES, properties=properties)
+    made.judge.exclusive = set(EXCLUSIVE)
+    made.boot()
+    made.until(made.at_rest, 40_000)
+    made.story.clear()
+    return made
+
+
+@pytest.mark.parametrize("profile", ["fast", "standard", "vm", "wan"])
+def test_without_fencing_a_restart_without_a_death_notice_stops_nothing(profile: str):
+    made = unfenced(profile)
+    made.kill(3)
+    made.boot(3)
+    made.run(100)
+    made.until(made.at_rest, 20_000)
+    assert not any(" stop ok" in line for line in made.story), made.tail()
+
+
+@pytest.mark.parametrize("sync_ms", [0, 4300])
+def test_without_fencing_a_restarted_daemon_that_stays_alone_stops_in_time(sync_ms: int):
+    made = unfenced("standard")
+    made.kill(3)
+    made.partition((1, 2), (3,))
+    made.machines[3].disk.slow_ms = sync_ms
+    made.boot(3)
+    made.until(lambda: not made.machines[3].services, 5400)

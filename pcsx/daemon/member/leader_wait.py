@@ -5,8 +5,9 @@ that joins learns of the leader a little later than of the view. So the services
 under the policy `freeze`, which starts and stops nothing. Without fencing, a node that had quorum
 does not wait, because another partition may take over its services.
 
-With fencing, the policy also waits for one *down* after a boot's first view. A restarted daemon
-may be alone at first, because the others accept it only once its last boot is silent.
+The policy also waits for one *down* after a boot's first view. A restarted daemon may be alone at
+first, because the others accept it only once its last boot is silent. Without fencing, that wait
+ends no later than the others expect the node to stop its services (docs/RING.md 7.29).
 """
 
 from __future__ import annotations
@@ -42,14 +43,19 @@ class LeaderWait(Part):
         """Return when the policy takes effect if there is still no leader."""
         return self._due_ms
 
-    def quorum_changed(self, before: Quorum, now: Now) -> None:
-        """Start the wait if only a leader is missing; end it if votes are missing."""
+    def quorum_changed(self, before: Quorum, now: Now, *, stop_at_ms: int | None) -> None:
+        """Start the wait if only a leader is missing; end it if votes are missing.
+
+        At *stop_at_ms*, a boot that still lacks votes must stop what an earlier one left running.
+        """
         quorum = self._cluster_state.quorum
         has_votes, had_votes = _has_only_votes(quorum), _has_only_votes(before)
         may_wait = self._cluster_state.fencing or not before.quorate
         if self._young_ms is None:
             self._young_ms = now.ms + self._cluster_state.config.timers.down_ms
-        if quorum.quorate or not self._cluster_state.fencing:
+        if not self._cluster_state.fencing:
+            self._young_ms = min(self._young_ms, stop_at_ms or 0)
+        if quorum.quorate:
             self._young_ms = 0
         if has_votes and not had_votes and may_wait:
             self._due_ms = now.ms + LEADER_WAIT_MS

@@ -241,6 +241,7 @@ class Member:
         self.cib_members = CibMembers(state, proposals, boot.counter, self.next_wish)
         self.bundle_nodes = BundleNodes(state, ring, proposals, member_port)
         self.services = Services(self.me, boot, self._name_of, self._multicast_served)
+        parts.add_machine(self.services.locks, lambda _tick, _now: self.services.locks.end_wait())
         ring.views.readers_of = self.services.readers_of
         self.message_dispatch = MessageDispatch(state, parts, self.services, remote_reports)
 
@@ -289,7 +290,7 @@ class Member:
         locks = self.services.locks
         if locks.table.count() and self.cluster_state.leading:
             may, over = self.cluster_state.locks_may_move()
-            effects += locks.arbitrate(may_grant=may, over=over)
+            effects += locks.arbitrate(now, may_grant=may, over=over)
         if self.cluster_state.leading and not self.shutdown.leaving:
             effects += self.keys.lead(now)
             effects += self.cib_members.follow(now)
@@ -579,7 +580,7 @@ class Member:
         self.state_writer.set_quorum(quorum)
         if before == quorum:
             return []
-        self.leader_wait.quorum_changed(before, now)
+        self.leader_wait.quorum_changed(before, now, stop_at_ms=self.shutdown.quorum_due_ms)
         effects: list[Effect] = [*self.services.quorum_changed(quorum_of(self.cluster_state))]
         if before.quorate != quorum.quorate:
             word = "has quorum" if quorum.quorate else "has no quorum"

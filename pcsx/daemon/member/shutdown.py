@@ -130,11 +130,11 @@ class Shutdown(Part):
     def deadline_ms(self) -> int | None:
         """Return when `tick` is due."""
         due_ms = earlier(self.watchdog_policy.stops_by_ms, self._stops_alone_ms)
-        due_ms = earlier(due_ms, self._quorum_due_ms)
+        due_ms = earlier(due_ms, self.quorum_due_ms)
         return earlier(due_ms, earlier(self._leaves_ms, self._look_ms))
 
     @property
-    def _quorum_due_ms(self) -> int | None:
+    def quorum_due_ms(self) -> int | None:
         """Return when this boot must have quorum, or else stop what an earlier one left running.
 
         Without fencing, the others start those resources elsewhere once a node that lost quorum had
@@ -163,7 +163,7 @@ class Shutdown(Part):
             effects += self.leave(now)
         if self._look_ms is not None and self._look_ms <= now.ms:
             effects += self._go_once_probed(now)
-        quorum_ms = self._quorum_due_ms
+        quorum_ms = self.quorum_due_ms
         if quorum_ms is not None and quorum_ms <= now.ms:
             effects += self._quorum_not_found(now)
         alone_ms = self._stops_alone_ms

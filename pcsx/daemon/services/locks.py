@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection
-from typing import Any
+from typing import Any, Final
 
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.rights import OPEN, WRITE
@@ -21,6 +21,10 @@ from pcsx.ring.services.service_messages import (
     Process,
     ServiceState,
 )
+from pcsx.values import Now
+
+LOST_WAIT_MS: Final = 500
+"""Time in ms without grants after a holder has lost its lock, in which it ends its work."""
 
 
 class LockService(Service):
@@ -37,6 +41,10 @@ class LockService(Service):
         """The answerer of each lock that a client of this node holds or waits for."""
         self._unheard: set[int] = set()
         """The members that have not sent their `ServiceState` in this view."""
+        self._is_lock_lost = False
+        """Whether a holder has lost its lock, and the wait for it has not begun yet."""
+        self.deadline_ms: int | None = None
+        """When that wait ends."""
 
     @property
     def own_state(self) -> tuple[Holding, ...]:
@@ -73,13 +81,16 @@ class LockService(Service):
         """End all locks that this node's clients hold or wait for, if quorum was lost."""
         if quorum["quorate"] or not self._place.quorate:
             return []
+        self._is_lock_lost |= bool(self.table.count())
+        # The view may last, and then only these messages free the locks on the other members.
+        freed = [Freed(name, client) for client, names in self._answers.items() for name in names]
         effects = self._report(self.table.quorum_lost())
         waiting, self._answers = self._answers, {}
         for client in waiting.values():
             for name, answer in client.items():
                 text = f"the lock {name} cannot be granted now: quorum was lost"
                 effects += answer(NoQuorum(text), True)
-        return effects
+        return effects + [effect for each in freed for effect in self._place.say(each, False)]
 
     def hear(self, sender: int, message: Any, place: int) -> list[Effect]:
         """Apply an ordered message to the table."""
@@ -90,8 +101,16 @@ class LockService(Service):
             return []
         return self._report(self.table.hear(sender, message, (self._place.epoch, place)))
 
-    def arbitrate(self, *, may_grant: bool, over: Collection[int]) -> list[Effect]:
+    def end_wait(self) -> list[Effect]:
+        """End the wait after a lost lock. Call this at `deadline_ms`."""
+        self.deadline_ms = None
+        return []
+
+    def arbitrate(self, now: Now, *, may_grant: bool, over: Collection[int]) -> list[Effect]:
         """Grant all locks that may be granted now. Only the leader does this."""
+        if self._is_lock_lost:
+            self._is_lock_lost, self.deadline_ms = False, now.ms + LOST_WAIT_MS
+        may_grant = may_grant and self.deadline_ms is None
         return self._report(self.table.arbitrate(may_grant=may_grant, over=over))
 
     def gone(self, client: Process) -> list[Effect]:
@@ -158,6 +177,7 @@ class LockService(Service):
                         # The client that wanted the lock is gone: free the lock again.
                         effects += self._place.say(Freed(name, process), False)
                 case locks.Free(name, process, lost):
+                    self._is_lock_lost |= lost
                     answer = self._answers.get(process, {}).pop(name, None)
                     if answer is not None and lost:
                         error = NoQuorum(f"the lock {name} is lost: this node has no quorum")

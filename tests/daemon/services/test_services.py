@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from datetime import UTC, datetime
 from random import Random
 from typing import Any
 
@@ -32,6 +33,7 @@ from pcsx.ring.services.service_messages import ServiceState
 from pcsx.ring.transport.frames import Boot
 from pcsx.ring.transport.heart_port import Datagram
 from pcsx.ring.transport.packets import BEAT, MAGIC
+from pcsx.values import Now
 from tests.sim.chaos import RESOURCES
 from tests.sim.cluster import Call, Cluster
 
@@ -294,13 +296,16 @@ def test_a_node_without_members_of_a_group_is_sent_its_messages_later_and_togeth
     assert sum("message" in line for line in lines(streams[2])) == 5
 
 
+NOW = Now(0, datetime(2030, 1, 1, tzinfo=UTC))
+
+
 def test_a_grant_that_the_last_view_did_not_order_is_not_lost_at_once() -> None:
     alone = Alone()
     alone.ask(LockAcquire("backup"))
     alone.deliver()
-    alone.services.locks.arbitrate(may_grant=True, over=())
+    alone.services.locks.arbitrate(NOW, may_grant=True, over=())
     alone.services.view_begins(ViewId(2, 1), (1,), (1,))
     for _ in range(2):
         alone.deliver()
-        alone.services.locks.arbitrate(may_grant=True, over=())
+        alone.services.locks.arbitrate(NOW, may_grant=True, over=())
     assert [told["progress"]["granted"] for told in alone.told] == ["backup"]
