@@ -68,7 +68,8 @@ METADATA = b"""<resource-agent name="fence_pcsx_demo"><shortdesc>Power</shortdes
 <action name="status"/><action name="list"/></actions></resource-agent>"""
 
 
-def test_a_node_left_off_by_one_that_lost_its_own_power_is_switched_on_again():
+def left_off() -> tuple[Cluster, int]:
+    """Return a pair without power, and the node that had switched the other one off."""
     made = Cluster(1, 2, resources=RESOURCES)
     for machine in made.machines.values():
         machine.fence_metadata = METADATA
@@ -82,9 +83,25 @@ def test_a_node_left_off_by_one_that_lost_its_own_power_is_switched_on_again():
     made.partition()
     made.run(10_000)
     assert not made.members()
-    made.boot(survivor.id)
+    return made, survivor.id
+
+
+def test_a_node_left_off_by_one_that_lost_its_own_power_is_switched_on_again():
+    made, survivor = left_off()
+    made.boot(survivor)
     made.until(lambda: len(made.members()) == 2 and made.at_rest(), 60_000)
     assert [action for _, _, action in made.judge.fencings] == ["off", "on"]
+
+
+def test_a_node_that_was_switched_on_and_does_not_return_may_be_switched_off_for_repair():
+    made, survivor = left_off()
+    other = made.machines[3 - survivor]
+    other.disk.failing = "boot"
+    made.boot(survivor)
+    made.until(lambda: other.powered, 60_000)
+    made.power_off(other.id)
+    made.run(330_000)
+    assert not other.powered
 
 
 def test_a_node_that_is_off_for_repair_stays_off():

@@ -17,8 +17,6 @@ from pcsx.values import Now
 CASE: Final = UNCOUNTED
 """Number of the order at the fencer."""
 RETRY_MS: Final = 30_000
-START_MS: Final = 300_000
-"""How long a machine may take to start before it is switched on again."""
 
 
 class SwitchOn:
@@ -64,8 +62,11 @@ class SwitchOn:
         return [Note("solo", note), FenceTarget(CASE, name, "on", timeout_ms)]
 
     def done(self, done: FenceDone, now: Now) -> list[Note]:
-        """Handle the fencer's result. Try again later, as a machine needs time to start."""
+        """Handle the result. Retry only a failure: later, the node may be off for repair."""
         name, self._name = self._name, ""
-        self._next_ms = self.deadline_ms = now.ms + (START_MS if done.ok else RETRY_MS)
+        if done.ok:
+            self._boots.clear()
+        else:
+            self._next_ms = self.deadline_ms = now.ms + RETRY_MS
         result_text = "has power" if done.ok else f"could not be switched on: {done.reason}"
         return [Note("solo", f"{name} {result_text}")]
