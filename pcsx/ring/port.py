@@ -270,6 +270,13 @@ class Mistrust:
 
 
 @dataclass(frozen=True, slots=True)
+class DoubtIdentity:
+    """While *on*, this machine may be a copy of the node's: do not stand for election."""
+
+    on: bool
+
+
+@dataclass(frozen=True, slots=True)
 class Mended:
     """Replace the daemon's state by *snapshot*, which comes from a node with quorum."""
 
@@ -324,6 +331,7 @@ MachineEvent = (
     | SnapshotTaken
     | SnapshotFetched
     | Mistrust
+    | DoubtIdentity
     | Mended
     | Leave
     | Tick

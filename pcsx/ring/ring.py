@@ -43,6 +43,7 @@ from pcsx.ring.messages import (
 from pcsx.ring.outbox import Outbox
 from pcsx.ring.port import (
     ConfigCommitted,
+    DoubtIdentity,
     FenceProof,
     ForceNew,
     FromHeart,
@@ -385,6 +386,8 @@ class Ring:
                 self.log.snapshots.fetched(index, snapshot)
             case Mistrust():
                 self.log.mark_diverged(now)
+            case DoubtIdentity(on=on):
+                self.log.may_be_copy = on
             case Mended(snapshot=snapshot):
                 self.log.snapshots.repair(snapshot)
 

@@ -163,6 +163,8 @@ class Cluster:
         """Whether each start may find another program installed, by this chance."""
         self.snares: list[Callable[[Machine, Invocation], bool]] = []
         """Asked of each child that begins, until one answers that this was what it waited for."""
+        self.trial_ms = 20
+        """How long the child takes that tests a machine's addresses."""
         self.looks_ms = 0
         """How often daemons look whether to ask for the power of nodes, if not as they do."""
         self._heap: list[tuple[int, int, Machine | None, int, str, Take, Any]] = []
@@ -486,7 +488,7 @@ class Cluster:
                 self.hand(machine, events.KeyRead(ticket, None, "there is no key"))
             case out.Spawn(child, invocation) if is_trial(invocation):
                 ended = events.ChildExited(child, trial(machine, invocation))
-                self._give(machine, 20, self._node, ended)
+                self._give(machine, self.trial_ms, self._node, ended)
             case out.Spawn(child, invocation):
                 self.judge.spawned(machine, invocation)
                 self.switch.begin(machine, child, invocation)

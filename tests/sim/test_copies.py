@@ -60,6 +60,26 @@ def test_a_copy_does_not_lead_while_slow_agents_look_for_resources_to_stop():
     made.until(lambda: copy.out == "ever", 60_000)
 
 
+def test_a_copy_does_not_lead_while_the_test_of_its_addresses_is_slow():
+    made = started(1)
+    made.trial_ms = 5000
+    copy = booted_copy(made, 1)
+    made.until(lambda: copy.out == "ever", 8000)
+    made.kill(1)
+    made.boot(1)
+    made.until(made.at_rest, 8000)
+
+
+def test_a_copy_that_is_started_again_at_once_does_not_lead():
+    made = started(1)
+    copy = booted_copy(made, 1)
+    made.until(lambda: copy.out == "ever", 8000)
+    start = made.ask(copy.id, NodeStart())
+    made.until(lambda: start.done, 1000, step_ms=1)
+    made.until(lambda: copy.out == "ever", 8000)
+    assert start.ok
+
+
 def test_a_copy_does_not_replace_an_original_that_was_stopped():
     made = started(3)
     copy = made.clone(2, elsewhere=True)

@@ -28,7 +28,7 @@ from pcsx.daemon.joining.moved_addresses import (
     is_troubled,
     tried,
 )
-from pcsx.daemon.joining.original import SEARCH_MS, OriginalSearch, SearchEnded
+from pcsx.daemon.joining.original import OriginalSearch, SearchEnded
 from pcsx.daemon.joining.snapshot_transfer import Fetched, SnapshotFetcher
 from pcsx.daemon.joining.unknown_callers import UnknownCallers
 from pcsx.daemon.member.member import Member
@@ -45,7 +45,7 @@ from pcsx.errors import Failed
 from pcsx.protocol import LinkChange
 from pcsx.ring.config import WITNESS, Address
 from pcsx.ring.exposed_keys import unexposed
-from pcsx.ring.port import FetchSnapshot, Mistrust, Note, Priority, ToWitness
+from pcsx.ring.port import DoubtIdentity, FetchSnapshot, Mistrust, Note, Priority, ToWitness
 from pcsx.ring.transport.first_trust import Token
 from pcsx.ring.transport.frames import AskStats, Boot, Reach
 from pcsx.values import Now, earlier
@@ -78,7 +78,7 @@ class Contacts:
         self._lacking: dict[int, Address] = {}
         """This node's addresses that the machine does not have, by link."""
         self._checked: Boot | None = None
-        """The last boot whose addresses were tested."""
+        """The last boot that was seen here."""
         self._moving: dict[int, tuple[int, str]] = {}
         """Nodes that asked for a new address: when, and why they were not followed."""
         self._enrolment: Enrolment | None = None
@@ -104,7 +104,7 @@ class Contacts:
         if member is None or self._is_over:
             return list(self.line.drop())
         cluster_state, config = member.cluster_state, member.cluster_state.config
-        effects: list[Effect] = []
+        effects = self._check_new_boot(member, now)
         if self._enrolment is not None and now.ms >= self._enrolment.until_ms:
             effects += self._of_enrolment(self._enrolment.late(), now)
         heard = [peer.reach in HEARD for peer in cluster_state.reach.values()]
@@ -221,31 +221,36 @@ class Contacts:
                 effects += self._node.requests.ask(LinkChange("update", link, (pair,)), now)
         return effects
 
+    def _check_new_boot(self, member: Member, now: Now) -> list[Effect]:
+        """Keep a boot that needs no other node for quorum from leading while it may be a copy."""
+        is_new, self._checked = self._checked != member.boot, member.boot
+        if not is_new or member.boot.counter <= 1:
+            return []
+        if not member.ring.log.voters.have_quorum({member.me, WITNESS}):
+            return []
+        return member.step_ring(DoubtIdentity(True), now) + self._test_addresses(member)
+
     def _check_own(self, member: Member, stats: Any) -> list[Effect]:
         """Test which of its addresses this machine still has, if there is a reason to doubt."""
-        log, me = member.ring.log, member.me
-        own = member.ring.new_addresses.get(me, log.voters.newest.node(me).addresses)
-        # A copy that needs no other node for quorum must know what it is before it leads.
-        is_urgent = self._checked != member.boot and member.boot.counter > 1
-        is_urgent = is_urgent and log.voters.have_quorum({me, WITNESS})
         # IPv6 sends from an address that the machine lacks, so the heart notices nothing.
         is_unsure = not member.cluster_state.quorum.quorate and any(
-            ":" in address.host for address in own
+            ":" in address.host for address in _own_addresses(member)
         )
         is_failing = isinstance(stats, dict) and is_troubled(stats["stats"])
-        if not (is_urgent or is_unsure or is_failing):
-            return []
-        self._checked = member.boot
+        return self._test_addresses(member) if is_unsure or is_failing else []
+
+    def _test_addresses(self, member: Member) -> list[Effect]:
+        """Find the addresses that this machine lacks, and look for its original there."""
+        own = _own_addresses(member)
 
         def then(event: events.ChildExited) -> list[Effect]:
+            if member.gone:
+                return []
             lost, _ = tried(event.exit)
             self._lacking = {link: each for link, each in enumerate(own) if each.host in lost}
             now, cluster = self._node.life_cycle.now, member.cluster_state.config.cluster
             if not self._lacking:
-                self._recovery.has_lost((), 0)
-                return []
-            if is_urgent:
-                log.wait_to_elect(now.ms + SEARCH_MS)
+                return self._searched([SearchEnded("")], now)
             return self._search.begin([*self._lacking.values()], cluster, member.boot.nonce, now)
 
         trial = attempt(self._node.life_cycle.host.python, (address.host for address in own))
@@ -263,6 +268,7 @@ class Contacts:
                 effects += member.shutdown.refused("COPY", reason, now)
             elif member is not None:
                 self._recovery.has_lost(tuple(self._lacking), member.boot.nonce)
+                effects += member.step_ring(DoubtIdentity(False), now)
         return effects
 
     # --- snapshots --------------------------------------------------------------------------------
@@ -346,3 +352,8 @@ class Contacts:
             else:
                 effects.append(each)
         return effects
+
+
+def _own_addresses(member: Member) -> tuple[Address, ...]:
+    stored = member.ring.log.voters.newest.node(member.me).addresses
+    return member.ring.new_addresses.get(member.me, stored)

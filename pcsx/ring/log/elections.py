@@ -56,7 +56,7 @@ class Elections:
         state = self._state
         if state.amnesiac or state.blocked or state.diverged or self._out.failed:
             return False
-        if state.last_index < state.lacks_until:
+        if state.may_be_copy or state.last_index < state.lacks_until:
             return False
         voters = state.voters
         loses_vote = state.is_changing and state.me in weights(state.committed_config)

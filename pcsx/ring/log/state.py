@@ -202,6 +202,8 @@ class RaftState:
         """
         self.blocked = False
         """Whether this boot may not stand for election before it has seen all voters once."""
+        self.may_be_copy = False
+        """Whether this boot may not stand for election before it has looked for its original."""
         self.diverged = False
         """Whether the daemon's state differs from the log.
 
