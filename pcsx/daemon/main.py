@@ -29,6 +29,7 @@ from pcsx.daemon.settings import Settings, read_settings
 from pcsx.errors import PcsxError
 from pcsx.ring.port import Priority
 from pcsx.ring.transport.primitives import require_primitives
+from pcsx.saved_text import text_of
 
 if TYPE_CHECKING:
     from pcsx.daemon.io.world import World
@@ -82,15 +83,15 @@ def parse_options(arguments: list[str]) -> tuple[str | None, dict[str, str]]:
 
 def load_settings(config: str | None, options: dict[str, str]) -> Settings:
     """Return the settings of the file (which must be there if it was named), and all above it."""
-    text = None
+    path, text = config or DEFAULT_CONFIG, None
     try:
-        text = Path(config or DEFAULT_CONFIG).read_text()
+        text = text_of(Path(path).read_bytes(), path, "surrogateescape")
     except OSError as error:
-        if config is not None:
+        if config is not None or not isinstance(error, FileNotFoundError | PermissionError):
             from pcsx.errors import Failed
 
-            raise Failed(f"{config}: {error.strerror}") from error
-    return read_settings(text, os.environ, options, hostname=socket.gethostname())
+            raise Failed(f"{path}: {error.strerror}") from error
+    return read_settings(text, os.environ, options, hostname=socket.gethostname(), source=path)
 
 
 def main(arguments: list[str]) -> int:
@@ -404,15 +405,10 @@ def _witness_hints(address: str, port: int) -> tuple[str, ...]:
     """Return each `HOST PORT` where nodes reach this machine, for a token."""
     if address:
         return (f"{address} {port}",)
-    found = []
-    for family, probe in ((socket.AF_INET, "192.0.2.1"), (socket.AF_INET6, "2001:db8::1")):
-        # This sends no packet. It only finds the address from which this machine reaches others.
-        with socket.socket(family, socket.SOCK_DGRAM) as sock:
-            try:
-                sock.connect((probe, 9))
-                found.append(f"{sock.getsockname()[0]} {port}")
-            except OSError:
-                continue
+    from pcsx.daemon.io.own_addresses import own_addresses, routed_addresses
+
+    hosts = routed_addresses() or [each.partition("/")[0] for each in own_addresses()]
+    found = [f"{host} {port}" for host in hosts]
     if not found:
         from pcsx.errors import Failed
 

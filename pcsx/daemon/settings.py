@@ -6,17 +6,21 @@ keeps its files and listens, and how the node is named.
 
 from __future__ import annotations
 
-import tomllib
 from collections.abc import Mapping
 from dataclasses import fields
 from typing import Any, Final
 
+from pcsx.daemon.settings_file import settings_in
 from pcsx.errors import Finding, Refused
 from pcsx.lean import dataclass
 from pcsx.ring.config import DEFAULT_PORT
+from pcsx.saved_text import UNSEEN
 
 ENVIRONMENT: Final = "PCSX_"
 """The prefix of variables. The setting `state_dir` is `PCSX_STATE_DIR`."""
+ALL_ADDRESSES: Final = ("", "0.0.0.0", "::")
+"""The values of the setting `address` that name no single address."""
+_VISIBLE: Final = str.maketrans("", "", UNSEEN)
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,26 +63,28 @@ class Settings:
 
 
 def read_settings(
-    text: str | None, environment: Mapping[str, str], options: Mapping[str, Any], *, hostname: str
+    text: str | None,
+    environment: Mapping[str, str],
+    options: Mapping[str, Any],
+    *,
+    hostname: str,
+    source: str = "pcsx.toml",
 ) -> Settings:
     """Return the settings from a file's *text* (None: no file), the environment and *options*.
 
-    Raise `Refused` with all errors at once: unknown keys and wrong types.
+    Raise `Refused` with all errors at once: unknown keys and wrong types. *source* names the file.
     """
     findings: list[Finding] = []
     given: dict[str, Any] = {}
-    try:
-        plain = tomllib.loads(text or "")
-    except tomllib.TOMLDecodeError as error:
-        raise Refused([Finding.error("settings-toml", "pcsx.toml", f"{error}")]) from error
     known = {f.name: f.type for f in fields(Settings)}
-    for key, value in plain.items():
+    for key, value in settings_in(text or "", source).items():
         if key not in known:
             hint = f"Known keys: {', '.join(sorted(known))}."
-            what = "pcsx.toml: setting"
+            what = f"{source}: setting"
             findings.append(Finding.no_such("settings-unknown", what, key, known, hint))
         else:
-            _take(given, key, value, "pcsx.toml", findings)
+            plain = value.translate(_VISIBLE).strip() if isinstance(value, str) else value
+            _take(given, key, plain, source, findings)
     for key in known:
         variable = ENVIRONMENT + key.upper()
         if environment.get(variable):
@@ -87,7 +93,7 @@ def read_settings(
             _take(given, key, options[key], f"--{key.replace('_', '-')}", findings)
     if findings:
         raise Refused(findings)
-    given.setdefault("name", hostname.partition(".")[0])
+    given["name"] = given.get("name") or hostname.partition(".")[0]
     return Settings(**given)
 
 
@@ -96,14 +102,15 @@ def _take(
 ) -> None:
     want = type(getattr(Settings(), key))
     if want is bool and isinstance(value, str):
-        value = {"yes": True, "true": True, "1": True, "no": False, "false": False, "0": False}.get(
-            value.lower(), value
-        )
-    if want is int and isinstance(value, str) and value.isdigit():
+        value = _TRUTHS.get(value.lower(), value)
+    if want is int and isinstance(value, str) and value.isdecimal() and len(value) < 20:
         value = int(value)
     if type(value) is not want:
         text = f"{source}: {key} must be {_KINDS[want]}, not {value!r}"
         findings.append(Finding.error("settings-type", key, text))
+    elif isinstance(value, str) and not _is_text(value):
+        text = f"{source}: {key} has a character that is not UTF-8 text: {value!a}"
+        findings.append(Finding.error("settings-type", key, text, hint="Save the file as UTF-8."))
     elif key == "watchdog_timeout" and not 2 <= value <= 600:
         text = f"{source}: watchdog_timeout must be 2 to 600 seconds, not {value}"
         findings.append(Finding.error("settings-watchdog", key, text))
@@ -116,4 +123,11 @@ def _take(
         given[key] = value
 
 
+def _is_text(value: str) -> bool:
+    return not any(letter < " " or "\ud800" <= letter <= "\udfff" for letter in value)
+
+
+_TRUTHS: Final = dict.fromkeys(("yes", "true", "on", "1"), True) | dict.fromkeys(
+    ("no", "false", "off", "0"), False
+)
 _KINDS: Final = {str: "a text", int: "a whole number", bool: "true or false"}

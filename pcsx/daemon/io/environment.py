@@ -13,6 +13,8 @@ from pathlib import Path
 from typing import Final
 
 from pcsx.agents.invoke import Pairs
+from pcsx.errors import Failed
+from pcsx.saved_text import text_of
 
 FILES: Final = ("/etc/default/pcsx", "/etc/sysconfig/pcsx")
 PASSED: Final = re.compile(
@@ -29,8 +31,8 @@ def read(environment: Mapping[str, str], files: Iterable[str] = FILES) -> Pairs:
     given = {name: value for name, value in environment.items() if PASSED.fullmatch(name)}
     for file in files:
         try:
-            given.update(parsed(Path(file).read_text()))
-        except (OSError, ValueError):
+            given.update(parsed(text_of(Path(file).read_bytes(), file, "surrogateescape")))
+        except (OSError, Failed):
             continue  # the files are optional, as for systemd
     return tuple(sorted(pair for pair in given.items() if not pair[0].startswith("PCSX_")))
 

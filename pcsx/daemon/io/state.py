@@ -33,6 +33,7 @@ from pcsx.ring.config import RingConfig
 from pcsx.ring.log.entries import Entries
 from pcsx.ring.port import Recovered
 from pcsx.ring.transport.frames import Boot
+from pcsx.saved_text import text_of
 
 REPAIR: Final = "Repair the disk or make room on it, then start pcsx."
 _MEMBER: Final = "member.json"
@@ -296,9 +297,9 @@ def read_bootstrap_key(path: str) -> tuple[bytes | None, str]:
         return None, f"{path}: {error.strerror}"
     if mode & 0o077:
         return None, f"{path} can be read by others: chmod 600 {path}"
-    if (len(key) == 65 and key.endswith(b"\n")) or len(key) == 64:
-        with contextlib.suppress(ValueError):
-            key = bytes.fromhex(key.decode().strip())
+    if len(key) >= 64:
+        with contextlib.suppress(ValueError, Failed):
+            key = bytes.fromhex(text_of(key, path))
     if len(key) != 32:
         return None, f"{path} must hold 32 random bytes (or 64 hex digits), not {len(key)} bytes"
     return key, ""

@@ -1,0 +1,84 @@
+"""The addresses at which other machines may reach this one, read from the kernel by netlink."""
+
+from __future__ import annotations
+
+import fcntl
+import socket
+import struct
+from collections.abc import Iterator
+from ipaddress import ip_interface
+from typing import Final
+
+_RTM_NEWADDR: Final = 20
+_RTM_GETADDR: Final = 22
+_REQUEST_DUMP: Final = 0x301
+_IFA_ADDRESS: Final = 1
+_IFA_LOCAL: Final = 2
+_UNFIT: Final = 0x01 | 0x08 | 0x20 | 0x40
+"""Flags of addresses: secondary (IPv4) or temporary (IPv6), duplicate, deprecated, tentative."""
+_SIOCGIFFLAGS: Final = 0x8913
+_IFF_LOOPBACK: Final = 0x08
+_IFF_RUNNING: Final = 0x40
+_HEADER: Final = struct.Struct("=IHHII")
+_ADDRESS: Final = struct.Struct("=BBBBI")
+_ATTRIBUTE: Final = struct.Struct("=HH")
+
+
+def own_addresses() -> tuple[str, ...]:
+    """Return the lasting addresses of all connected interfaces, such as `192.0.2.1/24`.
+
+    IPv4 comes before IPv6, and in each the address of the default route comes first. Loopback and
+    link-local IPv6 addresses are left out.
+    """
+    try:
+        found = [ip_interface(each) for each in _listed()]
+    except OSError:  # such as an interface that was removed just now
+        return ()
+    usable = [each for each in found if each.version == 4 or not each.is_link_local]
+    routed = routed_addresses()
+    usable.sort(key=lambda each: (each.is_link_local, each.version, str(each.ip) not in routed))
+    return tuple(dict.fromkeys(map(str, usable)))
+
+
+def routed_addresses() -> list[str]:
+    """Return the addresses from which this machine uses its default routes. No packet is sent."""
+    found = []
+    for family, target in ((socket.AF_INET, "192.0.2.1"), (socket.AF_INET6, "2001:db8::1")):
+        try:
+            with socket.socket(family, socket.SOCK_DGRAM) as probe:
+                probe.connect((target, 9))
+                found.append(str(probe.getsockname()[0]))
+        except OSError:
+            continue
+    return found
+
+
+def _listed() -> Iterator[str]:
+    with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, socket.NETLINK_ROUTE) as kernel:
+        kernel.settimeout(2)
+        size = _HEADER.size + _ADDRESS.size
+        kernel.send(_HEADER.pack(size, _RTM_GETADDR, _REQUEST_DUMP, 1, 0) + bytes(_ADDRESS.size))
+        while True:
+            for kind, body in _records(kernel.recv(1 << 16), _HEADER):
+                if kind != _RTM_NEWADDR:
+                    return
+                family, prefix, flags, _, index = _ADDRESS.unpack_from(body)
+                is_ip = family in (socket.AF_INET, socket.AF_INET6)
+                if is_ip and not flags & _UNFIT and _is_connected(kernel, index):
+                    values = dict(_records(body[_ADDRESS.size :], _ATTRIBUTE))
+                    packed = values.get(_IFA_LOCAL) or values[_IFA_ADDRESS]
+                    yield f"{socket.inet_ntop(family, packed)}/{prefix}"
+
+
+def _records(data: bytes, header: struct.Struct) -> Iterator[tuple[int, bytes]]:
+    """Yield the kind and the body of each record. Its *header* begins with length and kind."""
+    while data:
+        length, kind, *_ = header.unpack_from(data)
+        yield kind, data[header.size : length]
+        data = data[(length + 3) & ~3 :]
+
+
+def _is_connected(kernel: socket.socket, index: int) -> bool:
+    name = socket.if_indextoname(index).encode(errors="surrogateescape")
+    (flags,) = struct.unpack_from("16xH", fcntl.ioctl(kernel, _SIOCGIFFLAGS, name.ljust(40, b"\0")))
+    return bool(flags & _IFF_RUNNING and not flags & _IFF_LOOPBACK)

@@ -1,0 +1,51 @@
+"""Reads `pcsx.toml` as editors save it and as people type it. Valid TOML keeps its meaning."""
+
+from __future__ import annotations
+
+import re
+import tomllib
+from typing import Any, Final
+
+from pcsx.errors import Finding, Refused
+from pcsx.plain_text import one_line
+from pcsx.saved_text import BLANKS, TYPOGRAPHIC, UNSEEN
+
+_PLAIN: Final = str.maketrans(
+    dict.fromkeys(BLANKS + "\udca0\x1a", " ")  # also Latin-1's no-break space and DOS's end of file
+    | dict.fromkeys(UNSEEN, "")
+    | dict.fromkeys(TYPOGRAPHIC, '"')
+)
+_BARE: Final = re.compile(r"""\s*(\w+)\s*=\s*([^\s"'#=\[{][^\s"'#]*)(\s+#.*|\s*)""")
+"""A value without quotes, such as `name = alpha`."""
+
+
+def settings_in(text: str, source: str) -> dict[str, Any]:
+    """Return the keys and values in *text*, or raise `Refused` with the file *source* and line."""
+    if _is_toml(text):
+        return tomllib.loads(text)
+    lines = text.split("\n")
+    try:
+        return tomllib.loads("\n".join(map(_mended, lines)) + "\n")
+    except (ValueError, RecursionError) as error:
+        hint = 'Write one setting on each line, as in: name = "n1"'
+        message = f"{source}: {error}"
+        if (at := re.search(r"at line (\d+)", message)) and int(at[1]) <= len(lines):
+            message += f": {one_line(lines[int(at[1]) - 1].strip()[:80])}"
+        message = message.encode(errors="replace").decode()
+        raise Refused([Finding.error("settings-toml", source, message, hint=hint)]) from error
+
+
+def _mended(line: str) -> str:
+    if _is_toml(line):
+        return line
+    line = line.translate(_PLAIN)
+    bare = None if _is_toml(line) else _BARE.fullmatch(line)
+    return f"{bare[1]} = '{bare[2]}'" if bare else line
+
+
+def _is_toml(text: str) -> bool:
+    try:
+        tomllib.loads(text)
+    except (ValueError, RecursionError):
+        return False
+    return True
