@@ -16,6 +16,7 @@ import os
 import signal
 import struct
 import time
+from functools import partial
 from pathlib import Path
 from typing import Final
 
@@ -130,17 +131,20 @@ def is_endless(fd: int) -> bool:
 def _begin_keeper(fd: int, path: str) -> None:
     """Start a separate process that pets the device open as *fd*."""
     null = os.open(os.devnull, os.O_RDWR | os.O_CLOEXEC)
+    spawn = partial(
+        os.posix_spawn,
+        "/bin/sh",
+        (KEEPER, "-c", _PETTING, KEEPER, path),
+        {"PATH": "/usr/bin:/bin"},
+        file_actions=[(os.POSIX_SPAWN_DUP2, fd, 3)]
+        + [(os.POSIX_SPAWN_DUP2, null, number) for number in range(3)],
+        setsigmask=(),
+        setsigdef=(signal.SIGTERM, signal.SIGINT, signal.SIGPIPE),
+    )
     try:
-        os.posix_spawn(
-            "/bin/sh",
-            (KEEPER, "-c", _PETTING, KEEPER, path),
-            {"PATH": "/usr/bin:/bin"},
-            file_actions=[(os.POSIX_SPAWN_DUP2, fd, 3)]
-            + [(os.POSIX_SPAWN_DUP2, null, number) for number in range(3)],
-            setsid=True,
-            setsigmask=(),
-            setsigdef=(signal.SIGTERM, signal.SIGINT, signal.SIGPIPE),
-        )
+        spawn(setsid=True)
+    except NotImplementedError:  # a Python that was built for an old C library, such as conda's
+        spawn(setpgroup=0)
     finally:
         os.close(null)
 
