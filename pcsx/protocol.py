@@ -324,6 +324,8 @@ class ClusterSetup(Request):
     """Another cluster manager may run on the nodes, because it is being replaced."""
     keep: bool = False
     """Keep the cluster with the nodes that joined if others do not join in time."""
+    patient: bool = False
+    """Wait until the time limit for nodes that are not there yet."""
     do: ClassVar[str] = "setup"
 
 

@@ -247,6 +247,8 @@ class Resolved:
 
     ticket: int
     answers: tuple[tuple[str, tuple[str, ...]], ...]
+    interfaces: tuple[str, ...] = ()
+    """The addresses of this machine, such as `192.0.2.1/24`, the best first."""
 
 
 @dataclass(frozen=True, slots=True)

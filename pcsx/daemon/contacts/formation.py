@@ -1,8 +1,8 @@
 """Setup, join and rejoin as users run them on this node, and the codes that they compare.
 
-Only one of these runs at a time, carried out by `Founder`, `Joiner` or `Rejoiner`. `Formation`
-passes it events and reports its progress to the waiting client. Users who wait to accept a founder
-by its code, and clients that search for lobbies, wait here too.
+Only one of these runs at a time, carried out by `SharedSetup`, `Joiner` or `Rejoiner`.
+`Formation` passes it events and reports its progress to the waiting client. Users who wait to
+accept a founder by its code, and clients that search for lobbies, wait here too.
 """
 
 from __future__ import annotations
@@ -18,6 +18,7 @@ from pcsx.daemon.joining.founder import Founder
 from pcsx.daemon.joining.join import Entrant, Joiner, cluster_of_token, in_this_cluster
 from pcsx.daemon.joining.lobby import CODE_TRIES
 from pcsx.daemon.joining.rejoin import Rejoiner
+from pcsx.daemon.joining.shared_setup import SharedSetup
 from pcsx.daemon.ports.member import Answerer
 from pcsx.errors import Failed, PcsxError
 from pcsx.lean import dataclass
@@ -50,11 +51,13 @@ class Formation:
 
     def __init__(self, node: Brain, *, discovery: bool) -> None:
         self._node, self._discovery = node, discovery
-        self.running: Founder | Entrant | None = None
+        self.running: SharedSetup | Entrant | None = None
         self._answer: Answerer | None = None
         """The client that waits for the result. While there is one, another setup is refused."""
         self._token = ""
         """The token of the running join. A second client with this token gets the same answers."""
+        self._setup: ClusterSetup | None = None
+        """The request of the setup that runs or is being prepared, while its client is there."""
         self._acceptance: _Acceptance | None = None
         self._search: _Search | None = None
         self._numbers = node.owners.numbers(self.take)
@@ -67,6 +70,13 @@ class Formation:
             due_ms = earlier(due_ms, waits.until_ms if waits is not None else None)
         return due_ms
 
+    @property
+    def setup_state(self) -> str:
+        """Return `here` while a setup runs on this node, `elsewhere` while another node's does."""
+        if isinstance(self.running, SharedSetup):
+            return "here"
+        return "elsewhere" if self._node.visitors.lobby.adopted else ""
+
     # --- what people ask for ----------------------------------------------------------------------
 
     def found(self, request: ClusterSetup, answer: Answerer, now: Now) -> list[Effect]:
@@ -74,11 +84,22 @@ class Formation:
         node = self._node
 
         def begin(others: tuple[str, ...], later: Now) -> list[Effect]:
-            founder = Founder(
-                request, node.own, self._numbers, node.life_cycle.cluster_name, others
-            )
-            return self._begin(founder, later)
+            if self._setup is None:
+                return self._end(Failed("the setup was interrupted"))
+            lobby = node.visitors.lobby
 
+            def founder() -> Founder:
+                return Founder(
+                    request, node.own, self._numbers, lobby, node.life_cycle.cluster_name, others,
+                    discovery=self._discovery,
+                )  # fmt: skip
+
+            if node.life_cycle.stopped:
+                lobby.adoption = None
+            return self._begin(SharedSetup(request, node.own.me.name, lobby, founder), later)
+
+        if self._answer is None:
+            self._setup = request
         return self._prepare(answer, begin, now)
 
     def join(self, request: ClusterJoin, answer: Answerer, now: Now) -> list[Effect]:
@@ -156,8 +177,12 @@ class Formation:
         match request:
             case Accept():
                 return self._end_acceptance({"accepted": False})
-            case ClusterSetup() if isinstance(self.running, Founder):
-                return self._do(self.running.abandon(), self._node.life_cycle.now)
+            case ClusterSetup() if request is self._setup:
+                self._setup = None
+                if isinstance(self.running, SharedSetup):
+                    return self._do(
+                        self.running.abandon(self._node.life_cycle.now), self._node.life_cycle.now
+                    )
         return []
 
     def show_code(self, compare: port.Compare) -> list[Effect]:
@@ -202,7 +227,7 @@ class Formation:
 
     def lobby_found(self, event: LobbyFound, now: Now) -> list[Effect]:
         """Handle a lobby that was found by mDNS."""
-        if self._search is not None:
+        if self._search is not None and asdict(event) not in self._search.found:
             self._search.found.append(asdict(event))
         return self.take(event, now)
 
@@ -224,7 +249,8 @@ class Formation:
             effects += self._end_acceptance(error)
         if self._search is not None and self._search.until_ms <= now.ms:
             search, self._search = self._search, None
-            effects += search.answer({"lobbies": search.found}, True)
+            lobbies = sorted(search.found, key=lambda lobby: (lobby["name"], lobby["addresses"]))
+            effects += search.answer({"lobbies": lobbies}, True)
         return effects
 
     def watch(self, now: Now) -> list[Effect]:
@@ -242,7 +268,7 @@ class Formation:
         quorate = cluster_state.quorum.quorate
         return self._do(self.running.standing(online, quorate=quorate, at_rest=rests), now)
 
-    def _begin(self, work: Founder | Entrant, now: Now) -> list[Effect]:
+    def _begin(self, work: SharedSetup | Entrant, now: Now) -> list[Effect]:
         self.running = work
         return self._do(work.begin(now), now)
 
@@ -260,7 +286,7 @@ class Formation:
                 case port.Ignite():
                     assert self.running is not None
                     effects += node.life_cycle.reopen(self.running.cluster)
-                case port.Founded(config, warnings):
+                case port.Founded(config, warnings, by_another):
                     effects += self._end(
                         {
                             "cluster": config.name,
@@ -268,6 +294,7 @@ class Formation:
                             "nodes": [str(each.name) for each in config.nodes],
                             "warnings": [finding.to_json() for finding in warnings],
                         }
+                        | ({"by_another": True} if by_another else {})
                     )
                 case port.Ruined(error):
                     effects += self._end(error)
@@ -284,7 +311,7 @@ class Formation:
 
     def _end(self, result: dict[str, Any] | PcsxError) -> list[Effect]:
         answer, self._answer, self.running = self._answer, None, None
-        self._token = ""
+        self._token, self._setup = "", None
         assert answer is not None
         return answer(result, True)
 

@@ -1,151 +1,169 @@
 """Announces lobbies by mDNS and finds them. The addresses are hints and not trusted.
 
-Only a node in the lobby sends mDNS. The library is loaded in a thread when first needed.
+Only a node in the lobby announces itself. The library is loaded in a thread when first needed.
 """
 
 from __future__ import annotations
 
 import asyncio
-import socket
-from collections.abc import Callable
+import contextlib
+import os
+from collections.abc import AsyncIterator, Callable
+from ipaddress import ip_address
 from typing import Any, Final
 
 from pcsx.daemon.effects import Announce
 from pcsx.daemon.events import LobbyFound
+from pcsx.daemon.io import late_address
+from pcsx.daemon.io.own_addresses import own_addresses
+from pcsx.daemon.settings import ALL_ADDRESSES
 
-SERVICE: Final = "_pcsx-lobby._tcp.local."
+SERVICE: Final = "_pcsx-node._tcp.local."
+"""Each lobby has a random name here, so that machines with the same node name are told apart."""
+OLD_SERVICE: Final = "_pcsx-lobby._tcp.local."
+"""Release 0.2 announces and searches here, by the node's name."""
 MAX_FOUND: Final = 256
+MAX_ADDRESSES: Final = 32
+WATCH_S: Final = 1.0
+"""Interval at which an announced lobby looks for changes of this machine's addresses."""
 
 
 class LobbyDiscovery:
-    """One announcement and one search at a time. Errors of mDNS are ignored."""
+    """The announcement of this lobby, and searches for others.
+
+    Errors of mDNS are ignored: discovery is optional, and `setup` reports a node that it misses.
+    """
 
     def __init__(self, port: int, address: str, feed: Callable[[LobbyFound], None]) -> None:
         self._port, self._address, self._feed = port, address, feed
-        self._zeroconf: Any = None
-        self._lock = asyncio.Lock()
+        self._label = f"pcsx-{os.urandom(6).hex()}"
+        self._announcing = asyncio.Lock()
+        self._ended = asyncio.Event()
+        """Set to end the present announcement."""
 
     async def announce(self, order: Announce) -> None:
-        """Start or stop announcing this lobby."""
-        async with self._lock:
-            if not order.on:
-                await self._close()
-                return
-            from zeroconf import ServiceInfo
+        """End the present announcement. If *order* is on, announce this lobby until the next."""
+        self._ended.set()
+        ended = self._ended = asyncio.Event()
+        async with self._announcing:
+            while order.on and not ended.is_set():
+                addresses = await asyncio.to_thread(self._addresses)
+                async with self._opened(addresses) as zeroconf:
+                    if zeroconf is not None:
+                        await self._register(zeroconf, order, addresses)
+                    while not await _is_set_within(ended, WATCH_S):
+                        if await asyncio.to_thread(self._addresses) != addresses:
+                            break
 
-            zeroconf = await self._open()
-            if zeroconf is None:
-                return
-            await zeroconf.async_unregister_all_services()
-            addresses = [self._address] if self._address else _own_addresses()
+    async def close(self) -> None:
+        """Stop announcing."""
+        await self.announce(Announce(False))
+
+    async def _register(self, zeroconf: Any, order: Announce, addresses: list[str]) -> None:
+        from zeroconf import ServiceInfo
+
+        async def register(service: str, name: str, server: str, hosts: list[str]) -> None:
             info = ServiceInfo(
-                SERVICE,
-                f"{order.name}.{SERVICE}",
+                service,
+                f"{name}.{service}",
                 port=self._port,
-                properties={"fp": order.fingerprint, "v": "1"},
-                parsed_addresses=addresses,
-                server=f"{order.name}.local.",
+                properties={"fp": order.fingerprint, "v": "1", "name": order.name},
+                parsed_addresses=hosts,
+                server=f"{server}.local.",
             )
-            try:
-                await zeroconf.async_register_service(info, allow_name_change=True)
-            except Exception as error:  # such as a network without multicast
-                _ignored(error)
+            await zeroconf.async_register_service(info, allow_name_change=True)
+
+        await asyncio.gather(
+            register(SERVICE, self._label, self._label, addresses),
+            # Release 0.2 takes any one of the addresses, so it gets only the best.
+            register(OLD_SERVICE, order.name, f"{self._label}-old", addresses[:1]),
+            return_exceptions=True,
+        )
 
     async def discover(self, for_ms: int) -> None:
-        """Search for lobbies for *for_ms*, and report each one once."""
-        from zeroconf import ServiceStateChange
+        """Search for lobbies for *for_ms*, and report each one once.
+
+        Each search begins with an empty cache, so a machine that was switched off is not found.
+        """
+        until = asyncio.get_running_loop().time() + for_ms / 1000
+        async with self._opened(await asyncio.to_thread(self._addresses)) as zeroconf:
+            if zeroconf is not None:
+                await self._search(zeroconf, until)
+
+    async def _search(self, zeroconf: Any, until: float) -> None:
+        from zeroconf import DNSQuestionType, ServiceStateChange
         from zeroconf.asyncio import AsyncServiceBrowser
 
-        zeroconf = await self._open()
-        if zeroconf is None:
-            return
-        names: dict[str, None] = {}
+        names: dict[str, str] = {}
 
         def seen(**change: Any) -> None:
             if change["state_change"] is not ServiceStateChange.Removed and len(names) < MAX_FOUND:
-                names.setdefault(change["name"])
+                names.setdefault(change["name"], change["service_type"])
 
-        browser = AsyncServiceBrowser(zeroconf.zeroconf, SERVICE, handlers=[seen])
+        # A unicast answer would reach only one of the sockets that share the port of mDNS.
+        how = {"question_type": DNSQuestionType.QM}
+        browser = AsyncServiceBrowser(
+            zeroconf.zeroconf,
+            [SERVICE, OLD_SERVICE],
+            handlers=[seen],
+            question_type=DNSQuestionType.QM,
+        )
         reported: set[str] = set()
-        loop = asyncio.get_running_loop()
-        until = loop.time() + for_ms / 1000
-        while loop.time() < until:
+        while asyncio.get_running_loop().time() < until:
             await asyncio.sleep(0.1)
             # All at once, so that names without an answer delay no other. Anybody may announce
             # a name, and the library raises for some.
             new = [name for name in names if name not in reported]
-            asked = (zeroconf.async_get_service_info(SERVICE, name, timeout=500) for name in new)
+            asked = (zeroconf.async_get_service_info(names[name], name, 500, **how) for name in new)
             infos = await asyncio.gather(*asked, return_exceptions=True)
             for name, info in zip(new, infos, strict=True):
-                if info is None or isinstance(info, BaseException):
-                    continue
-                reported.add(name)
-                fingerprint = (info.properties or {}).get(b"fp") or b""
-                self._feed(
-                    LobbyFound(
-                        name.removesuffix(f".{SERVICE}"),
-                        tuple(info.parsed_addresses()[:8]),
-                        int(info.port or 0),
-                        fingerprint.decode(errors="replace")[:64],
-                    )
-                )
+                if info is not None and not isinstance(info, BaseException):
+                    reported.add(name)
+                    self._report(info)
         await browser.async_cancel()
 
-    async def close(self) -> None:
-        """Stop announcing."""
-        async with self._lock:
-            await self._close()
+    def _report(self, info: Any) -> None:
+        properties = {
+            key: (value or b"").decode(errors="replace")[:64]
+            for key, value in (info.properties or {}).items()
+        }
+        if info.type == OLD_SERVICE and b"name" in properties:
+            return  # the same lobby is announced under `SERVICE`
+        name = properties.get(b"name") or info.name.removesuffix(f".{info.type}")
+        hosts = sorted(map(ip_address, info.parsed_addresses()), key=lambda ip: (ip.version, ip))
+        addresses = tuple(map(str, hosts[:MAX_ADDRESSES]))
+        self._feed(LobbyFound(name, addresses, int(info.port or 0), properties.get(b"fp", "")))
 
-    async def _open(self) -> Any:
-        if self._zeroconf is None:
-            try:
-                self._zeroconf = await self._begin()
-            except Exception as error:  # such as a machine without a network
-                _ignored(error)
-                return None
-        return self._zeroconf
+    def _addresses(self) -> list[str]:
+        """Return the addresses at which the lobby listens now."""
+        if self._address not in ALL_ADDRESSES:
+            return [host] if (host := late_address.own_address(self._address)) else []
+        return [each.partition("/")[0] for each in own_addresses()[:MAX_ADDRESSES]]
 
-    async def _begin(self) -> Any:
-        """Use mDNS on the lobby's address, or else on all addresses, with IPv6 if available."""
-        asynchronous, version = await asyncio.to_thread(_load)
-        if self._address:
-            return asynchronous(interfaces=[self._address])
+    @contextlib.asynccontextmanager
+    async def _opened(self, addresses: list[str]) -> AsyncIterator[Any]:
+        """Use mDNS on the interfaces that have *addresses*; yield None if that is impossible."""
+        zeroconf = None
+        if addresses:
+            library = await asyncio.to_thread(_load)
+            with contextlib.suppress(Exception):  # such as a network without multicast
+                zeroconf = library(interfaces=addresses)
         try:
-            return asynchronous(ip_version=version.All)
-        except OSError:
-            return asynchronous(ip_version=version.V4Only)
-
-    async def _close(self) -> None:
-        if self._zeroconf is not None:
-            zeroconf, self._zeroconf = self._zeroconf, None
-            try:
-                async with asyncio.timeout(2):
-                    await zeroconf.async_close()
-            except Exception as error:  # the announcement expires by itself
-                _ignored(error)
+            yield zeroconf
+        finally:
+            if zeroconf is not None:
+                with contextlib.suppress(Exception):  # the announcement expires by itself
+                    async with asyncio.timeout(2):
+                        await zeroconf.async_close()
 
 
-def _load() -> tuple[Any, Any]:
-    from zeroconf import IPVersion
+def _load() -> Any:
     from zeroconf.asyncio import AsyncZeroconf
 
-    return AsyncZeroconf, IPVersion
+    return AsyncZeroconf
 
 
-def _ignored(_error: Exception) -> None:
-    """Ignore an error: discovery is optional, and `setup` reports a missing one."""
-
-
-def _own_addresses() -> list[str]:
-    found = []
-    for family, target in ((socket.AF_INET, "192.0.2.1"), (socket.AF_INET6, "2001:db8::1")):
-        with socket.socket(family, socket.SOCK_DGRAM) as probe:
-            try:
-                probe.connect((target, 9))  # sends nothing, but selects the own address
-            except OSError:
-                continue
-            address = probe.getsockname()[0]
-            # Without an address of that family the result is empty or link-local.
-            if address not in ("0.0.0.0", "::") and not address.startswith("fe80:"):
-                found.append(address)
-    return found or ["127.0.0.1"]
+async def _is_set_within(event: asyncio.Event, seconds: float) -> bool:
+    with contextlib.suppress(TimeoutError):
+        await asyncio.wait_for(event.wait(), seconds)
+    return event.is_set()

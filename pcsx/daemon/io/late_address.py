@@ -15,23 +15,18 @@ RETRY_S: Final = 1.0
 
 def has_address(host: str) -> bool:
     """Return whether this machine can listen at *host* now. The empty text means all addresses."""
-    if not host:
-        return True
+    return not host or bool(own_address(host))
+
+
+def own_address(host: str) -> str:
+    """Return the numeric address of *host* if this machine has it now, else the empty text."""
     try:
         family, kind, _, _, place = socket.getaddrinfo(host, 0, type=socket.SOCK_STREAM)[0]
         with socket.socket(family, kind) as trial:
             trial.bind(place)
     except (OSError, UnicodeError):
-        return False
-    return True
-
-
-def lacking(host: str) -> str:
-    """Return the message for a machine that does not have the address *host*."""
-    return (
-        f"this machine does not have the address {host}: bring it up, or correct the setting "
-        "`address` in pcsx.toml and restart pcsx"
-    )
+        return ""
+    return str(place[0])
 
 
 async def listen_later(
@@ -45,7 +40,10 @@ async def listen_later(
                 await streams.listen(host, port)
                 log("world", f"the address {host} is here now", Priority.NOTICE)
                 return
-            fault = f"{lacking(host)}; waiting for it"
+            fault = (
+                f"this machine does not have the address {host}: bring it up, or correct the "
+                "setting `address` in pcsx.toml and restart pcsx; waiting for it"
+            )
         except OSError as error:
             fault = f"cannot listen at {host} port {port}: {error}; trying again"
         if fault != reported:

@@ -33,6 +33,7 @@ from pcsx.daemon.io.discovery import LobbyDiscovery
 from pcsx.daemon.io.disk import Disk
 from pcsx.daemon.io.frame_socket import FrameSocket
 from pcsx.daemon.io.listener import Listener
+from pcsx.daemon.io.own_addresses import own_addresses
 from pcsx.daemon.io.planner import Planner
 from pcsx.daemon.io.request_queue import RequestQueue
 from pcsx.daemon.io.searches import Searches
@@ -223,8 +224,6 @@ class World:
         is_late = not late_address.has_address(host)
         if not is_late:
             await self._streams.listen(host, port)
-        elif isinstance(node, Brain) and not cluster and not node.life_cycle.stopped:
-            raise OSError(late_address.lacking(host))
         try:
             async with asyncio.TaskGroup() as self._tasks:
                 if is_late:
@@ -686,7 +685,7 @@ class World:
 
         answers = await asyncio.gather(*(asyncio.to_thread(look_up, name) for name in order.names))
         pairs = tuple(zip(order.names, answers, strict=True))
-        self.feed(events.Resolved(order.ticket, pairs))
+        self.feed(events.Resolved(order.ticket, pairs, await asyncio.to_thread(own_addresses)))
 
     async def _close(self) -> None:
         self._units.close()

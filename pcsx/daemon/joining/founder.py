@@ -8,14 +8,7 @@ from typing import Any, Final
 
 from pcsx.cib.new_cluster import RESOURCE_DEFAULTS, first_document
 from pcsx.cib.replica import Replica
-from pcsx.daemon.effects import (
-    Discover,
-    Effect,
-    Forget,
-    ReadKey,
-    Resolve,
-    StoreFounding,
-)
+from pcsx.daemon.effects import Effect, Forget, ReadKey, StoreFounding
 from pcsx.daemon.events import (
     KeyRead,
     LobbyFound,
@@ -25,8 +18,11 @@ from pcsx.daemon.events import (
     StreamData,
     StreamOpened,
 )
+from pcsx.daemon.joining.lobby import Lobby
 from pcsx.daemon.joining.managers import CODE as OTHER_MANAGER
+from pcsx.daemon.joining.node_search import NodeSearch
 from pcsx.daemon.joining.port import Compare, Founded, Ignite, Outcome, ProgressLine, Ruined
+from pcsx.daemon.joining.ring_wait import RingWait
 from pcsx.daemon.joining.survey import (
     IN_A_CLUSTER,
     Survey,
@@ -34,9 +30,8 @@ from pcsx.daemon.joining.survey import (
     check_request,
     check_surveys,
     in_a_cluster,
-    is_numeric,
-    split_address,
     survey_of,
+    taken,
 )
 from pcsx.daemon.ports.dialogue import Credentials, Dialogue, DialogueEnd, StreamEvent
 from pcsx.daemon.state.ledger import Ledger
@@ -55,10 +50,11 @@ PERSON_MS: Final = 1_000
 PERSON_TIMES: Final = 5
 """Time for people to compare codes, as a multiple of the setup's time limit."""
 DIFFERENT: Final = "The connection may be intercepted. Nothing was changed."
-DISCOVER_MS: Final = 2_000
-REFUSED_MS: Final = 3_000
+REFUSED_MS: Final = 8_000
 """How long refused connections are retried, in ms, because a daemon may just be starting."""
 RETRY_MS: Final = 200
+UNDO_MS: Final = 5_000
+"""Longest wait in ms for the nodes to delete a cluster that has timed out."""
 
 
 @dataclass(slots=True)
@@ -70,8 +66,8 @@ class _Peer:
     dialogue: Dialogue | None = None
     retry_ms: int = 0
     """When to connect again, because nothing listened or no user was there; 0: never."""
-    unattended: str = ""
-    """The node's answer while it waits for a user there."""
+    obstacle: Failed | None = None
+    """Why the node is asked again; the setup's error if that lasts."""
     trusted: bool = False
     accepted: bool = False
     """Whether the user at the other end confirmed the code."""
@@ -79,12 +75,16 @@ class _Peer:
     """Whether the user here confirmed the code."""
     survey: Survey | None = None
     asked_ms: int = 0
+    unanswered: int = 0
+    is_adopted: bool = False
+    """Whether the node was given the new cluster, so that it must delete it after a failure."""
     stored: bool = False
-    released: bool = False
 
     def ask(self, message: dict[str, Any]) -> list[Effect]:
         """Send *message* to the node if it is connected."""
-        return self.dialogue.ask(message) if self.dialogue is not None else []
+        effects = self.dialogue.ask(message) if self.dialogue is not None else []
+        self.unanswered += bool(effects)
+        return effects
 
     def hang_up(self) -> list[Effect]:
         """Close the connection to the node, if there is one."""
@@ -94,8 +94,8 @@ class _Peer:
 class Founder:
     """Forms a cluster, or leaves every node as it was.
 
-    *cluster* is the cluster that this node is already in, if any. *managers* are other cluster
-    managers that run on this machine.
+    *lobby* is that of this node, which other founders may want too. *cluster* is the cluster that
+    this node is already in, if any. *managers* are other cluster managers that run on this machine.
     """
 
     def __init__(
@@ -103,18 +103,22 @@ class Founder:
         request: ClusterSetup,
         own: Credentials,
         numbers: Iterator[int],
+        lobby: Lobby,
         cluster: str = "",
         managers: tuple[str, ...] = (),
+        *,
+        discovery: bool = True,
     ) -> None:
         self.request, self.me = request, replace(own.me, managers=managers)
         self._own, self._numbers = own, numbers
-        self._cluster = cluster
+        self._lobby, self._cluster = lobby, cluster
+        self._search = NodeSearch(request, self.me, numbers, discovery=discovery)
         self._peers = {node.name: _Peer(node) for node in request.nodes}
         self.stage = "find"
+        self.met_another = False
+        """Whether this founder gave up because another one had adopted a node first."""
         self._until_ms = 0
-        self._resolving = 0
         self._storing = 0
-        self._discover_ms = 0
         self._refused_ms = 0
         """Until when refused connections are retried, in ms."""
         self._key: bytes | None = None
@@ -124,16 +128,24 @@ class Founder:
         self._psk = b""
         self._warnings: list[Finding] = []
         self._error: PcsxError | None = None
-        self._missing: tuple[str, ...] = ()
+        self._ring_wait: RingWait | None = None
 
     @property
     def deadline_ms(self) -> int | None:
         """Return when the present stage times out, or a node is asked again."""
         if self.stage == "over":
             return None
-        moments = [self._until_ms, *([self._discover_ms] if self._discover_ms else [])]
-        moments += [peer.retry_ms for peer in self._peers.values() if peer.retry_ms]
-        return min(moments)
+        if self._error is not None:
+            return self._until_ms
+        moments = [self._until_ms, self._search.deadline_ms]
+        moments += [self._ring_wait.deadline_ms] if self._ring_wait is not None else []
+        moments += [peer.retry_ms for peer in self._peers.values()]
+        return min(moment for moment in moments if moment)
+
+    @property
+    def is_asking(self) -> bool:
+        """Return whether no node was told to store anything yet."""
+        return self._config is None
 
     @property
     def cluster(self) -> str:
@@ -162,22 +174,7 @@ class Founder:
         if findings:
             self._error = Refused(findings)
             return self._end()
-        effects: list[Effect | Outcome] = [ProgressLine("find", "looking for the nodes")]
-        for name, peer in self._peers.items():
-            for text in peer.node.addresses:
-                split = split_address(text, self.me.port)
-                assert split is not None
-                peer.addresses.append(Address(*split))
-            if not peer.addresses and name == self.me.name and self.me.address:
-                peer.addresses.append(Address(self.me.address, self.me.port))
-        names = [name for name, peer in self._peers.items() if not peer.addresses] + [
-            address.host
-            for peer in self._peers.values()
-            for address in peer.addresses
-            if not is_numeric(address.host)
-        ]
-        self._resolving = next(self._numbers)
-        return [*effects, Resolve(self._resolving, tuple(dict.fromkeys(names)))]
+        return self._search.begin(now)
 
     def step(
         self,
@@ -189,16 +186,14 @@ class Founder:
             return []
         effects: list[Effect | Outcome] = []
         match event:
-            case Resolved(ticket, answers) if ticket == self._resolving:
-                effects += self._resolved(dict(answers), now)
-            case LobbyFound(name, addresses, port):
-                effects += self._found(name, addresses, port, now)
+            case Resolved() | LobbyFound() if self.stage == "find":
+                effects += self._find(event, now)
             case KeyRead(_, key, problem):
                 effects += self._trust(key, problem, now)
             case StreamOpened() | StreamData() | StreamClosed():
                 effects += self._of_stream(event, now)
             case Stored(ticket, failure=failure) if ticket == self._storing:
-                effects += self._stored_here(failure)
+                effects += self._stored_here(failure, now)
             case Tick():
                 effects += self._tick(now)
         return effects
@@ -215,75 +210,52 @@ class Founder:
         return self._survey_if_trusted(now)
 
     def abandon(self) -> list[Effect | Outcome]:
-        """End the setup, because its client is gone, unless the nodes are already being adopted."""
-        if self.stage not in ("find", "trust", "survey"):
-            return []
-        return self._fail(Failed("the setup was interrupted", "Nothing was changed."))
+        """Undo the setup, because its client is gone."""
+        return self._give_up(Failed("the setup was interrupted"))
+
+    def hang_up(self) -> list[Effect]:
+        """Close all connections."""
+        return [closing for peer in self._peers.values() for closing in peer.hang_up()]
 
     def standing(
         self, members: tuple[str, ...], *, quorate: bool, at_rest: bool
     ) -> list[Effect | Outcome]:
         """Handle the new cluster's state. It is founded once all nodes are online and at rest."""
-        if self.stage != "await" or self._config is None:
+        if self._ring_wait is None or self._config is None or self._error is not None:
             return []
-        names = [str(node.name) for node in self._config.nodes]
-        self._missing = tuple(name for name in names if name not in members)
-        if self._missing or not quorate or not at_rest:
+        if not self._ring_wait.is_ready(members, quorate=quorate, at_rest=at_rest):
             return []
-        effects: list[Effect | Outcome] = []
-        for peer in self.others:
-            effects += peer.ask({"ask": "keep"})
-            effects += peer.hang_up()
         self.stage = "over"
-        return [*effects, Founded(self._config, tuple(self._warnings))]
+        return [*self._confirm(), *self.hang_up(), Founded(self._config, tuple(self._warnings))]
+
+    def _confirm(self) -> list[Effect]:
+        self._lobby.end_reservation()
+        return [effect for peer in self.others for effect in peer.ask({"ask": "keep"})]
 
     # --- find -------------------------------------------------------------------------------------
 
-    def _resolved(self, answers: dict[str, tuple[str, ...]], now: Now) -> list[Effect | Outcome]:
-        unknown: list[str] = []
-        for name, peer in self._peers.items():
-            if not peer.addresses and answers.get(name):
-                peer.addresses.append(Address(answers[name][0], self.me.port))
-            for at, address in enumerate(peer.addresses):
-                if not is_numeric(address.host):
-                    found = answers.get(address.host, ())
-                    if found:
-                        peer.addresses[at] = replace(address, host=found[0])
-                    else:
-                        unknown.append(address.host)
-        if unknown:
-            texts = [
-                Finding.error("unresolved", host, f"the host name {host} is unknown here",
-                              hint="Give a numeric address, or repair the name resolution.")
-                for host in unknown
-            ]  # fmt: skip
-            return self._fail(Refused(texts))
-        if all(peer.addresses for peer in self._peers.values()):
-            return self._read_key()
-        self._discover_ms = now.ms + DISCOVER_MS
-        missing = ", ".join(name for name, peer in self._peers.items() if not peer.addresses)
-        return [ProgressLine("find", f"listening for {missing}"), Discover(DISCOVER_MS)]
-
-    def _found(
-        self, name: str, addresses: tuple[str, ...], port: int, now: Now
-    ) -> list[Effect | Outcome]:
-        peer = self._peers.get(name)
-        if self.stage != "find" or peer is None or peer.addresses or not addresses:
-            return []
-        peer.addresses.append(Address(addresses[0], port))
-        if all(each.addresses for each in self._peers.values()):
-            self._discover_ms = 0
-            return self._read_key()
-        return []
-
-    def _read_key(self) -> list[Effect | Outcome]:
-        findings = list(check_addresses({n: p.addresses for n, p in self._peers.items()}))
-        if findings:
+    def _find(self, event: Resolved | LobbyFound | Tick, now: Now) -> list[Effect | Outcome]:
+        effects = self._search.step(event, now)
+        if self._search.faults:
+            return self._fail(Refused(self._search.faults))
+        if not self._search.found:
+            return effects
+        if findings := list(check_addresses(self._search.found[0])):
             return self._fail(Refused(findings))
+        effects += self._take_network()
         self.stage = "trust"
         if not self.others:
-            return self._survey_if_trusted(None)
-        return [ReadKey(next(self._numbers))]
+            return effects + self._survey_if_trusted(now)
+        return [*effects, ReadKey(next(self._numbers))]
+
+    def _take_network(self) -> list[Effect | Outcome]:
+        """Use the nodes' addresses in the best network that was not tried yet, and show them."""
+        lines: list[Effect | Outcome] = []
+        for name, addresses in self._search.found.pop(0).items():
+            self._peers[name].addresses = addresses
+            if source := self._search.source_of(name):
+                lines.append(ProgressLine("find", f"{name} is {addresses[0].host} ({source})"))
+        return lines
 
     # --- trust ------------------------------------------------------------------------------------
 
@@ -299,12 +271,12 @@ class Founder:
                 "this on a terminal to compare a code with each node."
             )
             return self._fail(Failed(text, hint))
+        effects: list[Effect | Outcome] = []
         if key is None:
             self._until_ms = now.ms + PERSON_TIMES * self.request.timeout_ms
+            effects.append(ProgressLine("trust", f"no key is used, but codes: {problem}"))
         self._refused_ms = now.ms + REFUSED_MS
-        effects: list[Effect | Outcome] = [
-            ProgressLine("trust", "opening an encrypted channel to each node")
-        ]
+        effects.append(ProgressLine("trust", "opening an encrypted channel to each node"))
         for peer in self.others:
             effects += self._connect(peer)
         return effects
@@ -328,7 +300,7 @@ class Founder:
         if heard.end is not None:
             effects += self._ended(peer, heard.end, heard.reason, now)
         if heard.proven:
-            peer.trusted = True
+            peer.trusted, peer.obstacle = True, None
             if self._key is None:
                 effects.append(Compare(peer.node.name, dialogue.digits))
             effects += self._survey_if_trusted(now)
@@ -339,13 +311,13 @@ class Founder:
     def _ended(
         self, peer: _Peer, end: DialogueEnd, reason: str, now: Now
     ) -> list[Effect | Outcome]:
-        name, address = peer.node.name, peer.addresses[0]
+        name, peer.unanswered = peer.node.name, 0
         assert peer.dialogue is not None
         if self._error is not None:
-            peer.released = True
             return self._undone()
         if end is DialogueEnd.REFUSED and "pcsx cluster accept" in reason:
-            return self._wait_for_person(peer, reason, now)
+            line = f"waiting for {name}: run there: pcsx cluster accept"
+            return self._ask_later(peer, self._distrusted(peer, reason), line, now.ms + PERSON_MS)
         if end is DialogueEnd.REFUSED and IN_A_CLUSTER in reason:
             return self._fail(Refused([in_a_cluster(name, reason.partition(IN_A_CLUSTER)[2])]))
         if end is DialogueEnd.REFUSED:
@@ -357,9 +329,11 @@ class Founder:
                 Failed(f"{name} closed the connection during {self.stage}: {reason}",
                        f"See the log of pcsx on {name}.")
             )  # fmt: skip
-        if reason == "ECONNREFUSED" and now.ms < self._refused_ms:
-            peer.retry_ms = now.ms + RETRY_MS
-            return []
+        return self._unreached(peer, reason, now)
+
+    def _unreached(self, peer: _Peer, reason: str, now: Now) -> list[Effect | Outcome]:
+        """Try another network, or the same again later, or give up."""
+        name, address = peer.node.name, peer.addresses[0]
         where = f"{address.host} port {address.port}"
         text = {
             "ECONNREFUSED": f"{name}: nothing listens at {where}",
@@ -367,27 +341,37 @@ class Founder:
             "EHOSTUNREACH": f"{name}: no route to {address.host}",
         }.get(reason, f"{name}: cannot connect to {where}: {reason}")
         hint = f"On {name}: is pcsx daemon running, and TCP and UDP port {address.port} open?"
-        return self._fail(Failed(text, hint))
+        if any(each[name] != peer.addresses for each in self._search.found):
+            effects: list[Effect | Outcome] = [
+                ProgressLine("find", f"{text}; trying another network")
+            ]
+            effects += self._take_network()
+            for each in self.others:
+                if not each.trusted:
+                    effects += [*each.hang_up(), *self._connect(each)]
+            return effects
+        if not self.request.patient and (reason != "ECONNREFUSED" or now.ms >= self._refused_ms):
+            return self._fail(Failed(text, hint))
+        return self._ask_later(peer, Failed(text, hint), f"{text}; trying again", now.ms + RETRY_MS)
 
     def _distrusted(self, peer: _Peer, reason: str) -> Failed:
         name = peer.node.name
         hint = "Put the same 32 bytes in /etc/pcsx/bootstrap.key of all nodes, mode 0600."
+        if "missing" in reason:
+            hint += f" The log on {name} has the cause: journalctl -u pcsx"
         if "accept" in reason:
             hint = f"On {name}: pcsx cluster accept. Then run the setup again here."
         return Failed(f"{name} is not trusted: {reason}", hint)
 
-    def _wait_for_person(self, peer: _Peer, reason: str, now: Now) -> list[Effect | Outcome]:
-        """Ask *peer* again later, because a user there must first accept this founder."""
-        known, peer.unattended = peer.unattended, reason
-        peer.retry_ms = now.ms + PERSON_MS
-        name = peer.node.name
-        return (
-            []
-            if known
-            else [ProgressLine("trust", f"waiting for {name}: run there: pcsx cluster accept")]
-        )
+    def _ask_later(
+        self, peer: _Peer, obstacle: Failed, line: str, at_ms: int
+    ) -> list[Effect | Outcome]:
+        """Connect to *peer* again at *at_ms*. Show *line* if the *obstacle* is new."""
+        is_new = str(peer.obstacle) != str(obstacle)
+        peer.obstacle, peer.retry_ms = obstacle, at_ms
+        return [ProgressLine("trust", line)] if is_new else []
 
-    def _survey_if_trusted(self, now: Now | None) -> list[Effect | Outcome]:
+    def _survey_if_trusted(self, now: Now) -> list[Effect | Outcome]:
         if self.stage != "trust":
             return []
         for peer in self.others:
@@ -395,11 +379,10 @@ class Founder:
             if not peer.trusted or (by_code and not (peer.compared and peer.accepted)):
                 return []
         self.stage = "survey"
-        if self._key is None and now is not None:
+        if self._key is None:
             self._until_ms = now.ms + self.request.timeout_ms
         effects: list[Effect | Outcome] = [ProgressLine("survey", "asking each node for its state")]
         for peer in self.others:
-            assert now is not None
             peer.asked_ms = int(now.wall.timestamp() * 1000)
             effects += peer.ask({"ask": "survey"})
         if not self.others:
@@ -410,9 +393,11 @@ class Founder:
 
     def _answered(self, peer: _Peer, answer: dict[str, Any], now: Now) -> list[Effect | Outcome]:
         name = peer.node.name
+        peer.unanswered = max(0, peer.unanswered - 1)
         if self._error is not None:
-            peer.released = True
             return self._undone()
+        if answer.get("error") == f"{name} cannot adopt now":
+            return self._give_way(peer)
         if "error" in answer:
             hint = f"See the log on {name}." if peer.accepted or self._key else DIFFERENT
             return self._fail(Failed(f"{name}: {answer['error']}", hint))
@@ -422,8 +407,7 @@ class Founder:
         if self.stage == "survey":
             return self._surveyed(peer, answer, now)
         if self.stage == "adopt":
-            peer.stored = True
-            return self._ignite_if_stored()
+            return self._stored(peer, now)
         return []
 
     def _surveyed(self, peer: _Peer, answer: dict[str, Any], now: Now) -> list[Effect | Outcome]:
@@ -494,45 +478,59 @@ class Founder:
         self._config, self._psk = config, self._own.entropy(32)
         self._state = Ledger(Replica(document)).snapshot()
         self.stage = "adopt"
-        effects: list[Effect | Outcome] = [ProgressLine("adopt", "giving each node its keys")]
-        for node in nodes:
-            if node.name == self.me.name:
+        # The first node by name is adopted alone, so it chooses among simultaneous founders.
+        first = self._peers[min(self._peers)]
+        return [ProgressLine("adopt", "giving each node its keys"), *self._adopt([first])]
+
+    # --- adopt, ignite, await ---------------------------------------------------------------------
+
+    def _adopt(self, peers: list[_Peer]) -> list[Effect | Outcome]:
+        config, mine = self._config, self._peers[self.me.name]
+        assert config is not None
+        if any(peer is mine for peer in peers) and not self._lobby.reserve(config.cluster):
+            return self._give_way(mine)
+        ids = {str(node.name): node.id for node in config.nodes}
+        effects: list[Effect | Outcome] = []
+        for peer in peers:
+            id, peer.is_adopted = ids[peer.node.name], True
+            if peer is mine:
                 self._storing = next(self._numbers)
-                snapshot = Snapshot(1, 1, config, self._state)
-                secrets = (("psk", self._psk),)
-                effects.append(
-                    StoreFounding(self._storing, config.cluster, node.id, secrets, snapshot)
-                )
+                snapshot, secrets = Snapshot(1, 1, config, self._state), (("psk", self._psk),)
+                effects.append(StoreFounding(self._storing, config.cluster, id, secrets, snapshot))
                 continue
             message = {
                 "ask": "adopt",
-                "me": node.id,
+                "me": id,
                 "config": config.to_bytes().hex(),
                 "psk": self._psk.hex(),
                 "state": self._state.hex(),
             }
-            effects += self._peers[node.name].ask(message)
+            effects += peer.ask(message)
         return effects
 
-    # --- adopt, ignite, await ---------------------------------------------------------------------
+    def _give_way(self, peer: _Peer) -> list[Effect | Outcome]:
+        """Give up, because another founder has *peer*."""
+        self.met_another, peer.is_adopted = True, False
+        return self._fail(taken(peer.node.name))
 
-    def _stored_here(self, failure: str) -> list[Effect | Outcome]:
-        mine = self._peers[self.me.name]
+    def _stored_here(self, failure: str, now: Now) -> list[Effect | Outcome]:
+        self._storing = 0
         if self._error is not None:
-            mine.released = True
             return self._undone()
         if failure:
-            return self._fail(Failed(f"{self.me.name}: {failure}", "Is the disk full?"))
-        mine.stored = True
-        return self._ignite_if_stored()
+            hint = f"Check the state directory on {self.me.name}: df /var/lib/pcsx"
+            return self._fail(Failed(f"{self.me.name}: {failure}", hint))
+        return self._stored(self._peers[self.me.name], now)
 
-    def _ignite_if_stored(self) -> list[Effect | Outcome]:
-        if not all(peer.stored for peer in self._peers.values()):
-            return []
-        self.stage = "await"
+    def _stored(self, peer: _Peer, now: Now) -> list[Effect | Outcome]:
+        assert self._config is not None
+        peer.stored = True
+        if not all(each.stored for each in self._peers.values()):
+            return self._adopt([each for each in self._peers.values() if not each.is_adopted])
+        self.stage, self._ring_wait = "await", RingWait(self._config, now)
         effects: list[Effect | Outcome] = [ProgressLine("ignite", "starting the ring")]
-        for peer in self.others:
-            effects += peer.ask({"ask": "ignite"})
+        for each in self.others:
+            effects += each.ask({"ask": "ignite"})
         return [
             *effects,
             Ignite(),
@@ -542,90 +540,63 @@ class Founder:
     # --- failing whole ----------------------------------------------------------------------------
 
     def _tick(self, now: Now) -> list[Effect | Outcome]:
-        if self._discover_ms and now.ms >= self._discover_ms:
-            self._discover_ms = 0
-            missing = [name for name, peer in self._peers.items() if not peer.addresses]
-            if missing and self.stage == "find":
-                findings = [
-                    Finding.error(
-                        "not-found",
-                        name,
-                        f"{name} was not found: the name is unknown here, and no lobby of that "
-                        "name announces itself",
-                        hint=f"Give its address, as in {name}=192.0.2.1; is pcsx daemon up there?",
-                    )
-                    for name in missing
-                ]
-                return self._fail(Refused(findings))
-        if now.ms < self._until_ms:
-            due = [peer for peer in self.others if peer.retry_ms and peer.retry_ms <= now.ms]
-            if self._error is not None:
-                return []
-            return [effect for peer in due for effect in self._connect(peer)]
         if self._error is not None:
-            for peer in self._peers.values():
-                peer.released = True
-            return self._undone()
-        seconds = self.request.timeout_ms / 1000
-        self._until_ms = now.ms + 5_000
-        if self.stage == "await" and self._missing:
-            late = TimedOut(*_absent(self._missing, len(self._peers), seconds))
-            return self._leave_standing(late) if self.request.keep else self._fail(late)
-        for peer in self.others:
-            if self.stage == "trust" and peer.unattended and not peer.trusted:
-                return self._fail(self._distrusted(peer, peer.unattended))
-        return self._fail(TimedOut(f"setup, at {self.stage}", seconds, "See the log of pcsx."))
+            return self._end() if now.ms >= self._until_ms else []
+        if now.ms >= self._until_ms:
+            self._until_ms = now.ms + UNDO_MS
+            return self._give_up(self._overdue())
+        if self.stage == "find":
+            return self._find(Tick(), now)
+        if self._ring_wait is not None:
+            return [*self._ring_wait.reminder(now)]
+        due = [peer for peer in self.others if peer.retry_ms and peer.retry_ms <= now.ms]
+        return [effect for peer in due for effect in self._connect(peer)]
 
-    def _leave_standing(self, error: PcsxError) -> list[Effect | Outcome]:
-        """End with *error*, but keep the cluster with the nodes that came."""
-        effects: list[Effect | Outcome] = [
-            ProgressLine("await", "keeping the cluster as it stands")
-        ]
+    def _overdue(self) -> PcsxError:
+        """Return the error for the end of the time limit."""
+        if self._ring_wait is not None:
+            return self._ring_wait.timed_out(self.request.timeout_ms)
+        if self.stage == "find" and (findings := self._search.obstacles()):
+            return Refused(findings)
         for peer in self.others:
-            effects += peer.ask({"ask": "keep"})
+            if peer.obstacle is not None:
+                return peer.obstacle
+        seconds = self.request.timeout_ms / 1000
+        return TimedOut(f"setup, at {self.stage}", seconds, "See the log of pcsx.")
+
+    def _give_up(self, error: PcsxError) -> list[Effect | Outcome]:
+        """End with *error*. If the request says so, a cluster that has started is kept."""
+        if self._error is not None or not self.request.keep or self.stage != "await":
+            return self._fail(error)
         self._error = error
-        return [*effects, *self._end()]
+        line = ProgressLine("await", "keeping the cluster as it stands")
+        return [line, *self._confirm(), *self._end()]
 
     def _fail(self, error: PcsxError) -> list[Effect | Outcome]:
         """Give up: every node deletes what it has stored, then the setup ends with *error*."""
         if self._error is not None:
             return []
         self._error = error
-        if self._config is None:
+        adopted = [peer for peer in self._peers.values() if peer.is_adopted]
+        if not adopted:
             return self._end()
         effects: list[Effect | Outcome] = [
             ProgressLine("undo", "returning every node to its lobby")
         ]
-        for peer in self.others:
-            if peer.dialogue is not None and peer.dialogue.is_open:
-                effects += peer.ask({"ask": "release"})
+        for peer in adopted:
+            if peer.node.name == self.me.name:
+                self._lobby.end_reservation()
+                self._storing = next(self._numbers)
+                effects.append(Forget(self._storing, self.cluster))
             else:
-                peer.released = True
-        self._storing = next(self._numbers)
-        return [*effects, Forget(self._storing, self._config.cluster)]
+                effects += peer.ask({"ask": "release"})
+        return effects + self._undone()
 
     def _undone(self) -> list[Effect | Outcome]:
-        if all(peer.released for peer in self._peers.values()):
-            return self._end()
-        return []
+        is_busy = self._storing or any(peer.unanswered for peer in self.others)
+        return [] if is_busy else self._end()
 
     def _end(self) -> list[Effect | Outcome]:
         assert self._error is not None
         self.stage = "over"
-        hung_up: list[Effect | Outcome] = [
-            closing for peer in self._peers.values() for closing in peer.hang_up()
-        ]
-        return [*hung_up, Ruined(self._error)]
-
-
-def _absent(missing: tuple[str, ...], of: int, seconds: float) -> tuple[str, float, str]:
-    """Return the arguments of `TimedOut` if *missing* nodes are not in the ring, out of *of*."""
-    if len(missing) == of:
-        hint = (
-            "Is the UDP port of all nodes open in both directions? "
-            "Busy machines need longer: --wait=5min."
-        )
-        return "the nodes did not form a ring", seconds, hint
-    names = ", ".join(missing)
-    hint = f"Is the UDP port of {names} open in both directions? See the log there."
-    return f"{names} did not join the ring", seconds, hint
+        return [*self.hang_up(), Ruined(self._error)]

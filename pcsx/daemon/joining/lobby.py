@@ -61,6 +61,16 @@ class _Visitor:
     accepted: bool = False
 
 
+@dataclass(slots=True)
+class Adoption:
+    """The new cluster *config*, which a founder on another node has stored here at *at_ms*."""
+
+    config: RingConfig
+    at_ms: int
+    is_started: bool = False
+    is_undone: bool = False
+
+
 class Lobby:
     """Answers founders while this node is in no cluster, and until its new cluster is confirmed."""
 
@@ -70,8 +80,10 @@ class Lobby:
         """The cluster of this node, or empty. A member talks to no founder."""
         self.adopted = ""
         """The new cluster's UUID, from *adopt* until the founder confirms it or disconnects."""
-        self.ignited = False
+        self.adoption: Adoption | None = None
+        """The last adoption by another node, also after it was confirmed."""
         self._founder = 0
+        """The stream of the founder that has adopted this node. No other may go on or undo."""
         self._server = 0
         """The stream of a member that has asked this machine to be a remote node."""
         self._visitors: dict[int, _Visitor] = {}
@@ -105,25 +117,49 @@ class Lobby:
             case StreamData(stream, data):
                 visitor = self._visitors.get(stream)
                 return self._data(stream, visitor, data, now) if visitor is not None else []
-            case KeyRead(ticket, key, _):
+            case KeyRead(ticket, key, problem):
                 stream = self._key_tickets.pop(ticket, 0)
                 visitor = self._visitors.get(stream)
-                return self._greet(stream, visitor, key) if visitor is not None else []
+                return self._greet(stream, visitor, key, problem) if visitor is not None else []
             case Stored(ticket, failure=failure):
                 stream = self._store_tickets.pop(ticket, 0)
-                if failure:
-                    self.adopted = ""
+                if failure and stream and stream == self._founder:
+                    self._end_adoption(undo=True)
                 return [*self.say(stream, {"error": failure} if failure else {"ok": True})]
+
+    def reserve(self, cluster: str) -> bool:
+        """Keep this node for the new *cluster* of its own founder; False: another has it."""
+        if self.adopted or self.cluster:
+            return False
+        self.adopted, self.adoption = cluster, None
+        return True
+
+    def end_reservation(self) -> None:
+        """End `reserve`, because the own founder has confirmed or undone its cluster."""
+        self.adopted = ""
+
+    def _end_adoption(self, *, undo: bool) -> str:
+        """Let go of the founder; return the UUID of its cluster."""
+        cluster, self.adopted, self._founder = self.adopted, "", 0
+        assert self.adoption is not None
+        if undo:
+            self.adoption.is_undone, self.adoption = True, None
+        else:
+            self.cluster = self.adoption.config.name
+        return cluster
+
+    def _release(self, stream: int) -> Forget:
+        """Delete the founder's cluster, then answer on *stream*, unless that is 0."""
+        ticket = next(self._numbers)
+        self._store_tickets[ticket] = stream
+        return Forget(ticket, self._end_adoption(undo=True))
 
     def _bereft(self) -> list[Effect | Outcome]:
         """Continue without the founder: keep a cluster that has started, else delete it."""
-        cluster, self.adopted = self.adopted, ""
-        self._founder = 0
-        if not cluster or self.ignited:
+        if self.adoption is not None and self.adoption.is_started:
+            self._end_adoption(undo=False)
             return []
-        ticket = next(self._numbers)
-        self._store_tickets[ticket] = 0
-        return [Note("lobby", "the founder disconnected"), Forget(ticket, cluster)]
+        return [Note("lobby", "the founder disconnected"), self._release(0)]
 
     def answer(self, code: str, same: bool) -> list[Effect | Outcome]:
         """Handle the user's answer about the code that the founder shows."""
@@ -183,16 +219,24 @@ class Lobby:
             return self.is_node(visitor.channel.peer_key)
         return visitor.channel.way is not TrustMethod.CODE or visitor.accepted
 
-    def _greet(self, stream: int, visitor: _Visitor, key: bytes | None) -> list[Effect | Outcome]:
+    def _greet(
+        self, stream: int, visitor: _Visitor, key: bytes | None, problem: str = ""
+    ) -> list[Effect | Outcome]:
+        """Answer the first message. *problem* says why the bootstrap *key* cannot be used."""
         own = self._own
         channel = visitor.channel = TrustChannel(
             opener=False, identity=own.me.identity, shared=key, entropy=own.entropy,
             allows_old=own.allows_old,
         )  # fmt: skip
         answers, _ = channel.take(visitor.first)
-        gave_up: list[Outcome] = []
+        reports: list[Effect | Outcome] = []
         if self.cluster and channel.way in (TrustMethod.KEY, TrustMethod.CODE):
             answers = [channel.refuse(f"{own.me.name}{IN_A_CLUSTER}{self.cluster}")]
+        elif channel.way is TrustMethod.KEY and problem:  # a stranger gets no details
+            answers = [
+                channel.refuse("its bootstrap key is missing, or not 32 bytes with mode 0600")
+            ]
+            reports = [Note("lobby", f"a founder at {visitor.peer} was refused: {problem}")]
         elif channel.way is TrustMethod.CODE and not channel.failure:
             # The other end knows the code from this answer on, and could start anew until it fits.
             if self.code_tries is None:
@@ -202,9 +246,9 @@ class Lobby:
                 self.code_tries -= 1
             else:
                 answers = [channel.refuse(f"{own.me.name} has had {CODE_TRIES} tries already")]
-                gave_up = [TriesUsedUp(visitor.peer)]
+                reports = [TriesUsedUp(visitor.peer)]
         effects: list[Effect | Outcome] = [SendStream(stream, each) for each in answers]
-        return [*effects, CloseStream(stream), *gave_up] if channel.failure else effects
+        return [*effects, CloseStream(stream), *reports] if channel.failure else effects
 
     def _asked(
         self, stream: int, visitor: _Visitor, payload: bytes, now: Now
@@ -233,7 +277,7 @@ class Lobby:
             case "survey":
                 return self.surveyed(stream, (), now)
             case "adopt" if not self.cluster and not self.adopted:
-                return self._adopt(stream, message, visitor.channel)
+                return self._adopt(stream, message, visitor.channel, now)
             case "serve" if not self.cluster and not self.adopted:
                 return self._serve(stream, message, visitor.channel)
             case "begin" if stream == self._server:
@@ -242,21 +286,18 @@ class Lobby:
             case "release" if stream == self._server:
                 self._server = 0
                 return [StoreRemote(next(self._numbers), b"")]
-            case "ignite" if self.adopted and not self.ignited:
-                self.ignited = True
-                return [*self.say(stream, {"ok": True}), Ignite()]
-            case "release" if self.adopted:
-                ticket = next(self._numbers)
-                self._store_tickets[ticket] = stream
-                cluster, self.adopted = self.adopted, ""
-                return [Forget(ticket, cluster)]
-            case "keep":
-                self.adopted = ""
+            case "ignite" if stream == self._founder and (adoption := self.adoption):
+                again, adoption.is_started = adoption.is_started, True
+                return [*self.say(stream, {"ok": True}), *([] if again else [Ignite()])]
+            case "release" if stream == self._founder:
+                return [self._release(stream)]
+            case "keep" if stream == self._founder:
+                self._end_adoption(undo=False)
                 return [*self.say(stream, {"ok": True})]
         return [*self.say(stream, {"error": f"{self._own.me.name} cannot {ask} now"})]
 
     def _adopt(
-        self, stream: int, message: dict[str, Any], channel: TrustChannel
+        self, stream: int, message: dict[str, Any], channel: TrustChannel, now: Now
     ) -> list[Effect | Outcome]:
         try:
             config = RingConfig.from_bytes(bytes.fromhex(message["config"]))
@@ -269,7 +310,8 @@ class Lobby:
             return [*self.say(stream, {"error": f"the adoption is incomplete: {error}"})]
         if fault := channel.fault_at(config.level):
             return [*self.say(stream, {"error": fault})]
-        self.adopted, self.ignited, self._founder = config.cluster, False, stream
+        self.adopted, self._founder = config.cluster, stream
+        self.adoption = Adoption(config, now.ms)
         ticket = next(self._numbers)
         self._store_tickets[ticket] = stream
         return [

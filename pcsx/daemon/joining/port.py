@@ -55,6 +55,8 @@ class Founded:
 
     config: RingConfig
     warnings: tuple[Finding, ...]
+    by_another: bool = False
+    """Whether the same setup on another node has formed it."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -11,7 +11,7 @@ from typing import Any, Final
 from pcsx.daemon.joining.managers import refusal
 from pcsx.daemon.joining.port import VERSION
 from pcsx.daemon.ports.dialogue import Me
-from pcsx.errors import Finding
+from pcsx.errors import Failed, Finding
 from pcsx.lean import dataclass
 from pcsx.protocol import ClusterSetup
 from pcsx.ring.config import MAX_NODES, PROFILES, Address
@@ -108,11 +108,7 @@ def check_addresses(peers: dict[str, list[Address]]) -> Iterator[Finding]:
     }
     if loopback and len(loopback) < len(peers):
         for name, host in sorted(loopback.items()):
-            yield Finding.error(
-                "loopback", name,
-                f"{name} is {host} here, a loopback address that other nodes cannot reach",
-                hint=f"Give its address, as in {name}=192.0.2.1, or correct /etc/hosts.",
-            )  # fmt: skip
+            yield only_loopback(name, host)
     taken: dict[Address, str] = {}
     for name, addresses in peers.items():
         for address in addresses:
@@ -124,6 +120,19 @@ def check_addresses(peers: dict[str, list[Address]]) -> Iterator[Finding]:
     if len(counts) > 1:
         text = "the nodes have different numbers of addresses"
         yield Finding.error("links", "nodes", text, hint="Give one address a link for every node.")
+
+
+def only_loopback(name: str, host: str) -> Finding:
+    """Return the error that only the loopback address *host* is known for the node *name*."""
+    text = f"{name} is {host} here, a loopback address that other nodes cannot reach"
+    hint = f"Give its address, as in {name}=192.0.2.1, or correct /etc/hosts."
+    return Finding.error("loopback", name, text, hint=hint)
+
+
+def taken(name: str) -> Failed:
+    """Return the error that the founder of a different cluster has adopted the node *name*."""
+    text = f"another setup is adding {name} to a cluster"
+    return Failed(text, "Run only one setup at a time, or the very same one on each node.")
 
 
 def in_a_cluster(name: str, cluster: str) -> Finding:

@@ -78,6 +78,8 @@ def info(context: RequestContext, request: LobbyInfo, now: Now) -> list[Effect]:
     if (asking := context.subject.node) is not None:  # the rest describes the member's machine
         mine = {"name": asking.name, "address": "", "port": 0, "fingerprint": "", "version": ""}
         return context.ok(result | mine | ({"managers": []} if request.managers else {}))
+    if state := context.node.formation.setup_state:
+        result["setup"] = state
     if not request.managers:
         return context.ok(result)
     name = context.node.own.me.name

@@ -34,6 +34,8 @@ SETUP_S: Final = 60.0
 STOP_S: Final = 3600.0
 ASK_S: Final = 20.0
 """Longest wait for the answer of a node over TCP, in s. Later, the node counts as unreachable."""
+UNDO_S: Final = 15.0
+"""Longest wait for the daemon to undo an interrupted setup, in s."""
 GATHERING_S: Final = 0.5
 """Wait for the codes of further nodes before the first question, in s."""
 
@@ -55,6 +57,7 @@ def found(
         timeout_ms=int(wait_s * 1000),
         beside=beside,
         keep=run.flag("keep"),
+        patient=run.wait_s is not None,
     )
     began = time.monotonic()
     client = _client(run)
@@ -69,16 +72,36 @@ def found(
     silent_s = 5 * wait_s if request.terminal else wait_s  # people may be comparing codes
     try:
         answer = client.call(request, show_progress, timeout_s=silent_s + 30)
+    except KeyboardInterrupt:
+        client.close()  # this makes the daemon undo the setup
+        run.note(_after_interrupt(run))
+        raise
     finally:
         questions.end()
     for warning in answer["warnings"]:
         run.warn(warning["message"])
-    run.changed = True
+    run.changed = not answer.get("by_another")
     run.give(answer)
     names = " ".join(answer["nodes"])
     seconds = time.monotonic() - began
     run.print(f"The cluster {answer['cluster']} is ready: {names} ({seconds:.1f} s).")
     return answer
+
+
+def _after_interrupt(run: Run) -> str:
+    """Wait until the daemon has undone an interrupted setup; return what is left of it."""
+    until = time.monotonic() + UNDO_S
+    with _client(run) as client:
+        while (info := client.call(LobbyInfo())).get("setup") == "here":
+            if time.monotonic() > until:
+                return "The setup is still being undone. Check each node: pcsx cluster info"
+            time.sleep(0.1)
+    if info.get("setup"):
+        return "The setup that another node runs goes on."
+    if info["cluster"]:
+        name = info["cluster"]
+        return f"The cluster {name} exists already. To remove it: pcsx cluster destroy {name} --all"
+    return "The setup was stopped, and no cluster was made."
 
 
 class _Questions:

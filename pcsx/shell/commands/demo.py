@@ -24,7 +24,7 @@ MAX_NODES = 9
 @click.command("demo", context_settings={"help_option_names": ["-h", "--help"]})
 @click.option("--nodes", default=3, show_default=True, help="How many nodes, 3 to 9.")
 @click.option(
-    "--profile", default="standard", show_default=True, help="Timeouts: standard or fast."
+    "--profile", default="standard", show_default=True, help="Timing: fast, standard, vm or wan."
 )
 @click.option("--json", "as_json", is_flag=True, help="One object a line; the last is a summary.")
 @click.option("--keep", is_flag=True, help="Leave the cluster up, to try more with it.")

@@ -286,7 +286,7 @@ no-such-set: No set of defaults has this id.
 several-sets: There are several sets of defaults. Name one by its id.
 no-such-node: The cluster has no node of this name.
 node-name: This is not a valid name of a node.
-node-twice: Two nodes have the same id or name. Rename one, or remove it.
+node-twice: Two nodes or machines have the same id or name. Rename one, or remove it.
 
 # Tags, access lists, alerts
 in-tag: The element is in the tag already.

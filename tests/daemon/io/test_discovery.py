@@ -1,4 +1,4 @@
-"""Lobbies find each other by mDNS, in a network of IPv6 alone too."""
+"""Lobbies find each other by mDNS: without a route, with a late address, with IPv6 alone."""
 
 from __future__ import annotations
 
@@ -12,33 +12,39 @@ import asyncio, subprocess, sys
 from pcsx.daemon.effects import Announce
 from pcsx.daemon.io.discovery import LobbyDiscovery
 
-address = sys.argv[1]
+def ip(words):
+    subprocess.run(["ip", *words.split()], check=True)
+
 for words in ("link set lo up", "link add eth7 type veth peer name eth8", "link set eth8 up",
-              "link set eth7 up",
-              f"address add {address} dev eth7", "route add default dev eth7",
-              "-6 route add default dev eth7"):
-    subprocess.run(["ip", *words.split()], check=":" not in words, capture_output=True)
+              "link set eth7 up", "link add off type veth", "address add 10.9.0.1/24 dev off"):
+    ip(words)
 
 async def main():
-    await asyncio.sleep(2)  # until the kernel knows that nobody else has its addresses
     found = []
-    one, two = LobbyDiscovery(5450, "", found.append), LobbyDiscovery(5451, "", found.append)
-    await one.announce(Announce(True, "n1", "ab12"))
-    async with asyncio.timeout(20):
-        while not found:
-            await two.discover(500)
-    print(found[0].name, found[0].port, *found[0].addresses)
-    await one.close()
-    await two.close()
+    lobbies = [LobbyDiscovery(port, "", found.append) for port in (5450, 5451, 5452)]
+    tasks = [asyncio.create_task(each.announce(Announce(True, "n1", "ab12")))
+             for each in lobbies[:2]]
+    await asyncio.sleep(0.2)
+    ip(f"address add {sys.argv[1]} dev eth7")
+    async with asyncio.timeout(60):
+        while len(found) < 2:
+            found.clear()
+            await lobbies[2].discover(2000)
+    for lobby in sorted(found, key=lambda lobby: lobby.port):
+        print(lobby.name, lobby.port, *lobby.addresses)
+    for each in lobbies:
+        await each.close()
+    await asyncio.gather(*tasks)
 
 asyncio.run(main())
 """
 
 
 @pytest.mark.parametrize("address", ["10.7.0.1/24", "2001:db8:7::1/64"])
-def test_a_lobby_is_found(address: str) -> None:
+def test_lobbies_of_one_name_are_found_once_each(address: str) -> None:
     unshare = ("unshare", "--net", "--map-root-user")
     if subprocess.run((*unshare, "true"), capture_output=True, check=False).returncode:
         pytest.skip("no network namespaces here")
-    said = subprocess.check_output((*unshare, sys.executable, "-c", SCRIPT, address), text=True)
-    assert said.split() == ["n1", "5450", address.partition("/")[0]]
+    output = subprocess.check_output((*unshare, sys.executable, "-c", SCRIPT, address), text=True)
+    host = address.partition("/")[0]
+    assert output.splitlines() == [f"n1 5450 {host}", f"n1 5451 {host}"]

@@ -37,8 +37,9 @@ def test_lobbies_with_one_key_become_one_cluster():
 def test_a_node_without_an_address_is_found_by_its_name_or_by_its_announcement():
     made = town()
     made.names = {"n2": "192.0.2.2"}
-    made.announced = {"n3": "192.0.2.3"}
+    made.announce("n3")
     made.found("n1=192.0.2.1", "n2", "n3")
+    made.wait()
     made.stand()
     assert made.founded is not None
     assert [str(node.addresses[0].host) for node in made.founded.config.nodes] == [
@@ -108,6 +109,7 @@ def test_loopback_for_some_nodes_only_is_refused_with_the_way_out():
     made = town()
     made.names = {"n2": "127.0.1.1"}
     made.found("n1=192.0.2.1", "n2", "n3=192.0.2.3")
+    made.wait_out()
     error = refusal(made)
     assert str(error) == "n2 is 127.0.1.1 here, a loopback address that other nodes cannot reach"
     assert error.hint == "Give its address, as in n2=192.0.2.1, or correct /etc/hosts."
@@ -123,10 +125,11 @@ def test_a_node_that_nobody_knows_is_told_after_listening_for_it():
     made = town()
     made.found("n1=192.0.2.1", "n2=192.0.2.2", "n3")
     assert made.error is None
-    made.wait()
+    made.wait_out()
     error = refusal(made)
     assert str(error).startswith("n3 was not found: the name is unknown here")
-    assert error.hint == "Give its address, as in n3=192.0.2.1; is pcsx daemon up there?"
+    assert error.hint.startswith("Give its address, as in n3=192.0.2.1; is pcsx daemon up there")
+    assert "UDP port 5353" in error.hint and "UDP port 5353" in made.lines[-1]
 
 
 @pytest.mark.parametrize(
@@ -174,7 +177,11 @@ def test_a_node_without_a_key_is_told():
     made = town()
     made.houses["n2"].key = None
     made.found()
-    assert str(refusal(made)) == "n2 is not trusted: this node has no bootstrap key"
+    error = refusal(made)
+    assert str(error) == (
+        "n2 is not trusted: its bootstrap key is missing, or not 32 bytes with mode 0600"
+    )
+    assert "The log on n2 has the cause" in error.hint
 
 
 def test_without_a_key_and_a_terminal_there_is_no_way_to_trust():
@@ -215,7 +222,7 @@ def test_setup_keeps_those_that_came_when_told_so():
     made.found(keep=True)
     made.stand("n1", "n2")
     assert made.founded is None
-    made.wait()
+    made.wait_out()
     assert "n3 did not join the ring" in str(made.error)
     assert all(house.stored for house in made.houses.values())
 
@@ -308,6 +315,8 @@ def test_a_node_that_never_comes_into_the_ring_undoes_all():
     made.stand("n1", "n3")
     assert made.error is None
     made.wait()
+    assert made.lines[-1] == "still waiting for n2: is UDP port 5450 open in both directions?"
+    made.wait_out()
     error = refusal(made)
     assert str(error) == "n2 did not join the ring: not done after 60 s"
     assert error.exit_status == 6
@@ -330,7 +339,7 @@ def test_ring_that_no_node_reached_is_told_as_a_whole():
     made = town()
     made.found()
     made.stand("nobody")
-    made.wait()
+    made.wait_out()
     error = refusal(made)
     assert str(error) == "the nodes did not form a ring: not done after 60 s"
     assert "--wait=5min" in error.hint

@@ -1,10 +1,10 @@
-"""Lobbies and one founder joined in memory: streams, keys, disks and clocks of a small town."""
+"""Lobbies and founders joined in memory: streams, keys, disks and clocks of a small town."""
 
 from __future__ import annotations
 
 import hashlib
-from collections import deque
-from collections.abc import Callable
+from collections import defaultdict, deque
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta
 from itertools import count
@@ -33,6 +33,7 @@ from pcsx.daemon.events import (
 from pcsx.daemon.joining.founder import Founder
 from pcsx.daemon.joining.lobby import Lobby
 from pcsx.daemon.joining.port import Compare, Founded, Ignite, ProgressLine, Ruined
+from pcsx.daemon.joining.shared_setup import SharedSetup
 from pcsx.daemon.ports.dialogue import Credentials, Me
 from pcsx.errors import PcsxError
 from pcsx.protocol import ClusterSetup, SetupNode
@@ -56,35 +57,54 @@ class House:
     lobby: Lobby = None  # type: ignore[assignment]
     stored: set[str] = field(default_factory=set)
     in_ring: bool = False
+    interfaces: tuple[str, ...] = ()
+    """Its addresses with their networks; by default `address` alone."""
+    setup: SharedSetup | None = None
+    numbers: Iterator[int] = field(default_factory=lambda: count(2, 2))
+    lines: list[str] = field(default_factory=list)
+    founded: Founded | None = None
+    error: PcsxError | None = None
+
+    @property
+    def hosts(self) -> tuple[str, ...]:
+        """Return its addresses."""
+        return tuple(each.partition("/")[0] for each in self.interfaces) or (self.address,)
 
 
 class Town:
-    """The founder `n1` and the lobbies of the others, stepped until nothing moves any more."""
+    """Nodes with their lobbies, stepped until nothing moves any more. `home` is the first.
 
-    def __init__(self, *names: str) -> None:
+    Each stream and each disk keeps its own order. With a *seed*, chance orders them among
+    each other.
+    """
+
+    def __init__(self, *names: str, seed: int | None = None) -> None:
         self.houses = {
             name: House(name, f"192.0.2.{number}") for number, name in enumerate(names, 1)
         }
-        chance = Random(1)
+        self.chance, self._is_random = Random(seed or 1), seed is not None
         for house in self.houses.values():
             identity = hashlib.sha256(house.name.encode()).digest()
             me = Me(house.name, "", 5450, identity, "0.1.0")
-            house.own = Credentials(me, chance.randbytes)
+            house.own = Credentials(me, self.chance.randbytes)
             house.lobby = Lobby(house.own, count(2, 2))
-        self.chance = chance
+        self.home = self.houses[names[0]]
         self.closed: dict[str, str] = {}
         """Addresses that do not take a connection, and the errno's name that they give."""
         self.names: dict[str, str] = {}
         """What the resolver knows."""
-        self.announced: dict[str, str] = {}
-        self.lines: list[str] = []
+        self.announced: list[LobbyFound] = []
         self.codes: list[tuple[str, str, str]] = []
         """Codes shown: (at whom, about whom, digits)."""
-        self.founded: Founded | None = None
-        self.error: PcsxError | None = None
         self.now_ms = 1000
-        self._streams: dict[int, House] = {}
-        self._queue: deque[Callable[[], None]] = deque()
+        self._incoming = count(1, 2)
+        self._ends: dict[tuple[str, int], tuple[House, int]] = {}
+        """The other end of each stream of each house."""
+        self._queues: dict[Any, deque[Callable[[], None]]] = defaultdict(deque)
+
+    founded = property(lambda self: self.home.founded)
+    error = property(lambda self: self.home.error)
+    lines = property(lambda self: self.home.lines)
 
     # --- the world --------------------------------------------------------------------------------
 
@@ -92,39 +112,82 @@ class Town:
         """Return the clocks of *house*."""
         return Now(self.now_ms, NOON + timedelta(milliseconds=self.now_ms, seconds=house.skew_s))
 
-    def found(self, *words: str, name: str = "web", **more: Any) -> None:
-        """Run `cluster setup NAME WORDS` at the first node, to its end or until it waits."""
+    def announce(self, *names: str) -> None:
+        """Have these houses announce all of their addresses."""
+        for name in names:
+            self.announced.append(LobbyFound(name, self.houses[name].hosts, 5450, f"key-{name}"))
+
+    def begin(self, house: House, *words: str, name: str = "web", **more: Any) -> None:
+        """Begin `cluster setup NAME WORDS` at *house*."""
         nodes = []
         for word in words or tuple(f"{h.name}={h.address}" for h in self.houses.values()):
             host, _, addresses = word.partition("=")
             nodes.append(SetupNode(host, tuple(filter(None, addresses.split(",")))))
-        self.home = next(iter(self.houses.values()))
-        request = ClusterSetup(name, tuple(nodes), **more)
-        self.founder = Founder(request, self.home.own, count(2, 2), self.home.lobby.cluster)
-        self._founder(self.founder.begin(self.now(self.home)))
+        request, lobby = ClusterSetup(name, tuple(nodes), **more), house.lobby
+        house.founded = house.error = None
+        house.setup = SharedSetup(
+            request, house.name, lobby,
+            lambda: Founder(request, house.own, house.numbers, lobby, lobby.cluster),
+        )  # fmt: skip
+        self._founder(house, house.setup.begin(self.now(house)))
+
+    def found(self, *words: str, **more: Any) -> None:
+        """Run `cluster setup` at the first node, to its end or until it waits."""
+        self.begin(self.home, *words, **more)
         self.settle()
+
+    def deliver(self) -> bool:
+        """Let one thing arrive; return False if nothing is on its way."""
+        if not self._queues:
+            return False
+        key = (
+            self.chance.choice(list(self._queues)) if self._is_random else next(iter(self._queues))
+        )
+        queue = self._queues.pop(key)
+        arrive = queue.popleft()
+        if queue:
+            self._queues[key] = queue
+        arrive()
+        return True
 
     def settle(self) -> None:
         """Let everything that is on its way arrive."""
-        while self._queue:
-            self._queue.popleft()()
+        while self.deliver():
+            pass
+
+    def pass_time(self, ms: int) -> None:
+        """Let *ms* pass, and have the setups whose time has come look at it."""
+        self.now_ms += ms
+        for house in self.houses.values():
+            if house.setup is not None and house.setup.deadline_ms <= self.now_ms:
+                self._tell(house, Tick())
 
     def wait(self) -> None:
-        """Let time pass to the founder's next deadline."""
-        assert self.founder.deadline_ms is not None
-        self.now_ms = self.founder.deadline_ms
-        self._tell(Tick())
+        """Let time pass to the first node's next deadline."""
+        self.pass_time(self.home.setup.deadline_ms - self.now_ms)
         self.settle()
 
-    def stand(self, *members: str) -> None:
-        """Tell the founder who is in the ring."""
-        standing = self.founder.standing(members or tuple(self.houses), quorate=True, at_rest=True)
-        self._founder(standing)
-        self.settle()
+    def wait_out(self) -> None:
+        """Let time pass until the first node's setup has ended."""
+        while self.home.setup is not None:
+            assert self.now_ms < 1_000_000
+            self.wait()
+
+    def stand(self, *members: str, house: House | None = None) -> None:
+        """Tell the setup of the first node, or of *house*, who is in the ring."""
+        here = house or self.home
+        standing = here.setup.standing(members or tuple(self.houses), quorate=True, at_rest=True)
+        self._founder(here, standing)
+        if house is None:
+            self.settle()
+
+    def interrupt(self, house: House) -> None:
+        """Have the client of the setup at *house* go away."""
+        self._founder(house, house.setup.abandon(self.now(house)))
 
     def compare(self, name: str, same: bool) -> None:
         """Have the person at the founder judge the code of *name*."""
-        self._founder(self.founder.compared(name, same, self.now(self.home)))
+        self._founder(self.home, self.home.setup.compared(name, same, self.now(self.home)))
         self.settle()
 
     def accept(self, name: str, code: str, same: bool) -> None:
@@ -135,71 +198,85 @@ class Town:
 
     def as_it_was(self) -> bool:
         """Return whether no node has anything of the cluster."""
-        return not any(house.stored for house in self.houses.values())
+        return not any(h.stored or h.lobby.adopted or h.in_ring for h in self.houses.values())
 
     # --- effects ----------------------------------------------------------------------------------
 
-    def _tell(self, event: Any) -> None:
-        self._founder(self.founder.step(event, self.now(self.home)))
+    def _tell(self, house: House, event: Any) -> None:
+        if house.setup is not None:
+            self._founder(house, house.setup.step(event, self.now(house)))
 
-    def _later(self, event: Any) -> None:
-        self._queue.append(lambda: self._tell(event))
+    def _later(self, house: House, event: Any) -> None:
+        key = (house.name, getattr(event, "stream", type(event)))
+        self._queues[key].append(lambda: self._tell(house, event))
 
-    def _founder(self, effects: list[Any]) -> None:
+    def _founder(self, house: House, effects: list[Any]) -> None:
         for effect in effects:
             match effect:
                 case Resolve(ticket, names):
                     answers = tuple(
-                        (name, tuple(filter(None, [self.names.get(name, "")]))) for name in names
+                        (name, tuple(self.names.get(name, "").split())) for name in names
                     )
-                    self._later(Resolved(ticket, answers))
+                    interfaces = house.interfaces or (f"{house.address}/24",)
+                    self._later(house, Resolved(ticket, answers, interfaces * bool(house.address)))
                 case Discover():
-                    for name, address in self.announced.items():
-                        self._later(LobbyFound(name, (address,), 5450, ""))
+                    for lobby in self.announced:
+                        other = self.houses.get(lobby.name)
+                        if other is None or not other.in_ring:
+                            self._later(house, lobby)
                 case ReadKey(ticket):
-                    problem = "" if self.home.key else "no bootstrap key here"
-                    self._later(KeyRead(ticket, self.home.key, problem))
+                    problem = "" if house.key else "no bootstrap key here"
+                    self._later(house, KeyRead(ticket, house.key, problem))
                 case OpenStream(stream, host):
-                    self._open(stream, host)
+                    self._open(house, stream, host)
                 case SendStream(stream, data):
-                    house = self._streams[stream]
-                    self._to_lobby(house, StreamData(stream, data))
-                case CloseStream(stream):
-                    self._to_lobby(self._streams[stream], StreamClosed(stream))
+                    other, number = self._ends[house.name, stream]
+                    self._to_lobby(other, StreamData(number, data))
+                case CloseStream(stream) if (house.name, stream) in self._ends:
+                    other, number = self._ends[house.name, stream]
+                    self._to_lobby(other, StreamClosed(number))
                 case StoreFounding() | Forget():
-                    self._later(self._disk(self.home, effect))
+                    self._later(house, self._disk(house, effect))
                 case ProgressLine(_, text):
-                    self.lines.append(text)
+                    house.lines.append(text)
                 case Compare(node, digits):
-                    self.codes.append((self.home.name, node, digits))
+                    self.codes.append((house.name, node, digits))
                 case Ignite():
-                    self.home.in_ring = True
+                    house.in_ring = True
                 case Founded():
-                    self.founded = effect
+                    house.founded, house.setup = effect, None
+                    house.lobby.cluster = effect.config.name
                 case Ruined(error):
-                    self.error, self.home.in_ring = error, False
+                    house.error, house.setup = error, None
 
-    def _open(self, stream: int, host: str) -> None:
-        house = next((h for h in self.houses.values() if h.address == host), None)
-        if house is None or host in self.closed:
-            self._later(StreamClosed(stream, self.closed.get(host, "EHOSTUNREACH")))
+    def _open(self, house: House, stream: int, host: str) -> None:
+        other = next((each for each in self.houses.values() if host in each.hosts), None)
+        if other is None or host in self.closed:
+            self._later(house, StreamClosed(stream, self.closed.get(host, "EHOSTUNREACH")))
             return
-        self._streams[stream] = house
-        self._to_lobby(house, StreamOpened(stream, self.home.address, True))
-        self._later(StreamOpened(stream, host, False))
+        number = next(self._incoming)
+        self._ends[house.name, stream] = other, number
+        self._ends[other.name, number] = house, stream
+        self._to_lobby(other, StreamOpened(number, house.address, True))
+        self._later(house, StreamOpened(stream, host, False))
 
     def _to_lobby(self, house: House, event: Any) -> None:
-        self._queue.append(lambda: self._lobby(house, house.lobby.step(event, self.now(house))))
+        self._queues[house.name, getattr(event, "stream", type(event))].append(
+            lambda: self._lobby(house, house.lobby.step(event, self.now(house)))
+        )
 
     def _lobby(self, house: House, effects: list[Any]) -> None:
         for effect in effects:
             match effect:
                 case ReadKey(ticket):
-                    self._to_lobby(house, KeyRead(ticket, house.key))
+                    problem = "" if house.key else "/etc/key can be read by others"
+                    self._to_lobby(house, KeyRead(ticket, house.key, problem))
                 case SendStream(stream, data):
-                    self._later(StreamData(stream, data))
+                    other, number = self._ends[house.name, stream]
+                    self._later(other, StreamData(number, data))
                 case CloseStream(stream):
-                    self._later(StreamClosed(stream))
+                    other, number = self._ends[house.name, stream]
+                    self._later(other, StreamClosed(number))
                 case StoreFounding() | Forget():
                     self._to_lobby(house, self._disk(house, effect))
                 case Compare(peer, digits):
@@ -208,6 +285,7 @@ class Town:
                     house.in_ring = True
 
     def _disk(self, house: House, effect: StoreFounding | Forget) -> Stored:
+        assert house.stored <= {effect.cluster}, f"{house.name} belongs to another founder"
         if isinstance(effect, Forget):
             house.stored.discard(effect.cluster)
             house.in_ring = False

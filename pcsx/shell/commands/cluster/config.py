@@ -113,22 +113,21 @@ def _device(root: conf.Section) -> dict[str, Any] | None:
 
 def _running(run: Run) -> dict[str, Any]:
     """Return the running cluster in the same format. Options of Corosync have no values there."""
-    from pcsx.protocol import GetStatus, LobbyInfo, RingStats
+    from pcsx.protocol import GetStatus
 
     run.live_only("pcsx cluster config")
     status = run.source.call(GetStatus())
-    info = run.source.call(LobbyInfo())
-    found: dict[str, list[str]] = {info["name"]: [info["address"]] if info["address"] else []}
-    names = {str(node["id"]): node["name"] for node in status["nodes"]}
-    for id, peer in run.source.call(RingStats())["stats"].get("peers", {}).items():
-        found[names.get(id, id)] = [link["address"].partition(" ")[0] for link in peer["links"]]
+    found = {
+        node["name"]: [address.rpartition(":")[0] for address in node.get("addresses", ())]
+        for node in status["nodes"]
+    }
     nodes = [
         {
             "name": node["name"],
             "nodeid": str(node["id"]),
             "addrs": [
                 {"addr": address, "link": str(link), "type": _address_type(address)}
-                for link, address in enumerate(found.get(node["name"], []))
+                for link, address in enumerate(found[node["name"]])
             ],
         }
         for node in status["nodes"]

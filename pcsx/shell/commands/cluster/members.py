@@ -19,6 +19,7 @@ from pcsx.errors import (
     NoQuorum,
     PcsxError,
     Refused,
+    Severity,
     TimedOut,
     unknown,
 )
@@ -138,6 +139,9 @@ def join(run: Run, words: list[str]) -> None:
         run.changed = False
         run.note(f"Nothing to do: {error.findings[0].text}")
         return
+    except KeyboardInterrupt:
+        run.note("The daemon goes on joining. See the result: pcsx cluster info")
+        raise
     run.changed = True
     run.give(answer)
     run.print(f"This node is in the cluster {answer['cluster']}: {' '.join(answer['nodes'])}.")
@@ -159,7 +163,7 @@ def discover(run: Run, words: list[str]) -> None:
         where = " ".join(lobby["addresses"])
         run.print(f"{lobby['name']}: {where} port {lobby['port']}, key {lobby['fingerprint']}")
     if not lobbies:
-        run.print("No waiting node was found by mDNS.")
+        run.print("No waiting node was found by mDNS, which needs multicast and UDP port 5353.")
 
 
 def rename(run: Run, words: list[str]) -> None:
@@ -562,7 +566,7 @@ def check(run: Run, words: list[str]) -> None:
     findings += [*other_managers(client), *in_cluster]
     run.give({"checked": ["names", "ports", "clocks", "packets", "watchdog", "managers"]})
     run.judge(findings)
-    if not findings:
+    if all(finding.severity is Severity.INFO for finding in findings):
         run.print("No problems were found from this node.")
 
 
@@ -571,6 +575,7 @@ def _names(run: Run, nodes: list[dict[str, Any]], me: str) -> Iterator[Finding]:
 
     The own name *me* may do so: Debian's installer writes it with 127.0.1.1 into /etc/hosts.
     """
+    unknown = []
     for node in nodes:
         name = node["name"]
         own = [address.rpartition(":")[0].strip("[]") for address in node["addresses"]]
@@ -582,10 +587,7 @@ def _names(run: Run, nodes: list[dict[str, Any]], me: str) -> Iterator[Finding]:
                 run.changed = True
                 yield Finding.info("name", name, f"{name} was added with {own[0]} to {HOSTS}")
                 continue
-            text = f"the name {name} cannot be resolved here"
-            yield Finding.warning(
-                "name", name, text, hint="Add it to /etc/hosts: pcsx cluster check --fix"
-            )
+            unknown.append(name)
             continue
         loops = [each for each in found if ipaddress.ip_address(each.split("%")[0]).is_loopback]
         if name != me and loops and own and not ipaddress.ip_address(own[0]).is_loopback:
@@ -593,6 +595,10 @@ def _names(run: Run, nodes: list[dict[str, Any]], me: str) -> Iterator[Finding]:
                 f"{name} resolves to the loopback address {loops[0]} here; the ring uses {own[0]}"
             )
             yield Finding.error("loopback", name, text, hint=f"Correct the line in {HOSTS}.")
+    if unknown:
+        text = f"no name service knows {', '.join(unknown)}; pcsx itself does not need that"
+        hint = "For services that connect by node name, fill /etc/hosts: pcsx cluster check --fix"
+        yield Finding.info("name", unknown[0], text, hint=hint)
 
 
 def _add_host(name: str, address: str) -> bool:

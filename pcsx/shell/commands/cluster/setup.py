@@ -26,7 +26,7 @@ OPTIONS: Final = {
     "start": "Accepted as in pcs; the cluster always starts.",
     "enable": "Start the daemon at boot on all nodes.",
     "keep": "Keep the nodes in the cluster if setup fails.",
-    "profile": "Timing of failure detection: standard or fast.",
+    "profile": "Timing of failure detection: fast, standard, vm or wan.",
     "name": IGNORED,
 }
 
@@ -45,13 +45,17 @@ def register(level: CommandGroup) -> None:
 def setup(run: Run, words: list[str]) -> None:
     """Create a cluster from nodes that wait in their lobby. After an error all stay as they were.
 
-    Nodes are found by the given address, by their host name, or by mDNS. They trust each other by
-    the bootstrap key on all of them, or by a code that you compare. The cluster starts at once.
+    Nodes are found by the given address, by their host name, or by mDNS. With --wait, nodes that
+    are still starting are waited for. They trust each other by the bootstrap key on all of them, or
+    by a code that you compare. The cluster starts at once. The same command may run on all nodes at
+    the same time. Ctrl-C undoes the setup.
+
     Options of quorum are set; options of totem and transport have no effect here, and are reported.
     With --corosync_conf FILE no node is changed: only the file is written, in Corosync's format.
 
     \b
     Example:
+        pcsx cluster setup web n1 n2 n3
         pcsx cluster setup web n1=192.0.2.1 n2=192.0.2.2
     """
     if not run.option("corosync_conf"):
@@ -98,7 +102,7 @@ def _stands(run: Run, wanted: corosync_conf.Setup) -> bool:
 
     info = Client(timeout_s=run.request_timeout_s).call(LobbyInfo())
     same = set(info["nodes"]) == {name for name, _ in wanted.nodes}
-    return bool(info["cluster"] == wanted.name and same)
+    return bool(info["cluster"] == wanted.name and same and "setup" not in info)
 
 
 def _without_effect(run: Run, wanted: corosync_conf.Setup) -> Iterator[str]:

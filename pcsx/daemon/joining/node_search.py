@@ -1,0 +1,287 @@
+"""Finds the addresses of a new cluster's nodes: as given, by host name, or by mDNS."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+from ipaddress import ip_address
+from typing import Final
+
+from pcsx.daemon.effects import Discover, Effect, Resolve
+from pcsx.daemon.events import LobbyFound, Resolved
+from pcsx.daemon.joining.networks import Choices, in_one_network, is_reachable, without_shared
+from pcsx.daemon.joining.port import Outcome, ProgressLine
+from pcsx.daemon.joining.survey import is_numeric, only_loopback, split_address
+from pcsx.daemon.ports.dialogue import Me
+from pcsx.daemon.settings import ALL_ADDRESSES
+from pcsx.errors import Finding
+from pcsx.protocol import ClusterSetup
+from pcsx.ring.config import Address
+from pcsx.values import Now, Tick
+
+DISCOVER_MS: Final = 2_000
+"""One round of listening, in ms. It is never cut short: a second machine may have the same name."""
+PATIENCE_MS: Final = 20_000
+"""How long missing nodes are searched for by default, in ms. They may be starting."""
+LOBBIES_MAX: Final = 1024
+MDNS: Final = "mDNS needs multicast and UDP port 5353"
+
+
+class NodeSearch:
+    """Searches in rounds, until `found` has the addresses or `faults` has the reasons against.
+
+    *discovery* says whether this node may use mDNS.
+    """
+
+    def __init__(
+        self, request: ClusterSetup, me: Me, numbers: Iterator[int], *, discovery: bool
+    ) -> None:
+        self._request, self._me, self._numbers, self._discovery = request, me, numbers, discovery
+        self.found: list[dict[str, list[Address]]] = []
+        """The addresses of all nodes, once for each network that they share, the best first."""
+        self.faults: list[Finding] = []
+        self.deadline_ms: int | None = None
+        """The end of this round of listening."""
+        self._given = {
+            node.name: [Address(*each) for each in split if each is not None]
+            for node in request.nodes
+            if (split := [split_address(text, me.port) for text in node.addresses])
+        }
+        if self._given.get(me.name) == [Address(me.name, me.port)]:  # `n1 addr=n1` adds nothing
+            del self._given[me.name]
+        if me.address not in ALL_ADDRESSES:
+            self._given.setdefault(me.name, [Address(me.address, me.port)])
+        self._open = [node.name for node in request.nodes if node.name not in self._given]
+        """The nodes without a given address."""
+        self._hosts: dict[str, tuple[str, ...]] = {}
+        """The resolver's answers."""
+        self._is_resolved = False
+        self._interfaces: tuple[str, ...] = ()
+        self._lobbies: list[LobbyFound] = []
+        self._ticket = 0
+        self._until_ms = 0
+        self._line = ""
+
+    def begin(self, now: Now) -> list[Effect | Outcome]:
+        """Begin the first round."""
+        limit_ms = self._request.timeout_ms
+        self._until_ms = now.ms + (limit_ms if self._request.patient else PATIENCE_MS)
+        hosts = [each.host for addresses in self._given.values() for each in addresses]
+        names = [*self._open, *(host for host in hosts if not is_numeric(host))]
+        return [ProgressLine("find", "looking for the nodes"), self._resolve(names)]
+
+    def step(self, event: Resolved | LobbyFound | Tick, now: Now) -> list[Effect | Outcome]:
+        """Handle an answer of the resolver, an announcement, or the end of a round."""
+        match event:
+            case Resolved(ticket) if ticket == self._ticket:
+                return self._resolved(event, now)
+            case LobbyFound():
+                self._heard(event)
+            case Tick() if self.deadline_ms is not None and self.deadline_ms <= now.ms:
+                self.deadline_ms = None
+                return self._listened(now)
+        return []
+
+    def source_of(self, name: str) -> str:
+        """Return how the address of the node *name* was found; empty if it was given."""
+        if name in self._given:
+            return ""
+        if name == self._me.name:
+            return "this machine"
+        return "by mDNS" if name in self._unnamed() else "by its host name"
+
+    def obstacles(self) -> list[Finding]:
+        """Return the reasons why the nodes' addresses are not known yet."""
+        if not self._is_resolved:
+            text = "the name service does not answer"
+            hint = "Correct /etc/resolv.conf, or give the nodes' addresses, as in n1=192.0.2.1."
+            return [Finding.error("unresolved", self._request.name, text, hint=hint)]
+        choices = self._choices()
+        missing = [self._not_found(name) for name, addresses in choices.items() if not addresses]
+        if missing or not self._unnamed():
+            return missing
+        have = "; ".join(
+            f"{name} has {' '.join(each.host for each in addresses)}"
+            for name, addresses in choices.items()
+        )
+        hint = f"Give their addresses, as in {self._unnamed()[0]}=192.0.2.1."
+        text = f"the nodes have no network in common: {have}"
+        return [Finding.error("address", self._request.name, text, hint=hint)]
+
+    # --- rounds -----------------------------------------------------------------------------------
+
+    def _resolve(self, names: list[str]) -> Resolve:
+        self._ticket = next(self._numbers)
+        return Resolve(self._ticket, tuple(dict.fromkeys(names)))
+
+    def _resolved(self, event: Resolved, now: Now) -> list[Effect | Outcome]:
+        self._hosts |= dict(event.answers)
+        self._interfaces, self._is_resolved = event.interfaces, True
+        for name, addresses in self._given.items():
+            self._given[name] = [self._numeric(address) for address in addresses]
+        if self.faults:
+            return []
+        unnamed = self._unnamed()
+        if not unnamed and all(self._choices().values()):
+            self._choose(is_last=True)
+            return []
+        if unnamed and not self._discovery and not self._request.patient:
+            self.faults = self.obstacles()
+            return []
+        self.deadline_ms = now.ms + DISCOVER_MS
+        if not unnamed or not self._discovery:
+            return []
+        first = [] if self._line else self._progress(f"listening for {', '.join(unnamed)}")
+        return [*first, Discover(DISCOVER_MS)]
+
+    def _numeric(self, address: Address) -> Address:
+        host = address.host
+        if is_numeric(host):
+            return address
+        if answer := self._hosts.get(host):
+            return replace(address, host=answer[0])
+        hint = "Give a numeric address, or repair the name resolution."
+        text = f"the host name {host} is unknown here"
+        self.faults.append(Finding.error("unresolved", host, text, hint=hint))
+        return address
+
+    def _heard(self, lobby: LobbyFound) -> None:
+        """Store *lobby* in place of an earlier announcement of the same machine.
+
+        Copies of one disk have the same key, but each has an address that the other lacks.
+        """
+        hosts = set(lobby.addresses)
+        self._lobbies = [
+            known
+            for known in self._lobbies
+            if replace(known, addresses=lobby.addresses) != lobby
+            or not (hosts <= set(known.addresses) or hosts >= set(known.addresses))
+        ]
+        if hosts and len(self._lobbies) < LOBBIES_MAX:
+            self._lobbies.append(lobby)
+
+    def _listened(self, now: Now) -> list[Effect | Outcome]:
+        self.faults = [*self._namesakes()]
+        is_last = now.ms >= self._until_ms
+        if not self.faults:
+            self._choose(is_last=is_last)
+        if self.faults or self.found:
+            return []
+        obstacles = self.obstacles()
+        if is_last:
+            self.faults = obstacles
+            return []
+        unheard = [name for name in self._unnamed() if not self._announced(name)]
+        text = f"still looking: {obstacles[0].text}"
+        if unheard and self._discovery:
+            text = f"still looking for {', '.join(unheard)}; {self._others_waiting() or MDNS}"
+        return [*self._progress(text), self._resolve(unheard)]
+
+    def _progress(self, text: str) -> list[Effect | Outcome]:
+        last, self._line = self._line, text
+        return [ProgressLine("find", text)] if text != last else []
+
+    # --- choosing ---------------------------------------------------------------------------------
+
+    def _choose(self, *, is_last: bool) -> None:
+        """Set `found` if all nodes share a network. If *is_last*, also if each has one address."""
+        choices, me, unnamed = self._choices(), self._me.name, self._unnamed()
+        if not all(choices.values()):
+            return
+        chosen = in_one_network(choices, me, self._interfaces, unnamed)
+        if not chosen and is_last and all(len(choices[name]) == 1 for name in unnamed):
+            chosen = [{name: addresses[0] for name, addresses in choices.items()}]
+        self.found = [
+            {name: self._given.get(name, [address]) for name, address in each.items()}
+            for each in chosen
+        ]
+
+    def _choices(self) -> Choices:
+        """Return the possible addresses of each node's first link."""
+        unnamed = self._unnamed()
+        choices = {node.name: self._named(node.name) for node in self._request.nodes}
+        for name in unnamed:
+            choices[name] = [
+                Address(host, lobby.port)
+                for lobby in self._announced(name)
+                for host in lobby.addresses
+                if is_reachable(host) or self._is_on_loopback()
+            ]
+        me = self._me.name
+        if me in self._given or self._is_on_loopback():
+            return choices
+        own = [Address(each.partition("/")[0], self._me.port) for each in self._interfaces]
+        named = choices[me]
+        # The resolver may know this machine by an address that a router translates.
+        choices[me] = list(dict.fromkeys([*(each for each in named if each in own), *own])) or named
+        if len(choices) == 1 and not choices[me]:  # a single node needs no network
+            return {me: [Address("127.0.0.1", self._me.port)]}
+        return without_shared(choices, me, unnamed) if unnamed else choices
+
+    def _named(self, name: str) -> list[Address]:
+        """Return the given address of the node *name*, or else the resolver's usable ones."""
+        if name in self._given:
+            return self._given[name][:1]
+        hosts = self._hosts.get(name, ())
+        if self._is_on_loopback():
+            return [Address(host, self._me.port) for host in hosts[:1]]
+        return [Address(host, self._me.port) for host in hosts if is_reachable(host)]
+
+    def _is_on_loopback(self) -> bool:
+        """Return whether the cluster is meant to be on this machine alone, as in a test.
+
+        A loopback address for the own name does not say so: Debian's installer writes one.
+        """
+        known = [addresses[0] for addresses in self._given.values()]
+        named = [self._hosts.get(name) for name in self._open]
+        known += [Address(hosts[0], self._me.port) for hosts in named if hosts]
+        is_meant = bool(self._given) or (all(named) and len(set(known)) == len(named) > 1)
+        return is_meant and all(ip_address(each.host).is_loopback for each in known)
+
+    def _unnamed(self) -> list[str]:
+        """Return the other nodes that only mDNS can find."""
+        return [name for name in self._open if name != self._me.name and not self._named(name)]
+
+    def _announced(self, name: str) -> list[LobbyFound]:
+        return [lobby for lobby in self._lobbies if lobby.name == name]
+
+    # --- reasons ----------------------------------------------------------------------------------
+
+    def _namesakes(self) -> Iterator[Finding]:
+        for name in self._unnamed():
+            lobbies = sorted(self._announced(name), key=lambda lobby: lobby.addresses)
+            if len(lobbies) > 1:
+                which = " and ".join(
+                    f"{' '.join(lobby.addresses)} (key {lobby.fingerprint})" for lobby in lobbies
+                )
+                yield Finding.error(
+                    "node-twice", name, f"{len(lobbies)} machines call themselves {name}: {which}",
+                    hint=f"Give the address of the right one: {name}=ADDRESS. On each machine, "
+                    "pcsx cluster info shows its key.",
+                )  # fmt: skip
+
+    def _others_waiting(self) -> str:
+        wanted = {node.name for node in self._request.nodes}
+        others = sorted({lobby.name for lobby in self._lobbies} - wanted)
+        return f"other nodes wait: {', '.join(others[:8])}" if others else ""
+
+    def _not_found(self, name: str) -> Finding:
+        give = f"Give its address, as in {name}=192.0.2.1"
+        if name == self._me.name:
+            text = f"{name}, this machine, has no network address of its own"
+            return Finding.error("address", name, text, hint="Bring its network up.")
+        if lobbies := self._announced(name):
+            hosts = " ".join(lobbies[0].addresses)
+            text = f"{name} announces no address that only it has and others can reach: {hosts}"
+            return Finding.error("address", name, text, hint=f"{give}.")
+        if hosts_here := self._hosts.get(name):
+            return only_loopback(name, hosts_here[0])
+        text = f"{name} was not found: the name is unknown here, and "
+        if not self._discovery:
+            text += "discovery is switched off in pcsx.toml"
+            return Finding.error("not-found", name, text, hint=f"{give}.")
+        text += "no lobby of that name announces itself"
+        if others := self._others_waiting():
+            text += f" ({others})"
+        hint = f"{give}; is pcsx daemon up there, and in no cluster? {MDNS}."
+        return Finding.error("not-found", name, text, hint=hint)

@@ -1,0 +1,56 @@
+"""The wait until the nodes of a new cluster are all in its ring, and what a user sees of it."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from pcsx.daemon.joining.port import ProgressLine
+from pcsx.errors import TimedOut
+from pcsx.ring.config import RingConfig
+from pcsx.values import Now
+
+REMIND_MS: Final = 10_000
+"""Interval in ms at which the user is shown which nodes are missing."""
+
+
+class RingWait:
+    """Knows which nodes of the new cluster *config* are not in the ring yet."""
+
+    def __init__(self, config: RingConfig, now: Now) -> None:
+        self._nodes = config.nodes
+        self._missing = config.nodes
+        self.deadline_ms = now.ms + REMIND_MS // 2
+        """When `reminder` has its next line."""
+
+    def is_ready(self, members: tuple[str, ...], *, quorate: bool, at_rest: bool) -> bool:
+        """Note the *members* of the ring; return whether the cluster can be used."""
+        self._missing = tuple(node for node in self._nodes if node.name not in members)
+        return not self._missing and quorate and at_rest
+
+    def reminder(self, now: Now) -> list[ProgressLine]:
+        """Return a line about the missing nodes, if one is due."""
+        if now.ms < self.deadline_ms:
+            return []
+        self.deadline_ms = now.ms + REMIND_MS
+        if not self._missing:
+            return [ProgressLine("await", "all nodes are online; waiting for quorum and a plan")]
+        port = self._missing[0].addresses[0].port
+        text = f"still waiting for {self._names()}: is UDP port {port} open in both directions?"
+        return [ProgressLine("await", text)]
+
+    def timed_out(self, limit_ms: int) -> TimedOut:
+        """Return the error for a cluster that is not ready after *limit_ms*."""
+        what, hint = "setup, at await", "See the log of pcsx."
+        if self._missing == self._nodes:
+            what = "the nodes did not form a ring"
+            hint = (
+                "Is the UDP port of all nodes open in both directions? "
+                "Busy machines need longer: --wait=5min."
+            )
+        elif self._missing:
+            what = f"{self._names()} did not join the ring"
+            hint = f"Is the UDP port of {self._names()} open in both directions? See the log there."
+        return TimedOut(what, limit_ms / 1000, hint)
+
+    def _names(self) -> str:
+        return ", ".join(node.name for node in self._missing)

@@ -1,0 +1,144 @@
+"""One `cluster setup` on this node, while the same command may run on the other nodes.
+
+Each node begins as a founder, and the first node by name lets only one of them adopt it. The other
+founders then wait until that one has adopted their own nodes, and report its cluster as theirs.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any, Final
+
+from pcsx.daemon.effects import Effect
+from pcsx.daemon.joining.founder import Founder
+from pcsx.daemon.joining.lobby import Adoption, Lobby
+from pcsx.daemon.joining.port import Founded, Outcome, ProgressLine, Ruined
+from pcsx.daemon.joining.ring_wait import RingWait
+from pcsx.daemon.joining.survey import is_numeric, split_address, taken
+from pcsx.errors import Failed
+from pcsx.protocol import ClusterSetup
+from pcsx.ring.config import RingConfig
+from pcsx.values import Now, Tick
+
+LOOK_MS: Final = 500
+"""Interval in ms at which a waiting setup looks at this node's lobby, or tries again."""
+LATE_MS: Final = 600_000
+"""For this long after its adoption, a node's first setup counts as the same one, in ms."""
+
+
+class SharedSetup:
+    """Runs a `Founder`, or follows the founder on another node. *new_founder* makes each try."""
+
+    def __init__(
+        self, request: ClusterSetup, name: str, lobby: Lobby, new_founder: Callable[[], Founder]
+    ) -> None:
+        self._request, self._name, self._lobby = request, name, lobby
+        self._new_founder = new_founder
+        self._founder: Founder | None = None
+        self._followed: Adoption | None = None
+        """This node's adoption by another founder, for whose end this setup waits."""
+        self._ring_wait: RingWait | None = None
+        self._look_ms = 0
+        self._until_ms = 0
+
+    @property
+    def stage(self) -> str:
+        """Return the founder's stage; `await` while another founder is at work."""
+        return self._founder.stage if self._founder is not None else "await"
+
+    @property
+    def deadline_ms(self) -> int | None:
+        """Return when this machine needs its next `Tick`."""
+        return self._founder.deadline_ms if self._founder is not None else self._look_ms
+
+    @property
+    def cluster(self) -> str:
+        """Return the UUID of the cluster that this node's founder has created."""
+        assert self._founder is not None
+        return self._founder.cluster
+
+    def begin(self, now: Now) -> list[Effect | Outcome]:
+        """Begin to found the cluster, unless another node is already doing that."""
+        self._until_ms = now.ms + self._request.timeout_ms
+        adoption = self._adoption()
+        if adoption is not None and not self._lobby.adopted:
+            is_late = now.ms > adoption.at_ms + LATE_MS
+            if is_late or not is_wanted(self._request, adoption.config):
+                self._lobby.adoption = None
+        return self._look(now)
+
+    def step(self, event: Any, now: Now) -> list[Effect | Outcome]:
+        """Handle an event; return effects, progress, and at the end `Founded` or `Ruined`."""
+        founder = self._founder
+        if founder is None:
+            return self._look(now) if isinstance(event, Tick) else []
+        if founder.is_asking and self._adoption() is not None:
+            self._founder = None
+            return [*founder.hang_up(), *self._look(now)]
+        outcomes = founder.step(event, now)
+        if founder.stage != "over" or not founder.met_another or now.ms >= self._until_ms:
+            return outcomes
+        self._founder, self._look_ms = None, now.ms + LOOK_MS
+        return [each for each in outcomes if not isinstance(each, Ruined)]
+
+    def compared(self, node: str, same: bool, now: Now) -> list[Effect | Outcome]:
+        """Handle the user's answer to whether *node* shows the same code."""
+        return self._founder.compared(node, same, now) if self._founder is not None else []
+
+    def abandon(self, now: Now) -> list[Effect | Outcome]:
+        """End this setup, because its client is gone. Another node's setup goes on."""
+        self._until_ms = now.ms
+        if self._founder is not None:
+            return self._founder.abandon()
+        return [Ruined(Failed("the setup was interrupted"))]
+
+    def standing(
+        self, members: tuple[str, ...], *, quorate: bool, at_rest: bool
+    ) -> list[Effect | Outcome]:
+        """Handle the new cluster's state. It is ready once its founder has confirmed it."""
+        if self._founder is not None:
+            return self._founder.standing(members, quorate=quorate, at_rest=at_rest)
+        if self._followed is None or self._ring_wait is None:
+            return []
+        is_ready = self._ring_wait.is_ready(members, quorate=quorate, at_rest=at_rest)
+        if not is_ready or self._lobby.adopted or self._adoption() is not self._followed:
+            return []
+        self._lobby.adoption = None
+        return [Founded(self._followed.config, (), by_another=True)]
+
+    def _adoption(self) -> Adoption | None:
+        """Return this node's adoption by another founder, unless it has left that cluster."""
+        return self._lobby.adoption if self._lobby.adopted or self._lobby.cluster else None
+
+    def _look(self, now: Now) -> list[Effect | Outcome]:
+        """Follow the founder that has adopted this node; without one, try to be the founder."""
+        self._look_ms = now.ms + LOOK_MS
+        adoption = self._adoption()
+        if self._followed is not None and self._followed.is_undone and self._followed.is_started:
+            text = "the same setup on another node has failed or was interrupted, and was undone"
+            return [Ruined(Failed(text, "The reason is shown on that node."))]
+        if adoption is None:
+            self._followed, self._founder = None, self._new_founder()
+            return self._founder.begin(now)
+        if not is_wanted(self._request, adoption.config):
+            return [Ruined(taken(self._name))]
+        if adoption is not self._followed or self._ring_wait is None:
+            self._followed, self._ring_wait = adoption, RingWait(adoption.config, now)
+            self._until_ms = now.ms + self._request.timeout_ms
+            return [ProgressLine("await", "the same setup runs on another node: waiting for it")]
+        if now.ms >= self._until_ms:
+            return [Ruined(self._ring_wait.timed_out(self._request.timeout_ms))]
+        return [*self._ring_wait.reminder(now)]
+
+
+def is_wanted(request: ClusterSetup, config: RingConfig) -> bool:
+    """Return whether *config* has the name, profile, nodes and numeric addresses of *request*."""
+    hosts = {str(node.name): [each.host for each in node.addresses] for node in config.nodes}
+    names = sorted(node.name for node in request.nodes)
+    if (config.name, config.profile, sorted(hosts)) != (request.name, request.profile, names):
+        return False
+    return all(
+        split is not None and (split[0] in hosts[node.name] or not is_numeric(split[0]))
+        for node in request.nodes
+        for split in (split_address(text, 1) for text in node.addresses)
+    )
