@@ -62,7 +62,7 @@ class _Visitor:
 
 
 @dataclass(slots=True)
-class Adoption:
+class LobbyAdoption:
     """The new cluster *config*, which a founder on another node has stored here at *at_ms*."""
 
     config: RingConfig
@@ -80,7 +80,7 @@ class Lobby:
         """The cluster of this node, or empty. A member talks to no founder."""
         self.adopted = ""
         """The new cluster's UUID, from *adopt* until the founder confirms it or disconnects."""
-        self.adoption: Adoption | None = None
+        self.adoption: LobbyAdoption | None = None
         """The last adoption by another node, also after it was confirmed."""
         self._founder = 0
         """The stream of the founder that has adopted this node. No other may go on or undo."""
@@ -311,7 +311,7 @@ class Lobby:
         if fault := channel.fault_at(config.level):
             return [*self.say(stream, {"error": fault})]
         self.adopted, self._founder = config.cluster, stream
-        self.adoption = Adoption(config, now.ms)
+        self.adoption = LobbyAdoption(config, now.ms)
         ticket = next(self._numbers)
         self._store_tickets[ticket] = stream
         return [

@@ -11,7 +11,7 @@ from typing import Any, Final
 
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.joining.founder import Founder
-from pcsx.daemon.joining.lobby import Adoption, Lobby
+from pcsx.daemon.joining.lobby import Lobby, LobbyAdoption
 from pcsx.daemon.joining.port import Founded, Outcome, ProgressLine, Ruined
 from pcsx.daemon.joining.ring_wait import RingWait
 from pcsx.daemon.joining.survey import is_numeric, split_address, taken
@@ -35,7 +35,7 @@ class SharedSetup:
         self._request, self._name, self._lobby = request, name, lobby
         self._new_founder = new_founder
         self._founder: Founder | None = None
-        self._followed: Adoption | None = None
+        self._followed: LobbyAdoption | None = None
         """This node's adoption by another founder, for whose end this setup waits."""
         self._ring_wait: RingWait | None = None
         self._look_ms = 0
@@ -106,7 +106,7 @@ class SharedSetup:
         self._lobby.adoption = None
         return [Founded(self._followed.config, (), by_another=True)]
 
-    def _adoption(self) -> Adoption | None:
+    def _adoption(self) -> LobbyAdoption | None:
         """Return this node's adoption by another founder, unless it has left that cluster."""
         return self._lobby.adoption if self._lobby.adopted or self._lobby.cluster else None
 
