@@ -12,7 +12,7 @@ from collections import deque
 from collections.abc import Callable
 from dataclasses import replace
 from random import Random
-from typing import Any, Final, cast
+from typing import Final, cast
 
 from pcsx.agents import Host
 from pcsx.cib import Cib
@@ -24,20 +24,21 @@ from pcsx.daemon.contacts.formation import Formation
 from pcsx.daemon.contacts.visitors import Visitors
 from pcsx.daemon.effects import (
     CloseStream,
-    Depict,
     Effect,
     LeftRing,
     RemoteAsks,
     ServeForward,
     UseIdentity,
 )
-from pcsx.daemon.joining.start_stop import NodeAnswers, StartStop
+from pcsx.daemon.joining.start_stop import StartStop
 from pcsx.daemon.life_cycle import LifeCycle
 from pcsx.daemon.member.member import Member
 from pcsx.daemon.owners import Take
 from pcsx.daemon.ports.dialogue import Me
+from pcsx.daemon.ports.member import Answerer
 from pcsx.daemon.requests.dispatch import RequestDispatch
 from pcsx.daemon.shortcut import Shortcut
+from pcsx.protocol import Request
 from pcsx.ring.config import RingConfig
 from pcsx.ring.port import DiskReturned, FetchSnapshot, ToWitness
 from pcsx.values import Now, Tick, earlier
@@ -70,13 +71,15 @@ class Brain:
         self._named_by: RingConfig | None = None
         self.shortcut: Shortcut | None = None
         """Takes messages of groups, until the next event of another kind."""
-        self.requests = RequestDispatch(self)
-        self.formation = Formation(self, discovery=discovery)
-        self.visitors = Visitors(self)
-        self.contacts = Contacts(self)
+        self.contacts = Contacts(life_cycle, self._ask)
+        self.visitors = Visitors(
+            life_cycle, self.contacts, self._ask, lambda code: self.formation.of_lobby(code)
+        )
+        self.formation: Formation = Formation(life_cycle, self.visitors, discovery=discovery)
         self.start_stop = StartStop(
             self.own, self.owners.numbers(lambda event, _: self.start_stop.step(event))
         )
+        self.requests = RequestDispatch(life_cycle, self.formation, self.contacts, self.start_stop)
         self._takes: Final[dict[type, Take]] = {
             events.Requested: self.requests.requested,
             events.ClientGone: self.requests.client_gone,
@@ -178,6 +181,9 @@ class Brain:
         self.own.me = replace(self.own.me, identity=effect.identity)
         return []
 
+    def _ask(self, request: Request, answer: Answerer, now: Now) -> list[Effect]:
+        return self.requests.ask(request, answer, now)
+
     def _follow_name(self) -> None:
         """Use the name that this node has in its cluster, whatever the host is called by now."""
         config = self.life_cycle.last_config
@@ -190,7 +196,7 @@ class Brain:
         )
         self.own.me = replace(self.own.me, name=name)
 
-    # --- what the parts and requests ask of the node ----------------------------------------------
+    # --- facts for the outside world --------------------------------------------------------------
 
     @property
     def member(self) -> Member | None:
@@ -210,33 +216,6 @@ class Brain:
         if member is None or not member.cluster_state.in_charge or not member.controller.at_rest:
             return None
         return None if member.cluster_state.gather() else member.cluster_state.situation()
-
-    def depict(
-        self,
-        document: Cib,
-        live: dict[str, Any],
-        now: Now,
-        then: Callable[[events.Depicted], list[Effect]],
-        hide_inactive: bool,
-    ) -> list[Effect]:
-        """Have a worker compute the cluster's state from *document*; call *then* with it."""
-        job = self.owners.number(lambda event, _: then(event))
-        return [Depict(job, document, live, now.wall, hide_inactive)]
-
-    def ask_others(
-        self,
-        word: str,
-        names: tuple[str, ...],
-        answer: Callable[[NodeAnswers], list[Effect]],
-        now: Now,
-        *,
-        force: bool = False,
-    ) -> list[Effect]:
-        """Send *word* (`start`, `stop` or `forgotten`) over TCP to the nodes *names*."""
-        config = self.life_cycle.last_config
-        assert config is not None, "names are those of a known configuration"
-        nodes = tuple(node for node in config.nodes if node.name in names)
-        return self.start_stop.ask(word, nodes, config, answer, now, force=force)
 
     # --- the observer of the life cycle -----------------------------------------------------------
 

@@ -158,7 +158,9 @@ def test_what_a_tool_does_needs_the_right_to_do_it():
         ("root", ("attrd_updater", "-n", "x", "-U", "1")),
         ("reader", ("attrd_updater", "-n", "x", "-Q")),
     ):
-        context = RequestContext(node, Tool(words[0], words[1:]), Subject(user), answer)
+        context = RequestContext(
+            node.requests.node_port, Tool(words[0], words[1:]), Subject(user), answer
+        )
         node.requests.serve(context.request.to_json(), context, now)
     assert [isinstance(each, NotAuthorised) for each in said] == [True, True, True, False, False]
     assert said[-1]["stdout"] == 'name="x" host="n1" value="1"\n'

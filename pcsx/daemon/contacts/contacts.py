@@ -8,7 +8,7 @@ keeps the connection to the witness, and enrolls a new witness.
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from pcsx.daemon import events
 from pcsx.daemon.contacts.move_check import why_not_followed
@@ -31,7 +31,9 @@ from pcsx.daemon.joining.moved_addresses import (
 from pcsx.daemon.joining.original import OriginalSearch, SearchEnded
 from pcsx.daemon.joining.snapshot_transfer import Fetched, SnapshotFetcher
 from pcsx.daemon.joining.unknown_callers import UnknownCallers
+from pcsx.daemon.life_cycle import LifeCycle
 from pcsx.daemon.member.member import Member
+from pcsx.daemon.ports.member import Answerer
 from pcsx.daemon.witness.line import (
     Enrolled,
     Enrolment,
@@ -42,7 +44,7 @@ from pcsx.daemon.witness.line import (
     WitnessMessage,
 )
 from pcsx.errors import Failed
-from pcsx.protocol import LinkChange
+from pcsx.protocol import LinkChange, Request
 from pcsx.ring.config import WITNESS, Address
 from pcsx.ring.exposed_keys import unexposed
 from pcsx.ring.port import DoubtIdentity, FetchSnapshot, Mistrust, Note, Priority, ToWitness
@@ -50,30 +52,33 @@ from pcsx.ring.transport.first_trust import Token
 from pcsx.ring.transport.frames import AskStats, Boot, Reach
 from pcsx.values import Now, earlier
 
-if TYPE_CHECKING:
-    from pcsx.daemon.node import Brain
-
 HEARD: Final = (Reach.UP, Reach.SUSPECT)
 MOVING_MS: Final = 60_000
 """Time in ms for which a node that asked for a new address counts as being there."""
+
+AskNode = Callable[[Request, Answerer, Now], list[Effect]]
+"""Serves a request in the name of this node itself."""
 
 
 class Contacts:
     """Opens a member's TCP dialogues: key recovery, snapshots and witness."""
 
-    def __init__(self, node: Brain) -> None:
-        self._node = node
-        numbers = node.owners.numbers
-        self._recovery = KeyRecovery(node.own, numbers(self._recovered))
+    def __init__(self, life_cycle: LifeCycle, ask: AskNode) -> None:
+        self._life_cycle, self._ask = life_cycle, ask
+        numbers = life_cycle.owners.numbers
+        self._recovery = KeyRecovery(life_cycle.own, numbers(self._recovered))
         self._fetcher = SnapshotFetcher(
-            node.own, numbers(lambda event, now: self._fetched(self._fetcher.step(event), now))
+            life_cycle.own,
+            numbers(lambda event, now: self._fetched(self._fetcher.step(event), now)),
         )
         self.line = WitnessLine(
-            node.own, numbers(lambda event, now: self._of_line(self.line.step(event, now), now))
+            life_cycle.own,
+            numbers(lambda event, now: self._of_line(self.line.step(event, now), now)),
         )
-        self._unknown = UnknownCallers(node.own, numbers(self._answered))
+        self._unknown = UnknownCallers(life_cycle.own, numbers(self._answered))
         self._search = OriginalSearch(
-            node.own, numbers(lambda event, now: self._searched(self._search.step(event), now))
+            life_cycle.own,
+            numbers(lambda event, now: self._searched(self._search.step(event), now)),
         )
         self._lacking: dict[int, Address] = {}
         """This node's addresses that the machine does not have, by link."""
@@ -129,7 +134,7 @@ class Contacts:
 
     def _recovered(self, event: Any, now: Now) -> list[Effect]:
         """Apply the answers of other nodes to a key recovery."""
-        member = self._node.member
+        member = self._life_cycle.member
         effects: list[Effect] = []
         if member is None:
             return effects
@@ -157,7 +162,7 @@ class Contacts:
 
     def _answered(self, event: Any, now: Now) -> list[Effect]:
         """Apply the configuration of a node that is unknown here."""
-        member, effects = self._node.member, list[Effect]()
+        member, effects = self._life_cycle.member, list[Effect]()
         if member is None:
             return effects
         keys = unexposed(member.ring.log.voters.newest, member.keys.rotation.keys)
@@ -218,7 +223,9 @@ class Contacts:
                 pair = (str(known.name), f"{host}:{new.port}")
                 text = f"{known.name} is at {new.host} now, and no longer at {old.host}"
                 effects.append(Note("node", text, Priority.NOTICE))
-                effects += self._node.requests.ask(LinkChange("update", link, (pair,)), now)
+                effects += self._ask(
+                    LinkChange("update", link, (pair,)), lambda _reply, _last: [], now
+                )
         return effects
 
     def _check_new_boot(self, member: Member, now: Now) -> list[Effect]:
@@ -248,17 +255,17 @@ class Contacts:
                 return []
             lost, _ = tried(event.exit)
             self._lacking = {link: each for link, each in enumerate(own) if each.host in lost}
-            now, cluster = self._node.life_cycle.now, member.cluster_state.config.cluster
+            now, cluster = self._life_cycle.now, member.cluster_state.config.cluster
             if not self._lacking:
                 return self._searched([SearchEnded("")], now)
             return self._search.begin([*self._lacking.values()], cluster, member.boot.nonce, now)
 
-        trial = attempt(self._node.life_cycle.host.python, (address.host for address in own))
-        return self._node.life_cycle.ask_child(trial, then)
+        trial = attempt(self._life_cycle.host.python, (address.host for address in own))
+        return self._life_cycle.ask_child(trial, then)
 
     def _searched(self, results: list[Effect | SearchEnded], now: Now) -> list[Effect]:
         """End this boot if the original has answered; else ask the nodes to follow this one."""
-        member, effects = self._node.member, list[Effect]()
+        member, effects = self._life_cycle.member, list[Effect]()
         for each in results:
             if not isinstance(each, SearchEnded):
                 effects.append(each)
@@ -275,7 +282,7 @@ class Contacts:
 
     def fetch(self, order: FetchSnapshot, now: Now) -> list[Effect]:
         """Fetch a snapshot from the leader."""
-        member = self._node.member
+        member = self._life_cycle.member
         if member is None:
             return []
         return self._fetched(self._fetcher.begin(order, member.cluster_state.config, now), now)
@@ -283,7 +290,7 @@ class Contacts:
     def _fetched(self, results: list[Effect | Fetched], now: Now) -> list[Effect]:
         """Give fetched snapshots to the log."""
         effects: list[Effect] = []
-        member = self._node.member
+        member = self._life_cycle.member
         for each in results:
             if not isinstance(each, Fetched):
                 effects.append(each)
@@ -306,7 +313,7 @@ class Contacts:
 
     def _of_line(self, results: list[LineEffect], now: Now) -> list[Effect]:
         effects: list[Effect] = []
-        member = self._node.member
+        member = self._life_cycle.member
         for each in results:
             match each:
                 case WitnessMessage(payload):
@@ -324,7 +331,7 @@ class Contacts:
         now: Now,
     ) -> list[Effect]:
         """Ask the witness that gave *token* for a seat; *done* gets it, or why there is none."""
-        member = self._node.member
+        member = self._life_cycle.member
         assert member is not None
         if self._enrolment is not None:
             error = Failed("a witness is being enrolled already", "Try again.")
@@ -334,8 +341,8 @@ class Contacts:
             return self._of_enrolment(enrolment.step(event), later)
 
         enrolment = Enrolment(
-            token, self._node.own, self._node.owners.numbers(take), member.cluster_state.config,
-            member.config_index,
+            token, self._life_cycle.own, self._life_cycle.owners.numbers(take),
+            member.cluster_state.config, member.config_index,
         )  # fmt: skip
         self._enrolment, self._enrolled = enrolment, done
         return self._of_enrolment(enrolment.begin(now), now)

@@ -9,8 +9,9 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import asdict, field
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
+from pcsx.daemon.contacts.visitors import Visitors
 from pcsx.daemon.effects import Discover, Effect, Forget
 from pcsx.daemon.events import LobbyFound
 from pcsx.daemon.joining import managers, port
@@ -19,14 +20,12 @@ from pcsx.daemon.joining.join import Entrant, Joiner, cluster_of_token, in_this_
 from pcsx.daemon.joining.lobby import CODE_TRIES
 from pcsx.daemon.joining.rejoin import Rejoiner
 from pcsx.daemon.joining.shared_setup import SharedSetup
+from pcsx.daemon.life_cycle import LifeCycle
 from pcsx.daemon.ports.member import Answerer
 from pcsx.errors import Failed, PcsxError
 from pcsx.lean import dataclass
 from pcsx.protocol import Accept, ClusterJoin, ClusterRejoin, ClusterSetup, Request
 from pcsx.values import Now, Tick, earlier
-
-if TYPE_CHECKING:
-    from pcsx.daemon.node import Brain
 
 
 @dataclass(slots=True)
@@ -49,8 +48,8 @@ class _Search:
 class Formation:
     """The setup, join or rejoin that runs on this node, and the clients that wait for it."""
 
-    def __init__(self, node: Brain, *, discovery: bool) -> None:
-        self._node, self._discovery = node, discovery
+    def __init__(self, life_cycle: LifeCycle, visitors: Visitors, *, discovery: bool) -> None:
+        self._life_cycle, self._visitors, self._discovery = life_cycle, visitors, discovery
         self.running: SharedSetup | Entrant | None = None
         self._answer: Answerer | None = None
         """The client that waits for the result. While there is one, another setup is refused."""
@@ -60,7 +59,7 @@ class Formation:
         """The request of the setup that runs or is being prepared, while its client is there."""
         self._acceptance: _Acceptance | None = None
         self._search: _Search | None = None
-        self._numbers = node.owners.numbers(self.take)
+        self._numbers = life_cycle.owners.numbers(self.take)
 
     @property
     def deadline_ms(self) -> int | None:
@@ -75,28 +74,28 @@ class Formation:
         """Return `here` while a setup runs on this node, `elsewhere` while another node's does."""
         if isinstance(self.running, SharedSetup):
             return "here"
-        return "elsewhere" if self._node.visitors.lobby.adopted else ""
+        return "elsewhere" if self._visitors.lobby.adopted else ""
 
     # --- what people ask for ----------------------------------------------------------------------
 
     def found(self, request: ClusterSetup, answer: Answerer, now: Now) -> list[Effect]:
         """Begin to form a cluster. *answer* receives the progress, then the result."""
-        node = self._node
+        life_cycle = self._life_cycle
 
         def begin(others: tuple[str, ...], later: Now) -> list[Effect]:
             if self._setup is None:
                 return self._end(Failed("the setup was interrupted"))
-            lobby = node.visitors.lobby
+            lobby = self._visitors.lobby
 
             def founder() -> Founder:
                 return Founder(
-                    request, node.own, self._numbers, lobby, node.life_cycle.cluster_name, others,
+                    request, life_cycle.own, self._numbers, lobby, life_cycle.cluster_name, others,
                     discovery=self._discovery,
                 )  # fmt: skip
 
-            if node.life_cycle.stopped:
+            if life_cycle.stopped:
                 lobby.adoption = None
-            return self._begin(SharedSetup(request, node.own.me.name, lobby, founder), later)
+            return self._begin(SharedSetup(request, life_cycle.own.me.name, lobby, founder), later)
 
         if self._answer is None:
             self._setup = request
@@ -104,16 +103,14 @@ class Formation:
 
     def join(self, request: ClusterJoin, answer: Answerer, now: Now) -> list[Effect]:
         """Begin to join a cluster. *answer* receives the progress, then the result."""
-        node, name = self._node, self._node.own.me.name
+        life_cycle, name = self._life_cycle, self._life_cycle.own.me.name
         if self._answer is not None and self._token == request.token:
             self._answer = _both(self._answer, answer)
             return []
-        joiner = Joiner(request, node.own, self._numbers, node.life_cycle.cluster_name)
-        in_it = bool(node.life_cycle.cluster) and node.life_cycle.cluster == cluster_of_token(
-            request.token
-        )
-        if in_it and self._answer is None and node.member is not None:
-            cluster_state = node.member.cluster_state
+        joiner = Joiner(request, life_cycle.own, self._numbers, life_cycle.cluster_name)
+        in_it = bool(life_cycle.cluster) and life_cycle.cluster == cluster_of_token(request.token)
+        if in_it and self._answer is None and life_cycle.member is not None:
+            cluster_state = life_cycle.member.cluster_state
             is_in = cluster_state.quorum.quorate and cluster_state.is_online(cluster_state.me)
             if (
                 not is_in and not cluster_state.config.node(cluster_state.me).votes
@@ -121,7 +118,7 @@ class Formation:
                 self._answer, self._token, self.running = answer, request.token, joiner
                 return self._do(joiner.resume(cluster_state.config, now), now)
         if in_it:
-            text = f"{name} is in this cluster already: {node.life_cycle.cluster_name}"
+            text = f"{name} is in this cluster already: {life_cycle.cluster_name}"
             return answer(in_this_cluster(name, text), True)
 
         def begin(others: tuple[str, ...], later: Now) -> list[Effect]:
@@ -135,14 +132,14 @@ class Formation:
 
     def rejoin(self, request: ClusterRejoin, answer: Answerer, now: Now) -> list[Effect]:
         """Begin to rejoin a cluster that was begun anew without this node."""
-        away = self._node.life_cycle.away
+        away = self._life_cycle.away
         if away is None:
             hint = "Only a stopped node can rejoin, if its cluster was begun anew without it."
             return answer(Failed("this node has nothing to rejoin", hint), True)
         if self._answer is not None:
             return answer(_busy(), True)
         self._answer = answer
-        return self._begin(Rejoiner(request, self._node.own, self._numbers, away), now)
+        return self._begin(Rejoiner(request, self._life_cycle.own, self._numbers, away), now)
 
     def _prepare(
         self,
@@ -154,7 +151,7 @@ class Formation:
         if self._answer is not None:
             return answer(_busy(), True)
         self._answer = answer
-        return self._node.life_cycle.find_managers(begin, now)
+        return self._life_cycle.find_managers(begin, now)
 
     def compared(self, node: str, same: bool, now: Now) -> list[Effect]:
         """Pass on whether the user here saw the same code as on *node*."""
@@ -162,15 +159,15 @@ class Formation:
 
     def accept(self, answer: Answerer, until_ms: int) -> list[Effect]:
         """Accept founders with a code until *until_ms*. *answer* receives the code."""
-        if self._node.life_cycle.cluster_name:
-            text = f"this node is in the cluster {self._node.life_cycle.cluster_name}"
+        if self._life_cycle.cluster_name:
+            text = f"this node is in the cluster {self._life_cycle.cluster_name}"
             return answer(Failed(text), True)
         self._acceptance = _Acceptance(answer, until_ms)
-        lobby = self._node.visitors.lobby
+        lobby = self._visitors.lobby
         lobby.code_tries = CODE_TRIES
         if (waits := lobby.waiting()) is None:
             return []
-        return self.show_code(port.Compare(*waits))  # the person before has left
+        return self._show_code(port.Compare(*waits))  # the person before has left
 
     def client_gone(self, request: Request) -> list[Effect]:
         """End what makes no sense without the client of *request*, which is gone."""
@@ -181,18 +178,26 @@ class Formation:
                 self._setup = None
                 if isinstance(self.running, SharedSetup):
                     return self._do(
-                        self.running.abandon(self._node.life_cycle.now), self._node.life_cycle.now
+                        self.running.abandon(self._life_cycle.now), self._life_cycle.now
                     )
         return []
 
-    def show_code(self, compare: port.Compare) -> list[Effect]:
+    def of_lobby(self, outcome: port.Compare | port.TriesUsedUp) -> list[Effect]:
+        """Pass an *outcome* of the lobby to the user who waits for a founder's code."""
+        return (
+            self._show_code(outcome)
+            if isinstance(outcome, port.Compare)
+            else self._give_up(outcome)
+        )
+
+    def _show_code(self, compare: port.Compare) -> list[Effect]:
         """Show a founder's code to the user who waits here."""
         if self._acceptance is None:
             return []
         code = {"progress": {"code": compare.digits, "peer": compare.node}}
         return self._acceptance.answer(code, False)
 
-    def give_up(self, tries: port.TriesUsedUp) -> list[Effect]:
+    def _give_up(self, tries: port.TriesUsedUp) -> list[Effect]:
         """End the user's wait for a founder, because somebody may be guessing the code."""
         text = f"more than {CODE_TRIES} founders have connected, the last from {tries.peer}"
         hint = "Somebody may be guessing the code. Check the network, or use a bootstrap key."
@@ -200,11 +205,11 @@ class Formation:
 
     def accepted(self, code: str, same: bool, now: Now) -> list[Effect]:
         """Pass the user's answer about the founder's *code* to the lobby."""
-        if not self._node.visitors.lobby.knows(code):
+        if not self._visitors.lobby.knows(code):
             text = "That founder has disconnected. Waiting for the next one."
             wait = self._acceptance
             return wait.answer({"progress": {"text": text}}, False) if wait is not None else []
-        effects = self._node.visitors.accepted(code, same, now)
+        effects = self._visitors.accepted(code, same, now)
         word = {"accepted": same} if same else Failed("the codes differ", "Nothing was changed.")
         return effects + self._end_acceptance(word)
 
@@ -212,7 +217,7 @@ class Formation:
         if self._acceptance is None:
             return []
         answer, self._acceptance = self._acceptance.answer, None
-        self._node.visitors.lobby.code_tries = None
+        self._visitors.lobby.code_tries = None
         return answer(result, True)
 
     def discover(self, for_ms: int, answer: Answerer, now: Now) -> list[Effect]:
@@ -255,7 +260,7 @@ class Formation:
 
     def watch(self, now: Now) -> list[Effect]:
         """Report to the running setup which nodes are online in the new cluster."""
-        member = self._node.member
+        member = self._life_cycle.member
         if self.running is None or self.running.stage != "await" or member is None:
             return []
         cluster_state = member.cluster_state
@@ -275,7 +280,7 @@ class Formation:
     def _do(self, outcomes: list[Effect | port.Outcome], now: Now) -> list[Effect]:
         """Carry out the effects and results of the running setup, join or rejoin."""
         effects: list[Effect] = []
-        node, answer = self._node, self._answer
+        life_cycle, answer = self._life_cycle, self._answer
         assert answer is not None
         for outcome in outcomes:
             match outcome:
@@ -285,7 +290,7 @@ class Formation:
                     effects += answer({"progress": {"code": digits, "node": peer}}, False)
                 case port.Ignite():
                     assert self.running is not None
-                    effects += node.life_cycle.reopen(self.running.cluster)
+                    effects += life_cycle.reopen(self.running.cluster)
                 case port.Founded(config, warnings, by_another):
                     effects += self._end(
                         {
@@ -298,13 +303,13 @@ class Formation:
                     )
                 case port.Ruined(error):
                     effects += self._end(error)
-                    effects += node.life_cycle.announce(
-                        on=node.member is None and not node.life_cycle.stopped
+                    effects += life_cycle.announce(
+                        on=life_cycle.member is None and not life_cycle.stopped
                     )
                 case port.Newcomer() | port.Returning() | port.AskSurvey() | port.TriesUsedUp():
                     raise AssertionError(f"only a lobby says {outcome}")
                 case Forget():
-                    effects += [*node.life_cycle.drop(), outcome]
+                    effects += [*life_cycle.drop(), outcome]
                 case _:
                     effects.append(outcome)
         return effects

@@ -6,10 +6,11 @@ this node and its member.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-from pcsx.cib.subject import DAEMON, Subject
+from pcsx.daemon.contacts.contacts import AskNode, Contacts
 from pcsx.daemon.effects import Effect, Forget
 from pcsx.daemon.events import StreamOpened
 from pcsx.daemon.joining import original, port
@@ -24,7 +25,8 @@ from pcsx.daemon.joining.moved_addresses import moved
 from pcsx.daemon.joining.snapshot_transfer import snapshot_as, spelled
 from pcsx.daemon.joining.start_stop import answer_of, as_answer
 from pcsx.daemon.joining.survey import is_numeric, split_address
-from pcsx.daemon.requests.context import RequestContext
+from pcsx.daemon.life_cycle import LifeCycle
+from pcsx.daemon.member.member import Member
 from pcsx.daemon.state.tokens import TokenMade
 from pcsx.errors import Failed, PcsxError
 from pcsx.protocol import NodeAdmit
@@ -32,20 +34,30 @@ from pcsx.ring.port import Note, Priority, Snapshot
 from pcsx.ring.transport.first_trust import public_of, vouched
 from pcsx.values import Now
 
-if TYPE_CHECKING:
-    from pcsx.daemon.member.member import Member
-    from pcsx.daemon.node import Brain
-
 
 class Visitors:
     """Answers the machines that connect to this one."""
 
-    def __init__(self, node: Brain) -> None:
-        self._node = node
-        self.lobby = Lobby(node.own, node.owners.numbers(self.take), node.life_cycle.cluster_name)
+    def __init__(
+        self,
+        life_cycle: LifeCycle,
+        contacts: Contacts,
+        ask: AskNode,
+        to_user: Callable[[port.Compare | port.TriesUsedUp], list[Effect]],
+    ) -> None:
+        """*to_user* passes a founder's code to the user who waits for it."""
+        self._life_cycle, self._contacts, self._ask, self._to_user = (
+            life_cycle,
+            contacts,
+            ask,
+            to_user,
+        )
+        self.lobby = Lobby(
+            life_cycle.own, life_cycle.owners.numbers(self.take), life_cycle.cluster_name
+        )
         self.lobby.tokens = self._token
         self.lobby.is_node = self._is_node
-        self.lobby.looks = node.life_cycle.is_the_machines
+        self.lobby.looks = life_cycle.is_the_machines
         self._tokens: dict[bytes, TokenMade] = {}
         """Tokens with which nodes began to join here. An interrupted node may use its again."""
         self._wait_for_end: list[int] = []
@@ -53,7 +65,7 @@ class Visitors:
 
     def opened(self, event: StreamOpened, now: Now) -> list[Effect]:
         """Take over a stream that another machine has opened."""
-        self._node.owners.own(event.stream, self.take)
+        self._life_cycle.owners.own(event.stream, self.take)
         return self.take(event, now)
 
     def take(self, event: Any, now: Now) -> list[Effect]:
@@ -75,23 +87,21 @@ class Visitors:
 
     def _do(self, outcomes: list[Effect | port.Outcome], now: Now) -> list[Effect]:
         """Carry out the effects and results of the lobby."""
-        node, effects = self._node, list[Effect]()
+        life_cycle, effects = self._life_cycle, list[Effect]()
         for outcome in outcomes:
             match outcome:
-                case port.Compare():
-                    effects += node.formation.show_code(outcome)
-                case port.TriesUsedUp():
-                    effects += node.formation.give_up(outcome)
+                case port.Compare() | port.TriesUsedUp():
+                    effects += self._to_user(outcome)
                 case port.Ignite():
-                    effects += node.life_cycle.reopen(self.lobby.adopted)
+                    effects += life_cycle.reopen(self.lobby.adopted)
                 case Forget():
                     effects += [
-                        *node.life_cycle.drop(),
+                        *life_cycle.drop(),
                         outcome,
-                        *node.life_cycle.announce(on=True),
+                        *life_cycle.announce(on=True),
                     ]
                 case port.AskSurvey(stream):
-                    effects += node.life_cycle.find_managers(partial(self._surveyed, stream), now)
+                    effects += life_cycle.find_managers(partial(self._surveyed, stream), now)
                 case port.Newcomer():
                     effects += self._let_in(outcome, now)
                 case port.Returning():
@@ -100,8 +110,8 @@ class Visitors:
                     raise AssertionError(f"only a founder says {outcome}")
                 case _:
                     effects.append(outcome)
-        if not self.lobby.adopted and node.member is not None:
-            self.lobby.cluster = node.member.cluster_state.config.name
+        if not self.lobby.adopted and life_cycle.member is not None:
+            self.lobby.cluster = life_cycle.member.cluster_state.config.name
         return effects
 
     def _surveyed(self, stream: int, others: tuple[str, ...], now: Now) -> list[Effect]:
@@ -115,14 +125,16 @@ class Visitors:
         A used token stays valid for the machine that used it: the leader compares the machine's
         key.
         """
-        member, wall_s = self._node.member, now.wall.timestamp()
+        member, wall_s = self._life_cycle.member, now.wall.timestamp()
         if member is None:
             return None
         if (made := member.ledger.trust.tokens.get(id)) is not None:
             self._tokens[id] = made
         self._tokens = {key: each for key, each in self._tokens.items() if wall_s < each.until_s}
         made = self._tokens.get(id)
-        return made.key_for(member.me, self._node.own.me.identity) if made is not None else None
+        return (
+            made.key_for(member.me, self._life_cycle.own.me.identity) if made is not None else None
+        )
 
     def _let_in(self, newcomer: port.Newcomer, now: Now) -> list[Effect]:
         """Have the leader admit a new node that has authenticated with a token, and answer it."""
@@ -141,10 +153,7 @@ class Visitors:
             return self._send(newcomer.stream, error)
         hosts = tuple(f"{host} {port}" for found in addresses if found for host, port in (found,))
         request = NodeAdmit(newcomer.token.hex(), name, hosts, newcomer.key.hex())
-        context = RequestContext(
-            self._node, request, Subject(DAEMON), partial(self._welcome, newcomer, name)
-        )
-        return self._node.requests.serve(request.to_json(), context, now)
+        return self._ask(request, partial(self._welcome, newcomer, name), now)
 
     def _welcome(
         self, newcomer: port.Newcomer, name: str, reply: dict[str, Any] | PcsxError, last: bool
@@ -152,10 +161,10 @@ class Visitors:
         """Send the new node the keys and the state, or the reason why it is refused."""
         if not last:
             return []
-        member = self._node.member
+        member = self._life_cycle.member
         error = reply if isinstance(reply, PcsxError) else None
         if member is None:
-            text = f"{self._node.own.me.name} left the cluster before this node was admitted"
+            text = f"{self._life_cycle.own.me.name} left the cluster before this node was admitted"
             error = Failed(text, "Run pcsx cluster join again, with a token of another node.")
         elif error is None:
             return self._give_state(newcomer.stream, member, name)
@@ -176,36 +185,38 @@ class Visitors:
 
     def _is_node(self, key: bytes) -> bool:
         """Return whether *key* is in the last configuration, also while its state is moved away."""
-        config = self._node.life_cycle.last_config or self._node.life_cycle.forgetting
+        config = self._life_cycle.last_config or self._life_cycle.forgetting
         return config is not None and any(node.key == key for node in config.nodes)
 
     def _returned(self, asks: port.Returning, now: Now) -> list[Effect]:
         """Answer a node that has authenticated with its own key."""
-        node, member = self._node, self._node.member
-        if node.life_cycle.forgetting and asks.said.get("ask") == "forgotten":
+        life_cycle, member = self._life_cycle, self._life_cycle.member
+        if life_cycle.forgetting and asks.said.get("ask") == "forgotten":
             self._wait_for_end.append(asks.stream)
             return []
-        if asks.said.get("ask") == original.ASK and asks.key == public_of(node.own.me.identity):
+        if asks.said.get("ask") == original.ASK and asks.key == public_of(
+            life_cycle.own.me.identity
+        ):
             return self._answer_copy(asks, now)
-        if member is None and node.life_cycle.away is not None:
+        if member is None and life_cycle.away is not None:
             return self._start(asks, now)
         if member is None or member.cluster_state.config.cluster != asks.cluster:
-            text = f"{node.own.me.name} is not running in that cluster"
+            text = f"{life_cycle.own.me.name} is not running in that cluster"
             return self._send(asks.stream, {"error": text})
         known = any(each.key == asks.key for each in member.cluster_state.config.nodes)
         if known and asks.said.get("ask") == "start":
-            return node.life_cycle.start(partial(self._done, asks.stream), now)
+            return life_cycle.start(partial(self._done, asks.stream), now)
         if known and asks.said.get("ask") == "stop":
             effects = self._send(asks.stream, {"ok": True, "already": False})
-            return effects + node.life_cycle.stop(lambda _answer_of, _last: [], now)
+            return effects + life_cycle.stop(lambda _answer_of, _last: [], now)
         return self._answer(member, asks, now)
 
     def _answer_copy(self, asks: port.Returning, now: Now) -> list[Effect]:
         """Answer a machine with this node's own key that this one is the original; report it."""
-        member = self._node.member
+        member = self._life_cycle.member
         # This boot asks itself if its address has just come.
         is_own = member is not None and asks.said.get("nonce") == member.boot.nonce
-        if is_own or self._node.life_cycle.is_copy:
+        if is_own or self._life_cycle.is_copy:
             return self._send(asks.stream, {original.ASK: False})
         text = f"has a copy at {asks.host}, which was told to stay out. Switch the copy off"
         note = Note("node", f"this node {text}", Priority.WARNING)
@@ -214,21 +225,17 @@ class Visitors:
 
     def _start(self, asks: port.Returning, now: Now) -> list[Effect]:
         """Start this stopped node if the question asks for that."""
-        node = self._node
-        assert node.life_cycle.away is not None
+        life_cycle = self._life_cycle
+        assert life_cycle.away is not None
         word, starts = start_of_stopped(
-            asks.said, key=asks.key, cluster=asks.cluster, config=node.life_cycle.away,
-            fault=node.life_cycle.superseded or node.life_cycle.misfit,
+            asks.said, key=asks.key, cluster=asks.cluster, config=life_cycle.away,
+            fault=life_cycle.superseded or life_cycle.misfit,
         )  # fmt: skip
         if "error" in word:
             return self._send(asks.stream, word)
         done = partial(self._done, asks.stream)
         force = asks.said.get("force") is True
-        return (
-            node.life_cycle.start(done, now, force=force)
-            if starts
-            else node.life_cycle.stop(done, now)
-        )
+        return life_cycle.start(done, now, force=force) if starts else life_cycle.stop(done, now)
 
     def _done(self, stream: int, result: Any, _last: bool) -> list[Effect]:
         return self._send(stream, answer_of(result))
@@ -252,7 +259,7 @@ class Visitors:
                 return self.lobby.send(stream, spelled(reply))
             former = member.keys.rekeying.former
             if former and isinstance(reply, dict):  # a node that was away knows only that key
-                public = public_of(self._node.own.me.identity)
+                public = public_of(self._life_cycle.own.me.identity)
                 reply = reply | {"formerly": vouched(former, asks.key, public)}
             return self._send(stream, snapshot_as(reply) if isinstance(reply, Snapshot) else reply)
 
@@ -266,7 +273,7 @@ class Visitors:
         came = next((each for each in config.nodes if each.key == asks.key), None)
         if came is not None and (new := moved(config, came, asks.said, asks.host)):
             nonce = asks.said.get("nonce")
-            effects, reason = self._node.contacts.asked_to_move(member, new, nonce, now)
+            effects, reason = self._contacts.asked_to_move(member, new, nonce, now)
             reply |= {"not_followed": reason} if reason else {}
         places = {each.id: each.addresses for each in config.nodes} | member.ring.new_addresses
         reply |= {"addresses": addresses_as_json(places)}

@@ -40,19 +40,19 @@ def metadata(context: RequestContext, request: AgentMetadata, _now: Now) -> list
         text = f"{request.agent!r} is not an agent's name"
         hint = "Write class:provider:type, as in ocf:heartbeat:IPaddr2."
         raise Refused([Finding.error("agent-name", request.agent, text, hint=hint)])
-    made = metadata_invocation(name, context.node.life_cycle.host)
+    made = metadata_invocation(name, context.life_cycle.host)
     if isinstance(made, AgentOutcome):
         raise Failed(
-            f"{request.agent} is not installed on {context.node.own.me.name}: {made.reason}"
+            f"{request.agent} is not installed on {context.life_cycle.own.me.name}: {made.reason}"
         )
 
     def then(event: ChildExited) -> list[Effect]:
         if event.exit.code != 0:
-            text = f"{request.agent} returns no metadata on {context.node.own.me.name}"
+            text = f"{request.agent} returns no metadata on {context.life_cycle.own.me.name}"
             return context.fail(Failed(text, event.exit.stderr.decode(errors="replace")[-300:]))
         return context.ok({"xml": event.exit.stdout.decode(errors="replace")})
 
-    return list(context.node.life_cycle.ask_child(made, then))
+    return list(context.life_cycle.ask_child(made, then))
 
 
 def run(context: RequestContext, request: RunAgent, now: Now) -> list[Effect]:
@@ -68,11 +68,11 @@ def run(context: RequestContext, request: RunAgent, now: Now) -> list[Effect]:
             key, request.task, request.resource, request.params, request.meta,
             timeout_ms=request.timeout_ms, traced=request.traced,
         )  # fmt: skip
-        known = context.node.life_cycle.metadata.get(key)
-        made = invocation_of(call, context.node.life_cycle.host, known)
+        known = context.life_cycle.metadata.get(key)
+        made = invocation_of(call, context.life_cycle.host, known)
         if name.standard == "stonith":
             made = fence_invocation(
-                name.type, request.task, dict(request.params), context.node.life_cycle.host,
+                name.type, request.task, dict(request.params), context.life_cycle.host,
                 timeout_ms=request.timeout_ms, metadata=known,
             )  # fmt: skip
         where = member.cluster_state.name
@@ -93,7 +93,7 @@ def run(context: RequestContext, request: RunAgent, now: Now) -> list[Effect]:
                 }
             )
 
-        return list(context.node.life_cycle.ask_child(made, then))
+        return list(context.life_cycle.ask_child(made, then))
 
     return context.on_node(request.node, here, now)
 
@@ -129,10 +129,8 @@ def test_alert(context: RequestContext, request: TestAlert, now: Now) -> list[Ef
                     else []
                 )
 
-            made = alert_invocation(
-                teller, event, context.node.life_cycle.host, now.wall, sequence=0
-            )
-            effects += context.node.life_cycle.ask_child(made, then)
+            made = alert_invocation(teller, event, context.life_cycle.host, now.wall, sequence=0)
+            effects += context.life_cycle.ask_child(made, then)
         return effects
 
     return context.on_node(request.node, here, now)

@@ -9,7 +9,7 @@ from pcsx.cib import Version
 from pcsx.cib.change_rights import require_patch
 from pcsx.cib.replica import Change, ChangeCommitted, Proposal
 from pcsx.daemon.border import reading_input
-from pcsx.daemon.effects import Effect
+from pcsx.daemon.effects import Depict, Effect
 from pcsx.daemon.events import Depicted
 from pcsx.daemon.member.answers import cluster_of, nodes_of, rest_of
 from pcsx.daemon.member.member import Member
@@ -54,7 +54,8 @@ def state(context: RequestContext, request: GetState, now: Now) -> list[Effect]:
     def then(depicted: Depicted) -> list[Effect]:
         return context.ok(depicted.state or {})
 
-    return list(context.node.depict(document, known, now, then, request.hide_inactive))
+    job = context.life_cycle.owners.number(lambda event, _: then(event))
+    return [Depict(job, document, known, now.wall, request.hide_inactive)]
 
 
 def next_change(context: RequestContext, request: NextChange, now: Now) -> list[Effect]:
@@ -71,7 +72,7 @@ def _known(context: RequestContext) -> dict[str, object]:
         cluster_state,
         member.controller,
         devices=member.fences.fencer.known.devices,
-        version=context.node.own.me.version,
+        version=context.life_cycle.own.me.version,
     )
     if context.subject.node is not None:
         cluster["me"] = context.subject.node.name

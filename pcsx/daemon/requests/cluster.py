@@ -72,9 +72,12 @@ def accept_answer(context: RequestContext, request: AcceptAnswer, now: Now) -> l
 
 def info(context: RequestContext, request: LobbyInfo, now: Now) -> list[Effect]:
     """Answer with a description of this daemon."""
-    config = context.node.life_cycle.last_config
+    config = context.life_cycle.last_config
     names = [str(node.name) for node in config.nodes] if config is not None else []
-    result = {**describe(context.node.own.me, context.node.life_cycle.cluster_name), "nodes": names}
+    result = {
+        **describe(context.life_cycle.own.me, context.life_cycle.cluster_name),
+        "nodes": names,
+    }
     if (asking := context.subject.node) is not None:  # the rest describes the member's machine
         mine = {"name": asking.name, "address": "", "port": 0, "fingerprint": "", "version": ""}
         return context.ok(result | mine | ({"managers": []} if request.managers else {}))
@@ -82,13 +85,13 @@ def info(context: RequestContext, request: LobbyInfo, now: Now) -> list[Effect]:
         result["setup"] = state
     if not request.managers:
         return context.ok(result)
-    name = context.node.own.me.name
+    name = context.life_cycle.own.me.name
 
     def answer(others: tuple[str, ...], _now: Now) -> list[Effect]:
         findings = [managers.refusal(name, others).to_json()] if others else []
         return context.ok({**result, "managers": findings})
 
-    return context.node.life_cycle.find_managers(answer, now)
+    return context.life_cycle.find_managers(answer, now)
 
 
 def stop(context: RequestContext, request: NodeStop, now: Now) -> list[Effect]:
@@ -97,14 +100,14 @@ def stop(context: RequestContext, request: NodeStop, now: Now) -> list[Effect]:
     Another node answers when it begins to stop, this node when it has left the ring.
     """
     name = request.node
-    if context.node.life_cycle.last_config is None:
+    if context.life_cycle.last_config is None:
         raise NoCluster("this node is in no cluster")
-    if not name or context.node.life_cycle.is_me(node := _named(context, name)):
-        return context.node.life_cycle.stop(context.answer, now)
-    member = context.node.member
+    if not name or context.life_cycle.is_me(node := _named(context, name)):
+        return context.life_cycle.stop(context.answer, now)
+    member = context.life_cycle.member
     if member is None:
-        return context.node.ask_others(
-            "stop", (name,), lambda result: _one(context, result[name]), now
+        return _ask_others(
+            context, "stop", (name,), lambda result: _one(context, result[name]), now
         )
     if node.id not in member.cluster_state.members:
         return _stop_absent(context, member.cluster_state, node, now)
@@ -134,14 +137,14 @@ def _stop_absent(
         hint = f"pcsx stonith fence {name}; or, if it is powered off: pcsx stonith confirm {name}"
         return context.fail(Failed(text, hint))
 
-    return then({}) if is_down() else context.node.ask_others("stop", (name,), then, now)
+    return then({}) if is_down() else _ask_others(context, "stop", (name,), then, now)
 
 
 def start(context: RequestContext, request: NodeStart, now: Now) -> list[Effect]:
     """Start this node or others again. Nodes that are not in the ring are asked over TCP."""
-    node, force = context.node, request.force
+    life_cycle, force = context.life_cycle, request.force
     if not request.nodes:
-        return node.life_cycle.start(context.answer, now, force=force)
+        return life_cycle.start(context.answer, now, force=force)
     result: NodeAnswers = {}
     waits = {str(_named(context, name).name) for name in request.nodes}
 
@@ -151,19 +154,19 @@ def start(context: RequestContext, request: NodeStart, now: Now) -> list[Effect]
         return [] if waits - set(result) else list(context.answer({"nodes": result}, True))
 
     effects: list[Effect] = []
-    member, away = node.member, []
+    member, away = life_cycle.member, []
     wish = json.dumps(NodeStart().to_json()).encode()
     for name in sorted(waits):
         target, own = _named(context, name), partial(_as_answer, name, answer)
-        if node.life_cycle.is_me(target):
-            effects += node.life_cycle.start(own, now, force=force)
+        if life_cycle.is_me(target):
+            effects += life_cycle.start(own, now, force=force)
         elif member is not None and target.id in member.cluster_state.members:
             # Only that member knows whether it is about to leave.
             effects += member.forwards.send(target.id, wish, context.subject.to_text(), own, now)
         else:
             away.append(name)
     if away:
-        effects += node.ask_others("start", tuple(away), answer, now, force=force)
+        effects += _ask_others(context, "start", tuple(away), answer, now, force=force)
     return effects
 
 
@@ -174,7 +177,7 @@ def at_boot(context: RequestContext, request: AtBoot, now: Now) -> list[Effect]:
     def here(member: Member) -> list[Effect]:
         name = member.cluster_state.name
         hint = f"On {name}: systemctl {word} {SERVICE}"
-        if context.node.life_cycle.host.var_run:
+        if context.life_cycle.host.var_run:
             raise Failed(f"the daemon of {name} is not a service of its machine", hint)
 
         def then(event: ChildExited) -> list[Effect]:
@@ -185,14 +188,14 @@ def at_boot(context: RequestContext, request: AtBoot, now: Now) -> list[Effect]:
 
         env = (("PATH", "/usr/sbin:/usr/bin:/sbin:/bin"),)
         order = Invocation(("systemctl", word, SERVICE), env, b"", 30_000)
-        return list(context.node.life_cycle.ask_child(order, then))
+        return list(context.life_cycle.ask_child(order, then))
 
     return context.on_node(request.node, here, now)
 
 
 def _named(context: RequestContext, name: str) -> RingNode:
     """Return the node *name* of this node's cluster, which may be stopped here."""
-    config = context.node.life_cycle.last_config
+    config = context.life_cycle.last_config
     if config is None:
         raise NoCluster("this node is in no cluster")
     return node_named(config, name)
@@ -214,11 +217,11 @@ def _one(context: RequestContext, result: dict[str, Any]) -> list[Effect]:
 
 def destroy(context: RequestContext, request: Destroy, now: Now) -> list[Effect]:
     """Leave the cluster for good. The request must have its name, to prevent mistakes."""
-    name = context.node.life_cycle.cluster_name
+    name = context.life_cycle.cluster_name
     if request.cluster != name:
         text = f"this node is in the cluster {name!r}, not {request.cluster!r}"
         raise Refused([Finding.error("other-cluster", request.cluster, text)])
-    if request.node and request.node != context.node.own.me.name:
+    if request.node and request.node != context.life_cycle.own.me.name:
         member = context.member
         node = member.cluster_state.config.named(request.node)
         if node is None or node.id not in member.cluster_state.members:
@@ -233,16 +236,17 @@ def destroy(context: RequestContext, request: Destroy, now: Now) -> list[Effect]
                 return []
             if isinstance(result, Refused | NotAuthorised):
                 return context.fail(result)
-            return context.node.ask_others(
+            return _ask_others(
+                context,
                 "forgotten",
                 (request.node,),
                 lambda _result: context.answer(done, True),
-                context.node.life_cycle.now,
+                context.life_cycle.now,
             )
 
         asked = member.forwards.send(node.id, wish, caller, left, now)
         return [*asked, *([] if request.wait else context.ok(done))]
-    return context.node.life_cycle.destroy(context.answer, now)
+    return context.life_cycle.destroy(context.answer, now)
 
 
 def cleanup(context: RequestContext, request: Cleanup, now: Now) -> list[Effect]:
@@ -396,3 +400,19 @@ def _decision(context: RequestContext, decision: Decision) -> dict[str, Any]:
             f"Ask on {context.member.cluster_state.name}, which keeps it.",
         )
     return result
+
+
+def _ask_others(
+    context: RequestContext,
+    word: str,
+    names: tuple[str, ...],
+    answer: Callable[[NodeAnswers], list[Effect]],
+    now: Now,
+    *,
+    force: bool = False,
+) -> list[Effect]:
+    """Send *word* (`start`, `stop` or `forgotten`) over TCP to the nodes *names*."""
+    config = context.life_cycle.last_config
+    assert config is not None, "names are those of a known configuration"
+    nodes = tuple(node for node in config.nodes if node.name in names)
+    return context.node.start_stop.ask(word, nodes, config, answer, now, force=force)

@@ -4,34 +4,51 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from pcsx.cib import Cib
 from pcsx.cib.access import readable
 from pcsx.cib.subject import Subject
 from pcsx.daemon.border import reading_input
+from pcsx.daemon.contacts.contacts import Contacts
+from pcsx.daemon.contacts.formation import Formation
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.joining.original import COPY_CURE
+from pcsx.daemon.joining.start_stop import StartStop
+from pcsx.daemon.life_cycle import LifeCycle
 from pcsx.daemon.member.leader_requests import LeaderRequest
 from pcsx.daemon.member.member import Member
 from pcsx.daemon.ports.member import Answerer, NotLeading
 from pcsx.daemon.requests.reading import node_named
+from pcsx.daemon.requests.tool_rights import ReadableParts
 from pcsx.errors import Failed, NoCluster, PcsxError
 from pcsx.lean import dataclass
 from pcsx.protocol import Request
 from pcsx.values import Now
 
-if TYPE_CHECKING:
-    from pcsx.daemon.node import Brain
-
 Handler = Callable[["RequestContext", Any, Now], "list[Effect]"]
+
+
+@dataclass(frozen=True, slots=True)
+class NodePort:
+    """The parts of a node that handlers of requests may use."""
+
+    life_cycle: LifeCycle
+    formation: Formation
+    contacts: Contacts
+    start_stop: StartStop
+    readable_parts: ReadableParts
+    check: Callable[[Request, Subject], None]
+    """Raises `NotAuthorised` if the subject lacks the right for the request."""
+    serve: Callable[[dict[str, Any] | Request, RequestContext, Now], list[Effect]]
+    """Serves a further request."""
 
 
 @dataclass(slots=True)
 class RequestContext:
     """A request that is being served."""
 
-    node: Brain
+    node: NodePort
     request: Request
     subject: Subject
     answer: Answerer
@@ -50,11 +67,16 @@ class RequestContext:
         return self.subject.name
 
     @property
+    def life_cycle(self) -> LifeCycle:
+        """Return the node's life cycle, with its key and the facts of its machine."""
+        return self.node.life_cycle
+
+    @property
     def member(self) -> Member:
         """Return this node's member, or raise `NoCluster`."""
-        member = self.node.member
+        member = self.life_cycle.member
         if member is None:
-            stopped = self.node.life_cycle.stopped
+            stopped = self.life_cycle.stopped
             reason = (
                 f"the cluster {stopped} is not running on this node"
                 if stopped
@@ -63,13 +85,13 @@ class RequestContext:
             advice = (
                 "pcsx cluster start" if stopped else "pcsx cluster setup NAME NODE... makes one."
             )
-            if self.node.life_cycle.superseded:
-                reason = self.node.life_cycle.superseded
+            if self.life_cycle.superseded:
+                reason = self.life_cycle.superseded
                 advice = "pcsx cluster rejoin gives up this node's state and comes over."
-            elif self.node.life_cycle.is_copy:
-                reason, advice = self.node.life_cycle.misfit, COPY_CURE
-            elif self.node.life_cycle.misfit:
-                reason = self.node.life_cycle.misfit
+            elif self.life_cycle.is_copy:
+                reason, advice = self.life_cycle.misfit, COPY_CURE
+            elif self.life_cycle.misfit:
+                reason = self.life_cycle.misfit
                 advice = "Its state is kept. Install a release that fits, then it takes part again."
             raise NoCluster(reason, advice)
         return member

@@ -3,14 +3,20 @@
 from __future__ import annotations
 
 import json
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from pcsx.cib.subject import DAEMON, AskingNode, Subject
 from pcsx.daemon import events
 from pcsx.daemon.border import reading_input
+from pcsx.daemon.contacts.contacts import Contacts
+from pcsx.daemon.contacts.formation import Formation
 from pcsx.daemon.effects import Effect, RemoteAsks, Reply, ServeForward
+from pcsx.daemon.joining.start_stop import StartStop
+from pcsx.daemon.life_cycle import LifeCycle
+from pcsx.daemon.member.member import Member
 from pcsx.daemon.ports.member import AGAIN, NotLeading
-from pcsx.daemon.requests.context import RequestContext
+from pcsx.daemon.ports.member import Answerer as RequestAnswerer
+from pcsx.daemon.requests.context import NodePort, RequestContext
 from pcsx.daemon.requests.observer_rights import require_observing
 from pcsx.daemon.requests.refusals import note
 from pcsx.daemon.requests.remote_rights import (
@@ -40,10 +46,6 @@ from pcsx.protocol import (
 )
 from pcsx.ring.port import Note
 from pcsx.values import Now
-
-if TYPE_CHECKING:
-    from pcsx.daemon.member.member import Member
-    from pcsx.daemon.node import Brain
 
 OPEN_MAX: Final = 4096
 """Most requests of one user that are not answered yet, such as waits, watches and locks."""
@@ -80,17 +82,21 @@ def require_right_to_send(member: Member, caller: events.Caller) -> None:
 class RequestDispatch:
     """Serves requests, and sends each answer to its client."""
 
-    def __init__(self, node: Brain) -> None:
-        self._node = node
+    def __init__(
+        self, life_cycle: LifeCycle, formation: Formation, contacts: Contacts, start_stop: StartStop
+    ) -> None:
+        self._life_cycle = life_cycle
+        self.node_port = NodePort(
+            life_cycle, formation, contacts, start_stop, ReadableParts(), self.check, self.serve
+        )
         self._open: dict[tuple[int, int], RequestContext] = {}
         """Requests of local clients without a last answer, by client and number."""
-        self.readable_parts = ReadableParts()
 
     def requested(self, event: events.Requested, now: Now) -> list[Effect]:
         """Serve a request of a local client."""
         client, id, caller = event.client, event.id, event.caller
-        if event.request.__class__ is GroupSend and self._node.member is not None:
-            return self._send(event, event.request, self._node.member, now)
+        if event.request.__class__ is GroupSend and self._life_cycle.member is not None:
+            return self._send(event, event.request, self._life_cycle.member, now)
 
         def answer(
             reply: dict[str, Any] | PcsxError | Arrived | Placed, last: bool
@@ -111,7 +117,9 @@ class RequestDispatch:
             return [*notes, Reply(client, id, reply, last)]
 
         subject = self._subject_of(caller)
-        context = RequestContext(self._node, _UNREAD, subject, answer, False, client, caller.pid)
+        context = RequestContext(
+            self.node_port, _UNREAD, subject, answer, False, client, caller.pid
+        )
         if refusal := self._refusal(client, id, context.user):
             return [Reply(client, id, {"error": refusal.to_json()}, True)]
         self._open[client, id] = context
@@ -129,7 +137,7 @@ class RequestDispatch:
         return None
 
     def _subject_of(self, caller: events.Caller) -> Subject:
-        node, member = None, self._node.member
+        node, member = None, self._life_cycle.member
         if caller.container:
             node = AskingNode(caller.container, is_container=True)
             if member is not None:
@@ -151,8 +159,8 @@ class RequestDispatch:
         """End the requests of a client whose connection has closed."""
         effects: list[Effect] = []
         for key in [key for key in self._open if key[0] == event.client]:
-            effects += self._node.formation.client_gone(self._open.pop(key).request)
-        member = self._node.member
+            effects += self.node_port.formation.client_gone(self._open.pop(key).request)
+        member = self._life_cycle.member
         return effects + (member.client_gone(event.client) if member is not None else [])
 
     def member_gone(self) -> list[Effect]:
@@ -166,27 +174,27 @@ class RequestDispatch:
 
     def forwarded(self, effect: ServeForward, now: Now) -> list[Effect]:
         """Serve a request that another member forwarded for its client."""
-        node, forward, member = effect.node, effect.forward, self._node.member
+        node, forward, member = effect.node, effect.forward, self._life_cycle.member
         if member is None:
             return []
 
         def answer(reply: dict[str, Any] | PcsxError, last: bool) -> list[Effect]:
-            if self._node.member is not member:
+            if self._life_cycle.member is not member:
                 return []
             text: dict[str, Any] = (
                 {"error": reply.to_json()} if isinstance(reply, PcsxError) else reply
             )
             if isinstance(reply, NotLeading):
                 text[AGAIN] = True
-            return member.forwards.answer(node, forward, text, self._node.life_cycle.now, last=last)
+            return member.forwards.answer(node, forward, text, self._life_cycle.now, last=last)
 
         subject, origin = Subject.from_text(forward.caller), member.cluster_state.name_of(node)
-        context = RequestContext(self._node, _UNREAD, subject, answer, True, origin=origin)
+        context = RequestContext(self.node_port, _UNREAD, subject, answer, True, origin=origin)
         return self.serve(json.loads(forward.request), context, now)
 
     def remote_asks(self, asked: RemoteAsks, now: Now) -> list[Effect]:
         """Serve the request of a client of a remote node."""
-        member = self._node.member
+        member = self._life_cycle.member
         if member is None:
             return []
 
@@ -201,7 +209,7 @@ class RequestDispatch:
                     notes = note(context.request, context.user, reply["error"])
             elif last:
                 reply = {"ok": reply}
-            now = self._node.life_cycle.now
+            now = self._life_cycle.now
             return [*notes, *member.remotes.answer(asked.node, asked.ticket, reply, now, last=last)]
 
         try:
@@ -209,12 +217,12 @@ class RequestDispatch:
         except NotAuthorised as error:
             return answer(error, True)
         subject = Subject.of_account(asked.user, asked.groups, node)
-        context = RequestContext(self._node, _UNREAD, subject, answer, origin=origin)
+        context = RequestContext(self.node_port, _UNREAD, subject, answer, origin=origin)
         return self.serve(asked.request, context, now)
 
-    def ask(self, request: Request, now: Now) -> list[Effect]:
-        """Serve a *request* of the node itself, which needs no answer."""
-        context = RequestContext(self._node, request, Subject(DAEMON), lambda _reply, _last: [])
+    def ask(self, request: Request, answer: RequestAnswerer, now: Now) -> list[Effect]:
+        """Serve a *request* of the node itself; *answer* gets the replies."""
+        context = RequestContext(self.node_port, request, Subject(DAEMON), answer)
         return self.serve(request.to_json(), context, now)
 
     def serve(
@@ -225,7 +233,7 @@ class RequestDispatch:
         try:
             with reading_input():
                 request = parse(message) if isinstance(message, dict) else message
-            if (member := self._node.member) is not None:
+            if (member := self._life_cycle.member) is not None:
                 effects += member.follow(now)
             context.request = request
             with reading_input():
@@ -243,9 +251,9 @@ class RequestDispatch:
         """
         require_served(request, subject)
         require_observing(request, subject)
-        node, (_, right) = self._node, TABLE[type(request)]
-        member, cib = node.member, node.life_cycle.last_cib
-        if member is None and not node.life_cycle.cluster:
+        _, right = TABLE[type(request)]
+        member, cib = self._life_cycle.member, self._life_cycle.last_cib
+        if member is None and not self._life_cycle.cluster:
             return
         if cib is not None and is_own_business(request, subject, cib):
             return

@@ -184,7 +184,7 @@ def probe(context: RequestContext, request: ProbeDevices, now: Now) -> list[Effe
                 results.append(_inquired(id, target, action, made.timeout_ms, exited.exit))
                 return following(id)
 
-            return list(context.node.life_cycle.ask_child(made, then))
+            return list(context.life_cycle.ask_child(made, then))
 
         if not waiting:
             return context.ok({"node": name, "asked": []})

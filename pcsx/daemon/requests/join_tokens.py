@@ -37,7 +37,7 @@ def token(context: RequestContext, request: ClusterToken, now: Now) -> list[Effe
     made = Token(
         config.cluster,
         digest_of(mine.key),
-        context.node.own.entropy(16),
+        context.life_cycle.own.entropy(16),
         tuple(f"{address.host} {address.port}" for address in mine.addresses),
     )
     until_s = int(now.wall.timestamp()) + request.ttl_s
@@ -54,7 +54,7 @@ def token(context: RequestContext, request: ClusterToken, now: Now) -> list[Effe
 
     shared = made.shared
     if config.level >= HIDDEN_TOKENS:
-        shared = hidden(shared, made.id, member.me, context.node.own.me.identity)
+        shared = hidden(shared, made.id, member.me, context.life_cycle.own.me.identity)
     wish = TokenRecord(made.id.hex(), shared.hex(), until_s)
     return record(replace(context, request=wish, answer=answer), wish, now)
 

@@ -193,7 +193,7 @@ def _try_address(context: RequestContext, request: LinkChange, now: Now) -> list
         ]
 
         # In pcsx.toml, TCP connections may be limited to one address.
-        listens = context.node.own.me.address if request.link >= 0 else ""
+        listens = context.life_cycle.own.me.address if request.link >= 0 else ""
         others = [each.host for at, each in enumerate(mine.addresses) if at != request.link]
         if listens in (split[0], *others):
             listens = ""
@@ -210,8 +210,8 @@ def _try_address(context: RequestContext, request: LinkChange, now: Now) -> list
             return context.ok({"tried": text, "listens": listens})
 
         return list(
-            context.node.life_cycle.ask_child(
-                attempt(context.node.life_cycle.host.python, (split[0],), peers), then
+            context.life_cycle.ask_child(
+                attempt(context.life_cycle.host.python, (split[0],), peers), then
             )
         )
 
@@ -268,7 +268,9 @@ def rotate(context: RequestContext, _request: KeyRotate, now: Now) -> list[Effec
     def here(member: Member) -> list[Effect]:
         if member.ledger.trust.pending or member.ledger.trust.overlaps or member.keys.is_owed:
             raise Failed("the key is being changed already", "pcsx cluster authkey status")
-        began = member.keys.rotate(context.node.own.entropy(32), f"asked by {context.user}", now)
+        began = member.keys.rotate(
+            context.life_cycle.own.entropy(32), f"asked by {context.user}", now
+        )
         return [*began, *context.ok({"rotating": True})]
 
     return context.on_leader(here, now)
@@ -294,7 +296,7 @@ def rotate_own(context: RequestContext, request: NodeKeyRotate, now: Now) -> lis
                 "back",
                 "Start it, or remove it: pcsx cluster node remove.",
             )
-        key = context.node.own.entropy(32)
+        key = context.life_cycle.own.entropy(32)
         result = {
             "node": str(member.cluster_state.name),
             "fingerprint": fingerprint(public_of(key)),

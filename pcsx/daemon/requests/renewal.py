@@ -55,7 +55,7 @@ def force_new(context: RequestContext, request: ClusterForceNew, now: Now) -> li
         for node in others.values()
         if config.has(node.id)
     )  # fmt: skip
-    lineage = next_lineage(config.lineage, context.node.own.entropy(LINEAGE_BYTES))
+    lineage = next_lineage(config.lineage, context.life_cycle.own.entropy(LINEAGE_BYTES))
 
     def then(proposed: Proposed, _: Now) -> list[Effect]:
         if not proposed.index:

@@ -50,7 +50,7 @@ def tool(
     whole = replace(facts_of(member), wall=now.wall)
     if context.origin:  # a remote node, whose tools speak of that node
         whole = replace(whole, me=context.origin)
-    facts = visible(whole, request.tool, subject, context.node.requests.readable_parts)
+    facts = visible(whole, request.tool, subject, context.node.readable_parts)
 
     def call() -> ToolResult:
         with reading_input():
@@ -81,14 +81,14 @@ def _in_a_child(
         try:
             if isinstance(event.result, PcsxError):
                 raise event.result
-            if context.node.member is not member:
+            if context.life_cycle.member is not member:
                 raise NoCluster("this node left the cluster before it answered")
             said, text = event.result
             return then(replace(said, cib=Cib.from_bytes(text) if text else None), now)
         except PcsxError as error:
             return context.fail(error)
 
-    return [Search(context.node.owners.number(searched), context.user, work)]
+    return [Search(context.life_cycle.owners.number(searched), context.user, work)]
 
 
 def _carry_out(
@@ -105,7 +105,7 @@ def _carry_out(
         said = replace(said, cib=None)
     require_attributes(whole, said.transient, subject)
     if said.then is not None:
-        context.node.requests.check(said.then, subject)
+        context.node.check(said.then, subject)
     for node in (*whole.nodes, *whole.remotes) if said.transient else ():
         # All changes are checked before the first one is sent, because none can be undone.
         updates = (e for e in said.transient if isinstance(e, Update) and e.node == node.id)
@@ -230,7 +230,7 @@ def _after(
             return context.answer(_told(replace(said, status=ERROR, stdout="", stderr=text)), True)
         return context.answer(_told(said), True)
 
-    return context.node.requests.serve(wish, context.followed_by(wish, answer), now)
+    return context.node.serve(wish, context.followed_by(wish, answer), now)
 
 
 def _commit(
@@ -262,7 +262,7 @@ def _commit(
 
 def _private(context: RequestContext) -> set[str]:
     """Return the parameters that the agents of this cluster declare private."""
-    return {name for agent in context.node.life_cycle.metadata.values() for name in agent.secrets}
+    return {name for agent in context.life_cycle.metadata.values() for name in agent.secrets}
 
 
 def _told(said: ToolResult) -> dict[str, Any]:

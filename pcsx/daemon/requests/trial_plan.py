@@ -33,11 +33,11 @@ def after_trial(
             text = f"The scheduler cannot plan this change, so it was not saved: {event.failure}"
             hint = "This is a fault in pcsx. The journal of the DC has the details."
             return context.fail(Refused([Finding.error("cannot-plan", "cluster", text, hint=hint)]))
-        if context.node.member is not member or not member.cluster_state.leading:
+        if context.life_cycle.member is not member or not member.cluster_state.leading:
             return context.fail(NotLeading(f"{member.cluster_state.name} does not lead any more"))
         try:
             return then(later)
         except PcsxError as error:
             return context.fail(error)
 
-    return [TryPlan(context.node.owners.number(tried), new, old, now.wall)]
+    return [TryPlan(context.life_cycle.owners.number(tried), new, old, now.wall)]
