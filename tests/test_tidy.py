@@ -6,10 +6,14 @@ import ast
 import re
 from collections import defaultdict
 from collections.abc import Iterator
+from dataclasses import fields
 from functools import cache
+from graphlib import TopologicalSorter
 from pathlib import Path
 
 import pytest
+
+from pcsx.daemon.state.cluster_state import ClusterState
 
 ROOT = Path(__file__).parents[1]
 PACKAGE = ROOT / "pcsx"
@@ -47,6 +51,32 @@ LAYERS = {
     "pcsx": 0,
 }
 """The longest name that fits decides."""
+
+FLOORS = (
+    ("state", "settings_file", "border", "rights", "phases"),
+    ("events", "effects", "settings"),
+    ("owners",),
+    ("executor",),
+    ("ports", "remote", "tools"),
+    (
+        "controller", "fencing", "joining", "keys", "services", "witness",
+        "remote.cluster_side", "remote.node_side",
+    ),
+    ("member",),
+    ("life_cycle",),
+    ("contacts",),
+    ("requests",),
+    ("shortcut",),
+    ("node",),
+    ("io",),
+    ("main",),
+)  # fmt: skip
+"""The folders and modules of the daemon, from the lowest. Each imports only lower floors."""
+KNOWN_CIRCLES = {
+    ("pcsx.daemon.executor.running", "pcsx.daemon.tools.port"),
+    ("pcsx.offline", "pcsx.served_tools"),
+}
+"""Imports that close a circle, and end when Pacemaker's tools are one package."""
 
 IMPURE = {
     "asyncio", "socket", "subprocess", "threading", "logging", "selectors", "select",
@@ -110,14 +140,14 @@ def tree_of(file: Path) -> ast.Module:
 
 
 @cache
-def imports_of(file: Path, *, late: bool = True) -> tuple[str, ...]:
-    """Return the full names of what *file* imports; without those in functions if not *late*."""
-    return tuple(_imports(file, late))
+def imports_of(file: Path, *, typing: bool = False) -> tuple[str, ...]:
+    """Return the full names of what *file* imports; with *typing*, also for mypy alone."""
+    return tuple(_imports(file, typing))
 
 
-def _imports(file: Path, late: bool) -> Iterator[str]:
+def _imports(file: Path, typing: bool) -> Iterator[str]:
     package = name_of(file) if file.name == "__init__.py" else name_of(file).rpartition(".")[0]
-    for node in _statements(tree_of(file), late):
+    for node in _statements(tree_of(file), typing):
         if isinstance(node, ast.Import):
             yield from (alias.name for alias in node.names)
         elif isinstance(node, ast.ImportFrom):
@@ -131,17 +161,18 @@ def _imports(file: Path, late: bool) -> Iterator[str]:
                 yield f"{base}.{alias.name}" if is_module else base
 
 
-def _statements(node: ast.AST, late: bool) -> Iterator[ast.stmt]:
-    """Yield the statements below *node*, but for those that only mypy reads."""
+def _statements(node: ast.AST, typing: bool) -> Iterator[ast.stmt]:
+    """Yield the statements below *node*; without *typing*, not those that only mypy reads."""
     for child in ast.iter_child_nodes(node):
         if not isinstance(child, ast.stmt | ast.excepthandler | ast.match_case):
             continue
         if isinstance(child, ast.stmt):
             yield child
-        if isinstance(child, ast.If) and _is_typing_only(child.test):
-            yield from (each for part in child.orelse for each in (part, *_statements(part, late)))
-        elif late or not isinstance(child, ast.FunctionDef | ast.AsyncFunctionDef):
-            yield from _statements(child, late)
+        if isinstance(child, ast.If) and _is_typing_only(child.test) and not typing:
+            for part in child.orelse:
+                yield from (part, *_statements(part, typing))
+        else:
+            yield from _statements(child, typing)
 
 
 def _is_typing_only(test: ast.expr) -> bool:
@@ -149,8 +180,16 @@ def _is_typing_only(test: ast.expr) -> bool:
 
 
 @cache
-def ours(file: Path, *, late: bool = True) -> list[str]:
-    return sorted({name for name in imports_of(file, late=late) if name.split(".")[0] == "pcsx"})
+def ours(file: Path, *, typing: bool = False) -> list[str]:
+    return sorted(
+        {each for each in imports_of(file, typing=typing) if each.split(".")[0] == "pcsx"}
+    )
+
+
+def every_import() -> Iterator[tuple[str, str]]:
+    """Yield each module with each that it imports, also for types and in functions."""
+    pairs = ((name_of(file), name) for file in FILES for name in ours(file, typing=True))
+    return (pair for pair in pairs if pair not in KNOWN_CIRCLES)
 
 
 def test_imports_go_down_the_layers():
@@ -228,24 +267,52 @@ def test_storm_knows_only_the_client():
 
 
 def test_imports_form_no_cycle():
-    graph = {name_of(file): ours(file, late=False) for file in FILES}
-    done: set[str] = set()
-    path: list[str] = []
+    graph: TopologicalSorter[str] = TopologicalSorter()
+    for module, name in every_import():
+        graph.add(module, name)
+    graph.prepare()  # `CycleError` names the modules of a cycle
 
-    def visit(module: str) -> None:
-        if module in done or module not in graph:
-            return
-        assert module not in path, f"cycle: {' -> '.join([*path[path.index(module) :], module])}"
-        path.append(module)
-        for name in graph[module]:
-            # A package's face re-exports its rooms; a room that names its package is no cycle.
-            if name != module and not module.startswith(name + "."):
-                visit(name)
-        path.pop()
-        done.add(module)
 
-    for module in sorted(graph):
-        visit(module)
+def place_of(module: str) -> tuple[int, str]:
+    """Return the floor of a *module* of the daemon, and its folder there."""
+    path = module.removeprefix("pcsx.daemon.") + "."
+    fits = [
+        (at, name)
+        for at, names in enumerate(FLOORS)
+        for name in names
+        if path.startswith(name + ".")
+    ]
+    assert fits, f"{module} is on no floor"
+    return max(fits, key=lambda place: len(place[1]))
+
+
+def test_folders_of_the_daemon_import_only_lower_floors():
+    """So they form no cycle, and no part can know another part, `Member` or `Brain`."""
+    for module, name in every_import():
+        if module.startswith("pcsx.daemon.") and name.startswith("pcsx.daemon."):
+            here, there = place_of(module), place_of(name)
+            assert there == here or there[0] < here[0], f"{module} imports {name}"
+
+
+STATE_CHANGES = re.compile(
+    r"state\.(?:FIELDS)(?:\[.*\])?(?: \|?= |, \S+ = |\.(?:pop|clear|update)\()"
+    r"|del \S*state\.(?:FIELDS)\b|state\.ledger\.(?:apply\(|\w+ = )"
+    r"|node_table\.(?:take|renew|gone|left|over|unlock|keep_time)\("
+    r"|open_orders\.(?:add|answered|reported)\(|\.present(?:, \S+)? = ".replace(
+        "FIELDS", "|".join(field.name for field in fields(ClusterState))
+    )
+)
+
+
+def test_only_its_writer_changes_the_cluster_state():
+    writers = {
+        name_of(file)
+        for file in FILES
+        if name_of(file).startswith("pcsx.daemon.")
+        and place_of(name_of(file))[1] != "state"
+        and STATE_CHANGES.search(file.read_text())
+    }
+    assert writers == {"pcsx.daemon.member.state_writer"}
 
 
 def test_each_public_class_has_a_name_of_its_own():
