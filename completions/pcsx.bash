@@ -522,6 +522,8 @@ _pcsx_kinds() {
         'resource update') printf '%s\n' 'bundle' 'clone' 'device' 'group' 'primitive' 'reply' ;;
         'resource utilization') printf '%s\n' 'bundle' 'clone' 'device' 'group' 'primitive' ;;
         'resource validate') printf '%s\n' 'bundle' 'clone' 'device' 'group' 'primitive' ;;
+        'status') printf '%s\n' 'node' ;;
+        'status cluster-wide') printf '%s\n' 'node' ;;
         'status pcsd') printf '%s\n' 'node' ;;
         'stonith') printf '%s\n' 'device' ;;
         'stonith cleanup') printf '%s\n' 'device' ;;

@@ -41,6 +41,10 @@ _CHANGES: Final = (
 )  # fmt: skip
 _LEFT_BEHIND: Final = ("cli-ban-", "cli-prefer-")
 _WAITS_MAX: Final = 6
+_ENDED_TASKS: Final = {
+    "running": "start", "stopped": "stop", "promoted": "promote", "demoted": "demote",
+}  # fmt: skip
+"""The actions that mark the end of a task of a group or clone, and that task."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -267,7 +271,8 @@ class Explainer:
             order = self._order_between(first, start)
             by = f"order {order}" if order else "in the same group, clone or bundle"
             what = first.rsc.id if first.rsc is not None else first.key
-            yield f"It waits for {what} to {first.task} ({by}), which is not possible now."
+            task = _ENDED_TASKS.get(first.task, first.task)
+            yield f"It waits for {what} to {task} ({by}), which is not possible now."
 
     def _restarts(self, rsc: Primitive) -> Iterator[str]:
         """Return the orders that restart *rsc*, because a resource before it starts or restarts."""

@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING, Any, Final
 from pcsx.agents.metadata import AgentDescription, metadata_from_json, parse_metadata
 from pcsx.agents.names import AgentName, parse_agent
 from pcsx.errors import Failed, Finding, PcsxError, Refused, did_you_mean
+from pcsx.shell.addresses import address_findings
 from pcsx.shell.completion.metadata_cache import keep, recall
 from pcsx.shell.core.args import listed
 
@@ -273,6 +274,7 @@ def judge_parameters(
     yield from _unknown(name, metadata, given, kind=kind)
     yield from _missing(name, metadata, given, kind=kind)
     yield from _fence_action(name, given)
+    yield from address_findings(name.type, given)
 
 
 def judge_change(
@@ -292,6 +294,7 @@ def judge_change(
         if any(f"'{key}'" in finding.text for key in removed):
             yield finding
     yield from _fence_action(name, added)
+    yield from address_findings(name.type, added)
 
 
 def _unknown(

@@ -7,13 +7,13 @@ are restored.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
 from typing import TYPE_CHECKING, Final
 
 from pcsx.cib import members
 from pcsx.cib.secrets import starred_names, with_secrets
-from pcsx.errors import Finding, Severity
+from pcsx.errors import Severity
 from pcsx.shell.secrets import learn_private_words, private_in
+from pcsx.shell.slips import slips
 
 if TYPE_CHECKING:
     from pcsx.cib.document import Cib
@@ -54,28 +54,19 @@ def checked(run: CommandContext, base: Cib, new: Cib, *, shape: bool) -> Cib:
             else not (is_checked_there or finding.force in run.accepted)
         )
     )
-    run.judge(each for each in typo_findings(base, new) if each not in run.findings)
+    run.judge(each for each in slips(base, new) if each not in run.findings)
     _warn_of_utilization(run, base, new)
+    _warn_of_seconds(run)
     return new
 
 
-def typo_findings(base: Cib | None, new: Cib) -> Iterator[Finding]:
-    """Warn of meta attributes that *base* lacks and that look like a misspelt known name."""
-    from pcsx.cib.options import META
-
-    def names(cib: Cib) -> set[str]:
-        return {
-            str(pair.get("name"))
-            for pairs in cib.tree.iter("meta_attributes")
-            for pair in pairs.iterchildren("nvpair")
-        }
-
-    for name in sorted(names(new) - (set() if base is None else names(base)) - set(META)):
-        from difflib import get_close_matches  # slow to load and rarely needed
-
-        if near := get_close_matches(name, META, 1, 0.85):
-            text = f"the meta attribute {name} has no effect. Did you mean: {near[0]}?"
-            yield Finding.warning("meta-unknown", name, text)
+def _warn_of_seconds(run: CommandContext) -> None:
+    """Warn of a short time without a unit, which is usually meant as minutes or hours."""
+    text = run.option("confirmed")
+    if text.isdecimal() and len(text) <= 2:
+        run.warn(
+            f"The change is undone after {text} seconds. For minutes or hours: {text}m, {text}h"
+        )
 
 
 def _warn_of_utilization(run: CommandContext, base: Cib, new: Cib) -> None:

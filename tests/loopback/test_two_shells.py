@@ -5,15 +5,18 @@ Nothing that was typed is lost, and the plan that was shown last is what the age
 
 from __future__ import annotations
 
+import os
 import re
 import subprocess
 from contextlib import suppress
+from pathlib import Path
 from random import Random
 
 import pytest
 
 from pcsx import cli
 from pcsx.errors import PcsxError
+from pcsx.shell.prompt.state import new_failures
 from pcsx.shell.sources.live import LiveSource
 from tests.loopback.conftest import Town
 from tests.shell.prompt.test_working_copy import Person
@@ -152,14 +155,15 @@ def values_of(cib):
 
 
 @pytest.fixture
-def world(tmp_path, capsys, monkeypatch):
+def world(tmp_path, capfd, monkeypatch):
     agent = tmp_path / "ocf/resource.d/test/logs"
     agent.parent.mkdir(parents=True)
     agent.write_text(AGENT)
     agent.chmod(0o755)
     start, agents = subprocess.Popen, {"PCSX_AGENTS_ROOT": str(tmp_path / "ocf")}
-    monkeypatch.setattr(  # which only starts the daemon here
-        "subprocess.Popen", lambda words, env, **more: start(words, env=env | agents, **more)
+    monkeypatch.setattr(  # a demo's daemon gets no PCSX_ variable from its caller
+        "subprocess.Popen",
+        lambda words, env=os.environ, **more: start(words, env=env | agents, **more),
     )
     monkeypatch.setenv("PCSX_STATE", str(tmp_path / "state"))
     town = Town(1)
@@ -168,7 +172,7 @@ def world(tmp_path, capsys, monkeypatch):
         town.start()
         assert cli.run(["cluster", "setup", "web", *town.words()]) == 0
         assert cli.run(["property", "set", "stonith-enabled=false", "--wait"]) == 0
-        authors = [Author(Person([], capsys.readouterr, monkeypatch)) for _ in range(2)]
+        authors = [Author(Person([], capfd.readouterr, monkeypatch)) for _ in range(2)]
         for author in authors:
             author.person("configure\nshow")
         yield World(town, tmp_path, authors)
@@ -200,8 +204,25 @@ def test_nothing_typed_is_lost_and_the_plan_is_what_happens(world, seed):
 @pytest.mark.slow
 def test_a_commit_reports_what_then_fails_and_can_wait_for_confirmation(world):
     person = world.authors[0].person
+    before = LiveSource(60).cib()
     ran = person(f"primitive a ocf:test:logs place={world.place} value=broken\ncommit -y --wait")
     assert ran.status == 1 and "are committed" in ran.err and not person.pending()
     assert "failed" in ran.err
+    assert new_failures(before, LiveSource(60).cib()) == ["a: start failed on n1 (why --failed a)"]
     assert person("delete a\ncommit -y --confirmed 1s").status == 0
     until(lambda: values_of(LiveSource(60).cib()), 60, "the change is undone")
+
+
+@pytest.mark.slow
+def test_the_manuals_session_runs(world):
+    page = (Path(__file__).parents[2] / "docs" / "16-shell.md").read_text()
+    session = re.search(r"```console\n(.*?)```", page, re.S)[1]
+    person = world.authors[0].person
+    person("/")
+    steps = re.findall(r"^demo/n1.*?> (.*)\n((?:(?!demo/).*\n)*)", session, re.M)
+    assert len(steps) == session.count("demo/n1")
+    for line, printed in steps:
+        ran = person(line, *re.findall(r"\]o: (\w)", printed))
+        assert ran.status == 0, (line, ran.err)
+        for expected in printed.splitlines():
+            assert expected.removesuffix("y") in ran.out + ran.err, line

@@ -81,7 +81,7 @@ def test_what_a_loss_would_mean_is_told_by_the_same_arithmetic():
     one = asked(made, 1, QuorumInfo(("n2",)))["ok"]["foreseen"]
     two = asked(made, 1, QuorumInfo(("n2", "n3")))["ok"]["foreseen"]
     assert one["quorate"] and not two["quorate"]
-    assert two["sentence"] == "Without n2 and n3: n1 would stop, with 1 of 2 votes needed."
+    assert two["sentence"] == "Without n2 and n3: n1 would stop, with 1 of the 2 votes for quorum."
 
 
 def test_the_wait_without_fencing_is_told_with_its_end_and_its_reason():

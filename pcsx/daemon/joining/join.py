@@ -217,7 +217,7 @@ class Joiner(Entrant):
     def _start(self, now: Now) -> list[Effect | Outcome]:
         if self._cluster:
             text = f"{self.me.name} is in a cluster already: {self._cluster}"
-            return self._end(Failed(text, "pcsx cluster destroy, if that is to go."))
+            return self._end(Failed(text, "To leave that cluster for good: pcsx cluster destroy"))
         try:
             token = Token.from_text(self.request.token)
         except ValueError as error:

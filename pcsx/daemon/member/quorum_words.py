@@ -173,7 +173,7 @@ def _shrunk(config: RingConfig, left: Collection[int]) -> list[str]:
             config = replace(config, nodes=nodes)
             count = tally(Voters(config), left)
             steps.append(
-                f"without the vote of {node.name}: {count.needed} of {count.expected} votes needed"
+                f"without the vote of {node.name}: quorum is {count.needed} of {count.expected}"
             )
     return steps
 
@@ -210,4 +210,5 @@ def _if_lost(
     if voters.pair and len(left) == 1 and left[0] in voters.pair:
         going_on = "would fence it and go on alone, or keep what it runs until that is proved"
         return f"Without {gone}: {rest} {going_on}."
-    return f"Without {gone}: {rest} would stop, with {count.votes} of {count.needed} votes needed."
+    votes = f"{count.votes} of the {count.needed} votes for quorum"
+    return f"Without {gone}: {rest} would stop, with {votes}."

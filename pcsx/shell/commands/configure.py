@@ -6,7 +6,6 @@ commits them together at the end, or at a line `commit`. If a line is refused, n
 
 from __future__ import annotations
 
-import inspect
 import sys
 from collections.abc import Callable, Sequence
 from dataclasses import replace
@@ -233,6 +232,8 @@ class ConfigureLevel:
         if len(rest) != 2 or rest[0] not in ("update", "replace", "push"):
             raise _usage("load")
         text = read_file(rest[1])
+        if rest[0] == "update" and not text.strip():
+            self.run.warn(f"{'standard input' if rest[1] == '-' else rest[1]} is empty")
         is_xml = is_xml or text.lstrip().startswith("<")
         self.session.load(rest[0], text, xml=is_xml)
 
@@ -390,14 +391,17 @@ class ConfigureLevel:
         was_changed = session.changed
         self.run.take({name: value for name, value in given.items() if name != "yes"})
         try:
-            if not was_changed or confirm is None or confirm(session):
-                session.commit(agreed=confirm is not None)
+            if was_changed and confirm is not None and not confirm(session):
+                return
+            if session.commit(agreed=confirm is not None) and "confirmed" in given:
+                self.run.note(f"To keep the changes, type within {given['confirmed']}: config keep")
         except (PcsxError, KeyboardInterrupt):
             follow(session, quietly=True)
             if was_changed and not session.changed:
                 self.run.note("The changes are committed.")
             raise
         finally:
+            self.run.end_progress()
             self.run.given = before
             if not session.changed:  # a later --wait is about the later changes
                 self.run.wanted = WantedState()
@@ -414,6 +418,8 @@ class ConfigureLevel:
     def refresh(self, _: list[str]) -> None:
         """Discard the changes that are not committed yet, and read the configuration again."""
         self.session.refresh()
+        if doubt := self.run.source.doubt:
+            self.run.warn(f"This node's configuration may be out of date; {doubt}")
 
     def end(self, _: list[str]) -> None:
         """End the session."""
@@ -515,7 +521,8 @@ def _words() -> list[click.Command]:
         example = f"{definition.text}\n\n\b\nExample:\n    pcsx configure {definition.example}"
         made.append(Word(name, definition.usage, example, hidden=definition.older))
     for name, (body, usage, example, _) in _TABLE.items():
-        text = f"{inspect.getdoc(body)}\n\n\b\nExample:\n"
+        doc_lines = (line.strip() for line in str(body.__doc__).strip().splitlines())
+        text = "\n".join(doc_lines) + "\n\n\b\nExample:\n"
         hidden = name in _SHELL_WORDS
         made.append(Word(name, usage, f"{text}    pcsx configure {example}", hidden=hidden))
     return made

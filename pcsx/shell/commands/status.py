@@ -9,12 +9,13 @@ from datetime import UTC, datetime
 from typing import Any, Final
 
 from pcsx.cib.document import Cib
-from pcsx.errors import NoCluster
+from pcsx.errors import NoCluster, did_you_mean
 from pcsx.shell.core import args
 from pcsx.shell.core.args import wrong_words
 from pcsx.shell.core.called import is_called
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import IGNORED, CommandGroup
+from pcsx.values import parse_duration_ms
 
 UNKNOWN: Final = 3
 """Exit status of --check if the state is unknown."""
@@ -30,6 +31,7 @@ command = CommandGroup(
         pcsx status --check
     """,
     default="cluster-wide",
+    default_takes_words=True,
 )
 
 OPTIONS = {
@@ -56,14 +58,19 @@ def read_state(run: Run) -> tuple[dict[str, Any], Any]:
     return status_object(Cib.from_bytes(live["cib"].encode()), live, datetime.now(UTC))
 
 
-@command.verb("cluster-wide", "status", usage="", options=OPTIONS)
+@command.verb("cluster-wide", "status", usage="[ID | NODE]", options=OPTIONS)
 def status(run: Run, words: list[str]) -> None:
     """Show the whole state: a summary, problems with the next command for each, nodes, resources.
+
+    With a name, show only that resource, or the resources of that node.
 
     \b
     Example:
         pcsx status --json
     """
+    if words:
+        _of_one(run, words[0])
+        return
     try:
         value, work = read_state(run)
     except NoCluster as error:
@@ -80,6 +87,21 @@ def status(run: Run, words: list[str]) -> None:
         _watch(run)
     else:
         run.print(_screen(run, value, work))
+
+
+def _of_one(run: Run, name: str) -> None:
+    """Show the resource, tag or node *name*."""
+    from pcsx.cib.edit import read
+
+    if run.flag("check") or run.flag("watch"):
+        raise wrong_words("--check and --watch are about the whole cluster, and take no name")
+    ids, names = [*read.resource_ids(run.cib()), *read.tags(run.cib())], read.node_names(run.cib())
+    if name not in (*ids, *names):
+        commands = sorted(word for word, each in command.commands.items() if not each.hidden)
+        hint = did_you_mean([name], [*ids, *names, *commands])
+        text = f"'{name}' is not a resource, a node or a command of 'pcsx status'"
+        raise wrong_words(text, hint=hint or f"Its commands: {', '.join(commands)}.")
+    resources(run, [name if name in ids else f"node={name}"])
 
 
 def _screen(run: Run, value: dict[str, Any], work: Any) -> str:
@@ -293,7 +315,7 @@ def pcsd(run: Run, words: list[str]) -> None:
     of_daemons(run, words)
 
 
-@command.verb("wait", usage="[SECONDS]")
+@command.verb("wait", usage="[TIME]")
 def wait(run: Run, words: list[str]) -> None:
     """Wait until the cluster has finished all actions that its configuration asks for.
 
@@ -301,19 +323,24 @@ def wait(run: Run, words: list[str]) -> None:
     Example:
         pcsx status wait 60
     """
-    if len(words) > 1 or (words and not words[0].isdigit()):
+    limit_ms = parse_duration_ms(words[0]) if words else 0
+    if limit_ms is None:
         raise args.misused(run.usage)
     run.live_only("it waits for the cluster")
-    run.settle(float(words[0]) if words else None)
+    run.settle(limit_ms / 1000)
 
 
 @command.verb(
     "query",
-    usage="resource ID (exists | is-type TYPE | is-state STATE | get-nodes | ...)",
+    usage="resource ID (exists | is-type TYPE | is-state STATE | get-nodes | ...) [WORD]...",
     options={"quiet": "Print nothing; the exit status is the answer."},
 )
 def query(run: Run, words: list[str]) -> None:
     """Test a property of a resource: exit status 0 for yes, 2 for no, 1 for an error.
+
+    The questions: exists; is-stonith; is-type TYPE [unique] [promotable]; get-type; is-state STATE
+    [on-node NODE] [members all|any|none] [instances all|any|none]; is-in-group, is-in-clone and
+    is-in-bundle [ID]; get-nodes; get-members; get-index-in-group.
 
     \b
     Example:

@@ -77,6 +77,11 @@ def operations(words: Sequence[str]) -> list[dict[str, str]]:
     """Return the operations after `op`, each a name followed by its options."""
     found: list[tuple[str, list[str]]] = []
     for word in words:
+        if found and word[:1].isdigit() and "=" not in word:
+            name = found[-1][0]
+            option = "interval" if name == "monitor" else "timeout"
+            hint = f"Write: op {name} {option}={word}"
+            raise wrong_words(f"'{word}' needs the name of its option", hint=hint)
         if "=" not in word:
             found.append((word, []))
         elif not found:

@@ -249,7 +249,7 @@ class CommandContext:
 
     def print(self, text: str) -> None:
         """Print *text* as a result."""
-        self._end_line()
+        self.end_progress()
         if self.as_json:
             self._text.append(text)
         else:
@@ -283,7 +283,7 @@ class CommandContext:
 
     def _print_finding(self, finding: Finding) -> None:
         self.findings.append(finding)
-        self._end_line()
+        self.end_progress()
         if not self.as_json:
             lead = "Warning: " if finding.severity is Severity.WARNING else ""
             print(lead + printable(clipped(redacted(finding.text, self.private))), file=sys.stderr)
@@ -308,7 +308,8 @@ class CommandContext:
         elif "text" in line:  # without a terminal, leave out single actions
             print(text, file=sys.stderr, flush=True)
 
-    def _end_line(self) -> None:
+    def end_progress(self) -> None:
+        """End the line that shows the progress of a wait."""
         if self._line is not None:
             self._line.end()
 

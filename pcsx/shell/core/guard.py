@@ -63,7 +63,7 @@ def _in_other_words(run: Run, refused: Refused | click.UsageError) -> list[str]:
     if words is None:
         raise refused
     run.begin(words)
-    run.note(f"The pcsx command for this: pcsx {' '.join(split_leading(words)[1])}")
+    run.note(f"The pcsx command for this: pcsx {' '.join(split_leading(words)[1] or words[-1:])}")
     return words
 
 

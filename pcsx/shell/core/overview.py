@@ -8,8 +8,8 @@ from typing import Final
 FIRST: Final[Mapping[str, Mapping[str, str]]] = {
     "Show": {
         "status": "Show problems, nodes and resources.",
-        "monitor": "Show the same, updated live.",
-        "web": "Show the same on a page in the browser.",
+        "monitor": "Show the status, updated live.",
+        "web": "Show the status on a page in the browser.",
         "why": "Explain why a resource runs where it does, or does not run.",
         "history": "Show changes, failures, fencing and moves.",
     },

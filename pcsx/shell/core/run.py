@@ -147,7 +147,7 @@ class Run(CommandContext):
     def finish(self, error: PcsxError | None) -> int:
         """Print the remaining output, including *error*, and return the exit status."""
         error = self._checked_end(error)
-        self._end_line()
+        self.end_progress()
         status = self.exit_status if error is None else error.exit_status
         if isinstance(error, NoCluster):
             from pcsx.shell.foreign.not_running import STATUS, not_running

@@ -71,6 +71,8 @@ def _read_clauses(cursor: Cursor, element: Element) -> None:
             cursor.fail(f"{word} belongs after an op")
         elif cursor.is_option() or word == "rule" or word.startswith("@"):
             element.children.append(read_set(cursor, "instance_attributes", _STOP))
+        elif word[:1].isdigit() and element.find("operations") is not None:
+            cursor.fail(f"expected interval={word} or timeout={word}")
         else:
             cursor.fail(f"expected one of {', '.join(_CLAUSES)}, or name=value")
 

@@ -23,7 +23,7 @@ from pcsx.cib.elements import RESOURCES
 from pcsx.cib.status import bare
 from pcsx.cib.upgrade import read_document
 from pcsx.errors import Different, Failed, Finding, Refused, Severity
-from pcsx.shell.change_check import typo_findings, with_members
+from pcsx.shell.change_check import with_members
 from pcsx.shell.core.files import read_text
 from pcsx.shell.crm import Workspace, read, show
 from pcsx.shell.crm.definition import Definition
@@ -33,6 +33,7 @@ from pcsx.shell.crm.merging import merged
 from pcsx.shell.crm.reading import READERS, plain_agent, read_definition
 from pcsx.shell.crm.workspace import name_of
 from pcsx.shell.secrets import private_in
+from pcsx.shell.slips import slips
 from pcsx.values import parse_bool, parse_role
 
 if TYPE_CHECKING:
@@ -123,12 +124,12 @@ class Session:
         of_change = self._of_agents(new)
         texts = {each.text for each in of_change}
         older = [each for each in check_agents(new, self.agents()) if each.text not in texts]
-        return [*check_cib(new), *of_change, *older, *typo_findings(None, new)]
+        return [*check_cib(new), *of_change, *older, *slips(None, new)]
 
     def findings_of(self, new: Cib) -> list[Finding]:
         """Return the findings that a commit of *new* would add to the configuration."""
         found = self._lowered(check_change(self.base, new), new)
-        return [*found, *self._of_agents(new), *typo_findings(self.base, new)]
+        return [*found, *self._of_agents(new), *slips(self.base, new)]
 
     def commit(self, *, agreed: bool = False, waits: bool = True) -> bool:
         """Commit the working copy; raises `Refused` with all errors.

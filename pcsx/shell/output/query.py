@@ -2,17 +2,35 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
-from typing import Any
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
+from typing import Any, Final
 
 from pcsx.cib.document import Cib
 from pcsx.errors import Failed, unknown
 from pcsx.lean import dataclass
-from pcsx.pe.model import Resource
+from pcsx.pe.model import Bundle, Clone, Primitive, Resource, ResourceGroup, ResourceKind
 from pcsx.pe.state import resource_object
+from pcsx.shell.core.called import is_called
 from pcsx.shell.output.running import nodes_of, read_now
 
 YES, NO = 0, 2
+_QUESTIONS: Final = (
+    "exists, is-type, get-type, is-stonith, is-state, is-in-group, is-in-clone, is-in-bundle, "
+    "get-nodes, get-members, get-index-in-group"
+)
+_HOW_MANY: Final[Mapping[str, Callable[[Iterable[bool]], bool]]] = {
+    "all": all, "any": any, "none": lambda answers: not any(answers),
+}  # fmt: skip
+_TASKS: Final = {
+    "starting": ("start",), "stopping": ("stop",), "promoting": ("promote",),
+    "demoting": ("demote",), "migrating": ("migrate_to", "migrate_from"),
+    "monitoring": ("monitor", "probe"),
+}  # fmt: skip
+"""The states in which an operation is under way."""
+_OF_THE_WHOLE: Final = ("disabled", "enabled", "orphaned")
+"""States that a group, clone or bundle has itself, whatever its parts have."""
+_SETTINGS: Final = (*_OF_THE_WHOLE, "managed", "unmanaged", "maintenance")
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,42 +45,48 @@ class QueryResult:
 def answer(cib: Cib, id: str, question: str, words: Sequence[str]) -> QueryResult:
     """Return the answer to *question* about the resource *id*; raise if the question is invalid."""
     work = read_now(cib)
-    found: Resource | None = work.by_id.get(id) or next(iter(work.by_base_id.get(id, ())), None)
+    instances = list(work.by_base_id.get(id) or ([work.by_id[id]] if id in work.by_id else []))
     if question == "exists":
-        return _truth(found is not None)
-    if found is None:
+        return _truth(bool(instances))
+    if not instances:
         raise Failed(*unknown("Resource", id, work.by_id))
-    value = resource_object(found)
+    found = instances[0]
     match question, list(words):
-        case "is-type", [kind, *_]:
-            wanted = "clone" if kind == "clone" else kind
-            return _truth(value["kind"] == wanted or (kind == "clone" and _is_clone(value)))
+        case "is-type", [kind, *traits]:
+            own = _type_words(found)
+            return _truth(kind in own and {*traits} <= {*own})
         case "get-type", []:
-            return QueryResult(value["kind"], value["kind"], YES)
+            kind = resource_object(found)["kind"]
+            text = " ".join(_type_words(found)) if is_called("pcs") else kind
+            return QueryResult(text, kind, YES)
         case "is-stonith", []:
-            return _truth(value.get("agent", "").startswith("stonith:"))
+            return _truth(isinstance(found, Primitive) and found.agent[0] == "stonith")
         case "get-nodes", []:
             nodes = nodes_of(cib, id)
             return QueryResult("\n".join(nodes), nodes, YES)
         case "get-members", []:
-            ids = [child["id"] for child in value.get("children", ())]
+            ids = [child["id"] for child in resource_object(found).get("children", ())]
+            if is_called("pcs"):
+                ids = list(dict.fromkeys(each.partition(":")[0] for each in ids))
             return QueryResult("\n".join(ids), ids, YES)
-        case "is-in-group", [*group]:
-            outer = found.parent
-            name = outer.id if outer is not None and outer.kind.name == "GROUP" else ""
-            return _truth(bool(name) and (not group or group[0] == name))
-        case "is-in-clone", [*clone]:
-            outer = found.parent
-            while outer is not None and outer.kind.name != "CLONE":
-                outer = outer.parent
-            return _truth(outer is not None and (not clone or clone[0] == outer.id))
+        case "get-index-in-group", []:
+            if not isinstance(found.parent, ResourceGroup):
+                raise Failed(f"Resource '{id}' is not in a group")
+            index = found.parent.children.index(found)
+            return QueryResult(str(index), index, YES)
+        case "is-in-group" | "is-in-clone" | "is-in-bundle", [] | [_]:
+            outer = _container(found, ResourceKind[question.removeprefix("is-in-").upper()])
+            result = _truth(bool(outer) and outer in (words or [outer]))
+            return (
+                replace(result, text=f"{result.text}\n{outer}")
+                if outer and is_called("pcs")
+                else result
+            )
         case "is-state", [state, *rest]:
-            on = rest[1] if rest[:1] == ["on-node"] and len(rest) > 1 else ""
-            return _truth(_has_state(cib, id, value, state.lower(), on))
+            return _truth(_StateQuestion(state.lower(), rest).holds_for(instances))
     raise Failed(
-        f"'{question}' is not a question about resources",
-        "Questions: exists, is-type, get-type, is-stonith, is-state, is-in-group, is-in-clone, "
-        "get-nodes, get-members",
+        f"'{' '.join((question, *words))}' is not a question about resources",
+        f"Questions: {_QUESTIONS}",
     )
 
 
@@ -70,36 +94,100 @@ def _truth(value: bool) -> QueryResult:
     return QueryResult(str(value), value, YES if value else NO)
 
 
-def _is_clone(value: dict[str, Any]) -> bool:
-    return value["kind"] in ("clone", "promotable")
+def _type_words(resource: Resource) -> list[str]:
+    """Return the kind of *resource*, then `unique` and `promotable` if it is."""
+    clone = resource.inner if isinstance(resource, Bundle) else resource
+    words = [resource.kind.name.lower()]
+    if isinstance(clone, Clone):
+        words += ["unique"] * clone.globally_unique
+        words += ["promotable"] * (clone.promotable and clone is resource)
+    return words
 
 
-def _leaves(value: dict[str, Any]) -> list[dict[str, Any]]:
-    children = value.get("children")
-    if children is None:
-        return [value]
-    return [leaf for child in children for leaf in _leaves(child)]
+def _container(resource: Resource, kind: ResourceKind) -> str:
+    """Return the id of the group, clone or bundle that contains *resource*, or an empty string."""
+    outer = resource.parent
+    while outer is not None and outer.kind is not kind:
+        outer = outer.parent
+    return "" if outer is None else outer.base_id
 
 
-def _has_state(cib: Cib, id: str, value: dict[str, Any], state: str, on: str) -> bool:
-    leaves = _leaves(value)
-    here = [leaf for leaf in leaves if not on or on in leaf["nodes"]]
-    match state:
-        case "started" | "promoted" | "unpromoted":
-            roles = {leaf["role"].lower() for leaf in here if leaf["nodes"]}
-            return bool(roles) if state == "started" else state in roles
-        case "stopped":
-            return not nodes_of(cib, id) if not on else on not in nodes_of(cib, id)
-        case "active":
-            return any(leaf["active"] for leaf in here)
-        case "managed" | "unmanaged":
-            return all(leaf["managed"] == (state == "managed") for leaf in leaves)
-        case "disabled" | "enabled":
-            return bool(value["disabled"]) == (state == "disabled")
-        case "failed" | "blocked":
-            return any(leaf[state] for leaf in here)
-        case "orphaned":
-            return bool(value["orphan"])
-        case "pending":
-            return any(leaf["pending"] for leaf in here)
-    raise Failed(f"'{state}' is not a state of resources")
+class _StateQuestion:
+    """`is-state STATE [on-node NODE] [members HOW] [instances HOW]`, where HOW is all, any or none.
+
+    By default one member or instance is enough, but `stopped` and the settings need all. Under the
+    name `pcs` the defaults are its own: all members, any instance.
+    """
+
+    def __init__(self, state: str, words: Sequence[str]) -> None:
+        self.locked_to = ""
+        if state == "locked_to" and len(words) % 2:
+            self.locked_to, *words = words
+        options = dict(zip(words[::2], words[1::2], strict=False))
+        self.state = state
+        self.node = options.pop("on-node", "")
+        if len(words) % 2 or not (
+            options.keys() <= {"members", "instances"} and {*options.values()} <= _HOW_MANY.keys()
+        ):
+            raise Failed(
+                f"invalid arguments after the state: {' '.join(words)}",
+                "Usage: is-state STATE [on-node NODE] [members all|any|none] "
+                "[instances all|any|none]",
+            )
+        self.asks_parts = bool(options or self.node)
+        members = "all" if state in ("stopped", *_SETTINGS) else "any"
+        needs_all = state in ("stopped", "managed", "unmanaged")
+        if is_called("pcs"):
+            members, needs_all = "all", False
+        self.members = _HOW_MANY[options.get("members", members)]
+        self.instances = _HOW_MANY[options.get("instances", "all" if needs_all else "any")]
+
+    def holds_for(self, instances: Sequence[Resource]) -> bool:
+        """Return the answer for a resource, which has several *instances* if it is cloned."""
+        return self.instances([self._of_one(each) for each in self._instances(instances)])
+
+    def _instances(self, resources: Iterable[Resource]) -> Iterator[Resource]:
+        for each in resources:
+            if self.state in _OF_THE_WHOLE and not self.asks_parts:
+                yield each
+            elif isinstance(each, Bundle):
+                parts = (replica.child or replica.container for replica in each.replicas)
+                yield from (part for part in parts if part is not None)
+            else:
+                yield from each.children if isinstance(each, Clone) else [each]
+
+    def _of_one(self, resource: Resource) -> bool:
+        if isinstance(resource, ResourceGroup) and (
+            self.asks_parts or self.state not in _OF_THE_WHOLE
+        ):
+            return self.members([self._of_one(member) for member in resource.children])
+        value = resource_object(resource)
+        nodes, task = value.get("nodes", []), value.get("pending", "").lower()
+        is_here = not self.node or self.node in nodes
+        match self.state:
+            case "stopped":
+                return not (nodes and is_here)
+            case "started":
+                holds = bool(nodes)
+            case "promoted" | "unpromoted":
+                holds = bool(nodes) and value["role"].lower() == self.state
+            case "active" | "failed" | "blocked" | "managed" | "disabled" | "pending":
+                holds = bool(value[self.state])
+            case "unmanaged":
+                holds = not value["managed"]
+            case "enabled":
+                holds = not value["disabled"]
+            case "orphaned":
+                holds = value["orphan"]
+            case "maintenance":
+                holds = resource.maintenance
+            case "failure_ignored":
+                holds = resource.failure_ignored
+            case "locked_to":
+                lock = resource.lock_node
+                holds = lock is not None and self.locked_to in ("", lock.name)
+            case state if state in _TASKS:
+                holds = task in _TASKS[state]
+            case state:
+                raise Failed(f"'{state}' is not a state of resources")
+        return holds and (is_here or (self.state in _SETTINGS and not is_called("pcs")))

@@ -42,8 +42,9 @@ from pcsx.shell.core.words import split_leading
 from pcsx.shell.prompt.drafts import ShellDraft, left_drafts
 from pcsx.shell.prompt.interpreter import CONFIGURE, Interpreter
 from pcsx.shell.prompt.questions import ask_commit, ask_leave, ask_resume, show_plan
-from pcsx.shell.prompt.state import PromptState, new_failures, standing_of
+from pcsx.shell.prompt.state import ANSWER_S, PromptState, new_failures, standing_of
 from pcsx.shell.prompt.tree import Path, Tree
+from pcsx.shell.sources.live import LiveSource
 
 _ENDS: Final = 3
 """After so many ends of input in a row, the terminal must be gone."""
@@ -131,7 +132,7 @@ class Prompt:
             if text.strip():
                 guarded(Run(self.options), lambda _, text=text: self._do(text))  # type: ignore[misc]
         if self.interpreter.pending():
-            print("The changes are not committed. The next pcsx shell offers them again.")
+            print("The changes are not committed. The next shell offers them again.")
         return 0
 
     def _do(self, text: str) -> None:
@@ -140,9 +141,9 @@ class Prompt:
             self.interpreter.do(text)
         finally:
             self._store_draft()
-        if self.interpreter.commits > commits and (run := self._run()).is_live:
+        if self.interpreter.commits > commits and self._run().is_live:
             try:
-                run.settle(_SETTLE_S)
+                LiveSource(ANSWER_S).settle(_SETTLE_S)
             except TimedOut:
                 print("The cluster is still working on the changes: status shows the progress.")
             if self.interpreter.ended:

@@ -226,7 +226,7 @@ class Interpreter:
         with tempfile.NamedTemporaryFile(prefix="pcsx-", suffix=".xml") as file:
             file.write(self.fresh_session().document().to_bytes())
             file.flush()
-            return self.run_program(["-f", file.name, "simulate", *words])
+            return self.run_program(["-f", file.name, "simulate", "--run", *words])
 
     def undo_line(self) -> int:
         """Undo the last line that changed the working copy; the cluster is not changed."""

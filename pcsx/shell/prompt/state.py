@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, Final
 from pcsx.cib.cluster_options import cluster_options
 from pcsx.errors import PcsxError
 from pcsx.lean import dataclass
-from pcsx.shell.sources.live import fail_counts
+from pcsx.shell.commands.resource.history import failures
 
 if TYPE_CHECKING:
     from pcsx.cib.document import Cib
@@ -78,18 +78,18 @@ def _live(run: Run) -> tuple[PromptState, Cib]:
 
 
 def new_failures(before: Cib, now: Cib) -> list[str]:
-    """Return a line for each resource whose fail count has risen from *before* to *now*."""
-    old = fail_counts(before)
-    failed = {name for name, count in fail_counts(now).items() if count > old.get(name, 0)}
+    """Return a line for each resource that has failed between *before* and *now*."""
+    known = list(failures(before))
+    failed = {each["resource"].partition(":")[0] for each in failures(now) if each not in known}
     if not failed:
         return []
     from pcsx.pe.state import status_object
 
-    failures = status_object(now, None, datetime.now(UTC))[0]["failures"]
+    operations = status_object(now, None, datetime.now(UTC))[0]["failures"]
     return [
         f"{each['resource']}: {each['task']} failed on {each['node']}"
         f"{': ' * bool(each['reason'])}{each['reason']} (why --failed {each['resource']})"
-        for each in failures
+        for each in operations
         if each["resource"] in failed
     ]
 

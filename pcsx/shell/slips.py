@@ -1,0 +1,53 @@
+"""Warnings about changes that are valid, but are nearly always a slip of the hand."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from pcsx.cib.document import Cib
+from pcsx.cib.edit.read import node_names
+from pcsx.cib.elements import RESOURCES
+from pcsx.cib.options import META
+from pcsx.errors import Finding
+
+
+def slips(base: Cib | None, new: Cib) -> list[Finding]:
+    """Return the warnings for *new* that *base* does not have."""
+    found = dict.fromkeys(_slips(new))
+    known = set(_slips(base)) if found and base is not None else set()
+    return [finding for finding in found if finding not in known]
+
+
+def _slips(cib: Cib) -> Iterator[Finding]:
+    yield from _misspelt_meta(cib)
+    resources = {
+        str(each.get("id")): each
+        for section in cib.tree.iterfind("configuration/resources")
+        for each in section.iter(*RESOURCES)
+    }
+    for name in node_names(cib):
+        if name in resources and resources[name].get("type") != "remote":
+            text = f"the resource {name} has the name of a node: messages will confuse the two"
+            hint = f"pcsx configure rename {name} NEW"
+            yield Finding.warning("named-like-node", name, text, hint=hint)
+    for each in cib.tree.iterfind("configuration/constraints/rsc_colocation"):
+        id, ends = str(each.get("id")), (each.get("rsc", ""), each.get("with-rsc", ""))
+        for inner, outer in (ends, ends[::-1]):
+            holders = resources[inner].iterancestors(*RESOURCES) if inner in resources else ()
+            if any(holder.get("id") == outer for holder in holders):
+                text = f"{id}: {inner} is a part of {outer}, so it is colocated with itself"
+                yield Finding.warning("colocation-self", id, text)
+
+
+def _misspelt_meta(cib: Cib) -> Iterator[Finding]:
+    names = {
+        str(pair.get("name"))
+        for pairs in cib.tree.iter("meta_attributes")
+        for pair in pairs.iterchildren("nvpair")
+    }
+    for name in sorted(names - set(META)):
+        from difflib import get_close_matches  # slow to load and rarely needed
+
+        if near := get_close_matches(name, META, 1, 0.85):
+            text = f"the meta attribute {name} has no effect. Did you mean: {near[0]}?"
+            yield Finding.warning("meta-unknown", name, text)

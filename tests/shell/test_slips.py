@@ -1,0 +1,62 @@
+"""A slip of the hand gets a message that says what to type instead."""
+
+from __future__ import annotations
+
+import json
+
+import pytest
+
+from tests.shell.support import AGENTS, shell
+
+__all__ = ["shell"]
+
+ADDRESS = {"parameters": {"ip": {}, "cidr_netmask": {}}, "actions": [{"name": "monitor"}]}
+
+
+@pytest.fixture
+def some(shell, tmp_path):
+    (tmp_path / "agents.json").write_text(json.dumps({**AGENTS, "ocf:test:IPaddr2": ADDRESS}))
+    shell.must("resource create a ocf:test:IPaddr2 ip=10.0.0.1 --group g")
+    return shell
+
+
+@pytest.mark.parametrize(
+    ("line", "status", "text"),
+    [
+        ("resource create v IPaddr2 ip=10.0.0.300", 1, "not a valid IP address"),
+        ("resource create v IPaddr2 ip=10.0.5", 1, "not a valid IP address"),
+        ("resource create v IPaddr2 ip=fd00:::1", 1, "not a valid IP address"),
+        ("resource update a ip=10.0.0.5/24", 1, "ip=10.0.0.5 cidr_netmask=24"),
+        ("configure primitive v ocf:test:IPaddr2 ip=10.0.0.5/24", 1, "cidr_netmask=24"),
+        ("stonith create f fence_test ip=10.0.0,7", 1, "not a valid IP address"),
+        ("resource create v IPaddr2 ip=10.0.0.300 --force", 0, "not a valid IP address"),
+        ("resource create n1 ocf:test:Newer", 0, "has the name of a node"),
+        ("configure primitive n2 ocf:test:Newer", 0, "has the name of a node"),
+        ("constraint colocation add g with a", 0, "a is a part of g"),
+        ("configure colocation c -inf: a g", 0, "a is a part of g"),
+        ("resource create v ocf:test:Newer op monitor 10s", 1, "op monitor interval=10s"),
+        ("resource update a op stop 90", 1, "op stop timeout=90"),
+        ("configure primitive v ocf:test:Newer op monitor 10s", 1, "interval=10s"),
+        ("recipe run postgresql", 1, "ip"),
+        ("status nodse", 1, "Did you mean: nodes"),
+        ("version", 0, "pcsx --version"),
+    ],
+)
+def test_the_message_names_the_slip(some, line, status, text):
+    ran = some(line)
+    assert (ran.status, text in ran.err) == (status, True), ran.err
+
+
+@pytest.mark.parametrize("address", ["10.0.0.07", "fe80::1%eth0", "bmc-1.example", "10.0.0.7:623"])
+def test_addresses_and_host_names_of_devices_pass(some, address):
+    assert some(f"stonith create f fence_test ip={address}").status == 0
+
+
+def test_a_short_time_without_a_unit_is_spelt_out(some):
+    assert "2 seconds" in some("maintenance on --for 2 --dry-run").err
+    assert "seconds" not in some("maintenance on --for 2m --dry-run").err
+
+
+def test_status_takes_a_resource_or_a_node(some):
+    assert "ocf:test:IPaddr2" in some("status a").out
+    assert some("status n1").status == 0
