@@ -277,6 +277,8 @@ class LifeCycle:
         def then(stored: events.Stored, later: Now) -> list[Effect]:
             if self.life.phase is NodePhase.ENDED:
                 return failed("the daemon is ending")
+            if self.life.phase not in OPENING:
+                return failed("it was undone meanwhile")
             if stored.boot_record is None:
                 self._move(NodeTrigger.NOT_OPENED)
                 return failed(stored.failure)
@@ -362,11 +364,13 @@ class LifeCycle:
     def drop(self) -> list[Effect]:
         """Leave the ring at once, without notice to others: the cluster was never formed."""
         member = self.life.member
-        if member is None:
+        if member is None:  # its first boot may be being read
+            self._move(NodeTrigger.DROP)
             return []
-        self._move(NodeTrigger.DROP, self._without(member))
+        self._move(NodeTrigger.DROP, replace(self._without(member), cluster=""))
         ended = [*member.fences.fencer.end_agents(), *member.shutdown.dismiss_watchdog()]
         answers = [*self._answer_stops(), *self._answer_destroys("")]
+        answers += [*self._observer.forgotten(""), RunsHere("waiting in the lobby")]
         return [*ended, TellHeart(Unconfigure()), *answers, *self._exit_if_ended()]
 
     def left_ring(self, effect: LeftRing, _now: Now) -> list[Effect]:

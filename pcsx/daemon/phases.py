@@ -71,7 +71,9 @@ def _gone(phase: NodePhase) -> dict[NodeTrigger, NodePhase]:
 
 STEPS: Final[dict[NodePhase, dict[NodeTrigger, NodePhase]]] = {
     _P.LOBBY: {_T.OPEN: _P.FOUNDING, _T.DESTROY: _P.FORGETTING, _T.TERMINATE: _P.ENDED},
-    _P.FOUNDING: {_T.OPENED: _P.MEMBER, _T.NOT_OPENED: _P.LOBBY, _T.TERMINATE: _P.ENDED},
+    _P.FOUNDING: {
+        _T.OPENED: _P.MEMBER, _T.NOT_OPENED: _P.LOBBY, _T.DROP: _P.LOBBY, _T.TERMINATE: _P.ENDED,
+    },
     _P.STOPPED: {_T.OPEN: _P.STARTING, _T.DESTROY: _P.FORGETTING, _T.TERMINATE: _P.ENDED},
     _P.STARTING: {_T.OPENED: _P.MEMBER, _T.NOT_OPENED: _P.STOPPED, _T.TERMINATE: _P.ENDED},
     _P.MEMBER: {

@@ -85,6 +85,17 @@ def test_wrong_settings_are_told_and_the_exit_status_is_2(text: str, told: str, 
     assert told in out and "Traceback" not in out
 
 
+def test_a_lobby_waits_for_an_address_that_comes_late(tmp_path: Path):
+    running = daemon(tmp_path, "--name", "n1", address="192.0.2.77")
+    try:
+        assert running.stdout is not None
+        while "waiting for it" not in (line := running.stdout.readline()):
+            assert line, "it ended"
+    finally:
+        running.send_signal(signal.SIGTERM)
+        assert running.wait(60) == 0
+
+
 def test_a_port_that_is_taken_is_told(tmp_path: Path):
     with socket.socket() as other:
         other.bind(("127.77.1.3", 5450))

@@ -2,6 +2,13 @@
 
 from __future__ import annotations
 
+import os
+import signal
+import socket
+import subprocess
+import sys
+from concurrent.futures import ThreadPoolExecutor
+
 import pytest
 
 from tests.loopback.conftest import Town
@@ -21,6 +28,33 @@ def sound(town: Town) -> None:
     """See that every node waits in its lobby still, by founding a cluster of them."""
     ran = town.run("n1", "cluster", "setup", "web", *town.words())
     assert ran.returncode == 0, ran.stderr + town.logs()
+
+
+def test_the_same_command_on_all_nodes_at_once_succeeds_everywhere(town: Town):
+    town.start()
+    words = ("cluster", "setup", "web", *town.words(), "quorum", "wait_for_all=1")
+    with ThreadPoolExecutor() as threads:
+        runs = list(threads.map(lambda at: town.run(at, *words), ("n1", "n2", "n3")))
+    assert [ran.returncode for ran in runs] == [0, 0, 0], [ran.stderr for ran in runs]
+    assert all("The cluster web is ready: n1 n2 n3" in ran.stdout for ran in runs)
+    config = town.json("n2", "cluster", "config")
+    assert [f"{n['name']}={n['addrs'][0]['addr']}" for n in config["nodes"]] == town.words()
+
+
+def test_ctrl_c_undoes_a_cluster_that_waits_for_its_last_node(town: Town):
+    town.start()
+    with socket.socket(type=socket.SOCK_DGRAM) as taken:
+        taken.bind((town["n3"].address, 5450))
+        setup = subprocess.Popen(
+            [sys.executable, "-m", "pcsx", "cluster", "setup", "web", *town.words()],
+            env={**os.environ, "PCSX_SOCKET": town["n2"].socket}, stderr=subprocess.PIPE, text=True,
+            preexec_fn=lambda: signal.signal(signal.SIGINT, signal.SIG_DFL),
+        )  # fmt: skip
+        assert any("is UDP port 5450 open" in line for line in setup.stderr)
+        setup.send_signal(signal.SIGINT)
+        assert "no cluster was made" in setup.communicate(timeout=60)[1]
+        assert setup.returncode == 130
+    sound(town)  # from another node, so the first founder's lobby must be open again
 
 
 def test_a_node_that_is_not_there_is_told_and_the_others_stay_free(town: Town):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from pcsx.daemon.events import Stored
 from pcsx.daemon.phases import IN_RING, STEPS, NodePhase, NodeTrigger
 from pcsx.protocol import Destroy, NodeStop
 from tests.sim.test_left_running import made_of
@@ -54,3 +55,14 @@ def test_a_node_that_is_starting_is_not_destroyed():
     life_cycle.reopen(life_cycle.cluster)
     life_cycle.destroy(lambda reply, _last: answers.append(reply) or [], life_cycle.now)
     assert "is starting" in str(*answers) and life_cycle.life.phase is NodePhase.STARTING
+
+
+def test_a_setup_that_is_undone_while_its_first_boot_is_read_makes_no_member():
+    made = made_of()
+    destroy = made.ask(2, Destroy("sim"))
+    made.until(lambda: destroy.ok, 30_000)
+    node = made.machines[2].node
+    (reopen,) = node.life_cycle.reopen("00" * 16)
+    node.life_cycle.drop()
+    node.step(Stored(reopen.ticket, boot_record=object()), node.life_cycle.now)
+    assert node.life_cycle.life.phase is NodePhase.LOBBY

@@ -108,9 +108,10 @@ def run(act: Callable[[Children, asyncio.Queue[Exit]], Awaitable[None]]) -> list
             children.close()
 
     asyncio.run(main())
-    with suppress(ChildProcessError):  # the daemon itself would reap them later, or end
-        while True:
-            os.waitpid(-1, 0)
+    for _, group in groups:  # the daemon itself would reap them later, or end
+        with suppress(ChildProcessError):
+            while True:
+                os.waitpid(-group, 0)
     return groups
 
 
