@@ -30,7 +30,8 @@ class Parts:
 
     def add(self, part: _P) -> _P:
         """Enter *part*, and return it."""
-        self._timers.append((part, part.tick))
+        if type(part).deadline_ms is not Part.deadline_ms:  # each step reads all deadlines
+            self._timers.append((part, part.tick))
         for kind, handler in part.message_handlers().items():
             self._message_handlers.setdefault(kind, []).append(handler)
         for kind, follower in part.news_handlers().items():
