@@ -1,1 +1,1 @@
-"""Keys of the cluster: the shared key and its rotation, each node's own key, and join tokens."""
+"""Keys of the cluster: the rotation of the shared key, and of each node's own key."""
