@@ -152,7 +152,7 @@ def test_a_command_on_a_file_loads_no_engine_and_no_network(tmp_path: Path, word
     _loads_none_of(
         start, "pcsx.pe", "pcsx.daemon", "pcsx.ring", "pcsx.client", "pcsx.cib.schema", "asyncio",
         "socket", "ssl", "cryptography", "prompt_toolkit", "tabulate", "zeroconf", "pyghmi",
-        "logging", "ast", "random", "shutil",
+        "logging", "subprocess", "difflib", "random", "shutil",
     )  # fmt: skip
 
 

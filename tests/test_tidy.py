@@ -66,6 +66,7 @@ FLOORS = (
     ("life_cycle",),
     ("contacts",),
     ("requests",),
+    ("group_shortcut",),
     ("shortcut",),
     ("node",),
     ("io",),

@@ -9,7 +9,7 @@ from pcsx.daemon.state.ledger import Ledger
 from pcsx.lean import dataclass
 from pcsx.pe import Transition
 from pcsx.protocol import GroupSend
-from pcsx.ring.port import FromHeart, Recovered
+from pcsx.ring.port import FromHeart, MachineEffect, Recovered
 from pcsx.ring.transport.frames import Boot
 from pcsx.values import Tick
 
@@ -261,6 +261,13 @@ class KeyRead:
 
 
 @dataclass(frozen=True, slots=True)
+class RingStepped:
+    """The `Shortcut` gave an event to the ring, and its *effects* are for the member's parts."""
+
+    effects: list[MachineEffect]
+
+
+@dataclass(frozen=True, slots=True)
 class Terminate:
     """SIGTERM: hand over or stop what runs here, leave the ring, exit 0."""
 
@@ -268,6 +275,7 @@ class Terminate:
 Event = (
     Tick
     | HeartSays
+    | RingStepped
     | DiskPersisted
     | DiskFailed
     | Stored

@@ -70,7 +70,7 @@ class Brain:
         """The name by the settings or the host. In a cluster, the node has its name there."""
         self._named_by: RingConfig | None = None
         self.shortcut: Shortcut | None = None
-        """Takes messages of groups, until the next event of another kind."""
+        """Takes messages of groups and rounds of the log, until the next event of another kind."""
         self.contacts = Contacts(life_cycle, self._ask)
         self.visitors = Visitors(
             life_cycle, self.contacts, self._ask, lambda code: self.formation.of_lobby(code)
@@ -128,10 +128,10 @@ class Brain:
         The next `Tick` sends them at the latest, and `deadline_ms` then asks for a `Tick` at once.
         """
         if self.shortcut is not None:
-            if (short := self.shortcut.step(event, now.ms, more)) is not None:
+            short = self.shortcut.step(event, now, more)
+            if isinstance(short, list):
                 return short
-            self.shortcut.close()
-            self.shortcut = None
+            event, self.shortcut = short, None
         self.life_cycle.now = now
         member = self.member
         if member is not None:
@@ -143,7 +143,8 @@ class Brain:
             return effects
         seen = [*self.formation.watch(now), *self.contacts.look(self.member, now)]
         effects += self._outside(seen, now)
-        self.shortcut = Shortcut.open(self.member, self._own_deadline_ms)
+        if self.member is not None and self.formation.running is None:
+            self.shortcut = Shortcut(self.member, self._own_deadline_ms)
         return effects
 
     def _take(self, event: events.Event, now: Now) -> list[Effect]:

@@ -1,243 +1,82 @@
-"""The short way of groups' messages through a node on which nothing else happens.
+"""The short way through a node on which nothing happens but messages of groups and log rounds.
 
-Such a message concerns only the total order and the members of its group. A `Shortcut` passes it
-between the two as bytes, and remembers what it has looked up on the way. That stays true because
-the node closes the shortcut at the first event that it does not take.
-
-A node uses only `open`, `step`, `deadline_ms` and `close`, and behaves the same without them.
+These events concern no part of the node but the ring and the members of groups. So the other parts
+need not look at them, and their deadline stays the same. The node offers each event to its
+`Shortcut` first, and drops the shortcut at the first event that must go the long way. It behaves
+the same without one.
 """
 
 from __future__ import annotations
 
-import struct
-from collections import defaultdict
-from collections.abc import Callable, Sequence
-from dataclasses import replace
+from collections.abc import Callable
 from functools import cached_property
-from typing import Final
 
 from pcsx.daemon import events
-from pcsx.daemon.effects import Effect, PackedReplies, Reply, TellHeart
+from pcsx.daemon.effects import Effect
+from pcsx.daemon.group_shortcut import GroupShortcut
 from pcsx.daemon.member.member import Member
-from pcsx.daemon.requests.dispatch import answerer_of, require_right_to_send
-from pcsx.daemon.services.interface import Answerer
-from pcsx.daemon.state.compression import PACK_FROM
-from pcsx.errors import NotAuthorised
-from pcsx.group_wire import NO_ANSWER, Placed, pack_reply
-from pcsx.protocol import HEADER, GroupSend
-from pcsx.ring.codec import Malformed
-from pcsx.ring.fixed_format import DATA, ORDERED, OrderedMessage, head_of, read_data, read_ordered
-from pcsx.ring.messages import MESSAGES, Ack, Data, Ordered
-from pcsx.ring.services.service_messages import SENT_HEAD, SENT_MARK, is_sent
-from pcsx.ring.transport.frames import Boot, PeerMessage, Transmit
-from pcsx.ring.view.total_order import TotalOrder
-from pcsx.values import Tick, earlier
-
-_OF_THE_ORDER: Final = tuple(MESSAGES.head(kind) for kind in (Ordered, Data, Ack))
-_NAME_AT: Final = SENT_HEAD.size
-_GROUP_AT: Final = _NAME_AT - 1
-"""Offset of the byte with the length of the group's name."""
-_LARGE_FROM: Final = PACK_FROM - SENT_HEAD.size
-"""Size of name and message from which the long way compresses them."""
-_LENGTH_SIZE: Final = HEADER.size
-_pack_length = HEADER.pack
-_pack_sent, _read_sent = SENT_HEAD.pack, SENT_HEAD.unpack_from
+from pcsx.ring.port import SendFrame
+from pcsx.ring.transport.frames import PeerMessage
+from pcsx.values import Now, Tick, earlier
 
 
 class Shortcut:
-    """Takes the events of *member* that concern only messages of groups.
+    """Takes the events of *member* that concern none of its parts.
 
-    *order* holds no message that is still to be delivered. Until `close`, this is its outlet.
     *node_deadline_ms* returns when a part outside of *member* needs a `Tick`.
     """
 
-    def __init__(
-        self, member: Member, order: TotalOrder, node_deadline_ms: Callable[[], int | None]
-    ) -> None:
-        self.order = order
-        self._replies: defaultdict[int, bytearray] = defaultdict(bytearray)
-        """By client, in the format of `group_wire.py`."""
+    def __init__(self, member: Member, node_deadline_ms: Callable[[], int | None]) -> None:
+        self._member, self._ring = member, member.ring
         self._node_deadline_ms = node_deadline_ms
-        self._member, self._me = member, member.me
-        self._views, self._out = member.ring.views, member.ring.out
-        self._place = member.services.place
-        self._data_head = head_of(DATA, order.view.id)
-        self._ordered_head = head_of(ORDERED, order.view.id)
-        self._boots: dict[int, Boot] = {}
-        """The boots that were found in the view, by node."""
-        self._senders: dict[tuple[int, bytes], Answerer] = {}
-        """The clients and groups that may be sent to, with the answerer for `NO_ANSWER`."""
-        self._silent: set[Answerer | None] = {None}
-        """Those answerers again. They say nothing at a delivery."""
-        self._readers: dict[tuple[int, bytes, int, bytes], list[tuple[int, bytes]]] = {}
-        """By node, mark, key and group of a message: the clients here, and their replies' head."""
-        self._effects: list[Effect] = []
-        self._usual_outlet, order.outlet = order.outlet, self
-
-    @classmethod
-    def open(
-        cls, member: Member | None, node_deadline_ms: Callable[[], int | None]
-    ) -> Shortcut | None:
-        """Return a shortcut if there are groups, and the order of *member* is settled."""
-        if member is None or member.services.groups.table.is_empty:
-            return None
-        order = member.ring.settled_order
-        return cls(member, order, node_deadline_ms) if order is not None else None
+        self.groups = self._open_groups()
 
     @property
     def deadline_ms(self) -> int | None:
         """Return when the node needs its next `Tick`."""
-        return earlier(self.order.deadline_ms, self._other_deadline_ms)
+        if self.groups is not None:
+            return self.groups.deadline_ms
+        return earlier(self._ring.deadline_ms, self._parts_deadline_ms)
+
+    def step(self, event: events.Event, now: Now, more: bool) -> list[Effect] | events.Event:
+        """Return the effects of *event*, or else the event that must go the long way."""
+        if self.groups is not None:
+            if (effects := self.groups.step(event, now.ms, more)) is not None:
+                return effects
+            self.groups.close()
+        if not self._is_for_ring(event, now):
+            return event
+        assert isinstance(event, events.HeartSays | Tick)
+        self._ring.out.batching = more and event.__class__ is not Tick
+        pending = self._ring.step(event, now)
+        frames: list[Effect] = [effect for effect in pending if effect.__class__ is SendFrame]
+        if len(frames) < len(pending):
+            return events.RingStepped(pending)
+        self.groups = self._open_groups()
+        return frames
+
+    def _is_for_ring(self, event: events.Event, now: Now) -> bool:
+        """Return whether *event* concerns the other parts only through the ring's effects."""
+        if event.__class__ is Tick:
+            is_plain = self._parts_deadline_ms is None or now.ms < self._parts_deadline_ms
+        else:
+            is_plain = event.__class__ is events.HeartSays and event.frame.__class__ is PeerMessage
+        return is_plain and not self._parts_follow_rounds
+
+    def _open_groups(self) -> GroupShortcut | None:
+        """Return the way for groups' messages, if there are groups and the order is settled."""
+        if self._member.services.groups.table.is_empty or not (order := self._ring.settled_order):
+            return None
+        due_ms = earlier(self._ring.other_deadline_ms, self._parts_deadline_ms)
+        return GroupShortcut(self._member, order, due_ms)
 
     @cached_property
-    def _other_deadline_ms(self) -> int | None:
-        """Return the deadline of all other parts. They get no event while this shortcut is open."""
-        return earlier(self._member.other_deadline_ms, self._node_deadline_ms())
+    def _parts_deadline_ms(self) -> int | None:
+        return earlier(self._member.parts.deadline_ms, self._node_deadline_ms())
 
-    def close(self) -> None:
-        """Give the order its usual outlet again."""
-        self.order.outlet = self._usual_outlet
-
-    def step(self, event: events.Event, now_ms: int, more: bool) -> list[Effect] | None:
-        """Return the effects of *event*, as `Brain.step`; None if it must go the long way."""
-        if event.__class__ is events.HeartSays and event.frame.__class__ is PeerMessage:
-            is_taken = self._hear(event.frame, now_ms, more)
-        elif event.__class__ is events.Requested and event.request.__class__ is GroupSend:
-            is_taken = self._send(event, event.request, now_ms, more)
-        else:
-            is_taken = event.__class__ is Tick and self._tick(now_ms)
-        if not is_taken:
-            return None
-        effects, self._effects = self._effects, []
-        if self._replies:
-            effects += [
-                PackedReplies(client, bytes(data)) for client, data in self._replies.items()
-            ]
-            self._replies.clear()
-        if self._out.effects:
-            effects += self._out.take()  # type: ignore[arg-type]
-        return effects
-
-    # --- input ------------------------------------------------------------------------------------
-
-    def _hear(self, message: PeerMessage, now_ms: int, more: bool) -> bool:
-        """Give *message* to the total order, unless it has anything but messages of groups."""
-        node, data = message.node, message.payload
-        if self._boots.get(node) is not message.boot:
-            if self._views.members.get(node) != message.boot:
-                return False
-            self._boots[node] = message.boot
-        self._out.batching = more
-        try:
-            if data.startswith(self._ordered_head):
-                first, stable, items = read_ordered(data)
-                self.order.on_agreed(first, stable, items, now_ms)
-            elif data.startswith(self._data_head):
-                first, offers = read_data(data)
-                self.order.on_data(node, first, offers, now_ms)
-            else:
-                return data.startswith(_OF_THE_ORDER) and self._hear_coded(node, data, now_ms)
-        except Malformed:
-            return False
-        return True
-
-    def _hear_coded(self, node: int, data: bytes, now_ms: int) -> bool:
-        message = MESSAGES.decode(data)
-        assert isinstance(message, Ordered | Data | Ack)
-        if message.view != self.order.view.id:
-            return False
-        if isinstance(message, Ack):
-            self.order.on_ack(node, message, now_ms)
-            return True
-        contents = message.items if isinstance(message, Ordered) else message.offers
-        if any(each[-2] or not is_sent(each[-1]) for each in contents):
-            return False
-        if isinstance(message, Ordered):
-            self.order.on_agreed(message.first, message.stable, message.items, now_ms)
-        else:
-            self.order.on_data(node, message.first, message.offers, now_ms)
-        return True
-
-    def _send(self, event: events.Requested, request: GroupSend, now_ms: int, more: bool) -> bool:
-        """Give a client's message to the order, unless it is safe, large or to be refused."""
-        client, name, message = event.client, request.group.encode(), request.message
-        if request.safe or len(name) + len(message) >= _LARGE_FROM or self._place.is_full:
-            return False
-        if (client, name) not in self._senders and not self._admit(event, request.group):
-            return False
-        answer = self._senders[client, name] if event.id == NO_ANSWER else answerer_of(event)
-        head = _pack_sent(SENT_MARK, client, self._place.wait(answer), len(name))
-        self._out.batching = more
-        self._views.multicast(head + name + message, safe=False, now_ms=now_ms)
-        return True
-
-    def _admit(self, event: events.Requested, group: str) -> bool:
-        """Return whether the client of *event* may send to *group*, and remember if it may."""
-        try:
-            require_right_to_send(self._member, event.caller)
-        except NotAuthorised:
-            return False
-        if not self._member.services.groups.has_joined(event.client, group):
-            return False
-        answer = answerer_of(replace(event, id=NO_ANSWER, request=GroupSend(group, b"")))
-        self._senders[event.client, group.encode()] = answer
-        self._silent.add(answer)
-        return True
-
-    def _tick(self, now_ms: int) -> bool:
-        """Handle the timers of the total order, unless another part needs the time too."""
-        other_ms = self._other_deadline_ms
-        if self.order.has_paused or (other_ms is not None and other_ms <= now_ms):
-            return False
-        self._out.batching = False
-        self.order.tick(now_ms)
-        return True
-
-    # --- the outlet of the order ------------------------------------------------------------------
-
-    def send_direct(self, nodes: Sequence[int], data: bytes) -> None:
-        """Send *data* to *nodes* on the direct path."""
-        self._effects.append(TellHeart(Transmit(tuple(nodes), data, True)))
-
-    def deliver(self, first: int, items: Sequence[OrderedMessage]) -> None:
-        """Collect what clients get of *items*, which have the places from *first* on."""
-        place = first - 1
-        for sender, _, _, data in items:
-            place += 1
-            try:
-                mark, key, ticket, length = _read_sent(data)
-                end = _NAME_AT + length
-                readers = self._readers[sender, mark, key, data[_GROUP_AT:end]]
-            except (struct.error, KeyError):
-                self._deliver_first(sender, data, place)
-                continue
-            message = data[end:]
-            for client, head in readers:
-                self._replies[client] += _pack_length(len(head) + len(message)) + head + message
-            if sender == self._me:
-                answer = self._place.delivered(sender, ticket)
-                if answer not in self._silent:
-                    assert answer is not None
-                    self._keep(answer(Placed(self._place.epoch, place), True))
-
-    def _deliver_first(self, sender: int, data: bytes, place: int) -> None:
-        """Deliver a sender's first message to a group the long way, and learn who gets such."""
-        services = self._member.services
-        self._keep(services.receive(sender, data, place))
-        if services.readers_of(data) is None:  # it is not valid
-            return
-        mark, key, _, length = _read_sent(data)
-        end = _NAME_AT + length
-        empty = _pack_sent(mark, key, 0, length) + data[_NAME_AT:end]
-        self._readers[sender, mark, key, data[_GROUP_AT:end]] = [
-            (effect.client, pack_reply(effect.id, effect.reply)[_LENGTH_SIZE:])
-            for effect in services.receive(sender, empty, 0)
-            if isinstance(effect, Reply)
-        ]
-
-    def _keep(self, effects: list[Effect]) -> None:
-        for effect in effects:
-            if isinstance(effect, Reply):
-                self._replies[effect.client] += pack_reply(effect.id, effect.reply)
-            else:
-                self._effects.append(effect)
+    @cached_property
+    def _parts_follow_rounds(self) -> bool:
+        """Return whether a part may act on a round of the log, such as on a new lease."""
+        member, trust = self._member, self._member.ledger.trust
+        is_busy = trust.pending or trust.overlaps or member.services.locks.table.count()
+        return bool(is_busy or member.fences.pair.concerned) or self._node_deadline_ms() is not None

@@ -6,9 +6,10 @@ from random import Random
 
 import pytest
 
-from pcsx.daemon import events
+from pcsx.daemon import events, node
+from pcsx.daemon.group_shortcut import GroupShortcut
+from pcsx.daemon.member.member import Member
 from pcsx.daemon.services.interface import UNORDERED_MAX
-from pcsx.daemon.shortcut import Shortcut
 from pcsx.daemon.state.compression import PACK_FROM
 from pcsx.group_wire import NO_ANSWER
 from pcsx.protocol import GroupJoin, GroupLeave, GroupSend, StoreSet
@@ -63,17 +64,17 @@ def talk(seed: int) -> list[list[dict]]:
 @pytest.mark.parametrize("seed", range(6))
 @pytest.mark.sample(3)
 def test_clients_get_the_same_replies_with_and_without_it(seed, monkeypatch):
-    taken, step = [], Shortcut.step
+    taken, step = [], GroupShortcut.step
 
     def counted(*arguments):
         effects = step(*arguments)
         taken.extend(effects or ())
         return effects
 
-    monkeypatch.setattr(Shortcut, "step", counted)
+    monkeypatch.setattr(GroupShortcut, "step", counted)
     short = talk(seed)
     assert len(taken) > 300
-    monkeypatch.setattr(Shortcut, "open", lambda *_: None)
+    monkeypatch.setattr(node, "Shortcut", lambda *_: None)
     assert talk(seed) == short
 
 
@@ -91,7 +92,7 @@ def sender(made: Cluster, id: int, caller: events.Caller):
     for _ in range(3):
         made.run(100)
         send()
-    assert machine.node.shortcut is not None
+    assert machine.node.shortcut.groups is not None
     return send
 
 
@@ -109,7 +110,7 @@ def test_access_lists_apply_to_the_next_message():
     before, change = send(), made.commit(1, enable)
     made.run(1000)
     assert before.ok and change.ok
-    assert made.machines[2].node.shortcut is not None
+    assert made.machines[2].node.shortcut.groups is not None
     assert send().replies[0]["error"]["code"] == "not-authorised"
 
 
@@ -126,28 +127,38 @@ def test_messages_beyond_the_bound_are_refused():
 def test_safe_large_and_misdirected_messages_are_left_to_the_long_way():
     made, root = cluster(), events.Caller(0, 0, 1, "root")
     sender(made, 2, root)
-    node = made.machines[2].node
+    brain = made.machines[2].node
     for request in (
         GroupSend("g", b"x", safe=True),
         GroupSend("other", b"x"),
         GroupSend("g", bytes(PACK_FROM)),
     ):
         event = events.Requested(made._clients, NO_ANSWER, request, root)
-        assert node.shortcut.step(event, node.life_cycle.now.ms, False) is None
+        assert brain.shortcut.groups.step(event, brain.life_cycle.now.ms, False) is None
 
 
 def test_its_deadline_is_that_of_the_whole_node():
     made = cluster()
     send = sender(made, 2, events.Caller(0, 0, 1, "root"))
-    for _ in range(100):
-        send()
-        made.run(7)
-        for node in (machine.node for machine in made.machines.values()):
-            due_ms = earlier(node._own_deadline_ms(), node.member.deadline_ms)
-            assert node.shortcut.deadline_ms == due_ms
+    for turn in range(200):
+        if turn < 100:
+            send()
+        made.run(7 if turn < 100 else 310)
+        for brain in (machine.node for machine in made.machines.values()):
+            due_ms = earlier(brain._own_deadline_ms(), brain.member.deadline_ms)
+            assert brain.shortcut.deadline_ms == due_ms
+
+
+def test_rounds_of_an_idle_cluster_reach_no_part(monkeypatch):
+    made, long_way, step = cluster(), [], Member.step
+    made.run(5000)
+    monkeypatch.setattr(Member, "step", lambda *given: long_way.append(given[1]) or step(*given))
+    made.run(20_000)
+    assert not [event for event in long_way if isinstance(event, events.HeartSays)]
+    assert len(long_way) < 30
 
 
 def test_a_node_without_groups_makes_none():
     made = cluster()
     made.run(2000)
-    assert all(machine.node.shortcut is None for machine in made.machines.values())
+    assert all(machine.node.shortcut.groups is None for machine in made.machines.values())

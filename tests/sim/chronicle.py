@@ -73,7 +73,7 @@ class Chronicle:
 
     def follow_shortcut(self, machine: Machine) -> None:
         """Listen to the shortcut of *machine*, if it has a new one: it delivers without effects."""
-        shortcut = getattr(machine.node, "shortcut", None)
+        shortcut = getattr(getattr(machine.node, "shortcut", None), "groups", None)
         if shortcut is None or "deliver" in vars(shortcut) or machine.node_id not in self._boots:
             return
         (_, boot), honest_deliver = self._boots[machine.node_id], shortcut.deliver

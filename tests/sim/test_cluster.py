@@ -347,7 +347,7 @@ def test_messages_to_a_group_take_the_shortcut_and_hide_no_deadline_of_the_ring(
         for machine in made.machines.values():
             assert machine.node is not None and machine.node.member is not None
             member = machine.node.member
-            quiet += machine.node.shortcut is not None
+            quiet += machine.node.shortcut.groups is not None
             log_due_ms = member.ring.log.deadline_ms
             due_ms = earlier(log_due_ms, member.ring._quorum_until_ms)
             assert member.ring.deadline_ms == earlier(member.ring.views.deadline_ms, due_ms)

@@ -90,10 +90,10 @@ from pcsx.ring.feature_levels import FEATURES, SHORT_STATUS, Range, speaks
 from pcsx.ring.log.reconfiguration import without_leaver
 from pcsx.ring.quorum import Voters, keep_ms
 from pcsx.ring.ring import Ring
-from pcsx.ring.transport.frames import Armed, Boot, Doubt, HeartStats, PeerMessage, Unconfigure
+from pcsx.ring.transport.frames import Armed, Boot, Doubt, HeartStats, Unconfigure
 from pcsx.values import Now, Tick, earlier
 
-_OF_THE_RING: Final = frozenset((events.HeartSays, events.DiskPersisted))
+_OF_THE_RING: Final = frozenset((events.HeartSays, events.RingStepped, events.DiskPersisted))
 _ORDERED: Final = (port.Deliver, port.Transitional, port.Regular)
 """Messages and changes of the view, which all nodes must handle in the same order."""
 
@@ -265,11 +265,6 @@ class Member:
         """Return when the next part wants a `Tick`."""
         return earlier(self.ring.deadline_ms, self.parts.deadline_ms)
 
-    @property
-    def other_deadline_ms(self) -> int | None:
-        """Return when a `Tick` is due for anything but the order of messages."""
-        return earlier(self.ring.other_deadline_ms, self.parts.deadline_ms)
-
     def wake(self, now: Now) -> None:
         """Begin a step of the node at *now*."""
         self._now = now
@@ -308,9 +303,9 @@ class Member:
         return self.decided_facts.follow_configuration(now)
 
     def _step(self, event: events.Event, now: Now) -> list[Effect]:
-        if event.__class__ is events.HeartSays and event.frame.__class__ is PeerMessage:
-            return self.step_ring(event, now)  # by far the most frequent
         match event:
+            case events.RingStepped(pending):
+                return [*self._rung(pending, now), *self.rest_waiters.serve(now)]
             case events.HeartSays(Doubt(silent_until_ms=until_ms)):
                 self.fences.pair.doubts(until_ms)
                 return []

@@ -6,9 +6,7 @@ its errors are kept. If any line of a batch was refused, nothing is committed.
 
 from __future__ import annotations
 
-import difflib
 import re
-import subprocess
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
@@ -18,7 +16,7 @@ from pcsx.cib import patch
 from pcsx.cib.change_check import check_change, check_cib
 from pcsx.cib.document import MAX_BYTES, Cib
 from pcsx.cib.edit.resources import set_meta
-from pcsx.cib.editable import Element, seal, to_xml, unseal
+from pcsx.cib.editable import Element, seal, unseal
 from pcsx.cib.elements import RESOURCES
 from pcsx.cib.status import bare
 from pcsx.cib.upgrade import read_document
@@ -30,7 +28,7 @@ from pcsx.shell.crm.definition import Definition
 from pcsx.shell.crm.ids import Maker, ids_in
 from pcsx.shell.crm.lexer import LogicalLine
 from pcsx.shell.crm.merging import merged
-from pcsx.shell.crm.reading import READERS, plain_agent, read_definition
+from pcsx.shell.crm.reading import plain_agent, read_definition
 from pcsx.shell.crm.workspace import name_of
 from pcsx.shell.secrets import private_in
 from pcsx.shell.slips import slips
@@ -112,6 +110,8 @@ class Session:
         private = private_in(self.run, self.base)
         before = show(unseal(self.base), masked=True, private=private).splitlines()
         after = self.text(masked=True).splitlines()
+        import difflib  # slow to load and rarely needed
+
         lines = difflib.unified_diff(before, after, "committed", "changed", lineterm="")
         text = "\n".join(lines)
         return text or ("# a hidden value differs" if self.changed else "")
@@ -448,6 +448,8 @@ class Session:
 
     def filter(self, program: str, names: Sequence[str]) -> None:
         """Have the shell command *program* rewrite the text of *names*, or of everything."""
+        import subprocess  # slow to load and rarely needed
+
         names = list(names) or self.workspace.names()
         text = self.text(self.wanted(names))
         try:
@@ -578,16 +580,6 @@ def _in_line(finding: Finding, number: int) -> Finding:
     return Finding(
         finding.severity, finding.code, finding.subject, text, finding.hint, finding.force
     )
-
-
-def known_words() -> list[str]:
-    """Return the keywords of definitions."""
-    return list(READERS)
-
-
-def element_xml(element: Element) -> str:
-    """Return one element as XML."""
-    return to_xml(element)
 
 
 def _advice_for(op: Element, metadata: AgentDescription) -> str:
