@@ -126,29 +126,35 @@ class Cluster:
         self.calm(redis=redis)
 
     def found_by_the_manual(self) -> None:
-        """Run every command of the page of the first cluster, in order, until its web page answers.
+        """Run every command of the page of the first cluster, until its web page answers."""
+        self.found_by(readme.page("04-first-cluster"))
 
-        The machines know their own names as Debian's installer writes them, and no others.
+    def found_by(self, commands: list[tuple[str, str]]) -> None:
+        """Run *commands*, each with the machines that run it, until the web page answers.
+
+        The machines know their own names as Debian's installer writes them, and have no DNS.
         """
         self.machines.everywhere(
-            "printf '127.0.0.1 localhost\\n127.0.1.1 %s\\n' $(hostname) >/etc/hosts"
+            "printf '127.0.0.1 localhost\\n127.0.1.1 %s\\n' $(hostname) >/etc/hosts; "
+            "rm -f /etc/resolv.conf"
         )
         for node in self.machines.nodes:
             (self.machines.folder(node) / "person.py").write_text(PERSON)
-        told, accepted = "", []
+        shown, accepted = "", []
         with ThreadPoolExecutor() as threads:
-            for where, line in readme.page("04-first-cluster"):
+            for where, line in commands:
                 if where == "each":
                     self.machines.everywhere(line)
                 elif where == "others":  # these stay open while the first machine goes on
                     others = self.machines.nodes[1:]
                     accepted += [threads.submit(self.type, line, node) for node in others]
                 else:
-                    told += self.type(line)
+                    shown += self.type(line)
                 if line.startswith("pcsx cluster setup"):
                     self.run(PATIENT)
         for node, other in zip(self.machines.nodes[1:], accepted, strict=True):
-            (code,) = re.findall(rf"Does {node} show (\d+)", told)
+            assert f"{node} is {self.machines.address(node)} (by mDNS)" in shown
+            (code,) = re.findall(rf"Does {node} show (\d+)", shown)
             assert f"show {code}" in other.result()
         until(lambda: "Welcome to nginx" in self.page(), 60, "the web page answers")
 
