@@ -70,14 +70,12 @@ def chosen() -> int:
     if word != "daemon":  # whose pauses must be short
         gc.set_threshold(COLLECT_AFTER)
     if not ours:
-        from pcsx.served_tools import SERVED, call_tool
+        from pcsx.tools.table import TOOLS
 
-        if name in SERVED - {"crm_mon", "crm_resource"}:  # these two do more than the daemon
-            return call_tool(name, sys.argv[1:])
-        from pcsx import other_names
+        if name in TOOLS:
+            from pcsx.tools.main import main as tool
 
-        if other_names.is_known(name):
-            return other_names.main(name, sys.argv[1:])
+            return tool(name, sys.argv[1:])
     from pcsx.cli import run
 
     return run(sys.argv[1:])

@@ -36,6 +36,8 @@ LAYERS = {
     "pcsx.group_wire": 3,
     "pcsx.pe": 3,
     "pcsx.client": 4,
+    "pcsx.tools": 4,
+    "pcsx.tools.local": 5,
     "pcsx.daemon": 4,
     "pcsx.corosync": 5,
     "pcsx.sam": 5,
@@ -45,9 +47,8 @@ LAYERS = {
     "pcsx.daemon.io": 5,
     "pcsx.__main__": 6,
     "pcsx.cli": 6,
-    "pcsx.served_tools": 6,
+    "pcsx.tools.main": 6,
     "pcsx.offline": 6,
-    "pcsx.other_names": 6,
     "pcsx": 0,
 }
 """The longest name that fits decides."""
@@ -57,7 +58,7 @@ FLOORS = (
     ("events", "effects", "settings"),
     ("owners",),
     ("executor",),
-    ("ports", "remote", "tools"),
+    ("ports", "remote"),
     (
         "controller", "fencing", "joining", "keys", "services", "witness",
         "remote.cluster_side", "remote.node_side",
@@ -73,12 +74,6 @@ FLOORS = (
     ("main",),
 )  # fmt: skip
 """The folders and modules of the daemon, from the lowest. Each imports only lower floors."""
-KNOWN_CIRCLES = {
-    ("pcsx.daemon.executor.running", "pcsx.daemon.tools.port"),
-    ("pcsx.offline", "pcsx.served_tools"),
-}
-"""Imports that close a circle, and end when Pacemaker's tools are one package."""
-
 IMPURE = {
     "asyncio", "socket", "subprocess", "threading", "logging", "selectors", "select",
     "multiprocessing", "concurrent",
@@ -189,8 +184,7 @@ def ours(file: Path, *, typing: bool = False) -> list[str]:
 
 def every_import() -> Iterator[tuple[str, str]]:
     """Yield each module with each that it imports, also for types and in functions."""
-    pairs = ((name_of(file), name) for file in FILES for name in ours(file, typing=True))
-    return (pair for pair in pairs if pair not in KNOWN_CIRCLES)
+    return ((name_of(file), name) for file in FILES for name in ours(file, typing=True))
 
 
 def test_imports_go_down_the_layers():

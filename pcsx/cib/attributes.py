@@ -7,6 +7,7 @@ ids. Sets with rules are not changed.
 from __future__ import annotations
 
 from collections.abc import Iterator
+from copy import deepcopy
 
 from lxml import etree
 
@@ -206,18 +207,56 @@ def members(cib: Cib, id: str) -> list[str]:
     return [str(each.get("id")) for each in inside]
 
 
-def agent_of(cib: Cib, id: str) -> tuple[str, str, str]:
-    """Return class, provider and type of the primitive *id*."""
-    element = _owner(cib.tree, id, "resource")
-    if element is None:
-        return "", "", ""
-    return element.get("class", ""), element.get("provider", ""), element.get("type", "")
+def resource_text(cib: Cib, id: str, *, expanded: bool) -> str:
+    """Return the resource *id* as XML, if *expanded* with its template; empty if it is unknown."""
+    if (element := _owner(cib.tree, id, "resource")) is None:
+        return ""
+    template = _owner(cib.tree, element.get("template", ""), "resource") if expanded else None
+    if template is not None:
+        own, element = element, etree.Element("primitive")
+        element.attrib.update({**dict(template.items()), **dict(own.items())})
+        del element.attrib["template"]
+        element.extend(deepcopy(child) for child in (*template, *own))
+    return _text(element)
 
 
-def resource_xml(cib: Cib, id: str) -> str:
-    """Return the resource *id* as lines of XML, or an empty string if it does not exist."""
+def has_plain_values(cib: Cib, id: str, kind: str) -> bool:
+    """Return whether the resource's values of *kind* are those in its sets, without rules.
+
+    Meta attributes are inherited in a plain way; parameters and utilization are not.
+    """
     element = _owner(cib.tree, id, "resource")
-    return "" if element is None else _text(element)
+    if element is None or element.get("template"):
+        return element is None
+    inherited = [found for each in element.iterancestors() for found in each.findall(kind)]
+    if kind == _META:
+        inherited += cib.tree.findall(f"configuration/rsc_defaults/{_META}")
+    elif inherited:
+        return False
+    parts = (part for found in (*element.findall(kind), *inherited) for part in found.iter())
+    return not any(part.tag == "rule" or part.get("id-ref") or part.get("score") for part in parts)
+
+
+def pair_with_id(cib: Cib, id: str) -> tuple[str, str]:
+    """Return the name of the name-value pair *id* and the id of its set; empty if it is unknown."""
+    for pair in cib.tree.iter("nvpair"):
+        if pair.get("id") == id and (block := pair.getparent()) is not None:
+            return pair.get("name", ""), block.get("id", "")
+    return "", ""
+
+
+def with_new_pair_as(old: Cib, new: Cib, id: str) -> Cib:
+    """Return *new*, in which the name-value pair that *old* lacks has an id like *id*, if given."""
+    if not id:
+        return new
+    known = {pair.get("id") for pair in old.tree.iter("nvpair")}
+
+    def change(tree: etree._Element) -> None:
+        for pair in tree.iter("nvpair"):
+            if pair.get("id") not in known and pair.get("id") != id:
+                pair.set("id", _free(tree, id))
+
+    return new.edited(change)
 
 
 def is_unique_instance(cib: Cib, id: str) -> bool:

@@ -13,6 +13,8 @@ from pcsx.cib.property_sets import BOOTSTRAP
 SCHEMA: Final = "pacemaker-3.9"
 """The schema of new CIBs. Pacemaker's tools can read it since 2.1.5."""
 
+INFRASTRUCTURE = ("cluster-infrastructure", "corosync")
+"""SAP HANA's agents look for other nodes only if this property has this value."""
 FEATURE_SET: Final = "3.16.2"
 """The version of Pacemaker's features for which CIBs and operation digests are written."""
 
@@ -58,7 +60,7 @@ def first_document(
     for name, value in (
         ("have-watchdog", "false"),
         ("dc-version", version),
-        ("cluster-infrastructure", "pcsx"),
+        INFRASTRUCTURE,
         ("cluster-name", cluster_name),
         ("cluster-uuid", uuid),
         *properties,

@@ -226,6 +226,17 @@ def _u32(value: int) -> Value:
     return U32, struct.pack("<I", value)
 
 
+def keys_as_text(facts: ClusterFacts) -> dict[str, str]:
+    """Return each key with its type, and its value, as `corosync-cmapctl` prints them."""
+    shown = {}
+    for key, (kind, data) in _keys(facts, dict.fromkeys(facts.members, 1)).items():
+        if kind == STRING:
+            shown[f"{key} (str)"] = data[:-1].decode()
+        else:
+            shown[f"{key} (u{8 * len(data)})"] = str(int.from_bytes(data, "little"))
+    return shown
+
+
 def _keys(facts: ClusterFacts, joined: dict[int, int]) -> dict[str, Value]:
     if not facts.nodes:
         return {}

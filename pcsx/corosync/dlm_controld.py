@@ -1,7 +1,7 @@
 """The `dlm_controld` that agents call: it starts the bridge first, then runs the real program.
 
-The daemon places it before the real program in the agents' PATH (`daemon/io/compat.py`), so that
-the bridge starts only where it is needed.
+The daemon places it before the real program in the agents' PATH (`tools/local/directory.py`), so
+that the bridge starts only where it is needed.
 """
 
 from __future__ import annotations

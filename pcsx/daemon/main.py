@@ -258,15 +258,15 @@ def _host(settings: Settings) -> Host:
     temporary = os.path.join(settings.run_dir, "agents")
     os.makedirs(temporary, exist_ok=True)
     from pcsx.daemon.io import (
-        compat,
         containers,
         environment,
         started,
     )  # late: only the brain needs them
     from pcsx.daemon.io.world import log
+    from pcsx.tools.local.directory import place
 
     places = [os.path.join(path, "compat") for path in (settings.run_dir, settings.state_dir)]
-    tools, fault = compat.place(tuple(map(os.path.abspath, places)), node=settings.name)
+    tools, fault = place(tuple(map(os.path.abspath, places)), node=settings.name)
     if fault:
         log("main", f"agents cannot call crm_attribute and other tools: {fault}")
     alone = os.geteuid() == 0 and settings.run_dir == Settings().run_dir

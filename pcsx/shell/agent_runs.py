@@ -4,16 +4,16 @@ from __future__ import annotations
 
 import subprocess
 import time
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any
 
 from pcsx.agents.types import Exit, Invocation
+from pcsx.errors import Failed
 from pcsx.redact import without_values
 
 if TYPE_CHECKING:
     from pcsx.agents.names import AgentName
+    from pcsx.protocol import RunAgent
     from pcsx.shell.core.context import CommandContext
-
-TIMEOUT_MS: Final = 20_000
 
 
 def validate(
@@ -23,30 +23,28 @@ def validate(
     from pcsx.protocol import RunAgent
 
     params = (*sorted(given.items()), ("OCF_CHECK_LEVEL", "10"))
-    if run.is_live:
-        asked = RunAgent(str(name), "validate-all", "validation", params, node=node)
-        if run.flag("dry-run"):  # its source runs no agent, but a validation changes nothing
-            from pcsx.shell.sources.live import LiveSource
-
-            return LiveSource(run.request_timeout_s).call(asked)
-        return run.source.call(asked)
-    return _validate_here(name, params)
+    asked = RunAgent(str(name), "validate-all", "validation", params, node=node)
+    return run.source.call(asked) if run.is_live else run_without_daemon(asked)
 
 
-def _validate_here(name: AgentName, params: tuple[tuple[str, str], ...]) -> dict[str, Any]:
+def run_without_daemon(asked: RunAgent) -> dict[str, Any]:
+    """Run an agent on this machine; return the answer that the daemon would give."""
     import os
 
     from pcsx.agents.find import ocf_root_of
     from pcsx.agents.invoke import Call, Host, fence_invocation, invocation_of
+    from pcsx.agents.names import parse_agent
     from pcsx.agents.outcome import outcome_of
     from pcsx.agents.types import Outcome
 
     host = Host(ocf_root=ocf_root_of(os.environ))
-    task = "validate-all"
+    task, params, timeout_ms = asked.task, asked.params, asked.timeout_ms
+    if (name := parse_agent(asked.agent)) is None:
+        raise Failed(f"'{asked.agent}' is not the name of an agent")
     if name.standard == "stonith":
-        child = fence_invocation(name.type, task, dict(params), host, timeout_ms=TIMEOUT_MS)
+        child = fence_invocation(name.type, task, dict(params), host, timeout_ms=timeout_ms)
     else:
-        call = Call(name.key, task, "validation", params, timeout_ms=TIMEOUT_MS)
+        call = Call(name.key, task, asked.resource, params, asked.meta, 0, timeout_ms, asked.traced)
         child = invocation_of(call, host)
     exit = Exit() if isinstance(child, Outcome) else run_here(child)
     outcome = child if isinstance(child, Outcome) else outcome_of(name.standard, task, exit)

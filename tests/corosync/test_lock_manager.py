@@ -10,9 +10,9 @@ import stat
 import pytest
 
 from pcsx.corosync import dlm_controld, dlm_stonith, state_file
-from pcsx.daemon.io import compat
 from pcsx.errors import Failed
 from pcsx.protocol import Fence, FenceHistory, GetStatus
+from pcsx.tools.local import directory as tool_directory
 
 
 def node(**state):
@@ -100,7 +100,7 @@ def test_sockets_of_a_running_corosync_are_seen():
 
 
 def test_agents_find_the_bridge_before_the_real_lock_manager(monkeypatch, tmp_path):
-    compat.install(str(tmp_path / "compat"))
+    tool_directory.install(str(tmp_path / "compat"))
     real = tmp_path / "sbin" / "dlm_controld"
     real.parent.mkdir()
     real.write_text("#!/bin/sh\n")

@@ -86,4 +86,5 @@ def test_a_ticket_manager_finds_crm_ticket_as_it_knows_it():
     assert tool("-t sales -r") == (4, "")
     assert tool("-t other -G owner")[0] == 105
     assert tool("-t sales -C --force") == (0, "")
-    assert tool("-w") == (0, "")
+    assert tool("-l") == (0, "sales\trevoked\n")  # a constraint names it
+    assert tool("-t sales -q")[0] == 105

@@ -116,17 +116,18 @@ def without_stickiness(cib: Cib) -> Cib:
 
 
 def clear(
-    cib: Cib, id: str, node: str = "", *, role: str = "", expired_at: datetime | None = None
-) -> tuple[Cib, list[str]]:
+    cib: Cib, id: str, node: str = "", *, role: str = "", kind: str = "",
+    expired_at: datetime | None = None,
+) -> tuple[Cib, list[str]]:  # fmt: skip
     """Return *cib* without the constraints that moved *id* (to or off *node*), and their ids.
 
     *role* selects only constraints for that role. *expired_at* selects only those whose lifetime
-    had ended at that time.
+    had ended at that time, and *kind* only those of `ban` or of `prefer`.
     """
     gone: list[str] = []
 
     def change(conf: Element) -> None:
-        gone.extend(_drop(conf, id, node=node, kind="", role=role, expired_at=expired_at))
+        gone.extend(_drop(conf, id, node=node, kind=kind, role=role, expired_at=expired_at))
 
     return edited(cib, change), gone
 

@@ -8,10 +8,10 @@ from __future__ import annotations
 from typing import Final
 
 from pcsx.cib import Cib
+from pcsx.cib.transient import PRIVATE
 from pcsx.daemon.ports.controller import TellAll
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.messages import AttributesChanged
-from pcsx.daemon.state.node_states import PRIVATE
 from pcsx.pe import Transition
 from pcsx.pe.status_reading import FAILS
 from pcsx.pe.transition import IN_A_LOOP, NEVER_RUNS

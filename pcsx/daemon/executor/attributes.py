@@ -7,43 +7,13 @@ lose a router at about the same time, they are compared after all have reported 
 
 from __future__ import annotations
 
-import re
 from collections.abc import Mapping
-from typing import Final
 
+from pcsx.cib.transient import AttributeChange, Delay, FlushAttributes, Update
 from pcsx.lean import dataclass
-from pcsx.values import Now, Tick, add_scores, parse_score, score_text
+from pcsx.values import Now, Tick
 
-_GROWING: Final = re.compile(r".+?(?:(\+\+)|\+=([+-]?\w+))")
-
-
-@dataclass(frozen=True, slots=True)
-class Update:
-    """Set attribute *name* of *node* (an id) to *value*; None deletes it.
-
-    *delay_ms* is the attribute's new dampening delay; None leaves it as it is.
-    """
-
-    node: int
-    name: str
-    value: str | None
-    delay_ms: int | None = None
-
-
-@dataclass(frozen=True, slots=True)
-class Delay:
-    """Change only the dampening delay of *name*."""
-
-    name: str
-    delay_ms: int
-
-
-@dataclass(frozen=True, slots=True)
-class FlushAttributes:
-    """Send all held values at once."""
-
-
-AttributeEvent = Update | Delay | FlushAttributes | Tick
+AttributeEvent = AttributeChange | Tick
 
 
 @dataclass(frozen=True, slots=True)
@@ -105,18 +75,6 @@ class Attributes:
                 for node, value in self._held.pop(name).values.items():
                     pairs.setdefault(node, []).append((name, value))
         return [AttributesToTell(node, tuple(changed)) for node, changed in sorted(pairs.items())]
-
-
-def grown(text: str, current: str) -> str:
-    """Return the value that *text* asks for: itself, or the sum for `NAME++` or `NAME+=k`.
-
-    A sum with INFINITY is INFINITY. A current value that is not a number counts as 0.
-    """
-    match = _GROWING.fullmatch(text)
-    if match is None:
-        return text
-    more = parse_score(match[2] or "1")
-    return text if more is None else score_text(add_scores(parse_score(current) or 0, more))
 
 
 def merged(reported: Mapping[str, str], attributes: Attributes, node: int) -> dict[str, str]:

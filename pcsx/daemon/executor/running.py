@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from typing import Final
 
 from pcsx.daemon.state.records import OpRecord
-from pcsx.daemon.tools.port import Running
+from pcsx.tools.port import Running
 
 _AFTER: Final = {
     ("start", 0): "Started",
@@ -29,25 +29,17 @@ _AFTER: Final = {
 def running_on(node: str, records: Iterable[OpRecord]) -> list[Running]:
     """Return the resources that run on *node*, by the *records* of its operations.
 
-    The newest operation of each resource decides. If it failed, the role stays as it was, and the
-    resource is marked as failed. Operations that have only begun change nothing.
+    The newest operation of each resource decides. If it failed, the role stays as it was.
+    Operations that have only begun change nothing.
     """
     roles: dict[str, str] = {}
-    failed: dict[str, bool] = {}
-    agents: dict[str, tuple[str, str, str]] = {}
     for record in sorted(records, key=lambda record: (record.call, record.changed_s)):
         if record.status < 0:
             continue
         name = record.resource
-        agents[name] = record.agent
         role = _AFTER.get((record.task, record.rc)) if record.status == 0 else None
-        failed[name] = role is None or record.rc == 9
         if role is None:
             roles.setdefault(name, "Started" if record.task == "start" else "")
         else:
             roles[name] = role
-    return [
-        Running(name, agents[name], node, role, failed[name])
-        for name, role in sorted(roles.items())
-        if role
-    ]
+    return [Running(name, node, role == "Promoted") for name, role in sorted(roles.items()) if role]

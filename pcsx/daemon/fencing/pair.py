@@ -216,7 +216,7 @@ class Pair:
 
 def weight_of(history: NodeHistory, priorities: Mapping[str, int]) -> int:
     """Return the total priority of the resources in *history*; promoted ones count 1 more."""
-    promoted = {one.resource for one in running_on("", history.records()) if one.role == "Promoted"}
+    promoted = {one.resource for one in running_on("", history.records()) if one.promoted}
     weight = 0
     for id in history.active:
         priority = priorities.get(id.partition(":")[0], 0)

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final
 
+from pcsx.cib.transient import PRIVATE
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.events import Crashed
 from pcsx.daemon.executor.local_node import LocalNode
@@ -17,7 +18,6 @@ from pcsx.daemon.ports.member import MemberPort
 from pcsx.daemon.state import messages
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.crash_records import CRASHES_MAX, WITHIN_S
-from pcsx.daemon.state.node_states import PRIVATE
 from pcsx.ring.port import Departed
 from pcsx.ring.transport.frames import ReachReason
 from pcsx.values import Now

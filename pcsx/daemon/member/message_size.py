@@ -11,7 +11,7 @@ from dataclasses import replace
 from itertools import starmap
 from typing import Final
 
-from pcsx.daemon.executor.attributes import Update
+from pcsx.cib.transient import Update
 from pcsx.daemon.ports.member import carried
 from pcsx.daemon.state import messages
 from pcsx.daemon.state.messages import AttributesChanged, Orders, ViewMessage

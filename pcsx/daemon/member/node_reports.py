@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 
 from pcsx.cib.status import placed
+from pcsx.cib.transient import PRIVATE
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.member.alert_events import AlertEvents
 from pcsx.daemon.member.state_writer import Answer, StateWriter
@@ -13,7 +14,7 @@ from pcsx.daemon.ports.member import MemberPort
 from pcsx.daemon.ports.part import MessageHandler, Part, StatusStored
 from pcsx.daemon.state import messages
 from pcsx.daemon.state.messages import NodeStatus
-from pcsx.daemon.state.node_states import DONE, PRIVATE, is_unprobed
+from pcsx.daemon.state.node_states import DONE, is_unprobed
 from pcsx.daemon.state.takeover_wait import Takeover
 from pcsx.values import Now
 

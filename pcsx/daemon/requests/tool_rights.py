@@ -13,10 +13,10 @@ from pcsx.cib.agent_rights import AgentRights
 from pcsx.cib.attributes import primitives, transient_attributes, with_transient_attribute
 from pcsx.cib.status import placed
 from pcsx.cib.subject import Subject
-from pcsx.daemon.executor.attributes import AttributeEvent, Delay, Update
-from pcsx.daemon.state.node_states import PRIVATE
-from pcsx.daemon.tools.port import NodeFacts, ToolFacts
+from pcsx.cib.transient import PRIVATE, Delay, Update
+from pcsx.daemon.executor.attributes import AttributeEvent
 from pcsx.errors import NotAuthorised
+from pcsx.tools.port import NodeFacts, ToolFacts
 
 _OF_THE_RING: Final = ("crm_node", "pacemakerd")
 """Tools that print nothing of the CIB, so that they need no role."""
@@ -53,7 +53,11 @@ def visible(facts: ToolFacts, tool: str, subject: Subject, parts: ReadableParts)
         return facts
     document = cache(lambda: readable(facts.document(), subject))
     if _is_only_agent(facts.cib, subject):
-        return replace(facts, cib=parts.of(facts.cib, subject), document=document)
+        assert subject.node is not None
+        fencings = tuple if subject.node.is_container else facts.fencings
+        return replace(
+            facts, cib=parts.of(facts.cib, subject), document=document, fencings=fencings
+        )
     try:
         cib = parts.of(facts.cib, subject)
     except NotAuthorised:  # a role may show only the status section
@@ -83,7 +87,6 @@ def visible(facts: ToolFacts, tool: str, subject: Subject, parts: ReadableParts)
         nodes=tuple(map(of_node, facts.nodes)),
         remotes=tuple(map(of_node, facts.remotes)),
         running=lambda: tuple(e for e in facts.running() if is_shown(e.node, e.resource)),
-        records=lambda: tuple(e for e in facts.records() if is_shown(e[0], e[1].resource)),
         devices=lambda target: tuple(id for id in facts.devices(target) if id in shown),
     )
 

@@ -5,18 +5,18 @@ from __future__ import annotations
 from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
-from typing import Any
+from typing import Any, Final
 
 from pcsx.cib import Cib
-from pcsx.cib.attributes import is_promotable, lasting_attributes
 from pcsx.cib.authors import AGENT, is_agent
 from pcsx.cib.patch import diff
 from pcsx.cib.secrets import with_secrets
 from pcsx.cib.status import placed
+from pcsx.cib.transient import PRIVATE, Update
 from pcsx.daemon.border import reading_input
 from pcsx.daemon.effects import Effect, Search
 from pcsx.daemon.events import Searched
-from pcsx.daemon.executor.attributes import Update, merged
+from pcsx.daemon.executor.attributes import merged
 from pcsx.daemon.executor.running import running_on
 from pcsx.daemon.fencing.case_json import fencing_of
 from pcsx.daemon.member.member import Member
@@ -25,17 +25,30 @@ from pcsx.daemon.requests.cib import commit
 from pcsx.daemon.requests.context import RequestContext
 from pcsx.daemon.requests.newest import when_newest
 from pcsx.daemon.requests.tool_rights import require_attributes, visible
-from pcsx.daemon.state.node_states import PRIVATE
-from pcsx.daemon.state.records import OpRecord
 from pcsx.daemon.state.remote_registry import RemoteEntry
-from pcsx.daemon.tools.port import ERROR, NodeFacts, Running, ToolFacts, ToolResult
-from pcsx.daemon.tools.table import answer, searches
 from pcsx.errors import NoCluster, PcsxError
 from pcsx.plain_text import command_line
 from pcsx.protocol import Commit, Request, Tool
 from pcsx.redact import redacted_words
 from pcsx.ring.config import RingNode
-from pcsx.values import Now, parse_bool
+from pcsx.tools.call import (
+    NeedsCaller,
+    NeedsChild,
+    ToolCall,
+    answer,
+    followed,
+    packed,
+    program_of,
+    unpacked,
+)
+from pcsx.tools.exits import UNSUPPORTED
+from pcsx.tools.port import NodeFacts, Running, ToolFacts, ToolResult
+from pcsx.tools.table import IN_THE_DAEMON
+from pcsx.values import Now
+
+_PROGRAMS: Final = {name: program_of(name) for name in IN_THE_DAEMON}
+"""The tools are loaded at the start, so that neither the brain nor each child waits for that."""
+_ELSEWHERE: Final = "this works only on a node, where it needs the caller's files or programs"
 
 
 def tool(
@@ -52,17 +65,25 @@ def tool(
         whole = replace(whole, me=context.origin)
     facts = visible(whole, request.tool, subject, context.node.readable_parts)
 
-    def call() -> ToolResult:
-        with reading_input():
-            said = answer(request.tool, request.words, dict(request.env), facts)
-            if said.cib is None:
-                return said
-            return replace(said, cib=with_secrets(said.cib, facts.cib, _private(context)))
+    def call(*, in_child: bool) -> ToolResult:
+        if request.tool not in _PROGRAMS:
+            return ToolResult(UNSUPPORTED, stderr=f"{request.tool}: this tool does not exist\n")
+        env = dict(request.env)
+        result = answer(ToolCall(request.tool, request.words, env, facts, in_child=in_child))
+        if result.cib is None:
+            return result
+        return replace(result, cib=with_secrets(result.cib, facts.cib, _private(context)))
 
     then = partial(_carry_out, context, request, whole, facts.cib, is_newest=is_newest)
-    if searches(request.tool, request.words):
-        return _in_a_child(context, call, then)
-    return then(call(), now)
+    with reading_input():
+        try:
+            result = call(in_child=False)
+        except NeedsChild:
+            return _in_a_child(context, partial(call, in_child=True), then)
+        except NeedsCaller:
+            refusal = ToolResult(UNSUPPORTED, stderr=f"{request.tool}: {_ELSEWHERE}\n")
+            return context.ok(_reply(refusal) | {"local": True})
+    return then(result, now)
 
 
 def _in_a_child(
@@ -73,51 +94,47 @@ def _in_a_child(
     """Have a child process make the *call*, which may take long; pass its result to *then*."""
     member = context.member
 
-    def work() -> tuple[ToolResult, bytes]:
-        said = call()
-        return replace(said, cib=None), b"" if said.cib is None else said.cib.packed()
-
     def searched(event: Searched, now: Now) -> list[Effect]:
         try:
             if isinstance(event.result, PcsxError):
                 raise event.result
             if context.life_cycle.member is not member:
                 raise NoCluster("this node left the cluster before it answered")
-            said, text = event.result
-            return then(replace(said, cib=Cib.from_bytes(text) if text else None), now)
+            return then(unpacked(*event.result), now)
         except PcsxError as error:
             return context.fail(error)
 
-    return [Search(context.life_cycle.owners.number(searched), context.user, work)]
+    job = context.life_cycle.owners.number(searched)
+    return [Search(job, context.user, lambda: packed(call()))]
 
 
 def _carry_out(
-    context: RequestContext, request: Tool, whole: ToolFacts, base: Cib, said: ToolResult, now: Now,
-    *, is_newest: bool,
+    context: RequestContext, request: Tool, whole: ToolFacts, base: Cib, result: ToolResult,
+    now: Now, *, is_newest: bool,
 ) -> list[Effect]:  # fmt: skip
-    """Make the changes in *said*, which the tool has made from *base*, and answer."""
+    """Make the changes in *result*, which the tool has made from *base*, and answer."""
     member, subject = context.member, context.subject
     with reading_input():
-        is_unchanged = said.cib is not None and said.cib == base
+        is_unchanged = result.cib is not None and result.cib == base
     if is_unchanged:
         if not (is_newest or is_agent(dict(request.env))):
             return when_newest(context, partial(tool, context, request, is_newest=True), now)
-        said = replace(said, cib=None)
-    require_attributes(whole, said.transient, subject)
-    if said.then is not None:
-        context.node.check(said.then, subject)
-    for node in (*whole.nodes, *whole.remotes) if said.transient else ():
+        result = replace(result, cib=None)
+    require_attributes(whole, result.transient, subject)
+    if result.then is not None:
+        context.node.check(result.then, subject)
+    for node in (*whole.nodes, *whole.remotes) if result.transient else ():
         # All changes are checked before the first one is sent, because none can be undone.
-        updates = (e for e in said.transient if isinstance(e, Update) and e.node == node.id)
+        updates = (e for e in result.transient if isinstance(e, Update) and e.node == node.id)
         check_attributes(node.name, node.attributes, updates)
     effects: list[Effect] = []
-    for event in said.transient:
+    for event in result.transient:
         effects += member.set_attributes(event, now)
-    if said.then is not None:
-        return [*effects, *_after(context, request, said, said.then, now)]
-    if said.cib is None:
-        return [*effects, *context.ok(_told(said))]
-    return [*effects, *_commit(context, request, base, said, now)]
+    if result.then is not None:
+        return [*effects, *_after(context, request, result, result.then, now)]
+    if result.cib is None:
+        return [*effects, *context.ok(_reply(result))]
+    return [*effects, *_commit(context, request, base, result, now)]
 
 
 def facts_of(member: Member) -> ToolFacts:
@@ -131,7 +148,6 @@ def facts_of(member: Member) -> ToolFacts:
         cib=cluster_state.ledger.replica.cib,
         document=cluster_state.document,
         running=lambda: _running(member),
-        records=lambda: _records(member),
         fencings=lambda: tuple(
             fencing_of(case, cluster_state)
             for _, case in sorted(cluster_state.ledger.fencings.items())
@@ -148,31 +164,20 @@ def _nodes(member: Member) -> tuple[RingNode | RemoteEntry, ...]:
 def _node(member: Member, node: RingNode | RemoteEntry) -> NodeFacts:
     cluster_state = member.cluster_state
     node_state = cluster_state.node_table.nodes.get(node.id)
-    told = node_state.attributes if node_state is not None else {}
+    stored = node_state.attributes if node_state is not None else {}
     if node.id == member.me:
-        told = member.local.attributes
+        stored = member.local.attributes
     attributes: dict[str, str] = {}
     keys: dict[str, str] = {}
-    for kept, value in merged(told, member.attributes, node.id).items():
+    for kept, value in merged(stored, member.attributes, node.id).items():
         name = placed(kept.removeprefix(PRIVATE))[1]
         attributes[name] = value
         if name != kept:
             keys[name] = kept
-    lasting = lasting_attributes(
-        cluster_state.ledger.replica.cib, str(node.name), "instance_attributes"
-    )
-    is_on = {
-        name: parse_bool(attributes.get(name, lasting.get(name, ""))) is True
-        for name in ("standby", "maintenance")
-    }
     online = node.id in cluster_state.members
     if isinstance(node, RemoteEntry):
         online = node_state is not None and node_state.present
-    return NodeFacts(
-        node.id, str(node.name), online, attributes, keys,
-        clean=online or cluster_state.is_clean_down(node.id), dc=node.id == cluster_state.dc,
-        **is_on,
-    )  # fmt: skip
+    return NodeFacts(node.id, str(node.name), online, attributes, keys, node.id == cluster_state.dc)
 
 
 def _devices(member: Member, target: str) -> tuple[str, ...]:
@@ -185,68 +190,47 @@ def _devices(member: Member, target: str) -> tuple[str, ...]:
     return tuple(device.id for device in member.fences.fencer.known.devices.devices)
 
 
-def _records(member: Member) -> tuple[tuple[str, OpRecord], ...]:
-    found: list[tuple[str, OpRecord]] = []
-    for node in _nodes(member):
-        node_state = member.cluster_state.node_table.nodes.get(node.id)
-        if node_state is not None:
-            history = member.local.history if node.id == member.me else node_state.history
-            found += [(str(node.name), record) for record in history.records()]
-    return tuple(sorted(found, key=lambda each: (each[1].resource, each[0], each[1].call)))
-
-
-def _named(entry: Running, cib: Cib) -> Running:
-    """Return *entry* with the role `Unpromoted` if it is started and can be promoted."""
-    base, _, number = entry.resource.rpartition(":")
-    name = base if number.isdigit() else entry.resource
-    if entry.role == "Started" and is_promotable(cib, name):
-        return replace(entry, role="Unpromoted")
-    return entry
-
-
 def _running(member: Member) -> tuple[Running, ...]:
-    cib = member.cluster_state.ledger.replica.cib
     found: list[Running] = []
     for node in _nodes(member):
         node_state = member.cluster_state.node_table.nodes.get(node.id)
         if node_state is not None and node_state.present:
             history = member.local.history if node.id == member.me else node_state.history
-            found += [_named(entry, cib) for entry in running_on(str(node.name), history.records())]
+            found += running_on(str(node.name), history.records())
     return tuple(sorted(found, key=lambda entry: (entry.resource, entry.node)))
 
 
 def _after(
-    context: RequestContext, request: Tool, said: ToolResult, wish: Request, now: Now
+    context: RequestContext, request: Tool, result: ToolResult, wish: Request, now: Now
 ) -> list[Effect]:
     """Carry out *wish*, then answer with the tool's result, or with the error if it failed."""
 
-    def answer(told: dict[str, Any] | PcsxError, last: bool) -> list[Effect]:
-        if isinstance(told, PcsxError):
-            told = {"ok": False, "reason": str(told)}
+    def answer(reply: dict[str, Any] | PcsxError, last: bool) -> list[Effect]:
+        if isinstance(reply, PcsxError):
+            reply = {"ok": False, "reason": str(reply)}
         if not last:
             return []
-        if told.get("ok") is False:
-            text = f"{request.tool}: {told.get('reason') or 'it was not done'}\n"
-            return context.answer(_told(replace(said, status=ERROR, stdout="", stderr=text)), True)
-        return context.answer(_told(said), True)
+        failure = f"{request.tool}: {reply.get('reason') or 'it was not done'}\n"
+        final = followed(result, failure if reply.get("ok") is False else reply)
+        return context.answer(_reply(final), True)
 
     return context.node.serve(wish, context.followed_by(wish, answer), now)
 
 
 def _commit(
-    context: RequestContext, request: Tool, base: Cib, said: ToolResult, now: Now
+    context: RequestContext, request: Tool, base: Cib, result: ToolResult, now: Now
 ) -> list[Effect]:
     """Commit the change of *base* like a client's change, and answer as the tool does."""
     member = context.member
-    assert said.cib is not None
+    assert result.cib is not None
 
-    def answer(told: dict[str, Any] | PcsxError, last: bool) -> list[Effect]:
-        if isinstance(told, PcsxError) or not last:
-            return context.answer(told, last)
-        return context.answer(_told(said), True)
+    def answer(reply: dict[str, Any] | PcsxError, last: bool) -> list[Effect]:
+        if isinstance(reply, PcsxError) or not last:
+            return context.answer(reply, last)
+        return context.answer(_reply(result), True)
 
     with reading_input():
-        patch = diff(base, said.cib).to_bytes().decode()
+        patch = diff(base, result.cib).to_bytes().decode()
     version = base.version
     author = AGENT if is_agent(dict(request.env)) else "tool-"
     wish = Commit(
@@ -265,5 +249,5 @@ def _private(context: RequestContext) -> set[str]:
     return {name for agent in context.life_cycle.metadata.values() for name in agent.secrets}
 
 
-def _told(said: ToolResult) -> dict[str, Any]:
-    return {"status": said.status, "stdout": said.stdout, "stderr": said.stderr}
+def _reply(result: ToolResult) -> dict[str, Any]:
+    return {"status": result.status, "stdout": result.stdout, "stderr": result.stderr}

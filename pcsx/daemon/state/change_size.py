@@ -9,9 +9,9 @@ from __future__ import annotations
 
 from typing import Final
 
+from pcsx.cib.transient import PRIVATE
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.compression import packed
-from pcsx.daemon.state.node_states import PRIVATE
 from pcsx.errors import Failed, Finding, Refused
 from pcsx.ring.ring import PAYLOAD_MAX
 

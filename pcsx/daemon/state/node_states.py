@@ -14,6 +14,7 @@ from typing import Final
 from pcsx.agents import OperationStatus, Outcome, plain
 from pcsx.agents.outcome import UNKNOWN
 from pcsx.cib.status import NodeStateRecord, OperationRecord, ResourceHistory
+from pcsx.cib.transient import PRIVATE
 from pcsx.daemon.state.left_running import LeftRunning
 from pcsx.daemon.state.make_record import record_of
 from pcsx.daemon.state.messages import LostNode, NodeStatus, Pairs
@@ -38,12 +39,6 @@ SHUTDOWN: Final = "shutdown"
 
 LOG: Final = "#log"
 """The node attribute with the reason why the node does not fully take part in the log."""
-
-PRIVATE: Final = "#private:"
-"""The prefix of attributes that only the daemons use among themselves.
-
-All members store them, but they are not in the CIB, not reported, and do not start a transition.
-"""
 
 FENCE_FAULTS: Final = f"{PRIVATE}fence-faults"
 """The attribute of the member that asks fence devices, with those that answer wrongly or not.

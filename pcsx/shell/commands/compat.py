@@ -10,14 +10,10 @@ from pcsx.errors import Failed
 from pcsx.shell import installing
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
+from pcsx.tools.table import TOOLS
 
 DIRECTORY: Final = Path("/usr/local/sbin")
-NAMES: Final = (
-    "attrd_updater", "cibadmin", "corosync-cfgtool", "corosync-cmapctl", "corosync-quorumtool",
-    "crm", "crm_attribute", "crm_diff", "crm_failcount", "crm_master", "crm_mon", "crm_node",
-    "crm_resource", "crm_shadow", "crm_simulate", "crm_standby", "crm_ticket", "crm_verify",
-    "pcs", "pcsd", "stonith_admin",
-)  # fmt: skip
+NAMES: Final = tuple(sorted({*TOOLS, "pcs"} - {"pacemakerd"}))
 FORMER: Final = "/run/pcsx/compat/"
 """Target of some links in former versions. It exists only while a daemon runs."""
 ELSEWHERE: Final = ("/usr/sbin", "/usr/bin", "/sbin", "/bin")

@@ -43,7 +43,7 @@ def status(run: Run, words: list[str]) -> None:
     info = _quorum_info(run)
     run.give({name: value for name, value in info.items() if name != "sentences"})
     if is_called("pcs"):
-        from pcsx.corosync.tools import state_now
+        from pcsx.tools.local.corosync_quorumtool import state_now
 
         run.print(state_now("parsable"))
         return

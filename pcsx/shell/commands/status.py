@@ -254,11 +254,14 @@ def as_xml(run: Run, words: list[str]) -> None:
     Example:
         pcsx status xml
     """
-    from pcsx.shell.output.status_xml import status_xml
+    from pcsx.tools.call import xml_document
+    from pcsx.tools.mon.view import MonitorView
+    from pcsx.tools.mon.xml import status_xml
 
     value, work = read_state(run)
     run.give(value)
-    run.print(status_xml(value, work).rstrip("\n"))
+    lines = xml_document("crm_mon -r -1 -X", status_xml(MonitorView(run.cib(), work)))
+    run.print("\n".join(('<?xml version="1.0"?>', *lines)))
 
 
 def _other(name: str, text: str, path: str, verb: str) -> None:
@@ -288,7 +291,7 @@ def corosync(run: Run, words: list[str]) -> None:
         from pcsx.shell.commands.ring import status as of_ring
 
         return of_ring(run, words)
-    from pcsx.corosync.tools import state_now
+    from pcsx.tools.local.corosync_quorumtool import state_now
 
     run.live_only("it asks the cluster")
     return run.print(state_now("list"))

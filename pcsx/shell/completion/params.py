@@ -50,7 +50,7 @@ def main(words: Sequence[str]) -> int | None:
 
 def _metadata(agent: str) -> bytes:
     """Return the agent's metadata from the local daemon; raises `OSError` or `KeyError`."""
-    from pcsx.shell.compat.launcher import answered
+    from pcsx.tools.local.launcher import answered
 
     metadata: Any = answered({"do": "metadata", "agent": agent})["ok"]
     return str(metadata["xml"]).encode()

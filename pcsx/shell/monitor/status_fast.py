@@ -74,7 +74,7 @@ def _works_on_a_copy() -> bool:
 
 def _asked(*, hide_inactive: bool) -> dict[str, Any] | None:
     """Return the local daemon's answer, or None if it does not know this request."""
-    from pcsx.shell.compat.launcher import answered
+    from pcsx.tools.local.launcher import answered
 
     answer: Any = answered({"do": "state", "hide_inactive": hide_inactive}).get("ok") or {}
     return answer if "state" in answer and "resources" in answer else None

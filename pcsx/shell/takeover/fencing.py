@@ -51,7 +51,7 @@ def lost_devices(cib: Cib, installed: Collection[str] | None) -> Iterator[Findin
 def uses_sbd(cib: Cib) -> bool:
     """Return whether the Pacemaker of *cib* has found sbd, or fences by its watchdog."""
     options = cluster_options(cib)
-    is_ours = property_of(cib, "cluster-infrastructure") == "pcsx"
+    is_ours = property_of(cib, "cluster-uuid") is not None  # Pacemaker does not have it
     return not is_ours and (options.have_watchdog or options.watchdog_timeout_ms != 0)
 
 

@@ -8,15 +8,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from pcsx.daemon.executor.attributes import (
-    Attributes,
-    AttributesToTell,
-    Delay,
-    FlushAttributes,
-    Update,
-    grown,
-    merged,
-)
+from pcsx.cib.transient import Delay, FlushAttributes, Update, grown
+from pcsx.daemon.executor.attributes import Attributes, AttributesToTell, merged
 from pcsx.values import Now, Tick
 
 

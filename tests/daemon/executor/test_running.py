@@ -35,11 +35,9 @@ def records(*story: str) -> list[OpRecord]:
     ],
 )  # fmt: skip
 def test_the_newest_operation_that_came_out_decides(story: tuple[str, ...], role: str):
-    assert [entry.role for entry in running_on("n", reversed(records(*story)))] == [role] * bool(
-        role
-    )
+    found = running_on("n", reversed(records(*story)))
+    assert [entry.promoted for entry in found] == [role == "Promoted"] * bool(role)
 
 
-def test_a_failure_marks_what_runs_as_failed():
-    assert [entry.failed for entry in running_on("n", records("start 0", "monitor 1"))] == [True]
-    assert [entry.failed for entry in running_on("n", records("start 0"))] == [False]
+def test_a_resource_that_failed_still_counts_as_running():
+    assert [entry.node for entry in running_on("n", records("start 0", "monitor 1"))] == ["n"]

@@ -11,6 +11,7 @@ from pcsx.daemon.effects import Search
 from pcsx.daemon.io import searches
 from pcsx.daemon.io.searches import Searches
 from pcsx.errors import Failed, InternalError
+from pcsx.tools.local import limits
 
 
 def result_of(work):
@@ -23,7 +24,7 @@ def test_a_search_returns_its_result_from_another_process():
 
 
 def test_an_endless_xpath_is_ended(monkeypatch):
-    monkeypatch.setattr(searches, "PROCESSOR_S", 0.1)
+    monkeypatch.setattr(limits, "PROCESSOR_S", 0.1)
     tree = etree.fromstring(f"<a>{'<b/>' * 1000}</a>")
     result = result_of(lambda: len(tree.xpath("//*[count(//*[count(//*[count(//*)])])]")))
     assert isinstance(result, Failed)

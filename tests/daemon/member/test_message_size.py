@@ -6,7 +6,7 @@ from random import Random
 
 import pytest
 
-from pcsx.daemon.executor.attributes import Update
+from pcsx.cib.transient import Update
 from pcsx.daemon.member.message_size import (
     ATTRIBUTES_MAX,
     SMALL_RESERVE,

@@ -10,10 +10,11 @@ import pytest
 
 from pcsx import protocol as ask
 from pcsx.daemon.requests import dispatch
-from pcsx.daemon.tools.table import TOOLS, searches
 from pcsx.protocol import REQUESTS, QuorumWatch, Tool
+from pcsx.tools.call import NeedsChild, ToolCall, answer
 from tests.sim.chaos import RESOURCES
 from tests.sim.cluster import Cluster
+from tests.tools.test_tools import FACTS
 
 TEXTS = (
     "", " ", "x", "n1", "n9", "web", "\0", "a\0b", "\x01", "é" * 200, "../../x", "-1", "1", "u8",
@@ -103,7 +104,7 @@ def test_odd_arguments_of_a_tool_get_its_own_refusal(single, words, status) -> N
 
 
 def test_a_bug_in_a_tool_ends_only_its_request(single, monkeypatch) -> None:
-    monkeypatch.setitem(TOOLS, "crm_node", lambda *_: 1 // 0)
+    monkeypatch.setattr("pcsx.tools.crm_node.shown", lambda *_: 1 // 0)
     assert told(single, "crm_node", "-n")["error"]["code"] == "internal-error"
     assert any("ZeroDivisionError" in line for line in single.story)
     assert told(single, "crm_mon", "-1")["status"] == 0
@@ -119,13 +120,13 @@ def test_a_bug_in_a_tool_ends_only_its_request(single, monkeypatch) -> None:
         ("context.readable", ask.GetCib(fresh=True)),
         ("cluster.asdict", ask.RingStatus()),
         ("cluster._decisions_of", ask.Transitions()),
-        ("fencing.is_fencing_required", ask.FenceHistory()),
+        ("fencing.sorted", ask.FenceHistory()),
         ("quorum.explained", ask.QuorumInfo()),
     ],
 )
 def test_a_bug_in_reading_ends_only_its_request(single, monkeypatch, function, asked) -> None:
     single.until(single.at_rest, 20_000)
-    monkeypatch.setattr(f"pcsx.daemon.requests.{function}", lambda *_: 1 // 0)
+    monkeypatch.setattr(f"pcsx.daemon.requests.{function}", lambda *_: 1 // 0, raising=False)
     call = single.ask(1, asked)
     single.until(lambda: call.done, 20_000)
     assert call.replies[-1]["error"]["code"] == "internal-error" and single.machines[1].is_up
@@ -133,9 +134,13 @@ def test_a_bug_in_reading_ends_only_its_request(single, monkeypatch, function, a
 
 def test_xpath_and_patterns_are_left_to_a_child_and_their_changes_are_made(single) -> None:
     for words in (("cibadmin", "-Q", "-A", "//*"), ("cibadmin", "-Q", "-o", "*[//*]"),
-                  ("cibadmin", "-P"), ("attrd_updater", "-DP", "a")):  # fmt: skip
-        assert searches(words[0], words[1:])
-    assert not searches("cibadmin", ("-Q", "-o", "fencing-topology"))
+                  ("cibadmin", "-P"), ("attrd_updater", "-DP", "a"), ("crm_mon", "-1"),
+                  ("crm_attribute", "-P", "a"), ("crm_resource",)):  # fmt: skip
+        with pytest.raises(NeedsChild):
+            answer(ToolCall(words[0], words[1:], {}, FACTS))
+    for words in (("cibadmin", "-Q", "-o", "nodes"), ("crm_resource", "-W", "-r", "db"),
+                  ("crm_resource", "-r", "vm", "-z", "-g", "cpu")):  # fmt: skip
+        assert answer(ToolCall(words[0], words[1:], {}, FACTS)).stdout
     assert told(single, "cibadmin", "-D", "-A", "//nvpair[@id='db-s']")["status"] == 0
     assert told(single, "cibadmin", "-Q", "-A", "//nvpair[@id='db-s']")["status"] == 105
     told(single, "attrd_updater", "-n", "ping", "-U", "1")

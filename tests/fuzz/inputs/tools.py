@@ -5,17 +5,17 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import suppress
 from functools import cache
-from importlib import import_module
 from random import Random
-from unittest.mock import patch
 
 from lxml import etree
 
-from pcsx.daemon.tools.table import TOOLS, answer
-from pcsx.daemon.tools.words import parsed
 from pcsx.errors import PcsxError
-from tests.daemon.tools.test_tools import FACTS
+from pcsx.tools.arguments import options_of as table_of
+from pcsx.tools.call import program_of
+from pcsx.tools.table import IN_THE_DAEMON as TOOLS
 from tests.fuzz.inputs.odd import TEXTS, spoil_xml
+from tests.tools.support import answer
+from tests.tools.test_tools import FACTS
 
 NAMES = (
     "standby", "shutdown", "maintenance", "terminate", "master-db", "fail-count-db#start_0",
@@ -24,13 +24,14 @@ NAMES = (
 )  # fmt: skip
 SENSIBLE = {
     "node": ("n1", "n2", "n3"), "resource": ("db", "vm", "c", "db:1"), "ticket": ("t",),
-    "lifetime": ("reboot", "forever", "PT1H"), "type": ("status", "nodes", "crm_config"),
+    "lifetime": ("reboot", "forever", "PT1H"),
+    "type": ("status", "reboot", "forever", "nodes", "crm_config"),
     "scope": ("resources", "nodes", "cib", "status", "acls"), "output-as": ("xml", "text"),
     "xpath": ("//primitive", "/cib", "//@id", "//configuration", "count(//*)", "//namespace::*"),
     "pattern": ("^p", ".*"), "interval": ("10s",), "delay": ("5s",), "user": ("alice", "root"),
 }  # fmt: skip
 USUAL = {
-    "attrd_updater": ("name", "update"), "crm_attribute": ("name", "update", "lifetime"),
+    "attrd_updater": ("name", "update"), "crm_attribute": ("name", "update", "type"),
     "crm_master": ("resource", "update"), "crm_failcount": ("resource",),
     "crm_resource": ("resource",), "cibadmin": ("xml-text", "force"),
     "crm_ticket": ("ticket", "force", "attr-value"),
@@ -54,15 +55,8 @@ ELEMENTS = (
 @cache
 def options_of(tool: str) -> dict[str, bool]:
     """Return the long options of *tool*, and whether each takes a value."""
-    tables = [""]
-
-    def listen(words, table):
-        tables.append(table)
-        return parsed(words, table)
-
-    with patch.object(import_module(TOOLS[tool].__module__), "parsed", listen):
-        answer(tool, (), {}, FACTS)
-    return {each.rstrip("=?+").split("|")[0]: each[-1] in "=?+" for each in tables[-1].split()}
+    options = table_of(program_of(tool).taken).values()
+    return {each.names[0]: bool(each.kind) for each in options if each.names[0] != "help"}
 
 
 def value_of(chance: Random, option: str) -> str:

@@ -75,20 +75,23 @@ WITHOUT_CLUSTER = {
     "cibadmin": ("-Q", 102, _CIB),
     "corosync-cfgtool": ("-s", 1, "Could not initialize corosync configuration API"),
     "corosync-quorumtool": ("-s", 1, "Cannot initialize CMAP service"),
-    "corosync-cmapctl": ("-g totem", 102, "Failed to initialize the cmap API"),
+    "corosync-cmapctl": ("-g totem.cluster_name", 102, "Failed to initialize the cmap API"),
     "crm": ("configure show", 1, _CIB),
     "crm_attribute": ("-n x -G", 102, _CIB),
     "crm_diff": ("-O <cib/> -N <cib/>", 0, ""),
+    "crm_error": ("-X 105", 0, ""),
     "crm_failcount": ("-r a -N n1 -G", 102, _CIB),
     "crm_master": ("-r a -N n1 -G", 102, _CIB),
     "crm_mon": ("-1", 102, "Connection to cluster failed: Connection refused"),
     "crm_node": ("-l", 102, "Could not connect to controller: Connection refused"),
     "crm_resource": ("-L", 102, _CIB),
+    "crm_rule": ("-c -r x", 102, _CIB),
     "crm_shadow": ("--which", 105, "CIB_shadow names no shadow configuration"),
     "crm_simulate": ("-L", 66, "no pcsx daemon answers"),
     "crm_standby": ("-G -N n1", 102, _CIB),
     "crm_ticket": ("-l", 102, _CIB),
     "crm_verify": ("-L", 66, _CIB),
+    "crmadmin": ("-N", 102, "Could not connect to controller"),
     "pcs": ("cluster status", 1, "Error: cluster is not currently running on this node\n"),
     "pcsd": ("", 64, "systemctl start pcsx"),
     "stonith_admin": ("-L", 102, "Could not connect to fencer"),
@@ -136,7 +139,7 @@ def test_a_role_that_removes_the_certificates_of_a_quorum_device_goes_on(shell: 
 
 def test_a_reader_that_has_seen_enough_is_no_fault(shell: Shell):
     shell.must("property set stonith-enabled=false")
-    name = "from pcsx.other_names import main; import sys; sys.exit(main('crm_mon', ['-1']))"
+    name = "from pcsx.tools.main import main; import sys; sys.exit(main('crm_mon', ['-1']))"
     ran = subprocess.run(
         f"{sys.executable} -c {shlex.quote(name)} | true",
         shell=True, capture_output=True, env={**os.environ, "CIB_file": str(shell.path)},

@@ -1,0 +1,67 @@
+"""`attrd_updater`: transient attributes of nodes, with dampening."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from pcsx.cib.transient import AttributeChange, Delay, FlushAttributes, Update, grown
+from pcsx.tools.call import Program, ToolCall
+from pcsx.tools.exits import NO_SUCH, ToolError
+from pcsx.tools.markup import element, joined
+from pcsx.tools.port import NodeFacts, ToolResult, shown
+
+_COMMANDS: Final = ("update", "update-both", "update-delay", "delete", "query", "refresh")
+
+
+def attrd_updater(call: ToolCall) -> ToolResult:
+    """Print, set or delete attributes that last until their node restarts."""
+    options = call.options
+    command = options.last(_COMMANDS) or "query"
+    if "pattern" in options and command not in ("update", "update-both", "delete"):
+        raise ToolError("--pattern goes with --update, --update-both and --delete")
+    if command != "refresh" and not (options.get("name") or "pattern" in options):
+        raise ToolError("missing option --name")
+    if command == "query":
+        return _queried(call, options["name"])
+    call.require_cluster()
+    if command == "refresh":
+        return ToolResult(transient=(FlushAttributes(),))
+    node = call.node()
+    if "pattern" in options:
+        names = call.matching(options["pattern"], node.attributes)
+    else:
+        names = [options["name"]]
+    return ToolResult(transient=tuple(_change(call, command, node, name) for name in names))
+
+
+def _change(call: ToolCall, command: str, node: NodeFacts, name: str) -> AttributeChange:
+    options, delay_ms = call.options, call.duration_ms("delay")
+    kept = node.kept(name, private="private" in options, block=options.get("set", ""))
+    if command == "update-delay":
+        return Delay(kept, delay_ms or 0)
+    if command == "delete":
+        return Update(node.id, kept, None)
+    value = grown(options[command], node.attributes.get(name, ""))
+    return Update(node.id, kept, value, (delay_ms or 0) if command == "update-both" else delay_ms)
+
+
+def _queried(call: ToolCall, name: str) -> ToolResult:
+    having = [node for node in (*call.facts.nodes, *call.facts.remotes) if name in node.attributes]
+    if not having:
+        raise ToolError(f"Could not query value of {name}: attribute does not exist", NO_SUCH)
+    # If another node has the attribute, a node without a value is not an error.
+    nodes = having if "all" in call.options else [call.node()]
+    found = [(node.name, node.attributes.get(name, "")) for node in nodes]
+    return shown(
+        (f'name="{name}" host="{host}" value="{value}"' for host, value in found),
+        joined(element("attribute", {"name": name, "value": v, "host": h}) for h, v in found),
+    )
+
+
+PROGRAM: Final = Program(
+    attrd_updater,
+    """name|n= pattern|P= update|U|v= update-both|B= update-delay|Y query|Q delete|D refresh|R
+    delay|d= set|s= section|S= node|N= all|A lifetime|l= private|p wait|W? quiet|q""",
+    {"utilization|z": "crm_attribute --utilization sets a permanent capacity"},
+    formats=("text", "xml"),
+)

@@ -1,0 +1,289 @@
+"""One call of a tool: its arguments, the options that all tools share, and where it runs.
+
+A call may begin in the brain or in the caller's process. A tool only computes until it returns, so
+it can begin again elsewhere. It does so when it uses something that its process lacks:
+
+- `NeedsDaemon`: the state of the running cluster, in the caller's process;
+- `NeedsCaller`: the caller's files or programs, in the daemon;
+- `NeedsChild`: limits of time and memory, for work that a caller can make slow.
+"""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from dataclasses import field, replace
+from functools import cached_property
+from importlib import import_module
+from typing import Any, Final
+
+from pcsx.cib.document import Cib
+from pcsx.lean import dataclass
+from pcsx.patterns import BadPattern, compiled
+from pcsx.pe.model import WorkingSet
+from pcsx.pe.read.working_set import working_set
+from pcsx.tools.arguments import Arguments, options_of, parsed
+from pcsx.tools.exits import DISCONNECTED, ERROR, NO_SUCH, UNSUPPORTED, ToolError, meaning_of
+from pcsx.tools.markup import element, joined, text_of
+from pcsx.tools.port import CallerHost, NodeFacts, ToolFacts, ToolResult, shown
+from pcsx.tools.table import VERSION, module_of
+from pcsx.values import NOT_IN_XML, parse_duration_ms
+
+API: Final = "2.38"
+"""The version of the XML of the Pacemaker release that these tools imitate."""
+_COMMON: Final = "help|h|? version|$ verbose|V"
+_OUTPUT: Final = "output-as= output-to= text-fancy"
+
+
+class NeedsDaemon(Exception):
+    """The call must begin again in the daemon."""
+
+
+class NeedsCaller(Exception):
+    """The call must begin again in the caller's process."""
+
+
+class NeedsChild(Exception):
+    """The call must begin again in a child process that has limits."""
+
+
+@dataclass(frozen=True, slots=True)
+class Program:
+    """A tool. The first line of the docstring of *run* is its help."""
+
+    run: Callable[[ToolCall], ToolResult]
+    options: str | None
+    """The table of its options, as `arguments` describes it. None: it reads `words` itself."""
+    refused: Mapping[str, str] = field(default_factory=dict)
+    """Tables of the original's options that are not supported, each with what to do instead."""
+    formats: tuple[str, ...] = ()
+    """The values of --output-as. Without any, the tool does not have that option."""
+    prefixes: bool = False
+    """Whether long options may be abbreviated."""
+    writes_itself: bool = False
+    """Whether the tool handles --output-to."""
+
+    @property
+    def taken(self) -> str:
+        """Return the table of all supported options."""
+        return f"{_COMMON} {_OUTPUT if self.formats else ''} {self.options}"
+
+
+def program_of(name: str) -> Program:
+    """Return the tool *name* of the table."""
+    program: Program = import_module(module_of(name)).PROGRAM
+    return program
+
+
+class ToolCall:
+    """All that a tool gets. The daemon gives *facts*, and the caller's process a *host*."""
+
+    def __init__(
+        self,
+        name: str,
+        words: tuple[str, ...],
+        env: Mapping[str, str],
+        facts: ToolFacts | None = None,
+        *,
+        host: CallerHost | None = None,
+        in_child: bool = False,
+    ) -> None:
+        self.name, self.words, self.env = name, words, env
+        self.options = Arguments()
+        self._facts, self._host, self._in_child = facts, host, in_child
+
+    @property
+    def host(self) -> CallerHost:
+        """Return the caller's machine."""
+        if self._host is None:
+            raise NeedsCaller
+        return self._host
+
+    @property
+    def facts(self) -> ToolFacts:
+        """Return the state from which changes can be made."""
+        if self._facts is None and self.host.file is None:
+            raise NeedsDaemon
+        return self.view
+
+    @property
+    def live(self) -> ToolFacts:
+        """Return the state of the running cluster; a file is refused."""
+        self.require_cluster()
+        return self.facts
+
+    @property
+    def view(self) -> ToolFacts:
+        """Return the state for reading only, without leaving this process."""
+        return self._facts or self.host.facts()
+
+    @cached_property
+    def work(self) -> WorkingSet:
+        """Return `view` as the scheduler reads it. This takes too long for the brain."""
+        if self._host is None:
+            self.limit()
+        return self.view.work or working_set(self.view.document(), self.view.wall)
+
+    @property
+    def is_terminal(self) -> bool:
+        """Return whether a person reads the output."""
+        return self._host is not None and self._host.is_terminal
+
+    @property
+    def is_xml(self) -> bool:
+        """Return whether the output is XML."""
+        return self.options.get("output-as") == "xml"
+
+    def require_cluster(self) -> None:
+        """Refuse a file."""
+        if file := self.facts.file:
+            raise ToolError(f"this needs the running cluster; {file} is in use", DISCONNECTED)
+
+    def limit(self) -> None:
+        """Go on only within limits of time and memory. Call this before a caller's XPath."""
+        if not self._in_child and self.facts:  # a child cannot read the caller's pipe
+            raise NeedsChild
+
+    def matching(self, pattern: str, names: Iterable[str]) -> list[str]:
+        """Return the *names* that match the caller's *pattern*, sorted."""
+        self.limit()
+        try:
+            wanted = compiled(pattern)
+            return sorted(name for name in names if wanted.search(name) is not None)
+        except BadPattern as error:
+            raise ToolError(f"'{pattern}' is not a pattern: {error}") from None
+
+    def node(self) -> NodeFacts:
+        """Return the node that --node names, or else the one on which the caller runs."""
+        name = self.options.get("node", "")
+        if name in ("", "auto", "localhost") and self.facts.node(name) is None:
+            name = self.env.get("PCSX_NODE") or self.facts.me
+        if (node := self.facts.node(name)) is None:
+            raise ToolError(f"Could not map name={name} to a UUID", NO_SUCH)
+        return node
+
+    def duration_ms(self, option: str) -> int | None:
+        """Return the duration that *option* has, or None if the option is not given."""
+        if option not in self.options:
+            return None
+        if (duration_ms := parse_duration_ms(self.options[option] or "0")) is None:
+            raise ToolError(f"--{option}: '{self.options[option]}' is not a time")
+        return duration_ms
+
+    def again(self, changes: Mapping[str, str | None], *, file: str = "") -> ToolResult:
+        """Make this call anew from the caller's process, with *changes* of its options."""
+        result = self.host.call(self.name, self.options.words(changes), file=file)
+        return ToolResult(result.status, result.stdout, result.stderr, request=self.name)
+
+    def written(self, path: str, result: ToolResult) -> ToolResult:
+        """Write the output of *result* to a file of the caller; return the rest."""
+        self.host.write(path, result.stdout)
+        return replace(result, stdout="")
+
+
+def answer(call: ToolCall) -> ToolResult:
+    """Run the tool, and return its result in the format that the caller asked for."""
+    try:
+        result = _run(call, program_of(call.name))
+    except ToolError as error:
+        result = ToolResult(error.status, stderr=f"{call.name}: {error}\n")
+    return finished(call, result)
+
+
+def finished(call: ToolCall, result: ToolResult) -> ToolResult:
+    """Return *result* in the format that the caller asked for."""
+    if result.request or not call.is_xml:
+        return result
+    return _as_xml(result, shlex.join((call.name, *call.words)))
+
+
+def followed(result: ToolResult, reply: Mapping[str, Any] | str) -> ToolResult:
+    """Return the result once its request `then` has a *reply*; a text reports its failure."""
+    if isinstance(reply, str):
+        new = ToolResult(ERROR, stderr=reply)
+    elif result.after is not None:
+        new = result.after(reply)
+    else:
+        return result
+    return _as_xml(new, result.request) if result.request else new
+
+
+def packed(result: ToolResult) -> tuple[ToolResult, bytes]:
+    """Return *result* in a form that a child process can send."""
+    return replace(result, cib=None), b"" if result.cib is None else result.cib.packed()
+
+
+def unpacked(result: ToolResult, cib: bytes) -> ToolResult:
+    """Return the result that `packed` got."""
+    return replace(result, cib=Cib.from_bytes(cib) if cib else None)
+
+
+def _run(call: ToolCall, program: Program) -> ToolResult:
+    if program.options is None:
+        return program.run(call)
+    _check_text(
+        (*call.words, *(call.env.get(n, "") for n in ("OCF_RESOURCE_INSTANCE", "PCSX_NODE")))
+    )
+    words = tuple("--help" if word.startswith("--help-") else word for word in call.words)
+    table = " ".join((program.taken, *program.refused))
+    options = parsed(words, table, prefixes=program.prefixes)
+    if "help" in options:
+        return shown(_help(call.name, program))
+    if options.get("output-as", "text") not in ("text", *program.formats):
+        formats = ", ".join(program.formats)
+        raise ToolError(f"--output-as={options['output-as']} is not supported; use {formats}")
+    call.options = options
+    if "version" in options:
+        about = {"program": "Pacemaker", "version": VERSION, "author": "pcsx", "build": "pcsx"}
+        xml = element("version", about | {"features": ""})
+        return shown((f"Pacemaker {VERSION}", "Written by pcsx"), xml)
+    for table, advice in program.refused.items():
+        if name := options.last(options_of(table)):
+            raise ToolError(f"{_spelled(name)} is not supported: {advice}", UNSUPPORTED)
+    if (path := options.get("output-to", "-")) != "-" and not program.writes_itself:
+        return call.written(path, call.again({"output-to": None}))
+    return program.run(call)
+
+
+def _check_text(words: tuple[str, ...]) -> None:
+    for word in words:
+        if found := NOT_IN_XML.search(word):
+            text = f"an argument has the character {found[0]!a}, which the CIB cannot hold"
+            raise ToolError(text)
+
+
+def _as_xml(result: ToolResult, request: str) -> ToolResult:
+    whole = xml_document(request, result.xml, result.status, result.stderr)
+    return replace(result, stdout=text_of(whole), stderr="", xml=(), request=request)
+
+
+def xml_document(request: str, body: Iterable[str], status: int = 0, errors: str = "") -> list[str]:
+    """Return the whole XML output of the command line *request*."""
+    lines = NOT_IN_XML.sub("?", errors).splitlines()
+    inner = joined(element("error", text=line) for line in lines if line)
+    outcome = {"code": status, "message": meaning_of(status)}
+    end = element("status", outcome, element("errors", None, inner) if inner else ())
+    return element("pacemaker-result", {"api-version": API, "request": request}, (*body, *end))
+
+
+def _spelled(name: str) -> str:
+    return f"--{name}" if len(name) > 1 else f"-{name}"
+
+
+def _help(name: str, program: Program) -> Iterator[str]:
+    """Yield the help. Callers search it for options, so refused ones have no dashes."""
+    summary = (program.run.__doc__ or "").partition("\n")[0]
+    yield from (f"Usage: {name} [OPTION]...", "", summary, "", "Options:")
+    known = options_of(program.taken)
+    for option in dict.fromkeys(known.values()):
+        names = [_spelled(each) for each in option.names if known[each] is option]
+        value = {"": "", "?": " [VALUE]"}.get(option.kind, " VALUE")
+        yield f"  {', '.join(sorted(names, key=lambda each: len(each) > 2))}{value}"
+    yield from ("", "Not supported:") if program.refused else ()
+    for table, advice in program.refused.items():
+        refused = dict.fromkeys(option.names[0] for option in options_of(table).values())
+        yield f"  {', '.join(refused)}: {advice}"
+    yield from (
+        "",
+        f"This is pcsx. The options have the meaning that they have in the original {name}.",
+    )

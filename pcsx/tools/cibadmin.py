@@ -1,0 +1,162 @@
+"""`cibadmin`: the configuration as XML, for scripts and Ansible roles."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Final
+
+from pcsx.cib.access import readable
+from pcsx.cib.attributes import found_by
+from pcsx.cib.change_check import check_change
+from pcsx.cib.change_rights import forbidden_places
+from pcsx.cib.document import Cib
+from pcsx.cib.element_edits import (
+    EDITS,
+    Misfit,
+    Unfit,
+    emptied,
+    matches,
+    path_of,
+    without_children,
+)
+from pcsx.cib.new_cluster import FEATURE_SET, SCHEMA
+from pcsx.cib.pacemaker_digest import digest_of
+from pcsx.cib.subject import Subject
+from pcsx.errors import NotAuthorised, Refused, Severity
+from pcsx.tools.arguments import Arguments
+from pcsx.tools.call import Program, ToolCall
+from pcsx.tools.exits import (
+    DENIED,
+    EXISTS,
+    INVALID,
+    NO_INPUT,
+    NO_SUCH,
+    NO_SUCH_TEXT,
+    OLD,
+    UNSAFE,
+    ToolError,
+)
+from pcsx.tools.markup import element, joined
+from pcsx.tools.port import ToolResult, shown
+
+_STATUS: Final = {
+    Misfit.INVALID: INVALID, Misfit.MISSING: NO_SUCH, Misfit.EXISTS: EXISTS, Misfit.OLD: OLD,
+}  # fmt: skip
+_COMMANDS: Final = ("query", "empty", "bump", "upgrade", "md5-sum", "md5-sum-versioned", *EDITS)
+_FORCED: Final = ("erase", "upgrade", "delete-all")
+_DENIED: Final = ToolResult(DENIED, stderr="Call failed: Permission denied\n")
+
+
+def cibadmin(call: ToolCall) -> ToolResult:
+    """Print or change the configuration as XML."""
+    options = call.options
+    options.refuse_others()
+    command = options.last(_COMMANDS)
+    if not command:
+        raise ToolError(f"missing option: --query, --{', --'.join(EDITS)}")
+    if source := options.last(("xml-file", "xml-pipe")):
+        return _with_file(call, options[source] or "-")
+    if command == "empty":
+        return empty_cib(options["empty"] or SCHEMA)
+    if command.startswith("md5-sum"):
+        return _digest(options, versioned=command == "md5-sum-versioned")
+    if command in _FORCED and "force" not in options:
+        text = f"--{command} can take the whole configuration away: it needs --force"
+        raise ToolError(text, UNSAFE)
+    # A scope or a patch may have an XPath, too.
+    is_name = options.get("scope", "cib").replace("-", "_").isidentifier()
+    if "xpath" in options or command == "patch" or not is_name:
+        call.limit()
+    facts = call.facts
+    if command == "query":
+        return _queried(options, facts.document())
+    if command in ("bump", "upgrade"):
+        return ToolResult()  # each change raises the epoch, and the schema is the newest
+    if command == "erase" and facts.file:
+        return ToolResult(cib=emptied(facts.cib))
+    return edited(
+        command, {k: v for k, v in options.items() if k not in {*EDITS} - {command}}, facts.cib
+    )
+
+
+def _with_file(call: ToolCall, path: str) -> ToolResult:
+    try:
+        text = call.host.read(path).decode()
+    except UnicodeDecodeError as error:
+        raise ToolError(f"the XML cannot be read: {error}", NO_INPUT) from None
+    return call.again({"xml-file": None, "xml-pipe": None, "xml-text": text.lstrip("\ufeff")})
+
+
+def _digest(options: Arguments, *, versioned: bool) -> ToolResult:
+    if "xml-text" not in options:
+        raise ToolError("missing XML: use --xml-text, --xml-file or --xml-pipe")
+    try:
+        return shown([digest_of(options["xml-text"], versioned=versioned)])
+    except Refused as refused:
+        raise ToolError(str(refused), INVALID) from None
+
+
+def edited(command: str, options: Mapping[str, str], cib: Cib) -> ToolResult:
+    """Return the result of one of `EDITS`, which is checked."""
+    try:
+        new = cib.edited(lambda root: EDITS[command](root, options))
+    except Unfit as unfit:
+        if unfit.kind is Misfit.WORDS:
+            raise ToolError(str(unfit)) from None
+        return ToolResult(_STATUS[unfit.kind], stderr=f"Call failed: {unfit}\n")
+    except Refused as refused:
+        raise ToolError(str(refused), INVALID) from None
+    if new == cib:
+        return ToolResult()
+    if errors := [each.text for each in check_change(cib, new) if each.severity is Severity.ERROR]:
+        raise ToolError("\n".join(errors), INVALID)
+    if (user := options.get("user")) and any(forbidden_places(cib, new, Subject.of_account(user))):
+        return _DENIED
+    return ToolResult(cib=new)
+
+
+def _queried(options: Arguments, document: Cib) -> ToolResult:
+    if user := options.get("user"):
+        try:
+            document = readable(document, Subject.of_account(user))
+        except NotAuthorised:
+            return _DENIED
+    path = options.get("xpath") or (f"//{options['scope']}" if "scope" in options else "/cib")
+    is_short = options.keys() & {"no-children", "node-path"}
+    if path == "/cib" and not is_short:
+        return ToolResult(stdout=document.to_bytes().decode())  # with its comments
+    try:
+        shortened = path_of if "node-path" in options else without_children
+        if is_short:
+            texts = [shortened(each) for each in matches(document.tree, path)]
+        else:
+            texts = found_by(document, path)
+    except Unfit as unfit:
+        raise ToolError(str(unfit)) from None
+    except ValueError as error:
+        raise ToolError(f"'{path}' is not an XPath expression: {error}") from None
+    if not texts:
+        return ToolResult(NO_SUCH, stderr=f"Call failed: {NO_SUCH_TEXT}\n")
+    if len(texts) == 1 or "node-path" in options:
+        return shown(texts)
+    return shown(element("xpath-query", None, joined(text.splitlines() for text in texts)))
+
+
+def empty_cib(schema: str) -> ToolResult:
+    """Return a CIB without any content."""
+    sections = joined(map(element, ("crm_config", "nodes", "resources", "constraints")))
+    root = {"crm_feature_set": FEATURE_SET, "validate-with": schema}
+    version = {"epoch": 1, "num_updates": 0, "admin_epoch": 0}
+    inner = (*element("configuration", None, sections), *element("status"))
+    return shown(element("cib", root | version, inner))
+
+
+PROGRAM: Final = Program(
+    cibadmin,
+    """query|Q erase|E bump|B upgrade|u create|C modify|M patch|P replace|R delete|D delete-all|d
+    empty|a? md5-sum|5 md5-sum-versioned|6 xml-text|X= xml-file|x= xml-pipe|p xpath|A= scope|o=
+    force|f allow-create|c no-children|n node-path|e local|l sync-call|s timeout|t= user|U=
+    node|N= score quiet|q""",
+    {"show-access|S?": "--query --user=NAME prints what NAME may read"},
+    prefixes=True,
+)

@@ -1,0 +1,173 @@
+"""`crm_attribute`: attributes of nodes, cluster properties and default values."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Final
+
+from pcsx.cib.attributes import (
+    DEFAULTS,
+    is_unique_instance,
+    lasting_attributes,
+    pair_with_id,
+    properties,
+    with_attribute,
+    with_new_pair_as,
+    with_property,
+    with_remote_node,
+)
+from pcsx.cib.document import Cib
+from pcsx.cib.new_cluster import INFRASTRUCTURE
+from pcsx.cib.transient import Update, grown
+from pcsx.tools.arguments import Arguments
+from pcsx.tools.call import Program, ToolCall
+from pcsx.tools.exits import FAILED_TEXT, NO_SUCH, NO_SUCH_TEXT, UNSUPPORTED, ToolError
+from pcsx.tools.markup import element, joined
+from pcsx.tools.port import NodeFacts, ToolResult, shown
+
+OPTIONS: Final = """
+    name|attr-name|n= pattern|P= promotion|p? id|attr-id|i= set-name|s= node|node-uname|uname|N|U+
+    type|lifetime|t|l= utilization|z query|get-value|G update|attr-value|v= delete|delete-attr|D
+    default|d= score wait|W? all|a quiet|q|Q resource|r= force|f inhibit-policy-engine|!
+"""
+_SCOPES: Final = {
+    "reboot": "status", "forever": "nodes", "status": "status", "nodes": "nodes",
+    "crm_config": "crm_config", **{name: name for name in DEFAULTS},
+}  # fmt: skip
+
+
+def crm_attribute(call: ToolCall) -> ToolResult:
+    """Print, set or delete attributes of nodes, cluster properties and default values."""
+    options = call.options
+    command = options.last(("query", "update", "delete")) or "query"
+    place = _Place(call)
+    name = _name(call)
+    if "pattern" in options:
+        if name:
+            raise ToolError("--name and --pattern exclude each other")
+        names = call.matching(options["pattern"], place.values)
+    elif name or "id" in options:
+        names = [name] if name else []
+    elif command == "query":
+        names = list(place.values)
+    else:
+        raise ToolError("missing option --name")
+    if command == "query":
+        return _queried(options, place, [each for each in names if each in place.values], name)
+    if command == "update" and not names and "pattern" not in options:
+        raise _missing()
+    return place.changed(names, options["update"] if command == "update" else None)
+
+
+def _name(call: ToolCall) -> str:
+    options = call.options
+    if options.last(("name", "promotion")) == "promotion":
+        resource = options["promotion"] or call.env.get("OCF_RESOURCE_INSTANCE", "")
+        if not resource:
+            raise ToolError("the resource is not named, and OCF_RESOURCE_INSTANCE is not set")
+        return _promotion_name(resource, call.facts.cib)
+    if "name" not in options and "id" in options:
+        return pair_with_id(call.facts.document(), options["id"])[0]
+    return options.get("name", "")
+
+
+def _promotion_name(resource: str, cib: Cib) -> str:
+    """Return the attribute with the promotion score; only a unique instance has its own."""
+    base, colon, number = resource.rpartition(":")
+    if not colon or not number.isdigit():
+        return f"master-{resource}"
+    return f"master-{resource if is_unique_instance(cib, base) else base}"
+
+
+def _scope(options: Arguments) -> str:
+    if "type" in options and options["type"].lower() == "tickets":
+        raise ToolError("--type=tickets is not supported: use crm_ticket", UNSUPPORTED)
+    if options.last(("type", "utilization")) == "utilization":
+        return "nodes"
+    if "type" not in options:
+        return (
+            "status" if "promotion" in options else "nodes" if "node" in options else "crm_config"
+        )
+    if (scope := _SCOPES.get(options["type"].lower())) is None:
+        raise ToolError(f"unknown type or lifetime '{options['type']}'")
+    if "utilization" in options and scope != "nodes":
+        raise ToolError("--utilization is supported only with --lifetime=forever", UNSUPPORTED)
+    return scope
+
+
+class _Place:
+    """The attributes that the options select: those of a node, or of a section."""
+
+    def __init__(self, call: ToolCall) -> None:
+        options = call.options
+        self.scope = _scope(options)
+        self._facts = call.facts
+        self._kind = "utilization" if "utilization" in options else "instance_attributes"
+        self._id = options.get("id", "")
+        self._block = options.get("set-name", "")
+        if self._id and not self._block:
+            self._block = pair_with_id(self._facts.cib, self._id)[1]
+        self._node: NodeFacts | None = call.node() if self.scope in ("status", "nodes") else None
+        self.values = self._values()
+
+    def _values(self) -> Mapping[str, str]:
+        cib, node = self._facts.cib, self._node
+        if node is not None and self.scope == "status":
+            return node.attributes
+        if node is not None:
+            return lasting_attributes(cib, node.name, self._kind, block=self._block)
+        values = properties(cib, self._block, self.scope)
+        name, expected = INFRASTRUCTURE
+        if values.get(name) == "pcsx":  # stored by earlier releases
+            values[name] = expected
+        return values
+
+    def changed(self, names: list[str], text: str | None) -> ToolResult:
+        """Return the change that sets all *names* to *text*, or deletes them."""
+        node, cib = self._node, self._facts.cib
+        new = {
+            name: None if text is None else grown(text, self.values.get(name, "")) for name in names
+        }
+        if node is not None and self.scope == "status":
+            kept = {node.kept(name, block=self._block): value for name, value in new.items()}
+            return ToolResult(transient=tuple(Update(node.id, *each, 0) for each in kept.items()))
+        for name, value in new.items():
+            if self.values.get(name) == value:
+                continue
+            if node is None:
+                cib = with_property(cib, name, value, self._block, self.scope)
+                continue
+            if node in self._facts.remotes:
+                cib = with_remote_node(cib, node.name)
+            cib = with_attribute(cib, node.name, name, value, self._kind, block=self._block)
+        return ToolResult(cib=with_new_pair_as(self._facts.cib, cib, self._id))
+
+
+def _queried(options: Arguments, place: _Place, names: list[str], wanted: str) -> ToolResult:
+    found = {name: place.values[name] for name in names}
+    if not found and "default" in options:
+        found = {wanted: options["default"]}
+    if not found:
+        raise _missing()
+    id = options.get("id")
+    lines = [
+        f"scope={place.scope} {f'id={id}' if id else ''} name={name} value={value}"
+        for name, value in found.items()
+    ]
+    xml = joined(
+        element("attribute", {"name": name, "value": value, "scope": place.scope, "id": id})
+        for name, value in found.items()
+    )
+    return shown(found.values() if "quiet" in options else lines, xml)
+
+
+def _missing() -> ToolError:
+    return ToolError(f"{FAILED_TEXT}: {NO_SUCH_TEXT}", NO_SUCH)
+
+
+PROGRAM: Final = Program(
+    crm_attribute,
+    OPTIONS,
+    {"list-options|L=": "pcsx property describe lists the cluster's options"},
+    formats=("text", "xml"),
+)

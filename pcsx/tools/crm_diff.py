@@ -1,0 +1,37 @@
+"""`crm_diff`: the difference between two configurations, in Pacemaker's format."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from pcsx.cib.document import Cib
+from pcsx.cib.pacemaker_diff import apply_difference, difference, plain_tree, read_element, text_of
+from pcsx.tools.call import Program, ToolCall
+from pcsx.tools.exits import ERROR, ToolError
+from pcsx.tools.port import ToolResult
+
+
+def crm_diff(call: ToolCall) -> ToolResult:
+    """Print the difference of two configurations, with exit status 1, or apply a difference."""
+    options = call.options
+    if not options.keys() & {"new", "new-string", "stdin", "patch"}:
+        raise ToolError("missing option: --new, --new-string or --patch")
+    old = plain_tree(_cib(call, "original"))
+    if "patch" in options:
+        apply_difference(old, read_element(call.host.read(options["patch"])))
+        return ToolResult(stdout=text_of(old))
+    found = difference(old, plain_tree(_cib(call, "new")), with_version="no-version" not in options)
+    return ToolResult() if found is None else ToolResult(ERROR, text_of(found))
+
+
+def _cib(call: ToolCall, option: str) -> Cib:
+    """Return the configuration from a text, from a file, or from standard input."""
+    if (text := call.options.get(f"{option}-string")) is not None:
+        return Cib.from_bytes(text.encode())
+    return Cib.from_bytes(call.host.read(call.options.get(option) or "-"))
+
+
+PROGRAM: Final = Program(
+    crm_diff,
+    "original|o= original-string|O= new|n= new-string|N= patch|p= cib|c no-version|u stdin|s",
+)

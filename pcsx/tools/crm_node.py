@@ -1,0 +1,64 @@
+"""`crm_node`: the nodes of the cluster, and its quorum."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Final
+
+from pcsx.tools.call import Program, ToolCall
+from pcsx.tools.exits import NO_QUORUM, NO_SUCH, OK, ToolError
+from pcsx.tools.markup import element, joined
+from pcsx.tools.port import NodeFacts, ToolResult, shown
+
+_COMMANDS: Final = ("name", "cluster-id", "list", "partition", "quorum", "name-for-id", "remove")
+
+
+def crm_node(call: ToolCall) -> ToolResult:
+    """Print the name or id of a node, the members of the cluster, or whether it has quorum."""
+    command = call.options.last(_COMMANDS)  # agents rely on it that the last one counts
+    if not command:
+        raise ToolError("missing option: --name, --list, --partition or --quorum")
+    facts, value = call.facts, call.options[command]
+    if command == "remove":  # nothing is kept of nodes that have left
+        if facts.node(value):
+            raise ToolError(f"this node is in the cluster: pcsx cluster node remove {value}")
+        return ToolResult()
+    if command == "quorum":
+        xml = element("cluster-info", {"quorum": facts.quorate})
+        return shown([str(int(facts.quorate))], xml, OK if facts.quorate else NO_QUORUM)
+    if command == "partition":
+        online = [node for node in facts.nodes if node.online]
+        return shown([f"{' '.join(node.name for node in online)} "], _listed(online))
+    if command == "list":
+        lines = (f"{node.id} {node.name} {_state(node)}" for node in facts.nodes)
+        return shown(lines, _listed(facts.nodes))
+    if command == "name":
+        name = call.env.get("PCSX_NODE") or facts.me
+        id = next((node.id for node in facts.nodes if node.name == name), 0)
+        return shown([name], element("node-info", {"nodeid": id, "uname": name}))
+    found = facts.node(facts.me)
+    if command == "name-for-id" and value != "0":
+        found = next((node for node in facts.nodes if str(node.id) == value), None)
+    if found is None:
+        raise ToolError("Node is not known to cluster", NO_SUCH)
+    if command == "cluster-id":
+        return shown([str(found.id)], element("node-info", {"nodeid": found.id}))
+    return shown([found.name], element("node-info", {"nodeid": found.id, "uname": found.name}))
+
+
+def _state(node: NodeFacts) -> str:
+    return "member" if node.online else "lost"
+
+
+def _listed(nodes: Iterable[NodeFacts]) -> list[str]:
+    rows = ({"id": node.id, "name": node.name, "state": _state(node)} for node in nodes)
+    lines = joined(element("node", row) for row in rows)
+    return element("nodes", None, lines) if lines else []
+
+
+PROGRAM: Final = Program(
+    crm_node,
+    """name|n cluster-id|i list|l partition|p quorum|q name-for-id|N= remove|R= force|f quiet|Q
+    corosync|C""",
+    formats=("text", "xml"),
+)

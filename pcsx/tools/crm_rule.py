@@ -1,0 +1,96 @@
+"""`crm_rule`: whether the dates of a rule hold now, or at another time."""
+
+from __future__ import annotations
+
+from datetime import datetime
+from typing import Final
+
+from pcsx.cib.document import Cib
+from pcsx.cib.evaluate import Circumstances, holds, moment_of
+from pcsx.cib.objects import DateExpression, Document, Rule
+from pcsx.tools.call import Program, ToolCall
+from pcsx.tools.exits import (
+    BAD_DATA,
+    EXPIRED,
+    NO_SUCH,
+    NOT_YET,
+    OK,
+    UNSATISFIED,
+    UNSUPPORTED,
+    ToolError,
+)
+from pcsx.tools.markup import element, joined, text_of
+from pcsx.tools.port import ToolResult
+from pcsx.values import parse_count
+
+_TEXTS: Final = {
+    OK: "is still in effect",
+    EXPIRED: "is expired",
+    NOT_YET: "has not yet taken effect",
+    UNSATISFIED: "does not satisfy conditions",
+}
+
+
+def crm_rule(call: ToolCall) -> ToolResult:
+    """Check whether rules are in effect. The last one that is not decides the exit status."""
+    options = call.options
+    options.required("check")
+    options.required("rule")
+    text = options.get("xml-text")
+    if text is None:
+        cib = call.view.cib
+    else:
+        cib = Cib.from_bytes(call.host.read("-") if text == "-" else text.encode())
+    now: datetime | None = call.host.now().astimezone()
+    if now is not None and "date" in options:
+        now = moment_of(options["date"], now.tzinfo, now)
+    if now is None:
+        raise ToolError(f"'{options['date']}' is not a date", BAD_DATA)
+    document = Document(cib)
+    found = [(id, *_checked(document, id, now)) for id in options.all_of("rule")]
+    return ToolResult(
+        next((status for _, status, _ in reversed(found) if status), OK),
+        text_of(f"Rule {id} {words}" for id, status, words in found if status in _TEXTS),
+        text_of(
+            f"Could not determine whether rule {id} is in effect: {words}"
+            for id, status, words in found
+            if status not in _TEXTS
+        ),
+        joined(element("rule-check", {"rule-id": id, "rc": status}) for id, status, _ in found),
+    )
+
+
+def _checked(document: Document, id: str, now: datetime) -> tuple[int, str]:
+    """Return the exit status for the rule *id*, and its text."""
+    rule = document.find(Rule, id)
+    if rule is None:
+        return NO_SUCH, "Rule not found"
+    dates = _dates(rule)
+    if len(dates) != 1:
+        how_many = "has more than one" if dates else "does not have a"
+        return UNSUPPORTED, f"Rule {how_many} date expression"
+    where, spec = Circumstances(now), dates[0].date_spec
+    is_true = holds(dates[0], where, document)
+    if spec is None:
+        status = (
+            OK if is_true else NOT_YET if max(where.turns, default=0) > now.timestamp() else EXPIRED
+        )
+        return status, _TEXTS[status]
+    years = [parse_count(part) for part in (spec.years or "").split("-")]
+    if not any(years):
+        return UNSUPPORTED, "Rule must either not use date_spec, or use date_spec with years="
+    if is_true:
+        return OK, "satisfies conditions"
+    is_early, is_late = now.year < (years[0] or 0), now.year > (years[-1] or now.year)
+    status = NOT_YET if is_early else EXPIRED if is_late else UNSATISFIED
+    return status, _TEXTS[status]
+
+
+def _dates(rule: Rule) -> list[DateExpression]:
+    found = [each for each in rule.conditions if isinstance(each, DateExpression)]
+    return found + [
+        date for each in rule.conditions if isinstance(each, Rule) for date in _dates(each)
+    ]
+
+
+PROGRAM: Final = Program(crm_rule, "check|c xml-text|X= date|d= rule|r=", formats=("text", "xml"))

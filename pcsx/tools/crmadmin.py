@@ -1,0 +1,91 @@
+"""`crmadmin`: whether a node answers, which node is the DC, and the configured nodes."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from functools import partial
+from typing import Any, Final
+
+from pcsx.cib.document import Cib
+from pcsx.cib.remote import NodeKind, implied_nodes
+from pcsx.protocol import Diary, WaitIdle
+from pcsx.tools.call import Program, ToolCall
+from pcsx.tools.exits import TIMED_OUT, ToolError
+from pcsx.tools.markup import element, joined
+from pcsx.tools.port import ToolResult, shown
+
+_REST_MS: Final = 300
+"""Longest wait for the DC to confirm that it is at rest."""
+_NO_REPLY: Final = "No reply received from controller"
+
+
+def crmadmin(call: ToolCall) -> ToolResult:
+    """Ask a node for the state of its controller; print the DC or the configured nodes."""
+    options = call.options
+    options.refuse_others()
+    command = options.last(("status", "pacemakerd", "dc_lookup", "nodes", "health"))
+    if command == "nodes":
+        return _nodes(call)
+    if command == "status":
+        return _status(call, options["status"])
+    if command == "dc_lookup":
+        dc = next((node.name for node in call.live.nodes if node.dc), None)
+        if dc is None:
+            raise ToolError(f"{_NO_REPLY}: no node is the DC", TIMED_OUT)
+        line = dc if "quiet" in options else f"Designated Controller is: {dc}"
+        return shown([line], element("dc", {"node_name": dc}))
+    if command == "pacemakerd":
+        now = f"{call.live.wall:%Y-%m-%d %H:%M:%SZ}"
+        line = f"Status of pacemakerd: 'running' (last updated {now})"
+        values = {"sys_from": "pacemakerd", "state": "running", "last_updated": now}
+        return shown(["running" if "quiet" in options else line], element("pacemakerd", values))
+    if command == "health":
+        return ToolResult()  # the original only logs that it has no such check
+    raise ToolError("missing option: --status, --pacemakerd, --dc_lookup or --nodes")
+
+
+def _status(call: ToolCall, name: str) -> ToolResult:
+    """Ask the node itself: DRBD's fence handler takes an answer as proof that it lives."""
+    node = call.live.node(name)
+    if node not in call.live.nodes or not node.online:
+        raise ToolError(f"{_NO_REPLY}: {name} is not an online cluster node", TIMED_OUT)
+    request = WaitIdle(_REST_MS) if node.dc else Diary(node.name, "#none")
+    quiet = "quiet" in call.options
+    return ToolResult(then=request, after=partial(_state, node.name, is_dc=node.dc, quiet=quiet))
+
+
+def _state(name: str, reply: Mapping[str, Any], *, is_dc: bool, quiet: bool) -> ToolResult:
+    state = "S_NOT_DC" if not is_dc else "S_IDLE" if reply["rested"] else "S_TRANSITION_ENGINE"
+    line = state if quiet else f"Controller on {name} in state {state}: ok"
+    return shown([line], element("crmd", {"node_name": name, "state": state, "result": "ok"}))
+
+
+def _nodes(call: ToolCall) -> ToolResult:
+    options = call.options
+    kinds = (
+        options["nodes"].replace("member", "cluster").split(",") if options["nodes"] else ["all"]
+    )
+    found = [row for row in _configured(call.facts.cib) if {row[0], "all"} & {*kinds}]
+    form = "export {1}={2}" if "bash-export" in options else "{0} node: {1} ({2})"
+    lines = [("{1}" if "quiet" in options else form).format(*row) for row in found]
+    rows = (dict(zip(("type", "name", "id"), row, strict=True)) for row in found)
+    xml = element("nodes", None, joined(element("node", row) for row in rows))
+    return shown(lines or ["No nodes configured"], xml)
+
+
+def _configured(cib: Cib) -> Iterator[tuple[str, str, str]]:
+    """Yield kind, name and id of each node."""
+    for node in cib.tree.iterfind("configuration/nodes/node"):
+        if node.get("type", "member") == "member":
+            yield "cluster", node.get("uname", ""), node.get("id", "")
+    implied = implied_nodes(cib)
+    for kind, word in ((NodeKind.GUEST, "guest"), (NodeKind.REMOTE, "remote")):
+        yield from ((word, name, name) for name, node in implied.items() if node.kind is kind)
+
+
+PROGRAM: Final = Program(
+    crmadmin,
+    """status|S= pacemakerd|P dc_lookup|D nodes|N? health|H timeout|t= bash-export|B ipc-name|i=
+    quiet|q""",
+    formats=("text", "xml"),
+)

@@ -1,0 +1,81 @@
+"""`corosync-cfgtool`, for roles and exporters that parse its output."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any, Final
+
+from pcsx.corosync.facts import ClusterFacts
+from pcsx.tools.call import Program, ToolCall
+from pcsx.tools.exits import ERROR, ToolError
+from pcsx.tools.local.ring_facts import Links, ring_facts
+from pcsx.tools.port import ToolResult, shown
+
+
+def corosync_cfgtool(call: ToolCall) -> ToolResult:
+    """Print the state of this node's links. A reload succeeds, as there is nothing to read."""
+    options = call.options
+    if "reload" in options:
+        return shown(["Reloading corosync.conf...", "Done"])
+    if "reopen" in options:
+        return ToolResult()
+    if not options.keys() & {"status", "nodes", "address"}:
+        raise ToolError("no option was given: -s, -n, -a NODEID or -R")
+    facts, links = ring_facts()
+    if "address" in options:
+        found = [node for node in facts.nodes if str(node.id) == options["address"]]
+        missing = f"Could not get node address for nodeid {options['address']}"
+        return shown([" ".join(found[0].addresses)]) if found else shown([missing], status=ERROR)
+    title = f"Local node ID {facts.me}, transport knet"
+    if "nodes" in options:
+        return ToolResult(stdout=f"{title}\n{peers_text(facts, links)}")
+    return shown([title, links_text(facts, links, is_brief="brief" in options)])
+
+
+def links_text(facts: ClusterFacts, links: Links, *, is_brief: bool = False) -> str:
+    """Return each link with the nodes that can be reached over it."""
+    me = facts.node(0)
+    lines = []
+    for number, address in enumerate(me.addresses if me else ()):
+        works = {id: number < len(each) and _works(each[number]) for id, each in links.items()}
+        lines += [f"LINK ID {number} udp", f"\taddr\t= {address}"]
+        if is_brief:
+            signs = ("n" if node.id == facts.me else "3" if works.get(str(node.id)) else "1"
+                     for node in facts.nodes)  # fmt: skip
+            lines.append(f"\tstatus\t= {''.join(signs)}")
+            continue
+        lines.append("\tstatus:")
+        for node in facts.nodes:
+            state = "connected" if works.get(str(node.id)) else "disconnected"
+            state = "localhost" if node.id == facts.me else state
+            lines.append(f"\t\tnodeid: {node.id:>10}:\t{state}")
+    return "\n".join(lines)
+
+
+def peers_text(facts: ClusterFacts, links: Links) -> str:
+    """Return each node that can be reached, with its links."""
+    me, text = facts.node(0), ""
+    for node in facts.nodes:
+        known = links.get(str(node.id), [])
+        if me is None or node.id == facts.me or not any(_works(link) for link in known):
+            continue
+        text += f"nodeid: {node.id} reachable\n"
+        for number, (link, ours, theirs) in enumerate(
+            zip(known, me.addresses, node.addresses, strict=False)
+        ):
+            connected = " connected" if _works(link) else ""
+            text += f"   LINK: {number} udp ({ours}->{theirs}) enabled{connected} "
+            text += f"mtu: {link['size']}\n"
+        text += "\n"
+    return text
+
+
+def _works(link: Mapping[str, Any]) -> bool:
+    return bool(link["reaches"]) and link["silent_ms"] is not None
+
+
+PROGRAM: Final = Program(
+    corosync_cfgtool,
+    "status|s nodes|n brief|b interface|i= address|a= reload|R reopen|L",
+    {"k=": "pcsx stonith fence cuts a node off", "H force": "pcsx cluster stop stops a node"},
+)

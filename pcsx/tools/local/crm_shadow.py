@@ -1,0 +1,77 @@
+"""`crm_shadow`: shadow configurations, of which CIB_shadow selects one for other tools."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from pcsx.cib.document import Cib
+from pcsx.cib.new_cluster import SCHEMA
+from pcsx.cib.pacemaker_diff import difference, plain_tree, text_of
+from pcsx.shell.core.run import Run
+from pcsx.shell.sources import shadows
+from pcsx.tools.call import Program, ToolCall
+from pcsx.tools.cibadmin import empty_cib
+from pcsx.tools.exits import CANNOT_CREATE, ERROR, NO_SUCH, OK, ToolError
+from pcsx.tools.markup import element
+from pcsx.tools.port import ToolResult, shown
+
+_OF_NAMED: Final = ("create", "create-empty", "commit", "delete", "reset", "switch")
+_OF_ACTIVE: Final = ("which", "display", "diff", "file", "edit")
+
+
+def crm_shadow(call: ToolCall) -> ToolResult:
+    """Create, show and commit shadow configurations."""
+    options = call.options
+    command = options.last((*_OF_NAMED, *_OF_ACTIVE))
+    if not command:
+        raise ToolError("no option was given")
+    if command in _OF_ACTIVE:
+        return _of_active(call, command)
+    name, force = options[command], ["--force"] if "force" in options else []
+    if command == "switch":
+        shadows.existing(name)
+    elif command == "create-empty":
+        if shadows.path(name).exists() and not force:
+            raise ToolError(f"a shadow {name} exists already; --force replaces it", CANNOT_CREATE)
+        text = empty_cib(options.get("validate-with", SCHEMA)).stdout
+        shadows.write(name, Cib.from_bytes(text.encode()))
+    else:
+        verb = "new" if command == "create" else command
+        result = call.host.command(*force, "cib", verb, name, captured=call.is_xml)
+        if result.status or command != "create":
+            return result
+    # A program cannot change its caller's environment.
+    line = f"To use it: export CIB_shadow={name}"
+    return shown([line], element("instruction", text=line))
+
+
+def _of_active(call: ToolCall, command: str) -> ToolResult:
+    """Run a command on the shadow that CIB_shadow names."""
+    name = call.env.get(shadows.VARIABLES[1], "")
+    if not name:
+        raise ToolError("CIB_shadow names no shadow configuration", NO_SUCH)
+    if command == "which":
+        return shown([name], element("shadow", {"instance": name}))
+    path = shadows.file_in_use(name) or ""
+    if command == "file":
+        return shown([path], element("shadow", {"instance": name, "file": path}))
+    if command == "edit":
+        return call.host.command("-f", path, "cluster", "edit", captured=False)
+    shadow = Cib.from_bytes(call.host.read(path))
+    tag, text = "content", shadow.to_bytes().decode()
+    if command == "diff":
+        live = Run(())
+        live.ignores_copies = True
+        found = difference(plain_tree(live.cib()), plain_tree(shadow))
+        tag, text = "xml-patchset", "" if found is None else text_of(found)
+    xml = element("shadow", {"instance": name}, element(tag, text=text))
+    return ToolResult(ERROR if command == "diff" and text else OK, text, xml=xml)
+
+
+PROGRAM: Final = Program(
+    crm_shadow,
+    """which|w display|p edit|E diff|d file|F create|c+ create-empty|e+ commit|C+ delete|D+
+    reset|r+ switch|s+ force|f batch|b all|a validate-with|v=""",
+    formats=("text", "xml"),
+    prefixes=True,
+)

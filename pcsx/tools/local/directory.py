@@ -1,0 +1,168 @@
+"""The directory of Pacemaker's tools (`crm_attribute`, `crm_node`, …), first in the agents' PATH.
+
+The daemon writes it at each start, on a file system that can execute programs: Debian mounts `/run`
+with `noexec`.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import importlib.util
+import marshal
+import os
+import shlex
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+from typing import Final
+
+from pcsx.tools.table import IN_THE_DAEMON, TOOLS, VERSION
+
+_LAUNCHER: Final = Path(__file__).with_name("launcher.py")
+_COMPILED: Final = ".launcher.pyc"
+"""The compiled launcher. Compiling it at each call would be slow."""
+
+_HEADER: Final = 16
+
+TRIAL_S: Final = 10
+"""Longest time in seconds for the trial call of a tool."""
+
+_OF_PEOPLE: Final = ("crm", "pcsd", "corosync-cfgtool", "corosync-quorumtool")
+"""Programs that agents do not get from here."""
+
+_OF_LOCKS: Final = ("dlm_controld", "dlm_stonith")
+"""Programs of the lock manager, which need Corosync's libraries and fencing from this cluster."""
+
+_LOCAL: Final = {
+    # Some agents call this often, and the answer is known without the daemon.
+    "crm_node": """case "$*" in
+    -n | --name) if [ -n "$PCSX_NODE" ]; then echo "$PCSX_NODE"; exit 0; fi ;;
+esac
+""",
+    "pacemakerd": f"""case "$*" in
+    '-$' | --version) echo "Pacemaker {VERSION}"; exit 0 ;;
+esac
+""",
+}
+
+
+def place(directories: tuple[str, ...], *, node: str) -> tuple[str, str]:
+    """Install the tools in the first of *directories* where programs can run.
+
+    Return that directory and "", or the first one and the reason why none can be used. All other
+    directories become links to the used one, because a service may have an old path in its
+    environment.
+    """
+    faults: list[str] = []
+    for directory in directories:
+        fault = _installed(directory, node)
+        if not fault:
+            for other in directories:
+                if other != directory:
+                    _link(other, directory)
+            return directory, ""
+        faults.append(f"{directory}: {fault}")
+    return directories[0], "; ".join(faults)
+
+
+def _installed(directory: str, node: str) -> str:
+    """Install the tools in *directory* and call one of them; return the fault or ""."""
+    try:
+        os.makedirs(os.path.dirname(directory), exist_ok=True)
+        if os.statvfs(os.path.dirname(directory)).f_flag & os.ST_NOEXEC:
+            return "the file system is mounted noexec"
+        if os.path.islink(directory):
+            os.unlink(directory)
+        install(directory)
+        done = subprocess.run(
+            (os.path.join(directory, "crm_node"), "-n"),
+            env={"PCSX_NODE": node, "PATH": os.defpath},
+            stdin=subprocess.DEVNULL,
+            capture_output=True,
+            timeout=TRIAL_S,
+            check=False,
+        )
+    except subprocess.TimeoutExpired:
+        return f"crm_node did not end within {TRIAL_S} s"
+    except OSError as error:
+        return error.strerror or str(error)
+    if done.returncode == 0 and done.stdout.decode(errors="replace").strip() == node:
+        return ""
+    words = done.stderr.decode(errors="replace").strip()
+    return f"crm_node ended with status {done.returncode}{': ' if words else ''}{words}"
+
+
+def _link(name: str, directory: str) -> None:
+    """Make *name* a link to *directory*, in place of tools from an earlier start."""
+    with contextlib.suppress(OSError):
+        os.makedirs(os.path.dirname(name), exist_ok=True)
+        if os.path.isdir(name) and not os.path.islink(name):
+            shutil.rmtree(name)
+        shutil.rmtree(f"{name}.new", ignore_errors=True)
+        if os.path.lexists(name):
+            os.unlink(name)
+        os.symlink(os.path.abspath(directory), name)
+
+
+def install(directory: str, *, python: str = "") -> None:
+    """Write the tools and the launcher into *directory*, and remove everything else.
+
+    *python* is the interpreter that runs them. Empty means this one, by the path of its release,
+    because the launcher is compiled for that release.
+    """
+    python = python or os.path.realpath(sys.executable)
+    compiled = os.path.join(os.path.abspath(directory), _COMPILED)
+    names = TOOLS.keys() - set(_OF_PEOPLE)
+    files = {name: _script(name, python, compiled).encode() for name in sorted(names)}
+    for name in _OF_LOCKS:
+        call = shlex.join([sys.executable, "-m", f"pcsx.corosync.{name}"])
+        files[name] = f'#!/bin/sh\nexec {call} "$0" "$@"\n'.encode()
+    files[_COMPILED] = _compiled(_LAUNCHER)
+    if _holds(Path(directory), files):
+        return
+    fresh = Path(f"{directory}.new")
+    shutil.rmtree(fresh, ignore_errors=True)
+    fresh.mkdir(parents=True, mode=0o755)
+    for name, content in files.items():
+        path = fresh / name
+        path.write_bytes(content)
+        path.chmod(0o644 if name == _COMPILED else 0o755)
+    shutil.rmtree(directory, ignore_errors=True)
+    os.rename(fresh, directory)
+
+
+def _script(name: str, python: str, compiled: str) -> str:
+    whole = shlex.join([sys.executable, "-m", "pcsx.tools.main", name])
+    if name not in IN_THE_DAEMON:
+        return f'#!/bin/sh\nexec {whole} "$@"\n'
+    quick = shlex.join([python, "-I", "-S", compiled, sys.executable, name])
+    return (
+        f'#!/bin/sh\n[ -z "$CIB_file$CIB_shadow" ] || exec {whole} "$@"\n'
+        f'{_LOCAL.get(name, "")}exec {quick} "$@"\n'
+    )
+
+
+def _compiled(source: Path) -> bytes:
+    """Return *source* compiled to a file that Python runs without checking the source (PEP 552)."""
+    text = source.read_bytes()
+    code = compile(text, str(source), "exec", optimize=2, dont_inherit=True)
+    unchecked = (1).to_bytes(4, "little")
+    header = importlib.util.MAGIC_NUMBER + unchecked + importlib.util.source_hash(text)
+    return header + marshal.dumps(code)
+
+
+def _holds(directory: Path, files: dict[str, bytes]) -> bool:
+    """Return whether *directory* holds exactly these files. If so, agents may go on using them."""
+    try:
+        there = {path.name: path.read_bytes() for path in directory.iterdir()}
+    except OSError:
+        return False
+    # The compiled code differs between processes, but its header has the source's digest.
+    return {name: _compared(name, content) for name, content in there.items()} == {
+        name: _compared(name, content) for name, content in files.items()
+    }
+
+
+def _compared(name: str, content: bytes) -> bytes:
+    return content[:_HEADER] if name == _COMPILED else content

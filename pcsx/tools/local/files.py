@@ -1,0 +1,65 @@
+"""The port of a configuration in a file: its facts, and a tool's changes of it."""
+
+from __future__ import annotations
+
+import platform
+from collections.abc import Iterator
+from datetime import datetime
+
+from pcsx.cib.attributes import transient_attributes, with_transient_attribute
+from pcsx.cib.document import Cib
+from pcsx.cib.secrets import with_secrets
+from pcsx.cib.status import placed
+from pcsx.cib.tickets import TicketChange, changed
+from pcsx.cib.transient import Update
+from pcsx.pe.model import Role, WorkingSet
+from pcsx.pe.read.working_set import working_set
+from pcsx.pe.report import shown_name
+from pcsx.protocol import TicketSet
+from pcsx.tools.port import NodeFacts, Running, ToolFacts, ToolResult
+from pcsx.values import parse_count
+
+
+def facts_of(cib: Cib, wall: datetime, file: str = "") -> ToolFacts:
+    """Return the facts from the configuration and the status section of *cib*."""
+    work = working_set(cib, wall)
+    nodes: dict[bool, list[NodeFacts]] = {False: [], True: []}
+    for number, node in enumerate(work.nodes, 1):
+        id = -number if (given := parse_count(node.id)) is None else given
+        attributes = transient_attributes(cib, node.name)
+        facts = NodeFacts(id, node.name, node.online, attributes, dc=node.is_dc)
+        nodes[node.is_pcmk_remote].append(facts)
+    return ToolFacts(
+        me=platform.node(),
+        nodes=tuple(nodes[False]),
+        remotes=tuple(nodes[True]),
+        quorate=work.quorate,
+        cib=cib,
+        document=lambda: cib,
+        running=lambda: tuple(_running(work)),
+        wall=wall,
+        file=file,
+        work=work,
+    )
+
+
+def _running(work: WorkingSet) -> Iterator[Running]:
+    for top in work.resources:
+        for one in top.primitives():
+            promoted = one.role == Role.PROMOTED
+            yield from (Running(shown_name(one), node.name, promoted) for node in one.active)
+
+
+def changed_file(facts: ToolFacts, result: ToolResult) -> Cib:
+    """Return the file's CIB with the changes of *result*."""
+    new = facts.cib if result.cib is None else with_secrets(result.cib, facts.cib)
+    if (request := result.then) is not None:
+        assert isinstance(request, TicketSet), "other requests need the running cluster"
+        change = TicketChange(request.ticket, request.put, request.dropped, request.forgotten)
+        new = changed(new, change, int(facts.wall.timestamp()))
+    names = {node.id: node.name for node in (*facts.nodes, *facts.remotes)}
+    for update in result.transient:
+        assert isinstance(update, Update), "delays need the running cluster"
+        block, name = placed(update.name)
+        new = with_transient_attribute(new, names[update.node], name, update.value, block=block)
+    return new

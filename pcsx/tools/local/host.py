@@ -1,0 +1,209 @@
+"""Runs a tool in the caller's process, and is the machine that the tool may use there.
+
+Most calls need no part of the shell, so each method imports what only it uses.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import io
+import os
+import signal
+import sys
+import time
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import replace
+from datetime import UTC, datetime
+from functools import cached_property
+from typing import Any
+
+from pcsx.cib.document import Cib
+from pcsx.errors import Failed, NoCluster, PcsxError
+from pcsx.plain_text import command_line
+from pcsx.protocol import FenceHistory, GetStatus, RunAgent
+from pcsx.redact import redacted_words
+from pcsx.shell.core.files import read_bytes, write_bytes, xml_of
+from pcsx.shell.sources import shadows
+from pcsx.shell.sources.file import FileSource
+from pcsx.tools.call import NeedsChild, NeedsDaemon, ToolCall, answer, finished, packed, unpacked
+from pcsx.tools.exits import CANNOT_CREATE, DISCONNECTED, ERROR, NO_INPUT, NO_SUCH, ToolError
+from pcsx.tools.local import launcher
+from pcsx.tools.local.files import changed_file, facts_of
+from pcsx.tools.port import ToolFacts, ToolResult
+
+Shell = Callable[[list[str]], int]
+"""Runs a command line of pcsx, and returns its exit status."""
+
+_WITHOUT_CLUSTER = {"corosync-cfgtool": ERROR, "corosync-quorumtool": ERROR, "crm_verify": NO_INPUT}
+"""The exit status without a running cluster, for tools that do not return `DISCONNECTED`."""
+
+
+class LocalHost:
+    """The `CallerHost` of one call. *file* replaces what the environment names."""
+
+    def __init__(self, shell: Shell, file: str = "") -> None:
+        self._shell, self._file = shell, file
+        self.is_terminal = sys.stdout.isatty()
+
+    def run(self, name: str, words: Sequence[str]) -> ToolResult:
+        """Run the tool *name* wherever it must run, and make its changes."""
+        call = ToolCall(name, tuple(words), os.environ, host=self)
+        try:
+            return self._carried_out(call)
+        except NoCluster as error:
+            text = launcher.unreached(name, str(error))
+            return finished(call, ToolResult(_WITHOUT_CLUSTER.get(name, DISCONNECTED), stderr=text))
+        except PcsxError as error:
+            return finished(call, ToolResult(error.exit_status, stderr=f"{name}: {error}\n"))
+
+    def _carried_out(self, call: ToolCall) -> ToolResult:
+        try:
+            result = answer(call)
+        except NeedsDaemon:
+            return _from_daemon(call)
+        except NeedsChild:
+            from pcsx.tools.local.limits import limited
+
+            again = ToolCall(call.name, call.words, call.env, host=self, in_child=True)
+            result = unpacked(*limited(lambda: packed(answer(again))))
+        if result.cib is None and result.then is None and not result.transient:
+            return result
+        facts = self.facts()
+        if (new := changed_file(facts, result)) != facts.cib:
+            command = command_line(redacted_words([call.name, *call.words]))
+            self._source.commit(facts.cib, new, command)
+        return result
+
+    @cached_property
+    def file(self) -> str | None:
+        """Return the file that replaces the running cluster, or None."""
+        return self._file or shadows.file_in_use()
+
+    @cached_property
+    def _source(self) -> FileSource:
+        assert self.file is not None
+        return FileSource(self.file)
+
+    def now(self) -> datetime:
+        """Return the present time."""
+        return datetime.now(UTC)
+
+    def facts(self) -> ToolFacts:
+        """Return the state of the file, or what a client can read of the running cluster."""
+        return self._facts
+
+    @cached_property
+    def _facts(self) -> ToolFacts:
+        if self.file is not None:
+            try:
+                return facts_of(self._source.cib(), self.now(), self.file)
+            except PcsxError as error:
+                raise ToolError(str(error), DISCONNECTED) from None
+        from pcsx.client import Client
+
+        with Client(only_asks=True) as client:
+            status = client.call(GetStatus())
+
+        def fencings() -> tuple[Mapping[str, Any], ...]:
+            with Client(only_asks=True) as client:
+                return tuple(reversed(client.call(FenceHistory())["history"]))
+
+        facts = facts_of(Cib.from_bytes(status["cib"].encode()), self.now())
+        return replace(facts, me=status["cluster"]["me"], fencings=fencings)
+
+    def read(self, path: str) -> bytes:
+        """Return the XML in a file, or on standard input for `-`."""
+        try:
+            return xml_of(read_bytes(path), path)
+        except Failed as error:
+            raise ToolError(str(error), NO_INPUT) from None
+
+    def write(self, path: str, text: str, *, mode: int = 0o644) -> None:
+        """Write a file."""
+        try:
+            write_bytes(path, text.encode(), mode=mode)
+        except Failed as error:
+            raise ToolError(str(error), CANNOT_CREATE) from None
+
+    def call(self, name: str, words: Sequence[str], *, file: str = "") -> ToolResult:
+        """Run a tool on the present state, or on *file*, and make its changes."""
+        return LocalHost(self._shell, file or self._file).run(name, words)
+
+    def command(self, *words: str, captured: bool = True) -> ToolResult:
+        """Run a command of pcsx. Unless its output is *captured*, it prints by itself."""
+        if not captured:
+            return ToolResult(self._shell(list(words)))
+        out, err = io.StringIO(), io.StringIO()
+        with contextlib.redirect_stdout(out), contextlib.redirect_stderr(err):
+            status = self._shell(list(words))
+        return ToolResult(status, out.getvalue(), err.getvalue())
+
+    def metadata(self, agent: str) -> str:
+        """Return the metadata of an agent unchanged."""
+        from pcsx.agents.invoke import metadata_invocation
+        from pcsx.agents.types import Invocation
+        from pcsx.shell.agent_runs import run_here
+        from pcsx.shell.agents import Agents
+        from pcsx.shell.core.run import Run
+
+        known = Agents(Run(()))
+        name = known.resolve(agent)
+        child = metadata_invocation(name, known.installed.host)
+        if not isinstance(child, Invocation) or not known.installed.has(name):
+            raise ToolError(known.unknown(name).text, NO_SUCH)
+        return run_here(child).stdout.decode(errors="replace").rstrip()
+
+    def run_agent(self, request: RunAgent) -> Mapping[str, Any]:
+        """Run an agent: by the daemon if there is one, so that the agent finds the tools."""
+        from pcsx.client import Client
+        from pcsx.shell.agent_runs import run_without_daemon
+
+        try:
+            client = Client() if self.file is None else None
+        except NoCluster:
+            client = None
+        if client is None:
+            return run_without_daemon(request)
+        with client:
+            return client.call(request, timeout_s=request.timeout_ms / 1000 + 30)
+
+    def corosync_keys(self) -> Mapping[str, str]:
+        """Return the keys that Corosync's libraries get, each with its type, and their values."""
+        from pcsx.corosync.cmap import keys_as_text
+        from pcsx.tools.local.ring_facts import ring_facts
+
+        return {} if self.file is not None else keys_as_text(ring_facts()[0])
+
+    def sleep(self, duration_ms: int) -> None:
+        """Wait."""
+        time.sleep(duration_ms / 1000)
+
+    def repeat(self, page: Callable[[], str], path: str, every_ms: int, pid_file: str) -> None:
+        """Start a process in the background that writes *page* to *path* again and again."""
+        draft = f"{path}.new"
+        for file in filter(None, (draft, pid_file)):  # their errors reach the caller
+            self.write(file, "")
+        if pid := os.fork():
+            if pid_file:
+                self.write(pid_file, f"{pid}\n")
+            return
+        try:
+            os.setsid()
+            signal.signal(signal.SIGTERM, signal.SIG_DFL)
+            for stream in range(3):
+                os.dup2(os.open(os.devnull, os.O_RDWR), stream)
+            while True:
+                with contextlib.suppress(OSError, ToolError):  # a full disk may recover
+                    self.write(draft, page())
+                    os.replace(draft, path)
+                self.sleep(every_ms)
+        finally:
+            os._exit(ERROR)
+
+
+def _from_daemon(call: ToolCall) -> ToolResult:
+    try:
+        status, stdout, stderr, _ = launcher.call_daemon(call.name, list(call.words))
+    except OSError as error:
+        raise NoCluster(str(error)) from None
+    return ToolResult(status, stdout, stderr, request=call.name)

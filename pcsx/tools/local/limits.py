@@ -1,0 +1,102 @@
+"""Runs work that a caller can make slow in a child process, with limits of time and memory.
+
+libxml2 cannot be interrupted, but a process can be killed. The child is a fork, so it has all input
+already. It returns its result through a pipe.
+"""
+
+from __future__ import annotations
+
+import gc
+import os
+import pickle
+import resource
+import signal
+import warnings
+from collections.abc import Callable
+from typing import Any, Final, NoReturn
+
+from pcsx.errors import Failed, PcsxError, from_json
+
+PROCESSOR_S: Final = 5.0
+"""Most processor time of one search, in seconds."""
+CLOCK_S: Final = 60.0
+"""Most time of one search by the clock, in seconds."""
+MEMORY_MAX: Final = 1 << 30
+"""Most bytes that a search may use beyond twice the memory of its parent."""
+_NICE: Final = 5
+"""The priority of a search: below that of services, whatever the brain has."""
+
+
+def limited(work: Callable[[], Any]) -> Any:
+    """Return the result of *work*; raise its `PcsxError`, or `Failed` if it exceeds a limit."""
+    return result_of(*wait_for_child(*start_child(work)))
+
+
+def start_child(work: Callable[[], Any]) -> tuple[int, int]:
+    """Return the process id of a child that does *work*, and the pipe with its result."""
+    ours, theirs = os.pipe()
+    try:
+        # A lock that another thread holds stays locked in the child, which `CLOCK_S` then ends.
+        with warnings.catch_warnings(action="ignore", category=DeprecationWarning):
+            pid = os.fork()
+        if not pid:
+            _be_the_child(work, theirs)
+    except OSError:
+        os.close(ours)
+        raise
+    finally:
+        os.close(theirs)
+    return pid, ours
+
+
+def result_of(data: bytes, status: int) -> Any:
+    """Return the result from the output and the exit status of a child, or raise its error."""
+    if status in (-signal.SIGPROF, -signal.SIGALRM):
+        text = f"the search was ended after {PROCESSOR_S:g} s of work; nothing was changed"
+        raise Failed(text, "Use a simpler XPath or pattern.")
+    if status:
+        raise Failed(f"the search ended with status {status}; nothing was changed")
+    result, error = pickle.loads(data)
+    if error is not None:
+        raise from_json(error)
+    return result
+
+
+def wait_for_child(pid: int, pipe: int) -> tuple[bytes, int]:
+    """Return the output and the exit status of the child *pid*."""
+    with open(pipe, "rb") as file:
+        data = file.read()
+    return data, os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1])
+
+
+def _be_the_child(work: Callable[[], Any], pipe: int) -> NoReturn:
+    status = 1
+    try:
+        gc.disable()
+        signal.set_wakeup_fd(-1)
+        for number in (signal.SIGTERM, signal.SIGINT, signal.SIGPROF, signal.SIGALRM):
+            signal.signal(number, signal.SIG_DFL)
+        signal.setitimer(signal.ITIMER_PROF, PROCESSOR_S)
+        signal.setitimer(signal.ITIMER_REAL, CLOCK_S)
+        # A copy of a socket would keep it open when the brain closes it or ends.
+        os.closerange(0, pipe)
+        os.closerange(pipe + 1, resource.getrlimit(resource.RLIMIT_NOFILE)[0])
+        _limit_memory()
+        os.nice(max(0, _NICE - os.nice(0)))
+        try:
+            answer = pickle.dumps((work(), None))
+        except PcsxError as error:
+            answer = pickle.dumps((None, error.to_json()))
+        with open(pipe, "wb") as file:
+            file.write(answer)
+        status = 0
+    finally:
+        os._exit(status)
+
+
+def _limit_memory() -> None:
+    with open("/proc/self/statm", encoding="ascii") as file:
+        most = 2 * int(file.read().split()[0]) * resource.getpagesize() + MEMORY_MAX
+    soft, hard = resource.getrlimit(resource.RLIMIT_AS)
+    if soft == resource.RLIM_INFINITY or most < soft:
+        resource.setrlimit(resource.RLIMIT_AS, (most, hard))

@@ -1,0 +1,23 @@
+"""The state of ring and quorum, as Corosync's tools need it."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from pcsx.client import Client
+from pcsx.corosync.facts import ClusterFacts, read_facts
+from pcsx.protocol import GetStatus, QuorumInfo, RingStats
+
+Links = Mapping[str, list[dict[str, Any]]]
+"""The links to each other node, by that node's id."""
+
+
+def ring_facts() -> tuple[ClusterFacts, Links]:
+    """Ask the daemon for its nodes, quorum and links."""
+    with Client(only_asks=True) as client:
+        status, quorum = client.call(GetStatus()), client.call(QuorumInfo())
+        peers = client.call(RingStats())["stats"].get("peers", {})
+    present = [node["name"] for node in quorum["nodes"] if node["present"]]
+    now = quorum | {"view": status["cluster"]["view"], "members": present}
+    return read_facts(status, quorum, now), {id: peer["links"] for id, peer in peers.items()}

@@ -1,0 +1,1 @@
+"""The state as `crm_mon` prints it: the chosen part, as text or XML."""

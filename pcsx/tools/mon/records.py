@@ -1,0 +1,63 @@
+"""Recorded operations of the nodes, as `crm_mon` lists them."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from pcsx.cib.objects import HistoryOperation, ResourceOperations
+from pcsx.lean import dataclass
+from pcsx.pe.model import Node, Primitive, WorkingSet
+from pcsx.pe.read.failures import fail_count, failures_of
+from pcsx.pe.report import shown_name
+from pcsx.values import INFINITY
+
+_NOT_RUNNING: Final = 7
+
+
+@dataclass(frozen=True, slots=True)
+class RecordedResource:
+    """The operations of one resource on one node, in the order of their calls."""
+
+    id: str
+    orphan: bool
+    threshold: int
+    fail_count: int
+    last_failure_s: int
+    operations: tuple[HistoryOperation, ...]
+
+
+def recorded(work: WorkingSet) -> dict[str, list[RecordedResource]]:
+    """Return the recorded operations by node, except notifications and unsuccessful probes."""
+    nodes = {node.name.lower(): node for node in work.nodes if node.online}
+    made: dict[str, list[RecordedResource]] = {}
+    for state in work.cib.states:
+        if node := nodes.get((state.uname or "").lower()):
+            found = [one for history in state.histories if (one := _resource(work, node, history))]
+            made |= {node.name: found} if found else {}
+    return made
+
+
+def task_of(entry: HistoryOperation) -> str:
+    """Return the name of the operation; a monitor without an interval is a probe."""
+    return "probe" if entry.task == "monitor" and not entry.interval_ms else entry.task
+
+
+def _resource(work: WorkingSet, node: Node, history: ResourceOperations) -> RecordedResource | None:
+    operations = [entry for entry in history.operations if _is_shown(entry)]
+    if not operations:
+        return None
+    known = work.by_history_name.get(history.id, ())
+    rsc = work.by_id.get(history.id) or next(iter(known), None)
+    return RecordedResource(
+        id=shown_name(rsc) if isinstance(rsc, Primitive) else history.id,
+        orphan=rsc is None or rsc.removed,
+        threshold=rsc.migration_threshold if isinstance(rsc, Primitive) else INFINITY,
+        fail_count=fail_count(work, rsc, node, effective=False) if rsc is not None else 0,
+        last_failure_s=failures_of(rsc, node).last_s if rsc is not None else 0,
+        operations=tuple(sorted(operations, key=lambda entry: entry.call_id)),
+    )
+
+
+def _is_shown(entry: HistoryOperation) -> bool:
+    found_nothing = task_of(entry) == "probe" and entry.exit_code == _NOT_RUNNING
+    return entry.task != "notify" and not found_nothing

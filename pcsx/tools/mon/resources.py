@@ -1,0 +1,148 @@
+"""The resources in the text of `crm_mon`: as one list, by node, or counted."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Final
+
+from pcsx.pe.assign.nodes import current_node
+from pcsx.pe.model import Clone, Node, Primitive, Resource, ResourceGroup, WorkingSet
+from pcsx.pe.report import is_active, node_status
+from pcsx.pe.state import resource_lines
+from pcsx.tools.mon.selection import Selection
+
+_PLACES: Final = re.compile(r"(.*)\[ (.*) \]")
+_STOPPED: Final = re.compile(r" *\* Stopped(?: \(.*\))?: \[")
+"""Lines for the nodes on which a clone is stopped."""
+
+
+def node_line(node: Node, *, detailed: bool = False) -> str:
+    """Return the line of a node that is not listed with others."""
+    kind = "GuestNode" if node.is_guest else "RemoteNode" if node.is_pcmk_remote else "Node"
+    id = f" ({node.id})" if detailed and node.id != node.name else ""
+    return f"  * {kind} {node.name}{id}: {node_status(node)}"
+
+
+class ResourceLines:
+    """Writes the chosen resources of a working set, as `crm_mon` does with the same options."""
+
+    def __init__(self, work: WorkingSet, chosen: Selection, options: Mapping[str, str]) -> None:
+        self._work = work
+        self._chosen = chosen
+        self._inactive = "inactive" in options
+        self._brief = "brief" in options
+        self._detailed = "show-detail" in options
+
+    def whole(self) -> Iterator[str]:
+        """Yield all resources; with --brief, primitives outside of groups are counted first."""
+        tops = [
+            top
+            for top in self._work.resources
+            if self._has(top) and (self._inactive or is_active(top, partly=True))
+        ]
+        if self._brief:
+            alone = [top for top in tops if isinstance(top, Primitive)]
+            yield from _counted(alone, 1, total=self._inactive)
+            tops = [top for top in tops if not isinstance(top, Primitive)]
+        yield from self._lines(tops, 1)
+
+    def by_node(self) -> Iterator[str]:
+        """Yield the chosen nodes, each with the resources that run there."""
+        for node in self._work.nodes:
+            running = [one for one in node.running if self._chosen.has(one)]
+            if not self._chosen.has_node(node.name) or (self._brief and not running):
+                continue
+            yield f"{node_line(node)}:"
+            yield "    * Resources:"
+            if self._brief:
+                yield from _counted(running, 3, total=False, place="")
+                continue
+            place = re.compile(rf"(\):\t .*?) {re.escape(node.name)}(?=$| \()")
+            for line in resource_lines(self._work, running, depth=3):
+                yield place.sub(r"\1", line)
+
+    def not_everywhere(self) -> Iterator[str]:
+        """Yield the resources of which a part is stopped."""
+        tops = [top for top in self._work.resources if not is_active(top, partly=False)]
+        yield from self._lines([top for top in tops if self._chosen.has(top)], 1)
+
+    def _has(self, rsc: Resource) -> bool:
+        hidden = rsc.removed and not is_active(rsc, partly=True)
+        return self._chosen.has(rsc) and self._chosen.places(rsc) and not hidden
+
+    def _lines(self, found: Iterable[Resource], depth: int) -> Iterator[str]:
+        for one in found:
+            lines = resource_lines(self._work, [one], depth=depth)
+            if isinstance(one, ResourceGroup):
+                yield from self._group(one, lines[0], depth)
+            elif isinstance(one, Clone) and (one.globally_unique or self._detailed):
+                yield lines[0]
+                yield from self._lines(self._instances(one), depth + 1)
+            elif isinstance(one, Primitive):
+                yield from lines
+            else:
+                yield from self._on_chosen_nodes(lines)
+
+    def _instances(self, clone: Clone) -> Iterator[Resource]:
+        """Yield the chosen instances; those of groups are left out where they do not run."""
+        for child in clone.children:
+            hidden = isinstance(child, ResourceGroup) and not is_active(child, partly=True)
+            if self._has(child) and (self._inactive or not hidden):
+                yield child
+
+    def _group(self, group: ResourceGroup, title: str, depth: int) -> Iterator[str]:
+        members = [child for child in group.primitives() if self._has(child)]
+        if not self._inactive:
+            stopped = sum(not is_active(child, partly=True) for child in group.children)
+            title = _with_stopped(title, stopped)
+            if not self._brief:
+                members = [child for child in members if is_active(child, partly=True)]
+        yield title
+        if self._brief:
+            yield from _counted(members, depth + 1, total=True)
+        else:
+            yield from self._lines(members, depth + 1)
+
+    def _on_chosen_nodes(self, lines: Iterable[str]) -> Iterator[str]:
+        """Yield the lines of a clone, with the chosen nodes alone in its lists of nodes."""
+        for line in lines:
+            if not self._inactive and _STOPPED.match(line):
+                continue
+            if places := _PLACES.fullmatch(line):
+                names = [name for name in places[2].split() if self._chosen.has_node(name)]
+                if names:
+                    yield f"{places[1]}[ {' '.join(names)} ]"
+            else:
+                yield line
+
+
+def _with_stopped(title: str, count: int) -> str:
+    """Return the *title* of a group with the number of its stopped members."""
+    if not count:
+        return title
+    text = f"{count} member{'' if count == 1 else 's'} inactive"
+    head, bracket, rest = title.removesuffix(":").partition(" (")
+    return f"{head} ({text}{', ' + rest if bracket else ')'}:"
+
+
+def _counted(
+    found: Iterable[Primitive], depth: int, *, total: bool, place: str | None = None
+) -> Iterator[str]:
+    """Yield the number of active resources for each agent and node, with *total* also of all.
+
+    *place* replaces the names of the nodes.
+    """
+    by_agent: dict[str, list[Primitive]] = {}
+    for one in found:
+        by_agent.setdefault(":".join(part for part in one.agent if part), []).append(one)
+    for agent, members in sorted(by_agent.items()):
+        nodes = [current_node(one) for one in members if is_active(one, partly=True)]
+        active = Counter(node.name for node in nodes if node is not None)
+        end = f"/{len(members)}" if total else ""
+        for name, count in sorted(active.items()):
+            where = name if place is None else place
+            yield f"{'  ' * depth}* {count}{end}\t({agent}):\tActive {where}"
+        if total and not active:
+            yield f"{'  ' * depth}* 0{end}\t({agent}):\tActive"

@@ -1,0 +1,175 @@
+"""The part of the state that the options of `crm_mon` ask for."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator
+from typing import Final, NamedTuple
+
+from pcsx.cib.document import Cib
+from pcsx.lean import dataclass
+from pcsx.pe.model import FailedOperation, Resource, Role, WorkingSet
+from pcsx.pe.read.working_set import read_constraints
+from pcsx.tools.arguments import Arguments
+from pcsx.tools.exits import ToolError
+from pcsx.tools.fencings import Case, event_status
+from pcsx.tools.mon.records import RecordedResource, recorded
+
+SUMMARY: Final = frozenset(("stack", "dc", "times", "counts", "maint-mode"))
+_FENCING: Final = frozenset(("fencing-failed", "fencing-pending", "fencing-succeeded"))
+_USUAL: Final = SUMMARY | {"nodes", "resources", "failures", "fencing-failed", "fencing-pending"}
+_ON_REQUEST: Final = {"attributes", "bans", "failcounts", "operations", "options", "tickets"}
+EVERYTHING: Final = _USUAL | _FENCING | _ON_REQUEST
+_GROUPS: Final = {
+    "all": EVERYTHING, "default": _USUAL, "summary": SUMMARY, "fencing": _FENCING,
+}  # fmt: skip
+_BY_OPTION: Final = {
+    "show-node-attributes": "attributes", "operations": "operations",
+    "timing-details": "operations", "failcounts": "failcounts", "tickets": "tickets",
+    "neg-locations": "bans",
+}  # fmt: skip
+_FENCE_LEVELS: Final = {
+    "0": frozenset[str](), "1": _FENCING - {"fencing-succeeded"}, "2": _FENCING, "3": _FENCING,
+}  # fmt: skip
+_OF_STATUS: Final = {
+    "failed": "fencing-failed", "pending": "fencing-pending", "success": "fencing-succeeded",
+}  # fmt: skip
+_BANS: Final = re.compile(r"\bbans:([^,]*)")
+"""The section of bans with the beginning of their ids."""
+
+
+@dataclass(frozen=True, slots=True)
+class Selection:
+    """Names of sections, nodes and resources to print; None stands for all nodes or resources."""
+
+    sections: frozenset[str] = EVERYTHING
+    nodes: frozenset[str] | None = None
+    resources: frozenset[str] | None = None
+    bans: str = ""
+    """The beginning of the ids of bans to print."""
+
+    def has_node(self, name: str) -> bool:
+        """Return whether the node is to be printed."""
+        return self.nodes is None or name in self.nodes
+
+    def has(self, rsc: Resource) -> bool:
+        """Return whether *rsc*, a part of it or something around it is chosen by its id."""
+        if self.resources is None:
+            return True
+        around, outer = [rsc.id, rsc.base_id], rsc.parent
+        while outer is not None:
+            around, outer = [*around, outer.id, outer.base_id], outer.parent
+        inside = (id for part in rsc.walk() for id in (part.id, part.base_id))
+        return not self.resources.isdisjoint((*around, *inside))
+
+    def places(self, rsc: Resource) -> bool:
+        """Return whether *rsc* runs on a chosen node, or on no node."""
+        active = {node.name for one in rsc.primitives() for node in one.active}
+        return self.nodes is None or not active or not self.nodes.isdisjoint(active)
+
+    def fencings(self, cases: Iterable[Case]) -> list[Case]:
+        """Return the fencings of the chosen nodes that belong to a chosen section."""
+        return [
+            case
+            for case in cases
+            if self.has_node(case["target"]) and _OF_STATUS[event_status(case)] in self.sections
+        ]
+
+    def failures(self, work: WorkingSet) -> list[FailedOperation]:
+        """Return the failures of the chosen resources on the chosen nodes."""
+        return [
+            each for each in work.failures if self.has_node(each.node.name) and self.has(each.rsc)
+        ]
+
+
+ALL: Final = Selection()
+
+
+def selection(cib: Cib, options: Arguments, *, xml: bool) -> Selection:
+    """Return what *options* ask for; XML has all sections by default."""
+    bans = options.get("neg-locations") or "".join(
+        _BANS.findall(",".join(options.all_of("include")))[-1:]
+    )
+    return Selection(
+        _sections(options, EVERYTHING if xml else _USUAL),
+        _named(cib, options.get("node")),
+        _named(cib, options.get("resource")),
+        bans,
+    )
+
+
+def _named(cib: Cib, name: str | None) -> frozenset[str] | None:
+    """Return *name* and everything tagged with it."""
+    if name is None:
+        return None
+    tags = cib.tree.iterfind("configuration/tags/tag")
+    tagged = (each.get("id") for tag in tags if tag.get("id") == name for each in tag)
+    return frozenset((name, *map(str, tagged)))
+
+
+def _sections(options: Arguments, usual: frozenset[str]) -> frozenset[str]:
+    """Return the sections; each option changes what the earlier ones chose."""
+    shown = usual
+    for option, value in options.pairs:
+        if option == "hide-headers":
+            shown -= SUMMARY
+        elif option in _BY_OPTION:
+            shown |= {_BY_OPTION[option]}
+        elif option == "fence-history":
+            if (level := value or "2") not in _FENCE_LEVELS:
+                raise ToolError(f"--fence-history: '{level}' is not a level from 0 to 3")
+            shown = shown - _FENCING | _FENCE_LEVELS[level]
+        elif option in ("include", "exclude"):
+            for name, named in _chosen(option, value):
+                if name == "none":
+                    shown = frozenset() if option == "include" else EVERYTHING
+                else:
+                    shown = shown | named if option == "include" else shown - named
+    return shown
+
+
+def _chosen(option: str, text: str) -> Iterator[tuple[str, frozenset[str]]]:
+    for name in _BANS.sub("bans", text).split(",") if text else ():
+        if name not in EVERYTHING | {"none", *_GROUPS}:
+            names = ", ".join(("all", "none", *sorted(EVERYTHING | {*_GROUPS} - {"all"})))
+            raise ToolError(f"--{option}: unknown section '{name}'; there are: {names}")
+        yield name, _GROUPS.get(name, frozenset((name,)))
+
+
+class Ban(NamedTuple):
+    """A negative location constraint for one node."""
+
+    id: str
+    resource: str
+    node: str
+    score: int
+    promoted_only: bool
+
+
+def bans(work: WorkingSet, chosen: Selection) -> Iterator[Ban]:
+    """Yield the negative location constraints, the last one of the CIB first."""
+    if not work.locations:
+        read_constraints(work)
+    for each in reversed(work.locations):
+        id = each.rule or each.id
+        if not id.startswith(chosen.bans) or not chosen.has(each.rsc):
+            continue
+        for node, score in each.scores.items():
+            if score < 0:
+                yield Ban(id, each.rsc.id, node.name, score, each.role == Role.PROMOTED)
+
+
+def chosen_records(
+    work: WorkingSet, chosen: Selection
+) -> Iterator[tuple[str, list[RecordedResource]]]:
+    """Yield the chosen nodes with the recorded operations of the chosen resources."""
+    for name, resources in recorded(work).items():
+        found = [one for one in resources if _is_chosen(one.id, work, chosen)]
+        if found and chosen.has_node(name):
+            yield name, found
+
+
+def _is_chosen(name: str, work: WorkingSet, chosen: Selection) -> bool:
+    """Return whether the resource with the displayed *name* is chosen."""
+    found = (work.by_id.get(name), *work.by_base_id.get(name, ()))
+    return chosen.resources is None or any(one is not None and chosen.has(one) for one in found)

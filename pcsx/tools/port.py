@@ -1,0 +1,149 @@
+"""The input and the result of a tool, and what it may ask of its caller's machine."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import field
+from datetime import UTC, datetime
+from typing import TYPE_CHECKING, Any, Protocol
+
+from pcsx.cib.document import Cib
+from pcsx.cib.status import SET
+from pcsx.cib.transient import PRIVATE, AttributeChange
+from pcsx.lean import dataclass
+from pcsx.tools.exits import OK
+from pcsx.tools.markup import text_of
+
+if TYPE_CHECKING:
+    from pcsx.pe.model import WorkingSet
+    from pcsx.protocol import Request, RunAgent
+
+
+@dataclass(frozen=True, slots=True)
+class NodeFacts:
+    """A node as the tools see it. *attributes* are the transient ones."""
+
+    id: int
+    name: str
+    online: bool
+    attributes: Mapping[str, str]
+    keys: Mapping[str, str] = field(default_factory=dict)
+    """Stored names of the attributes that are private or in a set of their own."""
+    dc: bool = False
+
+    def kept(self, name: str, *, private: bool = False, block: str = "") -> str:
+        """Return the stored name of an attribute. A known one stays private or in its set."""
+        if name in self.attributes:
+            return self.keys.get(name, name)
+        if private:
+            return PRIVATE + name
+        return f"{SET}{block}:{name}" if block else name
+
+
+@dataclass(frozen=True, slots=True)
+class Running:
+    """A resource on a node."""
+
+    resource: str
+    node: str
+    promoted: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class ToolFacts:
+    """The state of a running cluster or of a file. Its functions compute only when called."""
+
+    me: str
+    nodes: tuple[NodeFacts, ...]
+    quorate: bool
+    cib: Cib
+    """The configuration, from which changes are made. That of a file has its status, too."""
+    document: Callable[[], Cib]
+    """The configuration with the status section."""
+    running: Callable[[], tuple[Running, ...]]
+    fencings: Callable[[], tuple[Mapping[str, Any], ...]] = tuple
+    """Recorded fencings in the form of `answers.fencing_of`, the oldest first."""
+    devices: Callable[[str], tuple[str, ...]] = lambda target: ()
+    """The fence devices that can fence the given node; without a node: all devices."""
+    remotes: tuple[NodeFacts, ...] = ()
+    """The remote nodes."""
+    wall: datetime = datetime(1970, 1, 1, tzinfo=UTC)
+    """The time of the call."""
+    file: str = ""
+    """The path of the file; empty for a running cluster."""
+    work: WorkingSet | None = None
+    """The working set of `document`, if it was read already."""
+
+    def node(self, name: str) -> NodeFacts | None:
+        """Return the node called *name*, in any case of letters, or None."""
+        found = [node for node in (*self.nodes, *self.remotes) if node.name.lower() == name.lower()]
+        return min(found, key=lambda node: node.name != name, default=None)
+
+
+@dataclass(frozen=True, slots=True)
+class ToolResult:
+    """The result of a call: exit status, output, and changes to make before it is returned."""
+
+    status: int = OK
+    stdout: str = ""
+    stderr: str = ""
+    xml: Sequence[str] = ()
+    """The lines that replace `stdout` with --output-as=xml."""
+    transient: tuple[AttributeChange, ...] = ()
+    cib: Cib | None = None
+    """The changed configuration."""
+    then: Request | None = None
+    """A request that must succeed before the answer is given."""
+    after: Callable[[Mapping[str, Any]], ToolResult] | None = None
+    """Makes the result from the answer to `then`."""
+    request: str = ""
+    """The command line, once the output is a whole XML document."""
+
+
+def shown(lines: Iterable[str], xml: Iterable[str] = (), status: int = OK) -> ToolResult:
+    """Return a result that prints *lines* as text, or else *xml*."""
+    return ToolResult(status, text_of(lines), xml=tuple(xml))
+
+
+class CallerHost(Protocol):
+    """The machine and the process of the caller."""
+
+    is_terminal: bool
+    """Whether a person reads the output."""
+
+    @property
+    def file(self) -> str | None:
+        """Return the file that replaces the running cluster, or None."""
+
+    def now(self) -> datetime:
+        """Return the present time."""
+
+    def facts(self) -> ToolFacts:
+        """Return the state of the file, or what a client can read of the running cluster."""
+
+    def read(self, path: str) -> bytes:
+        """Return the XML in a file, or on standard input for `-`."""
+
+    def write(self, path: str, text: str, *, mode: int = 0o644) -> None:
+        """Write a file."""
+
+    def call(self, name: str, words: Sequence[str], *, file: str = "") -> ToolResult:
+        """Run a tool, on *file* if one is named, and make its changes."""
+
+    def command(self, *words: str, captured: bool = True) -> ToolResult:
+        """Run a command of pcsx. Unless its output is *captured*, it prints by itself."""
+
+    def metadata(self, agent: str) -> str:
+        """Return the metadata of an agent unchanged."""
+
+    def run_agent(self, request: RunAgent) -> Mapping[str, Any]:
+        """Run an agent on this machine; return the answer to *request*."""
+
+    def corosync_keys(self) -> Mapping[str, str]:
+        """Return the keys that Corosync's libraries get, each with its type, and their values."""
+
+    def sleep(self, duration_ms: int) -> None:
+        """Wait."""
+
+    def repeat(self, page: Callable[[], str], path: str, every_ms: int, pid_file: str) -> None:
+        """Start a process in the background that writes *page* to *path* again and again."""

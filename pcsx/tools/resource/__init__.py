@@ -1,0 +1,1 @@
+"""The commands of `crm_resource`, by their subject."""

@@ -1,0 +1,48 @@
+"""The resource and the node that a call of `crm_resource` names."""
+
+from __future__ import annotations
+
+from pcsx.cib.attributes import has_resource
+from pcsx.pe.model import Node, Resource
+from pcsx.tools.call import ToolCall
+from pcsx.tools.exits import ToolError, not_found
+
+
+def name_of(call: ToolCall) -> str:
+    """Return the name of the resource; an agent means its own."""
+    if not (name := call.options.get("resource") or call.env.get("OCF_RESOURCE_INSTANCE")):
+        raise ToolError("missing option --resource")
+    return name
+
+
+def base_of(name: str) -> str:
+    """Return *name* without the number of an instance."""
+    base, _, number = name.rpartition(":")
+    return base if number.isdigit() else name
+
+
+def id_of(call: ToolCall) -> str:
+    """Return the id that the resource has in the configuration."""
+    name = name_of(call)
+    for id in (name, base_of(name)):
+        if has_resource(call.facts.cib, id):
+            return id
+    raise not_found("Resource", name)
+
+
+def resource_of(call: ToolCall) -> Resource:
+    """Return the resource in the working set; of a clone, its first instance."""
+    name, work = name_of(call), call.work
+    found = work.by_id.get(name) or next(iter(work.by_base_id.get(base_of(name), ())), None)
+    if found is None:
+        raise not_found("Resource", name)
+    return found
+
+
+def node_of(call: ToolCall) -> Node | None:
+    """Return the node in the working set, or None without --node."""
+    if (name := call.options.get("node")) is None:
+        return None
+    if (node := call.work.node_of(name)) is None:
+        raise not_found("Node", name)
+    return node

@@ -1,0 +1,145 @@
+"""The resources with their state, their operations, and why they do not run."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+
+from pcsx.cib.attributes import resource_text
+from pcsx.cib.objects import HistoryOperation
+from pcsx.pe.model import Node, Primitive, Resource, Role, WorkingSet
+from pcsx.pe.read.meta import role_of
+from pcsx.pe.report import health_of, shown_role
+from pcsx.pe.state import resource_lines
+from pcsx.pe.status_details import STATES
+from pcsx.tools.call import ToolCall
+from pcsx.tools.markup import element, item_list, joined, time_text
+from pcsx.tools.mon.xml import agent_name, resource_xml
+from pcsx.tools.port import ToolResult, shown
+from pcsx.tools.resource.chosen import node_of, resource_of
+
+
+def resources(call: ToolCall) -> ToolResult:
+    """Return all resources with their state; only clones are listed with their nodes."""
+    work = call.work
+    lines = _without_nodes(work, resource_lines(work, work.resources))
+    return shown(
+        ["Full List of Resources:", *lines] if lines else ["NO resources configured"],
+        element("resources", None, joined(map(resource_xml, work.resources))),
+    )
+
+
+def _without_nodes(work: WorkingSet, lines: Sequence[str]) -> list[str]:
+    names = "|".join(re.escape(node.name) for node in work.nodes)
+    place = re.compile(rf"(\t\(.*?\):\t .*?) (?:{names})(?=$| \()")
+    return [place.sub(r"\1", line) for line in lines]
+
+
+def names(call: ToolCall) -> ToolResult:
+    """Return the id of each primitive; instances of clones are numbered."""
+    ids = [one.id for top in call.work.resources for one in top.primitives() if not one.removed]
+    return shown(ids, item_list("resource names", ids, "resource"))
+
+
+def configuration(call: ToolCall) -> ToolResult:
+    """Return the state and the XML of a resource; with --query-xml its template is filled in."""
+    rsc = resource_of(call)
+    is_raw = call.options.last(("query-xml", "query-xml-raw")) == "query-xml-raw"
+    text = resource_text(call.view.cib, rsc.base_id, expanded=not is_raw)
+    state = [line.removeprefix("* ") for line in resource_lines(call.work, [rsc], depth=0)]
+    xml = element("resource_config", None, (*resource_xml(rsc), *element("xml", text=f"{text}\n")))
+    return shown([*state, "Resource XML:", text], xml)
+
+
+def operations(call: ToolCall) -> ToolResult:
+    """Return a line for each operation. Its last word is "complete" or "pending"."""
+    lines, xml = [], []
+    for node, rsc, entry in sorted(
+        _operations(call), key=lambda row: (row[1].base_id, row[0].index)
+    ):
+        key = entry.get("operation_key") or f"{rsc.base_id}_{entry.task}_{entry.interval_ms}"
+        status = STATES.get(int(entry.get("op-status") or 0), "unknown")
+        when, taken = time_text(max(0, entry.changed_s)), entry.get("exec-time") or "0"
+        role = "FAILED" if rsc.failed else shown_role(rsc).label
+        lines.append(
+            f"{rsc.base_id}\t({agent_name(rsc)}):\t {role}: {key} (node={node.name}, "
+            f"call={entry.call_id}, rc={entry.exit_code}, last-rc-change='{when}', "
+            f"exec={taken}ms): {status}"
+        )
+        values = {
+            "op": key, "node": node.name, "call": entry.call_id, "rc": entry.exit_code,
+            "status": status, "rsc": rsc.base_id, "agent": agent_name(rsc),
+            "last-rc-change": when, "exec-time": taken,
+        }  # fmt: skip
+        xml += element("operation", values)
+    return shown(lines, element("operations", None, xml) if xml else ())
+
+
+def _operations(call: ToolCall) -> Iterator[tuple[Node, Primitive, HistoryOperation]]:
+    """Yield the chosen operations; without --list-all-operations only those on online nodes."""
+    work, only = call.work, node_of(call)
+    wanted = None
+    if "resource" in call.options:
+        wanted = {one.base_id for one in resource_of(call).primitives()}
+    for state in work.cib.states:
+        node = work.node_of(state.uname or "")
+        if node is None or only not in (None, node):
+            continue
+        for history in (
+            state.histories if node.online or "list-all-operations" in call.options else ()
+        ):
+            base = history.id.partition(":")[0]
+            known = [*work.by_base_id.get(base, ()), work.by_id.get(history.id)]
+            found = [one for one in known if isinstance(one, Primitive)]
+            if found and (wanted is None or base in wanted):
+                rsc = next((one for one in found if node in one.active), found[0])
+                entries = sorted(history.operations, key=lambda entry: entry.call_id)
+                yield from ((node, rsc, entry) for entry in entries)
+
+
+def reasons(call: ToolCall) -> ToolResult:
+    """Return whether resources run, and which of their settings keep them from it."""
+    node = node_of(call)
+    on_host = "" if node is None else f" on host {node.name}"
+    if "resource" in call.options:
+        found: Sequence[Resource] = [resource_of(call)]
+    else:
+        found = call.work.resources if node is None else node.running
+    lines, xml = [], []
+    for rsc in found:
+        instances = [rsc, *call.work.by_base_id.get(call.options.get("resource", ""), ())]
+        places = {place for each in instances for one in each.primitives() for place in one.active}
+        runs = bool(places) if node is None else node in places
+        checks = list(_checks(call.work, rsc, node))
+        lines += [f"Resource {rsc.id} is {'' if runs else 'not '}running{on_host}"]
+        lines += [text for _, _, text in checks]
+        check = element("check", {"id": rsc.topmost.id} | {key: value for key, value, _ in checks})
+        if "resource" in call.options:
+            state = (
+                {"running": runs} if node is None else {"running_on": node.name if runs else None}
+            )
+            return shown(lines, element("reason", state, check))
+        xml += element(
+            "resource", {"id": rsc.id, "running": runs, "host": node and node.name}, check
+        )
+    return shown(lines, element("reason", None, element("resources", None, xml)))
+
+
+def _checks(
+    work: WorkingSet, rsc: Resource, node: Node | None
+) -> Iterator[tuple[str, object, str]]:
+    """Yield each obstacle as an XML attribute, its value and a sentence."""
+    id, role = rsc.topmost.id, role_of(rsc.meta.get("target-role"))
+    if role == Role.STOPPED:
+        yield "remain_stopped", True, f"Configuration specifies '{id}' should remain stopped"
+    elif role == Role.UNPROMOTED and rsc.top.promotable:
+        yield "promotable", False, f"Configuration specifies '{id}' should not be promoted"
+    if not rsc.managed:
+        text = f"Configuration prevents cluster from stopping or starting unmanaged '{id}'"
+        yield "unmanaged", True, text
+    if rsc.lock_node is not None:
+        text = f"'{id}' is locked to node {rsc.lock_node.name} due to shutdown"
+        yield "locked-to", rsc.lock_node.name, text
+    nodes = work.nodes if node is None else [node]
+    if nodes and not rsc.allow_unhealthy_nodes and all(health_of(work, n) == "RED" for n in nodes):
+        yield "unhealthy", True, f"'{id}' cannot run on unhealthy nodes"

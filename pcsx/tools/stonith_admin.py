@@ -1,0 +1,144 @@
+"""`stonith_admin`: fencing, its devices and its history."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from functools import partial
+from typing import Final
+
+from pcsx.protocol import ConfirmFence, Fence, ForgetFences
+from pcsx.tools.call import Program, ToolCall
+from pcsx.tools.exits import NO_SUCH, ToolError
+from pcsx.tools.fencings import Case, ended_at, event_text, event_xml, events
+from pcsx.tools.markup import counted, element, item_list, joined, time_text
+from pcsx.tools.port import ToolResult, shown
+
+LIMIT_MS: Final = 120_000
+
+
+def stonith_admin(call: ToolCall) -> ToolResult:
+    """Fence a node; list fence devices and past fencings."""
+    call.options.refuse_others()
+    if not (command := call.options.last(_COMMANDS)):
+        raise ToolError("missing option: --fence, --reboot, --history, --list-registered, …")
+    return _COMMANDS[command](call, call.options[command])
+
+
+def _target(call: ToolCall, name: str) -> str:
+    """Return the name of the node that the caller names, perhaps by its id."""
+    by_id = (node for node in call.live.nodes if str(node.id) == name)
+    node = next(by_id, None) if "as-node-id" in call.options else call.live.node(name)
+    return name if node is None else node.name
+
+
+def _done(call: ToolCall, target: str) -> list[Case]:
+    """Return the successful fencings of *target*, the oldest first."""
+    cases = call.live.fencings()
+    return [case for case in cases if case["target"] == target and case["verdict"] == "done"]
+
+
+def _fence(action: str, call: ToolCall, name: str) -> ToolResult:
+    if call.options.get("delay") != "-1" and (delay_ms := call.duration_ms("delay")):
+        call.host.sleep(delay_ms)
+        return call.again({"delay": None})
+    target = _target(call, name)
+    if call.live.node(target) is None:
+        raise ToolError(f"Couldn't fence {name}: No such device", NO_SUCH)
+    if tolerance_ms := call.duration_ms("tolerance"):
+        since_s = call.live.wall.timestamp() - tolerance_ms / 1000
+        if any(c["action"] == action and c["ended_s"] >= since_s for c in _done(call, target)):
+            return ToolResult()
+    return ToolResult(then=Fence(target, action, call.duration_ms("timeout") or LIMIT_MS))
+
+
+def _confirm(call: ToolCall, name: str) -> ToolResult:
+    if call.live.node(target := _target(call, name)) is None:
+        raise ToolError(f"node '{name}' does not exist", NO_SUCH)
+    return ToolResult(then=ConfirmFence(target))
+
+
+def _listed(call: ToolCall, items: Sequence[str], what: str, kind: str = "device") -> ToolResult:
+    total = [] if "quiet" in call.options else [f"{counted(len(items), what)} found"]
+    return shown([*items, *total], item_list(f"{what}s", items, kind))
+
+
+def _devices(call: ToolCall, target: str) -> ToolResult:
+    return _listed(call, call.live.devices(target), "fence device")
+
+
+def _installed(call: ToolCall, _: str) -> ToolResult:
+    agents = call.host.command("resource", "agents", "stonith")
+    return _listed(call, agents.stdout.split(), "fence device")
+
+
+def _metadata(call: ToolCall, _: str) -> ToolResult:
+    text = call.host.metadata(f"stonith:{call.options.required('agent')}")
+    return shown([text], element("metadata", text=text))
+
+
+def _query(call: ToolCall, device: str) -> ToolResult:
+    return ToolResult() if device in call.live.devices("") else ToolResult(NO_SUCH)
+
+
+def _targets(call: ToolCall, device: str) -> ToolResult:
+    facts = call.live
+    if device not in facts.devices(""):
+        raise ToolError("Couldn't list targets: No such device", NO_SUCH)
+    names = [node.name for node in facts.nodes if device in facts.devices(node.name)]
+    return _listed(call, names, "fence target", "host")
+
+
+def _history(call: ToolCall, name: str) -> ToolResult:
+    """Return the recorded fencings; without --verbose one of each kind."""
+    target, whole = "" if name == "*" else name, "verbose" in call.options
+    if "cleanup" in call.options:
+        about = f" for node {target}" if target else ""
+        return ToolResult(stdout=f"cleaning up fencing-history{about}\n", then=ForgetFences(target))
+    found = events([c for c in call.live.fencings() if target in ("", c["target"])], whole=whole)
+    lines = [*(event_text(c, whole=whole) for c in found), f"{counted(len(found), 'event')} found"]
+    return shown(
+        (str(case["ended_s"]) for case in found) if "quiet" in call.options else lines,
+        element("list", {"name": "events", "count": len(found)}, joined(map(event_xml, found))),
+    )
+
+
+def _last(call: ToolCall, name: str) -> ToolResult:
+    done = [case for case in _done(call, _target(call, name)) if case["action"] != "on"]
+    if not done:
+        return shown([f"Node {name} has never been fenced"])
+    return shown(
+        [f"Node {name} last fenced at: {time_text(done[-1]['ended_s'])}"],
+        element("last-fenced", {"target": name, "when": ended_at(done[-1])}),
+    )
+
+
+_COMMANDS: Final[dict[str, Callable[[ToolCall, str], ToolResult]]] = {
+    "fence": partial(_fence, "off"),
+    "reboot": partial(_fence, "reboot"),
+    "unfence": partial(_fence, "on"),
+    "confirm": _confirm,
+    "history": _history,
+    "last": _last,
+    "list": _devices,
+    "list-registered": _devices,
+    "list-installed": _installed,
+    "list-targets": _targets,
+    "metadata": _metadata,
+    "query": _query,
+}
+
+PROGRAM: Final = Program(
+    stonith_admin,
+    """fence|F= reboot|B= unfence|U= confirm|C= history|H= last|h= list|l= list-registered|L
+    list-installed|I list-targets|s= metadata|M query|Q= cleanup|c broadcast|b agent|a= tag|T=
+    timeout|t= delay|y= tolerance= as-node-id|n quiet|q""",
+    {
+        "register|R= deregister|D= option|o= env-option|e=": (
+            "devices are in the configuration; use pcsx stonith create and delete"
+        ),
+        "register-level|r= deregister-level|d= device|v= index|i=": "use pcsx stonith level",
+        "validate|K": "use pcsx resource agent validate stonith:AGENT",
+        "html-cgi html-stylesheet= html-title=": "the output is text or XML",
+    },
+    formats=("text", "xml"),
+)

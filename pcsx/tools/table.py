@@ -1,0 +1,53 @@
+"""The table of the tools. Each call reads it, so it imports no tool."""
+
+from __future__ import annotations
+
+from typing import Final
+
+VERSION: Final = "3.0.2"
+"""The release of Pacemaker whose tools these imitate."""
+
+QUICK: Final = "quick"
+"""The daemon is asked first, so that the caller need not load this program."""
+SERVED: Final = "served"
+"""As `QUICK` for agents. For people, the tool begins in their own process."""
+OWN: Final = "own"
+"""The tool runs in the caller's process."""
+LOCAL: Final = "local"
+"""As `OWN`, and the tool's file is in `local`, because it uses the shell or the client."""
+
+TOOLS: Final = {
+    "attrd_updater": QUICK,
+    "cibadmin": QUICK,
+    "corosync-cfgtool": LOCAL,
+    "corosync-cmapctl": QUICK,
+    "corosync-quorumtool": LOCAL,
+    "crm": LOCAL,
+    "crm_attribute": QUICK,
+    "crm_diff": OWN,
+    "crm_error": OWN,
+    "crm_failcount": QUICK,
+    "crm_master": QUICK,
+    "crm_mon": SERVED,
+    "crm_node": QUICK,
+    "crm_resource": SERVED,
+    "crm_rule": OWN,
+    "crm_shadow": LOCAL,
+    "crm_simulate": OWN,
+    "crm_standby": QUICK,
+    "crm_ticket": QUICK,
+    "crm_verify": OWN,
+    "crmadmin": QUICK,
+    "pacemakerd": QUICK,
+    "pcsd": OWN,
+    "stonith_admin": QUICK,
+}
+"""Where each tool begins, by its name."""
+
+IN_THE_DAEMON: Final = tuple(name for name, kind in TOOLS.items() if kind in (QUICK, SERVED))
+"""The tools that the daemon runs."""
+
+
+def module_of(name: str) -> str:
+    """Return the module whose `PROGRAM` is the tool *name*."""
+    return f"pcsx.tools.{'local.' if TOOLS[name] == LOCAL else ''}{name.replace('-', '_')}"
