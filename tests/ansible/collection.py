@@ -34,8 +34,8 @@ class StandInModule:
         assert not unknown, f"unknown options: {unknown}"
         self.params = {name: spec.get("default") for name, spec in argument_spec.items()}
         self.params |= self.given
-        self.logged = str([self.params[name] for name in self.given
-                           if not argument_spec[name].get("no_log")])  # fmt: skip
+        shown = {n: self.params[n] for n in self.given if not argument_spec[n].get("no_log")}
+        self.log(f"Invoked with {shown}", log_args=shown)
         self.check_mode = self.check
         self.no_log_values: set[str] = set()
         self.warnings: list[str] = []
@@ -54,6 +54,9 @@ class StandInModule:
         )  # fmt: skip
         return ran.returncode, ran.stdout, ran.stderr
 
+    def log(self, msg: str, log_args: dict | None = None) -> None:
+        self.logged = f"{msg} {log_args}"
+
     def warn(self, text: str) -> None:
         self.warnings.append(text)
 
@@ -65,6 +68,7 @@ class StandInModule:
                 "commands": self.commands,
                 "hidden": self.no_log_values,
                 "logged": self.logged,
+                "warnings": self.warnings,
             }
         )
 

@@ -173,3 +173,34 @@ def test_a_lost_node_is_removed_when_the_cluster_has_made_sure(
     assert made.run("member", live=True, state="absent", node="n3", wait=600)["changed"]
     calls = (tmp_path / "calls").read_text().splitlines()
     assert calls[1:-1] == ["status"] * asked + ["cluster node remove n3"]
+
+
+@pytest.mark.parametrize(
+    ("name", "given"),
+    [
+        ("constraint", {"kind": "order", "resources": ["a", "cache"]}),
+        ("config", {"content": "group g a cache\n"}),
+        ("resource", {"id": "cache", "state": "enabled"}),
+        ("resource", {"id": "r", "agent": "ocf:later:Thing", "utilization": {"cpu": 1}}),
+        ("node", {"name": "n9", "standby": True, "utilization": {"cpu": 1}}),
+    ],
+)
+@pytest.mark.sample(3)
+def test_check_mode_assumes_what_earlier_tasks_create(cluster: Collection, name: str, given: dict):
+    ran = cluster.run(name, check=True, **given)
+    assert ran["changed"] and "failed" not in ran and "earlier task" in ran["warnings"][0]
+    assert cluster.run(name, **given)["failed"]
+
+
+@pytest.mark.slow
+def test_check_mode_fails_for_other_faults(cluster: Collection):
+    assert cluster.run("property", check=True, values={"no-quorum-policy": "nonsense"})["failed"]
+
+
+@pytest.mark.slow
+def test_each_owner_prunes_its_own_text(cluster: Collection):
+    for id, owner in (("c", "web"), ("d", "db"), ("e", "web")):
+        text = f"primitive {id} ocf:pcsx:dummy\n"
+        assert cluster.run("config", content=text, prune=True, owner=owner)["changed"]
+    text = cluster.file.read_text()
+    assert [id for id in "abcde" if f'id="{id}"' in text] == [*"abde"]

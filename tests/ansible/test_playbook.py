@@ -14,6 +14,7 @@ from typing import Any
 import pytest
 
 from tests.ansible.collection import ROOT, Collection
+from tests.ansible.newest import newest_ansible
 from tests.loopback.conftest import Town, town
 
 __all__ = ["town"]
@@ -53,13 +54,39 @@ SITE = """\
       run_once: true
       when: not ansible_check_mode
 """
+ON_ALL_HOSTS = """\
+- hosts: all
+  gather_facts: false
+  module_defaults:
+    group/pcsx.cluster.cluster:
+      executable: "{{ program }}"
+  tasks:
+    - pcsx.cluster.resource: {id: cache, agent: "ocf:pcsx:dummy", group: g, wait: 120}
+    - pcsx.cluster.resource: {id: "of-{{ inventory_hostname }}", agent: "ocf:pcsx:dummy", group: g}
+    - pcsx.cluster.constraint: {kind: order, resources: [g, hello], wait: 120}
+    - pcsx.cluster.resource:
+        id: locked
+        agent: ocf:pcsx:dummy
+        params: {state: /nowhere/shown, password: hunter22}
+        meta: {target-role: Stopped}
+        force: true
+    - pcsx.cluster.config:
+        content: primitive text ocf:pcsx:dummy params password=hunter22
+        owner: other
+        prune: true
+        force: true
+        wait: 120
+    - pcsx.cluster.fence_test:
+      when: ansible_check_mode
+    - ansible.builtin.debug: {msg: "seen /nowhere/shown"}
+"""
 
 
 class Site:
     """The playbook and its inventory."""
 
-    def __init__(self, town: Town, place: Path) -> None:
-        self.place = place
+    def __init__(self, town: Town, place: Path, programs: Path) -> None:
+        self.place, self.programs = place, programs
         home = place / "collections/ansible_collections/pcsx"
         home.mkdir(parents=True)
         (home / "cluster").symlink_to(ROOT)
@@ -78,7 +105,7 @@ class Site:
     def run(self, program: str, *words: str) -> subprocess.CompletedProcess[str]:
         """Run one of Ansible's programs with the collection."""
         return subprocess.run(
-            [shutil.which(program) or "", *words],
+            [self.programs / program, *words],
             cwd=self.place, capture_output=True, text=True, timeout=600, check=False,
             env={
                 **os.environ, "ANSIBLE_COLLECTIONS_PATH": str(self.place / "collections"),
@@ -108,10 +135,36 @@ class Site:
         return {words[0]: int(words[3].partition("=")[2]) for words in lines}, ran.stdout
 
 
+@pytest.fixture(scope="module", params=["installed", "newest"])
+def programs(request, tmp_path_factory) -> Path:
+    """Return the folder with Ansible's programs: those of this machine, and the newest."""
+    if request.param == "installed":
+        return Path(PLAYBOOK or "").parent
+    return newest_ansible(tmp_path_factory.mktemp("ansible"))
+
+
 @pytest.mark.slow
-def test_a_cluster_from_nothing(town: Town, tmp_path: Path):
+def test_tasks_on_all_hosts_at_once(town: Town, tmp_path: Path, programs: Path):
     town.start()
-    site = Site(town, tmp_path)
+    site = Site(town, tmp_path, programs)
+    site.play()
+    (tmp_path / "site.yml").write_text(ON_ALL_HOSTS)
+    changed, _ = site.play("--check")
+    assert all(changed.values())
+    _, out = site.play("--diff", "-vvv")
+    assert "hunter22" not in out
+    for shown in ("state=/nowhere/shown", "+primitive text ocf:pcsx:dummy", "seen /nowhere/shown"):
+        assert shown in out
+    members = town.json("n1", "resource", "group", "list")["g"]
+    assert sorted(members) == ["cache", "of-n1", "of-n2", "of-n3"]
+    changed, out = site.play()
+    assert not any(changed.values()), out
+
+
+@pytest.mark.slow
+def test_a_cluster_from_nothing(town: Town, tmp_path: Path, programs: Path):
+    town.start()
+    site = Site(town, tmp_path, programs)
     changed, _ = site.play("--check")
     assert sum(changed.values()) > 0
     assert town.json("n1", "cluster", "info")["cluster"] == ""

@@ -21,10 +21,12 @@ options:
     type: path
     default: pcsx
 requirements:
-  - pcsx 0.2 on the managed host
+  - pcsx 0.2 or later on the managed host
 notes:
   - Run the tasks as root or as a member of the group C(pcsx).
   - In check mode, a host without pcsx, or without a running daemon, is reported as changed.
+  - In check mode, a missing resource, node or agent causes a warning, because an earlier task may
+    create it.
 """
 
     CHANGES = r"""
@@ -41,6 +43,7 @@ options:
   wait:
     description:
       - Longest time to wait until the cluster has carried out the change, in seconds.
+      - The task fails if its resources are then not in the wanted state, also if nothing changed.
       - With 0, the task ends when the change is stored.
     type: int
     default: 0

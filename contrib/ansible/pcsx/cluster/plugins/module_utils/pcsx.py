@@ -11,6 +11,11 @@ import shlex
 
 from ansible.module_utils.basic import AnsibleModule
 
+try:
+    from ansible.module_utils.secrets import register_secret
+except ImportError:  # before ansible-core 2.22
+    register_secret = None
+
 COMMON = {
     "socket": {"type": "path"},
     "executable": {"type": "path", "default": "pcsx"},
@@ -29,6 +34,49 @@ SECRET = re.compile(
     r"passw|passphrase|pass$|pwd$|secret|credential|community$|psk$|token|key$", re.IGNORECASE
 )
 """Parameters whose values Ansible must not print. pcsx itself also asks the agents."""
+
+MISSING = (
+    "agent-not-installed", "agent-unknown", "no-resource", "no-such-node", "no-such-resource",
+    "not-in-group",
+)  # fmt: skip
+"""Codes of errors that an earlier task may prevent, which check mode has not carried out."""
+
+
+class DiscreetModule(AnsibleModule):
+    """A module whose options *hidden* may contain secrets, so they are not logged or returned.
+
+    With `no_log`, Ansible would also hide every harmless value of these options, in the difference
+    and in the output of later tasks.
+    """
+
+    def __init__(self, *, hidden: tuple[str, ...], **rules) -> None:
+        """Read the options, as `AnsibleModule` does with *rules*."""
+        self._hidden_options = hidden
+        super().__init__(**rules)
+
+    def log(self, msg, log_args=None) -> None:
+        """Write to the host's log; *log_args* are the options of the task."""
+        if log_args:
+            log_args = self._without_hidden(log_args)
+            msg = "Invoked with " + " ".join(f"{name}={each}" for name, each in log_args.items())
+        super().log(msg, log_args=log_args)
+
+    def exit_json(self, **result) -> None:
+        """End the task well."""
+        super().exit_json(**{"invocation": self._invocation(), **result})
+
+    def fail_json(self, msg, **result) -> None:
+        """End the task with an error."""
+        super().fail_json(msg=msg, **{"invocation": self._invocation(), **result})
+
+    def _invocation(self) -> dict:
+        return {"module_args": self._without_hidden(getattr(self, "params", {}))}
+
+    def _without_hidden(self, options: dict) -> dict:
+        return {
+            name: "NOT_LOGGING_PARAMETER" if name in self._hidden_options else value
+            for name, value in options.items()
+        }
 
 
 class Pcsx:
@@ -70,15 +118,20 @@ class Pcsx:
         """Return the data of a command that only reads; fail the task if it fails."""
         return self.data(self.call(*self._target(), *words))
 
-    def make(self, *words: str, secret: bool = False, stdin: str | None = None) -> dict:
-        """Run a command that changes something, or its dry run in check mode."""
+    def make(
+        self, *words: str, secret: bool = False, stdin: str | None = None, waits: bool = True
+    ) -> dict:
+        """Run a command that changes something, or its dry run in check mode.
+
+        Without *waits*, a later command completes the change, and waits for the cluster.
+        """
         options = [*self._target(), "--idempotent", "--update"]
         params = self.module.params
         if params.get("force"):
             options.append("--force")
         if self.module.check_mode:
             options.append("--dry-run")
-        elif params.get("wait") and not params.get("file"):
+        elif waits and params.get("wait") and not params.get("file"):
             options.append(f"--wait={params['wait']}")
         if secret:
             answer = self.call(*options, script=shlex.join(words) + "\n")
@@ -87,12 +140,20 @@ class Pcsx:
         if self.module.check_mode and answer["exit"] == NO_CLUSTER:
             self.changed = True
             return answer
-        self.data(answer)
+        if self.module.check_mode and lacks_only_earlier_tasks(answer):
+            self.assume(answer["error"]["message"])
+            self.changed = True
+            return answer
         self.changed = self.changed or bool(answer.get("changed"))
+        self.data(answer)
         if any((answer.get("diff") or {}).values()):
             self.diffs.append(answer["diff"])
         self.plan += answer.get("plan") or []
         return answer
+
+    def assume(self, fault: str) -> None:
+        """Warn of *fault* in check mode, in which earlier tasks have changed nothing."""
+        self.module.warn(f"{fault}. Check mode assumes that an earlier task mends this.")
 
     def data(self, answer: dict) -> dict:
         """Return the data of *answer*, and pass its warnings on; fail the task if it failed."""
@@ -121,6 +182,16 @@ class Pcsx:
         return ["-f", path] if path else []
 
 
+def lacks_only_earlier_tasks(answer: dict) -> bool:
+    """Return whether *answer* is a refusal for missing resources, nodes or agents alone."""
+    error = answer.get("error", {})
+    if error.get("message", "").startswith("Unable to find a node"):  # the text of pcs has no code
+        return True
+    findings = error.get("facts", {}).get("findings", [])
+    codes = {finding["code"] for finding in findings if finding["severity"] == "error"}
+    return bool(codes) and codes <= set(MISSING)
+
+
 def pairs(values: dict | None) -> list[str]:
     """Return *values* as the words NAME=VALUE; a value of None removes."""
     return [f"{name}={text(value)}" for name, value in sorted((values or {}).items())]
@@ -134,12 +205,7 @@ def text(value) -> str:
 
 
 def hide(module: AnsibleModule, values: dict | None) -> None:
-    """Keep the secrets in *values* out of all that Ansible prints.
-
-    Ansible logs the options before a module runs, so those with secrets have no_log. Their other
-    values may be printed.
-    """
-    module.no_log_values.clear()
+    """Keep the secrets in *values* out of all that Ansible prints."""
     for name, value in (values or {}).items():
         if value and SECRET.search(name):
-            module.no_log_values.add(str(value))
+            (register_secret or module.no_log_values.add)(str(value))

@@ -37,6 +37,14 @@ options:
       - Delete what an earlier run of this module defined and the text no longer has.
     type: bool
     default: false
+  owner:
+    description:
+      - A name for this text, such as that of its role. O(prune) then deletes only what a text with
+        this name has defined.
+      - All texts without an owner count as one, so they prune each other's definitions.
+      - Needs pcsx 0.3 on the managed host.
+    type: str
+    version_added: 0.3.0
 extends_documentation_fragment:
   - pcsx.cluster.common
   - pcsx.cluster.common.changes
@@ -49,6 +57,7 @@ EXAMPLES = r"""
   pcsx.cluster.config:
     content: "{{ lookup('template', 'web.crm.j2') }}"
     prune: true
+    owner: web
     wait: 120
   run_once: true
 
@@ -73,32 +82,32 @@ plan:
   elements: dict
 """
 
-from ansible.module_utils.basic import AnsibleModule
-from ansible_collections.pcsx.cluster.plugins.module_utils.pcsx import CHANGES, Pcsx
+from ansible_collections.pcsx.cluster.plugins.module_utils.pcsx import CHANGES, DiscreetModule, Pcsx
 
 
 def main() -> None:
     """Run the module."""
-    module = AnsibleModule(
+    module = DiscreetModule(
+        hidden=("content",),
         argument_spec={
-            "content": {"type": "str", "no_log": True},
+            "content": {"type": "str"},
             "src": {"type": "path"},
             "format": {"type": "str", "choices": ["crm", "xml", "json"]},
             "prune": {"type": "bool", "default": False},
+            "owner": {"type": "str"},
             **CHANGES,
         },
         mutually_exclusive=[("content", "src")],
         required_one_of=[("content", "src")],
         supports_check_mode=True,
     )
-    params = dict(module.params)
-    if params["content"]:  # Ansible would hide the difference with it, too.
-        module.no_log_values.clear()
-        module.params["content"] = "hidden"
+    params = module.params
     pcsx = Pcsx(module)
     words = ["apply", params["src"] or "-"]
     if params["prune"]:
         words.append("--prune")
+    if params["owner"] is not None:
+        words.append(f"--owner={params['owner']}")
     if params["format"]:
         words.append(f"--format={params['format']}")
     pcsx.make(*words, stdin=params["content"])

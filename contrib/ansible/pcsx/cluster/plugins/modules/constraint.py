@@ -148,6 +148,8 @@ def main() -> None:
         module.fail_json(msg=f"{kind} needs {NEEDS[kind]} or more resources")
     if kind == "location" and (len(resources) > 1 or not (params["node"] or params["rule"])):
         module.fail_json(msg="location needs one resource, and node or rule")
+    if kind == "location" and params["options"] and not (params["id"] or params["rule"]):
+        module.warn("The options have no effect: a location on a node needs an id for them.")
     pcsx.make("constraint", kind, *words_of(params))
     pcsx.finish()
 

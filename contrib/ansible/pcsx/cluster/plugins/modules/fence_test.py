@@ -51,6 +51,8 @@ devices:
 from ansible.module_utils.basic import AnsibleModule
 from ansible_collections.pcsx.cluster.plugins.module_utils.pcsx import COMMON, NO_CLUSTER, Pcsx
 
+NO_DEVICE = "no fence device can be asked"
+
 
 def main() -> None:
     """Run the module."""
@@ -61,6 +63,9 @@ def main() -> None:
     pcsx = Pcsx(module)
     answer = pcsx.call("stonith", "test")
     if module.check_mode and answer["exit"] == NO_CLUSTER:
+        module.exit_json(changed=False, devices={})
+    if module.check_mode and answer.get("error", {}).get("message") == NO_DEVICE:
+        pcsx.assume(NO_DEVICE)
         module.exit_json(changed=False, devices={})
     if not answer["ok"]:
         pcsx.fail(answer)
@@ -76,7 +81,9 @@ def main() -> None:
             for each in answer["data"]
             if not each["ok"]
         ]
-    if faults:
+    if faults and module.check_mode and all(each["ok"] for each in answer["data"]):
+        pcsx.assume("; ".join(dict.fromkeys(faults)))  # only devices are missing
+    elif faults:
         module.fail_json(msg="; ".join(dict.fromkeys(faults)), devices=devices)
     module.exit_json(changed=False, devices=devices)
 

@@ -94,12 +94,16 @@ def main() -> None:
     pcsx = Pcsx(module)
     params = module.params
     name = params["name"] or own_name(pcsx)
-    for option in ("standby", "maintenance"):
-        if params[option] is not None:
-            pcsx.make("node", option if params[option] else f"un{option}", name)
+    # Resources leave a node in standby only outside of maintenance, which begins last.
+    if params["maintenance"] is False:
+        pcsx.make("node", "unmaintenance", name)
     for option, command in (("attributes", "attribute"), ("utilization", "utilization")):
         if params[option]:
             pcsx.make("node", command, name, *pairs(params[option]))
+    if params["standby"] is not None:
+        pcsx.make("node", "standby" if params["standby"] else "unstandby", name)
+    if params["maintenance"]:
+        pcsx.make("node", "maintenance", name)
     pcsx.finish(name=name)
 
 

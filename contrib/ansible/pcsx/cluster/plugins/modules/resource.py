@@ -142,8 +142,13 @@ running_on:
   elements: str
 """
 
-from ansible.module_utils.basic import AnsibleModule
-from ansible_collections.pcsx.cluster.plugins.module_utils.pcsx import CHANGES, Pcsx, hide, pairs
+from ansible_collections.pcsx.cluster.plugins.module_utils.pcsx import (
+    CHANGES,
+    DiscreetModule,
+    Pcsx,
+    hide,
+    pairs,
+)
 
 OPERATION = {
     "name": {"type": "str", "required": True},
@@ -156,7 +161,8 @@ OPERATION = {
 
 def main() -> None:
     """Run the module."""
-    module = AnsibleModule(
+    module = DiscreetModule(
+        hidden=("params",),
         argument_spec={
             "id": {"type": "str", "required": True, "aliases": ["name"]},
             "state": {
@@ -165,7 +171,7 @@ def main() -> None:
                 "default": "present",
             },
             "agent": {"type": "str"},
-            "params": {"type": "dict", "no_log": True},
+            "params": {"type": "dict"},
             "meta": {"type": "dict"},
             "utilization": {"type": "dict"},
             "operations": {"type": "list", "elements": "dict", "options": OPERATION},
@@ -196,22 +202,21 @@ def main() -> None:
 def present(pcsx: Pcsx, params: dict) -> None:
     """Create the resource, or change what differs."""
     id = params["id"]
-    made = pcsx.make(*create_words(params), secret=True)
-    if not (made.get("diff") or {}).get("before") and made.get("changed") is not False:
-        is_new = True  # in check mode there is nothing yet that the next commands could change
-    else:
-        is_new = False
     removed = {
         part: {name: None for name, value in (params[part] or {}).items() if value is None}
         for part in ("params", "meta")
     }
-    if any(removed.values()) and not is_new:
-        words = pairs(removed["params"])
-        if removed["meta"]:
-            words += ["meta", *pairs(removed["meta"])]
-        pcsx.make("resource", "update", id, *words)
-    if params["utilization"] and not (is_new and pcsx.module.check_mode):
-        pcsx.make("resource", "utilization", id, *pairs(params["utilization"]))
+    further = []
+    if any(removed.values()):
+        meta = ["meta", *pairs(removed["meta"])] if removed["meta"] else []
+        further.append(["update", id, *pairs(removed["params"]), *meta])
+    if params["utilization"]:
+        further.append(["utilization", id, *pairs(params["utilization"])])
+    made = pcsx.make(*create_words(params), secret=True, waits=not further)
+    exists = (made.get("diff") or {}).get("before") or (made["ok"] and not made["changed"])
+    if exists or not pcsx.module.check_mode:
+        for words in further:
+            pcsx.make("resource", *words, waits=words is further[-1])
 
 
 def create_words(params: dict) -> list[str]:

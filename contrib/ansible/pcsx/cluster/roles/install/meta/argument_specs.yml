@@ -4,7 +4,9 @@ argument_specs:
     short_description: Install pcsx on a host and start its daemon
     options:
       pcsx_package:
-        description: The Debian package on the controller. Empty, it comes from the repositories.
+        description:
+          - The Debian package on the controller.
+          - If empty, the host's own pcsx is used, or the package from your own apt repository.
         type: str
         default: ""
       pcsx_key:

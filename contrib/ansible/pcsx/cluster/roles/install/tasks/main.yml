@@ -17,15 +17,34 @@
   register: pcsx_install_copied
   when: pcsx_package | length > 0
 
+- name: Look for a pcsx that was installed in another way
+  ansible.builtin.command: pcsx --version
+  environment:
+    PATH: /usr/local/bin:/usr/bin:/bin
+  register: pcsx_install_found
+  changed_when: false
+  failed_when: false
+  check_mode: false
+  when: pcsx_package | length == 0
+
 - name: Install pcsx
-  ansible.builtin.apt:
-    name: "{{ omit if pcsx_package else 'pcsx' }}"
-    deb: "{{ '/var/cache/' ~ (pcsx_package | basename) if pcsx_package else omit }}"
-    update_cache: "{{ omit if pcsx_package else true }}"
-    cache_valid_time: "{{ omit if pcsx_package else 3600 }}"
-  register: pcsx_install_installed
   # In check mode, the package was not copied.
-  when: not (ansible_check_mode and pcsx_package)
+  when: (not ansible_check_mode) if pcsx_package else (pcsx_install_found.rc != 0)
+  block:
+    - name: Install the Debian package
+      ansible.builtin.apt:
+        name: "{{ omit if pcsx_package else 'pcsx' }}"
+        deb: "{{ '/var/cache/' ~ (pcsx_package | basename) if pcsx_package else omit }}"
+        update_cache: "{{ omit if pcsx_package else true }}"
+        cache_valid_time: "{{ omit if pcsx_package else 3600 }}"
+      register: pcsx_install_installed
+  rescue:
+    - name: Report how to get pcsx
+      ansible.builtin.fail:
+        msg: >-
+          pcsx could not be installed, and no distribution has it. On Debian, set pcsx_package to
+          the file that `make deb` builds. Elsewhere, run `make install` on the host first, and
+          leave pcsx_package empty.
 
 - name: Copy the key
   ansible.builtin.copy:
