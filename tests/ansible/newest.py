@@ -14,7 +14,8 @@ PYTHON = "3.13"
 def newest_ansible(place: Path) -> Path:
     """Install it below *place*, and return the folder of its programs; skip the test otherwise."""
     root = place / "python"
-    if python := shutil.which(f"python{PYTHON}") or shutil.which("python3.14"):
+    python = shutil.which(f"python{PYTHON}")
+    if python and subprocess.run([python, "-V"], capture_output=True, check=False).returncode == 0:
         _run(python, "-m", "venv", root)
     elif mamba := shutil.which("micromamba"):
         _run(mamba, "create", "-qy", "-p", root, "-c", "conda-forge", f"python={PYTHON}", "pip")

@@ -153,7 +153,11 @@ def test_tasks_on_all_hosts_at_once(town: Town, tmp_path: Path, programs: Path):
     assert all(changed.values())
     _, out = site.play("--diff", "-vvv")
     assert "hunter22" not in out
-    for shown in ("state=/nowhere/shown", "+primitive text ocf:pcsx:dummy", "seen /nowhere/shown"):
+    for shown in (
+        'state="/nowhere/shown"',
+        "+primitive text ocf:pcsx:dummy",
+        "seen /nowhere/shown",
+    ):
         assert shown in out
     members = town.json("n1", "resource", "group", "list")["g"]
     assert sorted(members) == ["cache", "of-n1", "of-n2", "of-n3"]

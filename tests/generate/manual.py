@@ -25,7 +25,7 @@ DATE = "2026-12-23"
 
 EXIT = (
     ("0", "Success: the command is done, or there was nothing to do."),
-    ("1", "The command was refused or failed; standard error has the reason."),
+    ("1", "The command was wrong, was refused or failed; standard error has the reason."),
     ("2", "The answer to a query is no or, with --exit-code, something would change."),
     ("3", "An existing object differs from the requested one, or another change conflicts."),
     ("4", "You do not have the permission."),

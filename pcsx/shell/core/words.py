@@ -60,7 +60,7 @@ GLOBAL: Final = (
         "shadow", "Work on this shadow configuration (see pcsx cib).", "yes", "NAME", short="c"
     ),
     CommandOption(
-        "wait", "Wait until the cluster has applied the change, at most n s.", "maybe", "n"
+        "wait", "Wait at most n s for the wanted state; fail if it is not reached.", "maybe", "n"
     ),
     CommandOption("request-timeout", "Give up on one request after n seconds (60).", "yes", "n"),
     CommandOption("debug", "Show details, and the traceback of an internal error."),
