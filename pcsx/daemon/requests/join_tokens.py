@@ -6,9 +6,10 @@ A token is revoked by recording it again as expired, which nodes of every releas
 from __future__ import annotations
 
 from dataclasses import replace
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from pcsx.daemon.effects import Effect
+from pcsx.daemon.member.member import Member
 from pcsx.daemon.requests.context import RequestContext, reporting
 from pcsx.daemon.requests.reading import bytes_of
 from pcsx.daemon.state.tokens import TokenMade, hidden
@@ -18,9 +19,6 @@ from pcsx.ring.feature_levels import HIDDEN_TOKENS
 from pcsx.ring.port import Proposed
 from pcsx.ring.transport.first_trust import Token, digest_of
 from pcsx.values import Now
-
-if TYPE_CHECKING:
-    from pcsx.daemon.member.member import Member
 
 TTL_MAX_S = 7 * 86400
 
