@@ -31,6 +31,9 @@ FENCING_CAUSES: Final = 3
 HIDDEN_TOKENS: Final = 3
 """From this level on, only the issuer of a join token can read its key in the log."""
 
+OWED_NOTIFICATIONS: Final = 3
+"""From this level on, the DC reports the notifications of a transition to all members first."""
+
 ON_DEMAND: Final[dict[int, str]] = {REMOTE_NODES: "remote_nodes"}
 """Levels that become active only if the quorum option with this name is on, or on the way up.
 

@@ -180,6 +180,26 @@ def test_an_operation_under_way_keeps_its_orders_and_is_called_once(
     assert made.calls_of(*slow) == [busy.name]
 
 
+@pytest.mark.parametrize("ends", ["before the new DC begins", "afterwards"])
+def test_a_new_dc_sends_the_notifications_that_the_old_one_owed_once(ends: str):
+    made = Slow(notify=True, constraints=FAR.format("stores", "n1"))
+    assert made.dc.name == "n1"
+    made.slow = {("", "store", "promote")}
+    new = made.move_role("store", "promote")
+    made.run(0 if ends == "afterwards" else SLOW_MS - 1000)
+    made.role_judge.calls.clear()
+    made.power_off(1)
+    made.until(lambda: bool(made.judge.fencings), 8000)
+    made.settle()
+    calls = [
+        (name, each.task, dict(each.meta).get("notify_operation"))
+        for name, each in made.role_judge.calls
+        if each.task != "monitor" and each.resource in ("store", "app")
+    ]
+    assert calls[:2] == [(new.name, "notify", "promote"), (new.name, "start", None)]
+    assert sum(task == "promote" for _, _, task in calls) == 1
+
+
 def test_the_notifications_of_an_operation_follow_it_across_a_change_of_the_view():
     made = Slow(notify=True, constraints=FAR.format("stores", "n3"))
     made.slow = {("", "store", "promote")}

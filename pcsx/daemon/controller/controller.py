@@ -8,6 +8,7 @@ log, or without quorum as the local DC. It reads the `ClusterState` and returns 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
+from dataclasses import replace
 from typing import Final
 
 from pcsx.agents import plain
@@ -15,8 +16,8 @@ from pcsx.daemon.controller.admissions import Admissions
 from pcsx.daemon.controller.awaited_nodes import AwaitedNodes
 from pcsx.daemon.controller.fencing_cases import Cases, FencingActions, FencingStep
 from pcsx.daemon.controller.live_migrations import find_moved, moving, targets_first, was_sent_to
-from pcsx.daemon.controller.owed_notifications import Office, OwedNotifications
 from pcsx.daemon.controller.past_decisions import Decisions
+from pcsx.daemon.controller.post_notifications import post_notifications
 from pcsx.daemon.controller.repeated_transitions import Repeats
 from pcsx.daemon.controller.scheduler_faults import SchedulerFaults
 from pcsx.daemon.controller.slow_operations import (
@@ -51,9 +52,11 @@ from pcsx.daemon.state.ledger import (
 from pcsx.daemon.state.messages import (
     AttributesChanged,
     Clean,
+    NotifiedOperation,
     Orders,
+    OwedNotification,
 )
-from pcsx.daemon.state.node_states import PENDING, SHUTDOWN, failed
+from pcsx.daemon.state.node_states import PENDING, SHUTDOWN
 from pcsx.daemon.state.open_orders import OpenOrder
 from pcsx.daemon.state.records import ActionOrder, OpRecord
 from pcsx.daemon.state.takeover_wait import Takeover
@@ -62,6 +65,7 @@ from pcsx.pe.run import Abort, ActionConfirmed, Fail, Perform, RunBegins, RunEff
 from pcsx.pe.run import RunEnded as RunOver
 from pcsx.pe.unknown import with_safe_orders
 from pcsx.ring.config import RingNode
+from pcsx.ring.feature_levels import OWED_NOTIFICATIONS
 from pcsx.ring.port import Note, Priority
 from pcsx.values import TIMER_MS_MAX, Now, Tick, earlier
 
@@ -126,7 +130,6 @@ class Controller:
         """Node to release once its record of resources left running is committed -> that record."""
         self._ordered: dict[int, tuple[int, int]] = {}
         """Action of the run -> the node that was ordered to do it, and that node's boot counter."""
-        self._owed = OwedNotifications()
         self.waits = UnfencedTakeover(cluster_state, takeover)
         self._awaited = AwaitedNodes(cluster_state, self.waits)
         self.blocked: tuple[tuple[str, str], ...] = ()
@@ -206,8 +209,6 @@ class Controller:
                 self._cases.members_changed(now)
                 if view:
                     self._slow.clear()
-                if view and self.run is not None:
-                    self._owed.add(self._run_office, self.run, self._ordered, now)
                 effects += find_moved(self.cluster_state)
                 effects += self._see_off(now)
                 effects += self._stir(why, now)
@@ -251,7 +252,6 @@ class Controller:
         self._forget_actions()
         self._awaited.clear()
         self._slow.clear()
-        self._owed.clear()
 
     # --- planning ---------------------------------------------------------------------------------
 
@@ -297,9 +297,9 @@ class Controller:
         self.faults.asked()
         self.decisions.asked(self._job, now.wall)
         self._slow.find(self.cluster_state, now)
-        self._owed.keep(self._slow.has)
+        owed = self._send_owed_notifications(now)
         busy = tuple(dict.fromkeys((*self._slow.busy, *moving(self.cluster_state))))
-        return [PlanTransition(self._job, self.cluster_state.situation(), now.wall, busy)]
+        return [*owed, PlanTransition(self._job, self.cluster_state.situation(), now.wall, busy)]
 
     def _planned(self, event: Planned, now: Now) -> list[ControllerEffect]:
         if event.job != self._job or not self._planning:
@@ -343,6 +343,7 @@ class Controller:
             ]
         if self._repeats.told and not repeated:
             effects.append(Note("controller", self._repeats.told))
+        effects += self._announce_notifications(self.run)
         return effects + self._of_run(self.run.step(RunBegins(), now), now)
 
     def _of_run(self, run_effects: list[RunEffect], now: Now) -> list[ControllerEffect]:
@@ -402,27 +403,35 @@ class Controller:
         run, running = self.run, in_flight(self.run)
         if not run.leave():
             return []
-        self._slow.add(self._run_office, running, self._ordered)
+        self._slow.add((self.cluster_state.order_term, self.number), running, self._ordered)
         return self._run_over(run.aborted)
 
-    @property
-    def _run_office(self) -> Office:
-        return self.cluster_state.order_term, self.number
+    def _announce_notifications(self, run: TransitionRun) -> list[TellAll]:
+        """Report the notifications after the operations of *run*, which may outlast it."""
+        state, effects = self.cluster_state, list[TellAll]()
+        if state.config.level < OWED_NOTIFICATIONS:
+            return effects
+        for action, operations in post_notifications(run.actions):
+            if (member := self._member_of(action)) is not None:
+                after = tuple(
+                    NotifiedOperation(state.id_of(each.node or ""), each.resource or "", each.id)
+                    for each in operations
+                )
+                order, target = self._order(action), state.id_of(action.node or "")
+                effects.append(TellAll(OwedNotification(member.id, target, order, after)))
+        return effects
 
-    def _notify(self, office: Office, ended: ActionConfirmed | Fail, now: Now) -> list[TellAll]:
-        """Send the notifications that an earlier transition owes once an action has *ended*."""
-        cluster_state, effects = self.cluster_state, list[TellAll]()
-        owed = self._owed.step(office, ended, now)
-        while owed and cluster_state.view is not None:
-            action = owed.pop(0)
-            member, node = self._member_of(action), cluster_state.id_of(action.node or "")
-            is_here = member is not None and member.id in cluster_state.members
-            if member is None or not is_here or node not in cluster_state.node_table.nodes:
-                owed += self._owed.step(office, ActionConfirmed(action.id), now)
-                continue
-            order = self._order(action, office)
-            self._slow.sent(OpenOrder(node, order, now.ms), cluster_state)
-            effects.append(TellAll(Orders(order.term, cluster_state.view.id, member.id, (order,))))
+    def _send_owed_notifications(self, now: Now) -> list[TellAll]:
+        """Send the notifications that earlier transitions, of any DC, have left."""
+        state, effects = self.cluster_state, list[TellAll]()
+        if state.view is None or not state.quorum.quorate:
+            return effects
+        for owed in state.owed_notifications.due(state.node_table, now):
+            order = replace(owed.order, term=state.order_term)
+            is_sent = self._slow.has((order.term, order.transition), order.action)
+            if owed.member in state.members and not is_sent:
+                self._slow.sent(OpenOrder(owed.target, order, now.ms), state)
+                effects.append(TellAll(Orders(order.term, state.view.id, owed.member, (order,))))
         return effects
 
     def _tick(self, now: Now) -> list[ControllerEffect]:
@@ -496,7 +505,7 @@ class Controller:
             case "maintenance_nodes":
                 return self.run.step(ActionConfirmed(action.id), now)
             case _:
-                orders.setdefault(node.id, []).append(self._order(action, self._run_office))
+                orders.setdefault(node.id, []).append(self._order(action))
                 self._ordered[action.id] = (
                     target,
                     self.cluster_state.node_table.nodes[target].boot.counter,
@@ -510,10 +519,10 @@ class Controller:
             return node
         return next((node for node in config.nodes if str(node.id) == action.node_id), None)
 
-    def _order(self, action: GraphAction, office: Office) -> ActionOrder:
+    def _order(self, action: GraphAction) -> ActionOrder:
         return ActionOrder(
-            term=office[0],
-            transition=office[1],
+            term=self.cluster_state.order_term,
+            transition=self.number,
             action=action.id,
             resource=action.resource or "",
             task="delete" if action.task == "lrm_delete" else action.task,
@@ -561,19 +570,14 @@ class Controller:
         office = (record.term, record.transition)
         why = f"{record.key} on {self.cluster_state.name_of(node)} rc={record.rc}"
         self._slow.answered(office, record.action)
-        ended = Fail(record.action, why) if failed(record) else ActionConfirmed(record.action)
-        return [*self._notify(office, ended, now), *self._stir(why, now)]
+        return self._stir(why, now)
 
     def _answered(self, event: Answered, now: Now) -> list[ControllerEffect]:
         office = (event.term, event.transition)
-        ended = (
-            Fail(event.action, event.failure) if event.failure else ActionConfirmed(event.action)
-        )
         if not self._is_ours(*office, event.action):
-            effects: list[ControllerEffect] = [*self._notify(office, ended, now)]
-            if self._slow.answered(office, event.action):
-                effects += self._stir(event.failure or "a slow operation has ended", now)
-            return effects
+            was_slow = self._slow.answered(office, event.action)
+            why = event.failure or "a slow operation has ended"
+            return self._stir(why, now) if was_slow else []
         assert self.run is not None
         if event.failure == "STALE" and not self.cluster_state.quorum.quorate:
             self._postponed.append(event.action)  # a new plan would be declined too
@@ -581,12 +585,15 @@ class Controller:
         if event.failure == "STALE":
             # The node does not see the leader's lease yet. The next round of the log informs it.
             self._pause_ms = now.ms + self.cluster_state.config.timers.beat_ms
+        ended = (
+            Fail(event.action, event.failure) if event.failure else ActionConfirmed(event.action)
+        )
         return self._of_run(self.run.step(ended, now), now)
 
     def _is_ours(self, term: int, transition: int, action: int) -> bool:
         return (
             self.run is not None
-            and (term, transition) == self._run_office
+            and (term, transition) == (self.cluster_state.order_term, self.number)
             and action in self.run.in_flight
         )
 

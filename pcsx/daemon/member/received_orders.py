@@ -37,6 +37,7 @@ class ReceivedOrders(Part):
         """Return the handler of each kind of order."""
         return {
             messages.Orders: self._actions,
+            messages.OwedNotification: self._owed,
             messages.FenceOrder: self._fence,
             messages.Clean: self._clean,
             messages.AttributesChanged: self._attributes,
@@ -78,6 +79,10 @@ class ReceivedOrders(Part):
             else:
                 effects += self._member_port.run(executor.Obey(order), now)
         return effects
+
+    def _owed(self, _sender: int, owed: messages.OwedNotification, _now: Now) -> list[Effect]:
+        self._state_writer.add_owed_notification(owed)
+        return []
 
     def _fence(self, _sender: int, order: messages.FenceOrder, now: Now) -> list[Effect]:
         self._state_writer.add_fence_order(order)

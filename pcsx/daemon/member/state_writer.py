@@ -131,9 +131,15 @@ class StateWriter:
         """Note that a member has seen orders of *transition*."""
         self.cluster_state.last_transition = max(self.cluster_state.last_transition, transition)
 
+    def add_owed_notification(self, owed: messages.OwedNotification) -> None:
+        """Store that the DC has planned a notification."""
+        state = self.cluster_state
+        state.owed_notifications.add(owed, state.open_orders, state.node_table)
+
     def add_orders(self, node: int, orders: tuple[ActionOrder, ...], now: Now) -> None:
         """Store that the DC has sent *orders* to *node*."""
         self.cluster_state.open_orders.add(node, orders, now)
+        self.cluster_state.owed_notifications.ordered(orders)
         if (known := self.cluster_state.node_table.nodes.get(node)) is not None:
             known.told(orders)
 

@@ -25,6 +25,7 @@ from pcsx.daemon.state.ledger import Ledger
 from pcsx.daemon.state.left_running import covers, is_record
 from pcsx.daemon.state.node_states import LOG, WATCHDOG, NodeTable
 from pcsx.daemon.state.open_orders import OpenOrders
+from pcsx.daemon.state.owed_notifications import OwedNotifications
 from pcsx.daemon.state.remote_registry import RemoteEntry
 from pcsx.daemon.state.removed_replicas import with_containers
 from pcsx.daemon.state.ring_nodes import like_ring
@@ -47,6 +48,7 @@ class ClusterState:
     ledger: Ledger
     node_table: NodeTable = field(default_factory=NodeTable)
     open_orders: OpenOrders = field(default_factory=OpenOrders)
+    owed_notifications: OwedNotifications = field(default_factory=OwedNotifications)
     view: View | None = None
     term: int = 0
     leader: int = 0

@@ -112,6 +112,25 @@ class Orders:
 
 
 @dataclass(frozen=True, slots=True)
+class NotifiedOperation:
+    """The *action* of a transition, which *node* does to *resource*."""
+
+    node: int
+    resource: str
+    action: int
+
+
+@dataclass(frozen=True, slots=True)
+class OwedNotification:
+    """The *order* that *member* must get for the node *target*, once all of *after* are done."""
+
+    member: int
+    target: int
+    order: ActionOrder
+    after: tuple[NotifiedOperation, ...]
+
+
+@dataclass(frozen=True, slots=True)
 class Declined:
     """The sender did not carry out an order: STALE (no lease, or an old term) or another reason."""
 
@@ -329,6 +348,7 @@ ViewMessage = (
     | AttributesChanged
     | Forgot
     | Orders
+    | OwedNotification
     | Declined
     | Acknowledged
     | Clean
@@ -382,6 +402,8 @@ _CODEC: Final[Codec[ViewMessage]] = Codec(
         43: Relayed,
         # Sent if all members speak that level:
         44: ShortStatus,
+        # Sent from feature level 3 on:
+        50: OwedNotification,
     },
 )
 

@@ -213,11 +213,13 @@ class NodeHistory:
 
     def is_pending(self, order: ActionOrder) -> bool:
         """Return whether the operation of *order* has begun and has no result yet."""
-        name = (PENDING, order.term, order.transition, order.action)
-        records = self._slots.get(order.resource, {}).values()
-        return any(
-            (each.status, each.term, each.transition, each.action) == name for each in records
-        )
+        record = self.record_of(order.resource, order.term, order.transition, order.action)
+        return record is not None and record.status == PENDING
+
+    def record_of(self, id: str, term: int, transition: int, action: int) -> OpRecord | None:
+        """Return the record of an action on the resource *id*; None if a later one replaced it."""
+        records, name = self._slots.get(id, {}).values(), (term, transition, action)
+        return next((r for r in records if (r.term, r.transition, r.action) == name), None)
 
     def pop_unprobed(self) -> list[OpRecord]:
         """Delete and return the records of resources that may run and were not probed."""

@@ -1,0 +1,34 @@
+"""The notifications that follow the operations of a transition, each with those operations."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+
+from pcsx.pe.transition import ActionKind, GraphAction
+
+
+def post_notifications(
+    actions: Mapping[int, GraphAction],
+) -> Iterator[tuple[GraphAction, list[GraphAction]]]:
+    """Yield each such notification among *actions*, with the operations that it reports."""
+    reported: dict[tuple[int, ...], list[GraphAction]] = {}
+    for action in actions.values():
+        if action.task == "notify" and action.meta_value("notify_type") == "post":
+            if action.inputs not in reported:
+                reported[action.inputs] = _reported(action, actions)
+            if reported[action.inputs]:
+                yield action, reported[action.inputs]
+
+
+def _reported(notification: GraphAction, actions: Mapping[int, GraphAction]) -> list[GraphAction]:
+    """Return the operations that *notification* reports. Only pseudo actions lie between."""
+    task, seen = notification.meta_value("notify_operation"), set(notification.inputs)
+    found, stack = [], list(notification.inputs)
+    while stack:
+        action = actions[stack.pop()]
+        if action.kind is ActionKind.PSEUDO:
+            stack += [id for id in action.inputs if id not in seen]
+            seen.update(action.inputs)
+        elif action.task == task and "notify_active_resource" in dict(action.meta):
+            found.append(action)
+    return found

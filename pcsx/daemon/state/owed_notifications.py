@@ -1,0 +1,75 @@
+"""The notifications that follow operations, as each member hears them when a transition begins.
+
+A transition ends early if the view changes or its DC is lost. The next one would not contain these
+notifications, so its DC sends those whose operations have succeeded.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from typing import Final
+
+from pcsx.daemon.state.messages import NotifiedOperation, OwedNotification
+from pcsx.daemon.state.node_states import PENDING, NodeTable, failed
+from pcsx.daemon.state.open_orders import OpenOrders
+from pcsx.daemon.state.records import ActionOrder, OpRecord
+from pcsx.values import Now
+
+OWED_S: Final = 600
+"""Time in seconds after its operations for which a notification is still sent.
+
+A node that was away does not know whether it was sent meanwhile.
+"""
+
+
+class OwedNotifications:
+    """The notifications that no DC has ordered yet."""
+
+    def __init__(self) -> None:
+        self._owed: dict[tuple[int, int], OwedNotification] = {}
+        """The notifications by transition and action."""
+        self._transition = (0, 0)
+
+    def add(self, owed: OwedNotification, open_orders: OpenOrders, node_table: NodeTable) -> None:
+        """Store *owed*. The first of a transition drops those whose operations will not come."""
+        order = owed.order
+        if (order.term, order.transition) != self._transition:
+            self._transition = (order.term, order.transition)
+            under_way = {(each.order.transition, each.order.action) for each in open_orders.orders}
+            self._owed = {
+                name: each
+                for name, each in self._owed.items()
+                if all(
+                    (name[0], operation.action) in under_way
+                    or _success(each, operation, node_table)
+                    for operation in each.after
+                )
+            }
+        self._owed[order.transition, order.action] = owed
+
+    def ordered(self, orders: Iterable[ActionOrder]) -> None:
+        """Drop the notifications among *orders*, which a DC has sent."""
+        for order in orders:
+            self._owed.pop((order.transition, order.action), None)
+
+    def due(self, node_table: NodeTable, now: Now) -> Iterator[OwedNotification]:
+        """Yield the notifications for running instances about operations that have succeeded."""
+        for owed in self._owed.values():
+            target = node_table.nodes.get(owed.target)
+            if target is None or not target.present:
+                continue
+            records = [_success(owed, operation, node_table) for operation in owed.after]
+            if all(records) and target.history.may_run(owed.order.resource):
+                ended_s = max(record.changed_s for record in records if record is not None)
+                if now.wall.timestamp() < ended_s + OWED_S:
+                    yield owed
+
+
+def _success(
+    owed: OwedNotification, operation: NotifiedOperation, node_table: NodeTable
+) -> OpRecord | None:
+    """Return the record of *operation* if that has succeeded, and no other has followed it."""
+    node = node_table.nodes.get(operation.node)
+    name = (owed.order.term, owed.order.transition, operation.action)
+    record = node.history.record_of(operation.resource, *name) if node is not None else None
+    return None if record is None or record.status == PENDING or failed(record) else record
