@@ -326,7 +326,10 @@ class LifeCycle:
         return self._leave(now)
 
     def destroy(self, answer: Answerer, now: Now) -> list[Effect]:
-        """Stop the resources here, leave the ring, and move the cluster's state away."""
+        """Stop the resources here, leave the ring, and move the cluster's state away.
+
+        If a stop fails, the node stays in its cluster, stopped. A second request then goes ahead.
+        """
         before = self.life.phase
         if not self._move(NodeTrigger.DESTROY):
             return self._too_early(answer)
@@ -380,7 +383,9 @@ class LifeCycle:
             return []
         verdict = effect.refused if before is NodePhase.MEMBER else ""
         life = replace(self._without(member), config=member.cluster_state.config)
-        self._move(_TRIGGERS.get(verdict, NodeTrigger.REFUSED), life)
+        keeps_cluster = bool(life.not_stopped) and self._move(NodeTrigger.NOT_EMPTIED, life)
+        if not keeps_cluster:
+            self._move(_TRIGGERS.get(verdict, NodeTrigger.REFUSED), life)
         effects: list[Effect] = [*member.services.ended(NoCluster("this node has left the ring"))]
         effects += member.forwards.end()
         effects += self._observer.left()
@@ -390,6 +395,8 @@ class LifeCycle:
         if self.life.phase is NodePhase.RESTARTING:
             return effects + self._restart(verdict, member)
         effects += self._forget() if self.life.phase in FORGETTING else self._stay(verdict, member)
+        if keeps_cluster:
+            effects += self._answer_destroys(str(stop_result(self.own.me.name, life.not_stopped)))
         return [*effects, *self._answer_stops(), *self._exit_if_ended()]
 
     def _without(self, member: Member) -> NodeLife:

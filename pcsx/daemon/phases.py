@@ -58,6 +58,8 @@ class NodeTrigger(Enum):
     """The member has left the ring, because it was removed from the cluster."""
     REFUSED = auto()
     """The member has left the ring, because the other nodes want another boot of it."""
+    NOT_EMPTIED = auto()
+    """The member has left the ring to be destroyed, but could not stop a resource."""
     FORGOTTEN = auto()
 
 
@@ -87,7 +89,7 @@ STEPS: Final[dict[NodePhase, dict[NodeTrigger, NodePhase]]] = {
     },
     _P.DESTROYING: {
         _T.STOP: _P.DESTROYING, _T.DESTROY: _P.DESTROYING, _T.TERMINATE: _P.DESTROYING_TO_EXIT,
-        _T.DROP: _P.LOBBY, **_gone(_P.FORGETTING),
+        _T.DROP: _P.LOBBY, **_gone(_P.FORGETTING), _T.NOT_EMPTIED: _P.STOPPED,
     },
     _P.FORGETTING: {_T.DESTROY: _P.FORGETTING, _T.FORGOTTEN: _P.LOBBY, _T.TERMINATE: _P.ENDED},
     _P.MEMBER_TO_EXIT: {
@@ -100,7 +102,7 @@ STEPS: Final[dict[NodePhase, dict[NodeTrigger, NodePhase]]] = {
     },
     _P.DESTROYING_TO_EXIT: {
         _T.STOP: _P.DESTROYING_TO_EXIT, _T.DESTROY: _P.DESTROYING_TO_EXIT,
-        _T.DROP: _P.ENDED, **_gone(_P.FORGETTING_TO_EXIT),
+        _T.DROP: _P.ENDED, **_gone(_P.FORGETTING_TO_EXIT), _T.NOT_EMPTIED: _P.ENDED,
     },
     _P.FORGETTING_TO_EXIT: {_T.DESTROY: _P.FORGETTING_TO_EXIT, _T.FORGOTTEN: _P.ENDED},
     _P.RESTARTING: {_T.TERMINATE: _P.ENDED},

@@ -124,7 +124,8 @@ class Site:
         (self.place / "web.pcsx.yml").write_text(json.dumps(source))
         ran = self.run("ansible-inventory", "-i", "web.pcsx.yml", "--list")
         assert ran.returncode == 0, ran.stderr
-        return json.loads(ran.stdout)
+        # Since 2.19, a text that is not a template is wrapped.
+        return json.loads(ran.stdout, object_hook=lambda each: each.get("__ansible_unsafe", each))
 
     def play(self, *options: str, fails: bool = False) -> tuple[dict[str, Any], str]:
         """Run the playbook; return how many tasks changed at each host, and the output."""

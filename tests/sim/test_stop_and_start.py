@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from pcsx.protocol import NodeStop
 from tests.sim.test_left_running import made_of
 
@@ -59,3 +61,35 @@ def test_a_node_that_leaves_after_a_failed_stop_is_not_said_to_be_stopped(typed)
     for _ in range(2):
         ran = typed(made, 2, "cluster stop")
         assert ran.status == 1 and "could not stop" in ran.err
+
+
+@pytest.mark.parametrize(("id", "line"), [(2, "cluster destroy"), (1, "cluster destroy --all")])
+def test_destroy_reports_a_failed_stop_and_keeps_the_cluster(typed, id, line):
+    made = made_of(shutdown_escalation="1s")
+    made.faults.fence_hangs = made.faults.agent_fails = 1.0
+    ran = typed(made, id, f"{line} --yes")
+    assert ran.status == 1 and "n2 has left the ring, but could not stop" in ran.err, ran.err
+    assert "cluster: sim" in typed(made, 2, "cluster info").out
+    ran = typed(made, 2, "cluster destroy --yes")
+    assert ran.status == 0 and "Warning: n2 has left the ring, but could not stop" in ran.err
+    assert "cluster: sim" not in typed(made, 2, "cluster info").out
+
+
+def test_destroy_ends_with_0_if_all_stops_work(typed):
+    ran = typed(made_of(), 1, "cluster destroy --all --yes")
+    assert ran.status == 0 and "Warning" not in ran.err, ran.err
+
+
+def test_a_dry_run_names_each_step_and_checks_names(typed):
+    made = made_of()
+    for line, status, shown in (
+        ("cluster stop --all", 2, 3), ("cluster restart n2", 2, 2), ("cluster start --all", 0, 0),
+        ("cluster node remove n3", 2, 2), ("cluster destroy --all", 2, 1),
+        ("cluster stop n9", 1, 0),
+        ("stonith fence n9", 1, 0), ("quorum update votes.n1=1", 0, 0),
+        ("quorum update votes.n1=2", 2, 1), ("quorum update wait_for_all=7", 1, 0),
+        ("cluster setup other n1 n2", 1, 0),
+    ):  # fmt: skip
+        ran = typed(made, 1, f"{line} --dry-run --exit-code")
+        assert (ran.status, ran.out.count("Would ")) == (status, shown), (line, ran)
+    assert all(request.only_reads for request in typed.requests)

@@ -15,6 +15,7 @@ from pcsx.daemon.effects import Effect, Forget
 from pcsx.daemon.events import StreamOpened
 from pcsx.daemon.joining import original, port
 from pcsx.daemon.joining.answers_to_nodes import (
+    NOT_IN_CLUSTER,
     answer_of_member,
     start_of_stopped,
 )
@@ -201,7 +202,7 @@ class Visitors:
         if member is None and life_cycle.away is not None:
             return self._start(asks, now)
         if member is None or member.cluster_state.config.cluster != asks.cluster:
-            text = f"{life_cycle.own.me.name} is not running in that cluster"
+            text = f"{life_cycle.own.me.name} {NOT_IN_CLUSTER}"
             return self._send(asks.stream, {"error": text})
         known = any(each.key == asks.key for each in member.cluster_state.config.nodes)
         if known and asks.said.get("ask") == "start":

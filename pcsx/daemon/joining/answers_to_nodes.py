@@ -16,6 +16,8 @@ from pcsx.ring.port import Snapshot
 
 STRANGER: Final = "stranger"
 """Error code of an answer: the key of the node that asks is unknown here."""
+NOT_IN_CLUSTER: Final = "is not running in that cluster"
+"""The end of the error from a node that is not in the cluster of the node that asks."""
 
 
 def answer_of_member(
@@ -91,6 +93,6 @@ def start_of_stopped(
             return {"error": fault, "hint": "On that node: pcsx status"}, False
         case "start":
             return {"ok": True, "already": False}, True
-        case "stop":
+        case "stop" | "forgotten":  # a failed stop is why a destroyed node is still here
             return {"ok": True, "already": True}, False
-    return {"error": "this node is not running in that cluster"}, False
+    return {"error": f"this node {NOT_IN_CLUSTER}"}, False

@@ -16,6 +16,7 @@ from pcsx.daemon.controller.past_decisions import Decision
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.events import ChildExited
 from pcsx.daemon.joining import managers
+from pcsx.daemon.joining.answers_to_nodes import NOT_IN_CLUSTER, STRANGER
 from pcsx.daemon.joining.port import describe
 from pcsx.daemon.joining.start_stop import NodeAnswers, answer_of
 from pcsx.daemon.member.member import Member
@@ -236,13 +237,16 @@ def destroy(context: RequestContext, request: Destroy, now: Now) -> list[Effect]
                 return []
             if isinstance(result, Refused | NotAuthorised):
                 return context.fail(result)
-            return _ask_others(
-                context,
-                "forgotten",
-                (request.node,),
-                lambda _result: context.answer(done, True),
-                context.life_cycle.now,
-            )
+            return _ask_others(context, "forgotten", (request.node,), ended, context.life_cycle.now)
+
+        def ended(answers: NodeAnswers) -> list[Effect]:
+            """A node that has deleted the cluster's state no longer knows this node or cluster."""
+            answer = answers[request.node]
+            error = f"{request.node} was only stopped" if answer.get("already") else ""
+            error = str(answer.get("error", error))
+            if not error or answer.get("code") == STRANGER or error.endswith(NOT_IN_CLUSTER):
+                return context.ok(done)
+            return context.fail(Failed(error))
 
         asked = member.forwards.send(node.id, wish, caller, left, now)
         return [*asked, *([] if request.wait else context.ok(done))]

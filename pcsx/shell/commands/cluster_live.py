@@ -272,11 +272,29 @@ def destroy(run: Run, words: list[str]) -> None:
         )
     if run.flag("all"):
         _destroy_others(run, client, name)
-    answer = client.call(Destroy(name), timeout_s=run.wait_s or STOP_S)
-    if left := answer.get("not_stopped"):
-        run.warn(f"{' '.join(left)} could not be stopped earlier, and may still run here")
+    if _here(client)[1]:
+        _warn_of_failed_stops(run, client)
+    _destroy_node(run, client, Destroy(name))
     run.changed = True
     run.print(f"This node has left the cluster {name} for good.")
+
+
+def _destroy_node(run: Run, client: Client, request: Destroy) -> None:
+    try:
+        client.call(request, timeout_s=run.wait_s or STOP_S)
+    except Failed as error:
+        where = f" on {request.node}" if request.node else ""
+        hint = f"Stop what still runs{where} by hand, then run there: pcsx cluster destroy"
+        raise Failed(str(error), error.hint or hint) from None
+    run.has_acted = True
+
+
+def _warn_of_failed_stops(run: Run, client: Client) -> None:
+    """Warn of the resources that this stopped node could not stop; a second stop names them."""
+    try:
+        client.call(NodeStop(), timeout_s=ASK_S)
+    except Failed as error:
+        run.warn(str(error))
 
 
 def _require_quorum_without_me(run: Run, client: Client) -> None:
@@ -296,8 +314,7 @@ def _destroy_others(run: Run, client: Client, name: str) -> None:
     for node in status["nodes"]:
         if node["name"] != me and node["online"]:
             run.note(f"Destroying the cluster on {node['name']}...")
-            client.call(Destroy(name, node["name"], wait=True), timeout_s=run.wait_s or STOP_S)
-            run.has_acted = True
+            _destroy_node(run, client, Destroy(name, node["name"], wait=True))
 
 
 def info(run: Run, words: list[str]) -> None:

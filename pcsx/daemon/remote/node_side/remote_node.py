@@ -565,8 +565,9 @@ class RemoteNode:
             return self._refuse(event, Failed("this daemon is ending already"))
 
         def then(failed: tuple[str, ...]) -> list[Effect]:
-            done = Reply(event.client, event.id, {"ok": {"destroyed": self.seat.name}}, True)
-            return [done, StoreRemote(_FORGET, b"")]
+            done = [Reply(event.client, event.id, {"ok": {"destroyed": self.seat.name}}, True)]
+            error = Failed(f"this node has left its cluster, but could not stop {' '.join(failed)}")
+            return [*(self._refuse(event, error) if failed else done), StoreRemote(_FORGET, b"")]
 
         return self._stop_all("this node leaves its cluster", then, now)
 
