@@ -46,7 +46,7 @@ PROGRAM: Final = Program(
     corosync_cmapctl,
     "binary|b get|g map|m= quiet|q",
     {
-        "s d D p= C=": "the keys can only be read; pcsx quorum update changes the settings",
+        "s d D p= C=": "the keys can only be read; to change the settings: pcsx quorum update",
         "t T": "pcsx status --watch shows changes",
     },
 )

@@ -77,5 +77,5 @@ def _works(link: Mapping[str, Any]) -> bool:
 PROGRAM: Final = Program(
     corosync_cfgtool,
     "status|s nodes|n brief|b interface|i= address|a= reload|R reopen|L",
-    {"k=": "pcsx stonith fence cuts a node off", "H force": "pcsx cluster stop stops a node"},
+    {"k=": "use pcsx stonith fence NODE", "H force": "pcsx cluster stop stops a node"},
 )

@@ -85,7 +85,7 @@ PROGRAM: Final = Program(
     corosync_quorumtool,
     "status|s list|l parsable|p address|i all|a order|o= version|V",
     {
-        "v= n= e=": "pcsx quorum changes the votes",
+        "v= n= e=": "use pcsx quorum expected-votes COUNT",
         "m": "pcsx status --watch shows changes",
         "H": "ids are printed as decimal numbers",
         "f": "pcsx quorum witness remove removes the witness",

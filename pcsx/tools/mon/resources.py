@@ -51,7 +51,8 @@ class ResourceLines:
     def by_node(self) -> Iterator[str]:
         """Yield the chosen nodes, each with the resources that run there."""
         for node in self._work.nodes:
-            running = [one for one in node.running if self._chosen.has(one)]
+            shown = (one for one in node.running if not (one.is_connection and one.launcher))
+            running = [one for one in shown if self._chosen.has(one)]
             if not self._chosen.has_node(node.name) or (self._brief and not running):
                 continue
             yield f"{node_line(node)}:"

@@ -21,7 +21,7 @@ _USUAL: Final = SUMMARY | {"nodes", "resources", "failures", "fencing-failed", "
 _ON_REQUEST: Final = {"attributes", "bans", "failcounts", "operations", "options", "tickets"}
 EVERYTHING: Final = _USUAL | _FENCING | _ON_REQUEST
 _GROUPS: Final = {
-    "all": EVERYTHING, "default": _USUAL, "summary": SUMMARY, "fencing": _FENCING,
+    "all": EVERYTHING - {"options"}, "default": _USUAL, "summary": SUMMARY, "fencing": _FENCING,
 }  # fmt: skip
 _BY_OPTION: Final = {
     "show-node-attributes": "attributes", "operations": "operations",
@@ -121,8 +121,10 @@ def _sections(options: Arguments, usual: frozenset[str]) -> frozenset[str]:
             shown = shown - _FENCING | _FENCE_LEVELS[level]
         elif option in ("include", "exclude"):
             for name, named in _chosen(option, value):
-                if name == "none":
-                    shown = frozenset() if option == "include" else EVERYTHING
+                if (option, name) in (("include", "none"), ("exclude", "all")):
+                    shown = frozenset()
+                elif name == "none":
+                    shown = usual | _GROUPS["all"]
                 else:
                     shown = shown | named if option == "include" else shown - named
     return shown

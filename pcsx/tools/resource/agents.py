@@ -69,7 +69,8 @@ def run_agent(call: ToolCall) -> ToolResult:
     rc, status = int(reply["rc"]), int(reply["status"])
     result = RESULTS.get(rc, "unknown")
     reason = f": {reply['reason']}" if reply["reason"] else ""
-    line = f"Operation {command} for {request.resource} ({request.agent}) "
+    of = f" for {request.resource}" if "resource" in call.options else ""
+    line = f"Operation {command}{of} ({request.agent}) "
     if status:
         line += f"could not be executed ({STATES.get(status, 'unknown')}{reason})"
     else:
