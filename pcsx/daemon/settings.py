@@ -93,7 +93,8 @@ def read_settings(
             _take(given, key, options[key], f"--{key.replace('_', '-')}", findings)
     if findings:
         raise Refused(findings)
-    given["name"] = given.get("name") or hostname.partition(".")[0]
+    given = {key: value for key, value in given.items() if value != "" or key not in _NEEDED}
+    given.setdefault("name", hostname.partition(".")[0])
     return Settings(**given)
 
 
@@ -127,6 +128,8 @@ def _is_text(value: str) -> bool:
     return not any(letter < " " or "\ud800" <= letter <= "\udfff" for letter in value)
 
 
+_NEEDED: Final = ("name", "state_dir", "run_dir")
+"""Settings for which the empty text means the default."""
 _TRUTHS: Final = dict.fromkeys(("yes", "true", "on", "1"), True) | dict.fromkeys(
     ("no", "false", "off", "0"), False
 )

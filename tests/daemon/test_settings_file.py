@@ -39,8 +39,8 @@ def test_text_from_a_web_page_is_read(tmp_path: Path, name: str):
     )
 
 
-def test_an_empty_name_is_the_hosts(tmp_path: Path):
-    assert load(tmp_path, b'name = ""').name == load(tmp_path, b"").name != ""
+def test_an_empty_name_or_directory_means_the_default(tmp_path: Path):
+    assert load(tmp_path, b'name = ""\nstate_dir = ""') == load(tmp_path, b"")
 
 
 @pytest.mark.parametrize(

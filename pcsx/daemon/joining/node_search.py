@@ -173,7 +173,9 @@ class NodeSearch:
             return []
         unheard = [name for name in self._unnamed() if not self._announced(name)]
         text = f"still looking: {obstacles[0].text}"
-        if unheard and self._discovery:
+        if not self._choices()[self._me.name]:
+            text = "waiting for a network address on this machine"
+        elif unheard and self._discovery:
             text = f"still looking for {', '.join(unheard)}; {self._others_waiting() or MDNS}"
         return [*self._progress(text), self._resolve(unheard)]
 

@@ -125,7 +125,9 @@ class SharedSetup:
         if adoption is not self._followed or self._ring_wait is None:
             self._followed, self._ring_wait = adoption, RingWait(adoption.config, now)
             self._until_ms = now.ms + self._request.timeout_ms
-            return [ProgressLine("await", "the same setup runs on another node: waiting for it")]
+            nodes = (f"{node.name} is {node.addresses[0].host}" for node in adoption.config.nodes)
+            text = f"waiting for the same setup on another node, where {', '.join(nodes)}"
+            return [ProgressLine("await", text)]
         if now.ms >= self._until_ms:
             return [Ruined(self._ring_wait.timed_out(self._request.timeout_ms))]
         return [*self._ring_wait.reminder(now)]

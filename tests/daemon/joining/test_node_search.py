@@ -104,6 +104,7 @@ def test_addresses_that_come_late_are_waited_for():
     made.found(*NAMES, patient=True)
     while made.now_ms < 40_000:
         made.wait()
+    assert made.lines[-1] == "waiting for a network address on this machine"
     made.announced, made.home.interfaces = whole, interfaces
     assert hosts(made) == "10.1.0.1 10.1.0.2 10.1.0.3"
 
