@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from dataclasses import replace
 from datetime import datetime
 from functools import cached_property
 from typing import Final
@@ -12,13 +13,14 @@ from pcsx.cib.document import Cib, canonical
 from pcsx.cib.edit import read
 from pcsx.cib.edit.tree import Element
 from pcsx.cib.elements import RESOURCES
-from pcsx.errors import Finding
+from pcsx.errors import Finding, Severity
 from pcsx.pe.model import Primitive, Role, WorkingSet
 from pcsx.pe.read.working_set import working_set
 from pcsx.pe.state import NO_DEVICE, TWO_WAYS_OUT
 from pcsx.shell.core.wanted import Expectation, WantedState
 from pcsx.shell.output.running import active_nodes, primitives_of, running_on
 from pcsx.shell.preview.placement import settled
+from pcsx.values import parse_bool
 
 _REFERENCES: Final = ("rsc", "with-rsc", "first", "then")
 """The attributes by which a constraint names resources."""
@@ -40,10 +42,15 @@ class Shortfalls:
         expectations = self._wanted.expectations
         expected = set(self._members(each.id for each in expectations))
         named = self._members([*self._names, *self._newly_failed()])
-        return [
-            *(finding for each in expectations for finding in self._of_expected(each)),
+        implied = [
             *filter(None, (self._of_named(id) for id in named if id not in expected)),
             *self._of_nodes(),
+        ]
+        if self._wanted.only_warns or not self._work.cib.states:  # access lists may hide the status
+            implied = [replace(finding, severity=Severity.WARNING) for finding in implied]
+        return [
+            *(finding for each in expectations for finding in self._of_expected(each)),
+            *implied,
             *self._side_effects({*expected, *named}),
         ]
 
@@ -101,6 +108,8 @@ class Shortfalls:
 
     def _of_named(self, id: str) -> Finding | None:
         instances = self._instances(id)
+        if all(_is_left_alone(each) for each in instances):
+            return None
         if finding := self._failure(id):
             return finding
         if not any(each.managed for each in instances):
@@ -188,6 +197,11 @@ class Shortfalls:
 
 def _error(id: str, text: str, hint: str = "") -> Finding:
     return Finding.error("failed", id, f"Resource '{id}' {text}", hint=hint)
+
+
+def _is_left_alone(instance: Primitive) -> bool:
+    """Return whether an operator has made *instance* unmanaged; a failure can do that too."""
+    return instance.maintenance or parse_bool(instance.meta.get("is-managed", "")) is False
 
 
 def _is_stopped_on_purpose(instances: list[Primitive]) -> bool:

@@ -9,6 +9,7 @@ from typing import Final
 
 from pcsx.cib.document import Cib
 from pcsx.errors import Failed, Finding, PcsxError, Severity, TimedOut
+from pcsx.shell.core.called import is_called
 from pcsx.shell.core.context import WAIT_S
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.wanted import LOCAL, WAITS_ITSELF, WantedState, is_among
@@ -37,6 +38,7 @@ def wait_for_wanted(run: Run) -> None:
     run.has_acted |= run.changed
     wanted, run.wanted = run.wanted, WantedState()
     wanted.name_arguments(path, run.words[len(path) :])
+    wanted.only_warns = is_called("pcs", "crm")
     now, findings = _at_rest(run, wanted, run.wait_s or WAIT_S)
     errors = _errors(findings)
     run.judge(each for each in findings if each not in errors and each not in run.findings)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import io
 import json
 from dataclasses import replace
 
@@ -86,6 +87,14 @@ def test_each_way_to_a_broken_resource_fails_each_time(desk, tmp_path):
     desk.must("resource disable bad --wait=60")
 
 
+def test_callers_of_pcs_get_an_error_only_where_pcs_checks(desk, monkeypatch):
+    monkeypatch.setattr("sys.argv", ["pcs"])
+    desk.failing.add(("bad", "start"))
+    assert desk(f"resource create bad {AGENT} --wait=60").status == 1
+    ran = desk("resource meta bad priority=1 --wait=60")
+    assert ran.status == 0 and "Warning: Resource 'bad' is not running" in ran.err
+
+
 def test_a_start_that_a_property_allows_must_succeed(desk):
     desk.must("property set stop-all-resources=true --wait=60")
     desk.failing.add(("web", "start"))
@@ -113,6 +122,12 @@ def test_a_failed_stop_fails_a_deletion(desk):
     for _ in range(2):
         ran = desk("resource delete web --idempotent --wait=60")
         assert ran.status == 1 and "'web' has failed on" in ran.err, ran.err
+
+
+def test_a_failed_resource_can_be_left_alone(desk):
+    desk.failing.add(("web", "stop"))
+    assert desk("resource disable web --wait=60").status == 1
+    desk.must("maintenance on --resource web --wait=60", "resource unmanage web --wait=60")
 
 
 def test_what_operators_hold_back_is_not_a_failure(desk):
@@ -144,5 +159,9 @@ def test_an_idempotent_command_that_loses_a_race_starts_again(desk, monkeypatch)
     rivals.append(f"resource create a {AGENT} --group g")
     desk.must(f"resource create b {AGENT} --group g --idempotent --wait=60")
     assert json.loads(desk("resource group list --json").out)["data"] == {"g": ["a", "b"]}
+    rivals.append(f"resource create c {AGENT}")
+    monkeypatch.setattr("sys.stdin", io.StringIO(f"primitive c {AGENT} params fake=piped\n"))
+    desk.must("apply - --idempotent")
+    assert "piped" in desk("configure show c").out
     rivals.append("resource meta web priority=1")
     assert desk("resource meta web priority=2").status == 3

@@ -60,6 +60,8 @@ class WantedState:
         self.expectations: list[Expectation] = []
         self.empty_nodes: list[str] = []
         """Nodes on which nothing may run."""
+        self.only_warns = False
+        """Only expectations are errors: callers of pcs and crm rely on a wait that just ends."""
         self.before: Cib | None = None
         """The cluster before the command's first change of the configuration."""
 
