@@ -80,7 +80,7 @@ _pcsx_words() {
         'constraint colocation add') printf '%s\n' 'with' ;;
         'constraint colocation set') printf '%s\n' 'set' 'setoptions' ;;
         'constraint location') printf '%s\n' 'add' 'config' 'delete' 'of' ;;
-        'constraint location add') printf '%s\n' 'resource-discovery=' ;;
+        'constraint location add') printf '%s\n' 'score=' 'resource-discovery=' ;;
         'constraint location config') printf '%s\n' 'resources' 'nodes' ;;
         'constraint location of') printf '%s\n' 'prefers' 'avoids' 'rule' ;;
         'constraint order') printf '%s\n' 'config' 'delete' 'of' 'set' ;;
@@ -127,7 +127,7 @@ _pcsx_words() {
         'resource defaults set') printf '%s\n' 'create' 'delete' 'update' ;;
         'resource defaults set create') printf '%s\n' 'id=' 'score=' 'meta' 'rule' ;;
         'resource defaults set update') printf '%s\n' 'meta' ;;
-        'resource failcount') printf '%s\n' 'reset' 'show' ;;
+        'resource failcount') printf '%s\n' 'reset' 'set' 'show' ;;
         'resource failcount reset') printf '%s\n' 'node=' 'operation=' 'interval=' ;;
         'resource failcount show') printf '%s\n' 'node=' 'operation=' 'interval=' ;;
         'resource group') printf '%s\n' 'add' 'delete' 'list' ;;
@@ -161,7 +161,7 @@ _pcsx_words() {
         'stonith defaults set') printf '%s\n' 'create' 'delete' 'update' ;;
         'stonith defaults set create') printf '%s\n' 'id=' 'score=' 'meta' 'rule' ;;
         'stonith defaults set update') printf '%s\n' 'meta' ;;
-        'stonith failcount') printf '%s\n' 'reset' 'show' ;;
+        'stonith failcount') printf '%s\n' 'reset' 'set' 'show' ;;
         'stonith failcount reset') printf '%s\n' 'node=' 'operation=' 'interval=' ;;
         'stonith failcount show') printf '%s\n' 'node=' 'operation=' 'interval=' ;;
         'stonith history') printf '%s\n' 'cleanup' 'show' 'update' ;;
@@ -195,8 +195,8 @@ _pcsx_options() {
         'acl role delete') printf '%s\n' '--autodelete' ;;
         'acl role unassign') printf '%s\n' '--autodelete' ;;
         'agent describe') printf '%s\n' '--full' ;;
-        'alert') printf '%s\n' '--show-secrets' ;;
-        'alert config') printf '%s\n' '--show-secrets' ;;
+        'alert') printf '%s\n' '--output-format=' '--show-secrets' ;;
+        'alert config') printf '%s\n' '--output-format=' '--show-secrets' ;;
         'apply') printf '%s\n' '--plan' '--prune' '--owner=' '--yes' '--format=' ;;
         'booth') printf '%s\n' '--booth-conf=' '--booth-key=' '--name=' ;;
         'booth config') printf '%s\n' '--booth-conf=' '--booth-key=' '--name=' ;;
@@ -264,12 +264,12 @@ _pcsx_options() {
         'node standby') printf '%s\n' '--all' ;;
         'node unmaintenance') printf '%s\n' '--all' ;;
         'node unstandby') printf '%s\n' '--all' ;;
-        'node utilization') printf '%s\n' '--name=' ;;
+        'node utilization') printf '%s\n' '--name=' '--output-format=' ;;
         'panic') printf '%s\n' '--file=' '--config=' '--force' ;;
         'property') printf '%s\n' '--all' '--defaults' '--output-format=' '--show-secrets' '--full' ;;
         'property config') printf '%s\n' '--all' '--defaults' '--output-format=' '--show-secrets' '--full' ;;
         'property defaults') printf '%s\n' '--full' ;;
-        'property describe') printf '%s\n' '--full' ;;
+        'property describe') printf '%s\n' '--full' '--output-format=' ;;
         'quorum device add') printf '%s\n' '--corosync_conf=' ;;
         'quorum device remove') printf '%s\n' '--corosync_conf=' ;;
         'ra info') printf '%s\n' '--full' ;;
@@ -342,6 +342,8 @@ _pcsx_options() {
         'stonith status') printf '%s\n' '--hide-inactive' '--full' ;;
         'stonith update') printf '%s\n' '--agent-validation' ;;
         'store watch') printf '%s\n' '--revision=' ;;
+        'tag') printf '%s\n' '--output-format=' ;;
+        'tag config') printf '%s\n' '--output-format=' ;;
         'tag update') printf '%s\n' '--before=' '--after=' ;;
         'transition graph') printf '%s\n' '--format=' ;;
         'transition list') printf '%s\n' '--limit=' ;;
@@ -487,6 +489,7 @@ _pcsx_kinds() {
         'resource enable') printf '%s\n' 'bundle' 'clone' 'device' 'group' 'primitive' ;;
         'resource failcount') printf '%s\n' 'bundle' 'clone' 'device' 'group' 'primitive' ;;
         'resource failcount reset') printf '%s\n' 'bundle' 'clone' 'device' 'group' 'primitive' ;;
+        'resource failcount set') printf '%s\n' 'bundle' 'clone' 'device' 'group' 'node' 'primitive' ;;
         'resource failcount show') printf '%s\n' 'bundle' 'clone' 'device' 'group' 'primitive' ;;
         'resource group add') printf '%s\n' 'bundle' 'clone' 'device' 'group' 'primitive' ;;
         'resource group delete') printf '%s\n' 'bundle' 'clone' 'device' 'group' 'primitive' ;;
@@ -543,6 +546,7 @@ _pcsx_kinds() {
         'stonith enable') printf '%s\n' 'device' ;;
         'stonith failcount') printf '%s\n' 'device' ;;
         'stonith failcount reset') printf '%s\n' 'device' ;;
+        'stonith failcount set') printf '%s\n' 'device' 'node' ;;
         'stonith failcount show') printf '%s\n' 'device' ;;
         'stonith fence') printf '%s\n' 'node' ;;
         'stonith history') printf '%s\n' 'node' ;;
@@ -883,6 +887,7 @@ _pcsx_is() {
         'resource enable') printf '%s\n' open ;;
         'resource failcount') printf '%s\n' open ;;
         'resource failcount reset') printf '%s\n' open ;;
+        'resource failcount set') printf '%s\n' open ;;
         'resource failcount show') printf '%s\n' open ;;
         'resource group') printf '%s\n' closed ;;
         'resource group add') printf '%s\n' open ;;
@@ -980,6 +985,7 @@ _pcsx_is() {
         'stonith enable') printf '%s\n' open ;;
         'stonith failcount') printf '%s\n' open ;;
         'stonith failcount reset') printf '%s\n' open ;;
+        'stonith failcount set') printf '%s\n' open ;;
         'stonith failcount show') printf '%s\n' open ;;
         'stonith fence') printf '%s\n' open ;;
         'stonith history') printf '%s\n' open ;;

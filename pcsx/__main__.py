@@ -62,6 +62,11 @@ def chosen() -> int:
         if (offered := params(sys.argv[3:])) is not None:
             return offered
     word = next((word for word in sys.argv[1:] if word[:1] != "-"), "")
+    if name == "pcs" and "status" in sys.argv:
+        from pcsx.tools.local.pcs_status import main as pcs_status
+
+        if (shown := pcs_status(sys.argv[1:])) is not None:
+            return shown
     if ours and word == "status":
         from pcsx.shell.monitor.status_fast import main as glance
 

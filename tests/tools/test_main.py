@@ -43,6 +43,7 @@ def lines(table: str) -> list[tuple[str, str]]:
 )
 def test_each_word_of_crm_leads_to_a_command(crm: str, ours: str):
     typed = [{"$1": "a", "$2": "b", "$3": "7", "*": "a"}.get(word, word) for word in crm.split()]
+    typed += ["b", "force"] * (typed[1:2] == ["migrate"])  # which needs one of these
     words = crm_words.as_pcsx(typed)
     assert words != typed
     if not words[0].startswith(("!", "--")):

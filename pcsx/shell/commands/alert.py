@@ -24,7 +24,15 @@ command = CommandGroup(
 )
 
 
-@command.verb("config", "show", usage="", options={"show-secrets": "Show passwords in clear text."})
+@command.verb(
+    "config",
+    "show",
+    usage="",
+    options={
+        "output-format": "Print as text, cmd or json.",
+        "show-secrets": "Show passwords in clear text.",
+    },
+)
 def config(run: Run, words: list[str]) -> None:
     """Show alerts and their recipients.
 
@@ -36,7 +44,17 @@ def config(run: Run, words: list[str]) -> None:
     from pcsx.shell.secrets import shown_cib
 
     run.give(alert_objects(run.cib()))
-    run.print("\n".join(alert_lines(shown_cib(run))))
+    if run.output_format == "text":
+        run.print("\n".join(alert_lines(shown_cib(run))))
+        return
+    from pcsx.cib.objects.document import Document
+    from pcsx.shell.output.exports import alerts_as
+
+    alerts = Document(run.cib()).alerts
+    for alert in alerts if run.output_format == "cmd" else ():
+        if alert.select is not None:
+            run.warn(f"{alert.id} selects its events, which these commands leave out")
+    run.print(alerts_as(run.output_format, alerts))
 
 
 def _settings(words: Sequence[str], known: Sequence[str]) -> tuple[dict[str, str], AlertSettings]:

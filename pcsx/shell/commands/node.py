@@ -15,6 +15,7 @@ from pcsx.shell.core.args import wrong_words
 from pcsx.shell.core.called import is_called
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
+from pcsx.values import parse_bool
 
 command = CommandGroup(
     "node",
@@ -56,7 +57,7 @@ def attribute(run: Run, words: list[str]) -> None:
 
             _print(run, words, nodes.attributes(shown_cib(run)), "Node Attributes")
         else:
-            _print_as(run, words, form)
+            _print_as(run, words, form, "attribute")
         return
     values = args.pairs(words[1:])
     there = nodes.attributes(run.cib()).get(words[0], {})
@@ -67,7 +68,9 @@ def attribute(run: Run, words: list[str]) -> None:
 
 
 @command.verb(
-    "utilization", usage="[NODE [NAME=[NUMBER]...]]", options={"name": "Show only this attribute."}
+    "utilization",
+    usage="[NODE [NAME=[NUMBER]...]]",
+    options={"name": "Show only this attribute.", "output-format": "Print as text, cmd or json."},
 )
 def utilization(run: Run, words: list[str]) -> None:
     """Show or set the capacities of a node, as whole numbers.
@@ -77,7 +80,10 @@ def utilization(run: Run, words: list[str]) -> None:
         pcsx node utilization n1 cpu=16 memory=65536
     """
     if len(words) < 2:
-        _print(run, words, nodes.utilization(run.cib()), "Node Utilization")
+        if run.output_format == "text":
+            _print(run, words, nodes.utilization(run.cib()), "Node Utilization")
+        else:
+            _print_as(run, words, run.output_format, "utilization")
         return
     values = args.pairs(words[1:])
     require_numbers(values)
@@ -86,8 +92,8 @@ def utilization(run: Run, words: list[str]) -> None:
     run.change(lambda base: nodes.set_utilization(base, words[0], values))
 
 
-def _print_as(run: Run, words: list[str], form: str) -> None:
-    """Print the nodes as the JSON of pcs, or as the commands that set their attributes."""
+def _print_as(run: Run, words: list[str], form: str, verb: str) -> None:
+    """Print the nodes as the JSON of pcs, or as the commands *verb* that set their values."""
     from pcsx.shell.output.nodes import attribute_commands, nodes_object
 
     if words and words[0] not in read.node_names(run.cib()):
@@ -97,7 +103,7 @@ def _print_as(run: Run, words: list[str], form: str) -> None:
     value = nodes_object(chosen)
     run.give(value)
     name = run.option("name")
-    commands = attribute_commands(chosen, name)
+    commands = attribute_commands(chosen, verb, name)
     run.print(json.dumps(value) if form == "json" else ";\n".join(commands))
 
 
@@ -123,10 +129,20 @@ def _states(name: str, *, on: bool) -> Callable[[Run, list[str]], None]:
         if is_called("crm") and name == "maintenance":  # crm's values, for scripts
             value = "true" if on else "off"
         run.change(lambda base: nodes.set_on_all(base, names, {name: value}))
+        if not on and name == "standby" and run.is_live:
+            _end_standby_until_reboot(run, names)
         if on and name == "standby":
             run.wanted.empty_nodes += names
 
     return change
+
+
+def _end_standby_until_reboot(run: Run, names: list[str]) -> None:
+    from pcsx.shell.transient import set_transient, transient_value
+
+    for node in names:
+        if parse_bool(transient_value(run.cib(), node, "standby") or ""):
+            set_transient(run, node, "standby", None)
 
 
 def _chosen(run: Run, words: list[str]) -> list[str]:

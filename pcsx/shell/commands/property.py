@@ -29,6 +29,7 @@ command = CommandGroup(
 
 WRITTEN: Final = ("cluster-name",)
 """Properties that this command does not set, because another command does."""
+_READ_ONLY: Final = (*WRITTEN, *(name for name, each in options.CLUSTER.items() if each.internal))
 _WATCHDOG: Final = "stonith-watchdog-timeout"
 
 SHOW_OPTIONS = {
@@ -40,7 +41,7 @@ SHOW_OPTIONS = {
 }
 
 
-@command.verb("config", "show", "list", usage="[NAME]", options=SHOW_OPTIONS)
+@command.verb("config", "show", "list", usage="[NAME]...", options=SHOW_OPTIONS)
 def config(run: Run, words: list[str]) -> None:
     """Show the options that are set; with --all also the others, with their defaults.
 
@@ -61,13 +62,17 @@ def config(run: Run, words: list[str]) -> None:
         by_key = {key_of(name): value for name, value in found.items()}
         values = defaults if run.flag("defaults") else {**defaults, **by_key, **found}
     if words:
-        key = key_of(words[0])
-        values = {words[0]: values[key]} if key in values else {}
+        values = {name: values[key_of(name)] for name in words if key_of(name) in values}
     run.give(dict(sorted(values.items())))
     if run.option("output-format") == "json":
         from pcsx.shell.output.properties import properties_json
 
         run.print(properties_json(run.cib()))
+        return
+    if run.output_format == "cmd":
+        from pcsx.shell.output.exports import properties_commands
+
+        run.print(properties_commands({k: v for k, v in values.items() if k not in _READ_ONLY}))
         return
     lines = [f" {name}: {value}" for name, value in sorted(values.items())]
     run.print("\n".join(["Cluster Properties:", *lines]))
@@ -124,7 +129,11 @@ def _change(run: Run, values: Mapping[str, str]) -> None:
     run.change(lambda base: properties.set_properties(base, values) if values else base)
 
 
-@command.verb("describe", usage="[NAME]...", options={"full": "Show advanced properties too."})
+@command.verb(
+    "describe",
+    usage="[NAME]...",
+    options={"full": "Show advanced properties too.", "output-format": "Print as text or json."},
+)
 def describe(run: Run, words: list[str]) -> None:
     """Describe the options of the cluster: purpose, possible values and defaults.
 
@@ -146,6 +155,11 @@ def describe(run: Run, words: list[str]) -> None:
             for o in described
         ]
     )
+    if run.output_format == "json":
+        from pcsx.shell.output.exports import descriptions_json
+
+        run.print(descriptions_json(described, _READ_ONLY))
+        return
     for option in described:
         run.print(f"{option.name}")
         run.print(f"  {option.text}")

@@ -21,7 +21,13 @@ command = CommandGroup(
 )
 
 
-@command.verb("config", "list", "show", usage="[TAG]...")
+@command.verb(
+    "config",
+    "list",
+    "show",
+    usage="[TAG]...",
+    options={"output-format": "Print as text, cmd or json."},
+)
 def config(run: Run, words: list[str]) -> None:
     """Show tags and their resources.
 
@@ -35,6 +41,11 @@ def config(run: Run, words: list[str]) -> None:
         raise Refused([Finding.no_such("no-such-tag", "tag", id, found) for id in missing])
     shown = {id: found[id] for id in words or found}
     run.give(shown)
+    if run.output_format != "text":
+        from pcsx.shell.output.exports import tags_as
+
+        run.print(tags_as(run.output_format, shown))
+        return
     if not shown:
         run.note(" No tags defined", code="none")
     for id, ids in shown.items():

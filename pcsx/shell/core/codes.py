@@ -148,6 +148,8 @@ agent-provider: Only agents of the class ocf have a provider, and they need one.
 agent-unknown: The agent is not installed here, so its parameters and operations cannot be checked.
 edit-kept: The edited text has errors and was saved in a file. Correct it there and load it.
 utilization-value: The value is not a whole number and counts as 0. Set a whole number.
+merged: Others committed changes while yours were open. The working copy has both now.
+named-like-node: A resource has the name of a node, so that messages confuse the two. Rename it.
 meta-unknown: The meta attribute has no effect. It looks like a misspelt known one. Correct it.
 parameter-missing: The agent requires this parameter. pcsx resource describe AGENT lists all \
 parameters.

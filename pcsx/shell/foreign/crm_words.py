@@ -1,7 +1,8 @@
 """Translate crmsh's commands to pcsx's, for calls as `crm` and for users who know crmsh.
 
 Each line of a table has a command of crm and the one of pcsx. `*` stands for all following words,
-`$1`, `$2`… for one word each. The first line that fits is used, and its result is translated again.
+`$1`, `$2`… for one word each, and `$r` and `$n` for a resource and a node, which have no `=`. The
+first line that fits is used, and its result is translated again.
 """
 
 from __future__ import annotations
@@ -11,7 +12,7 @@ from collections.abc import Sequence
 from functools import cache
 from typing import Final
 
-from pcsx.errors import NotSupported, Usage
+from pcsx.errors import Failed, NotSupported, Usage
 from pcsx.shell.core.overview import SUMMARY
 from pcsx.shell.core.words import split_leading
 
@@ -20,6 +21,7 @@ st * = status *
 cf * = configure *
 conf * = configure *
 rsc * = resource *
+verify scores = simulate -s
 verify * = cluster verify *
 version = --version
 script list = recipe list
@@ -48,7 +50,25 @@ node utilization $1 set $2 $3 = node utilization $1 $2=$3
 node utilization $1 delete $2 = node utilization $1 $2=
 node utilization $1 show $2 = node utilization $1
 ra list $1 $2 = ra list $1:$2
+node server $n * = status nodes
+ra info $1 $2 = ra info $2:$1
+ra info $1 $2 $3 = ra info $2:$3:$1
+ra providers $1 $2 = ra providers $1
+cib use $1 withstatus = cib use $1
+cib new $1 withstatus * = cib new $1 *
+cib new $1 force * = cib new $1 * --force
+maintenance on $r = resource meta $r maintenance=true
+maintenance off $r = resource meta $r maintenance=false
+resource reprobe * = resource refresh *
+resource cleanup $r $n = resource cleanup $r node=$n
+resource refresh $r $n = resource refresh $r node=$n
 resource migrate * = resource move *
+resource untrace $r $1 * = resource untrace $r
+resource failcount $r set $n 0 = resource failcount reset $r node=$n
+resource failcount $r set $n $1 * = resource failcount set $r $n $1 *
+resource maintenance $1 false = resource meta $1 maintenance=false
+resource maintenance $1 true = resource meta $1 maintenance=true
+resource operations $r $n = resource timing $r node=$n
 resource locate $1 = status query resource $1 get-nodes
 resource constraints $1 = constraint ref $1
 resource operations * = resource timing *
@@ -131,14 +151,15 @@ resource utilization $1 show $2 = !crm_resource --resource $1 --utilization --ge
 resource status = !crm_resource --list
 resource operations = !crm_mon -1 --include=none,operations -t
 resource operations $1 = !crm_mon -1 --include=none,operations -t --resource=$1
+resource operations $r $n = !crm_mon -1 --include=none,operations -t --resource=$r --node=$n
+resource failcount $r show $n = !crm_failcount --resource $r --node $n --query
+resource locate = resource status
+cib use = cib use live
 resource show = resource status
 resource list = resource status
 resource show $1 = resource status $1
 resource list $1 = resource status $1
-resource move $1 $2 = resource move-with-constraint $1 $2
-resource move $1 = resource move-with-constraint $1
-resource migrate $1 $2 = resource move-with-constraint $1 $2
-resource migrate $1 = resource move-with-constraint $1
+resource move * = resource move-with-constraint *
 """
 """Commands with another meaning in pcsx; after `!` is the name of a Pacemaker tool."""
 
@@ -158,6 +179,15 @@ _REFUSED: Final = {
     "cluster crash_test": (
         "pcsx does not have this test",
         "pcsx stonith test, or pcsx stonith fence NODE",
+    ),
+    "assist template": ("templates are written by hand here", "pcsx configure rsc_template --help"),
+    "assist": (
+        "pcsx does not write this constraint for you",
+        "A colocation with a finite score: pcsx constraint colocation add A with B 100",
+    ),
+    "maintenance action": (
+        "an agent's actions are run by another command here",
+        "pcsx resource debug-start ID, and debug-stop, -monitor, -promote, -demote",
     ),
     "corosync": (
         "pcsx works without Corosync",
@@ -182,6 +212,8 @@ _STATUS: Final = {
     "tickets": "-c", "noheaders": "-D", "detail": "-R", "brief": "-b", "full": "-ncrft",
 }  # fmt: skip
 """The arguments of crm's `status`, and the options of `crm_mon` that they stand for."""
+_FORCEABLE: Final = ("move", "migrate", "ban", "cleanup", "refresh", "reprobe")
+_LIFETIME: Final = re.compile(r"P(?=T?\d)(\d+[YMWD])*(T(\d+[HMS])+)?")
 
 
 def as_pcsx(words: Sequence[str]) -> list[str]:
@@ -212,8 +244,23 @@ def as_pcsx(words: Sequence[str]) -> list[str]:
         return ["!crm_mon", "-1", *map(_status_option, queue[1:])]
     if queue[:2] == ["cluster", "remove"]:  # -c stands before the node
         queue = [word for word in queue if word not in ("-c", "-q", "-y")]
-    words = _translated(queue, _ONLY_AS_CRM + _SHARED)
+    words = _translated(_with_options(queue), _ONLY_AS_CRM + _SHARED)
+    if words[:2] == ["resource", "move-with-constraint"] and queue[1] != words[1]:
+        has_node = any("=" not in word and word[:1] != "-" for word in words[3:])
+        if not has_node and "--force" not in (*taken, *words):
+            raise Failed(
+                "a move needs a node, or the word force",
+                "With force, the resource is banned from the node where it runs.",
+            )
     return words if words[:1] and words[0].startswith("!") else [*taken, *words]
+
+
+def _with_options(words: list[str]) -> list[str]:
+    """Return a command about a resource with crm's last words, a lifetime and force, as options."""
+    if words[:1] not in (["resource"], ["rsc"]) or len(words) < 3 or words[1] not in _FORCEABLE:
+        return words
+    rest = [f"lifetime={word}" if _LIFETIME.fullmatch(word) else word for word in words[3:]]
+    return [*words[:3], *("--force" if word == "force" else word for word in rest)]
 
 
 def _status_option(word: str) -> str:
@@ -230,7 +277,7 @@ def known_by_crm(words: Sequence[str]) -> list[str] | None:
     """
     rest = split_leading(words)[1]
     lead = list(words[: len(words) - len(rest)])
-    found = _translated(rest, _SHARED)
+    found = _translated(_with_options(rest), _SHARED)
     if found != rest and found[0] in SUMMARY:
         return [*lead, *found]
     for names, (reason, advice) in _REFUSED.items():
@@ -240,7 +287,7 @@ def known_by_crm(words: Sequence[str]) -> list[str] | None:
 
 
 def _translated(words: list[str], table: str) -> list[str]:
-    for _ in range(3):  # an abbreviation, an older word, and its meaning
+    for _ in range(4):  # an abbreviation, an older word, its meaning, and its arguments
         found = next(filter(None, (_fitted(line, words) for line in _lines(table))), None)
         if found is None or found == words:
             return words
@@ -270,6 +317,8 @@ def _fitted(line: tuple[tuple[str, ...], tuple[str, ...]], words: list[str]) -> 
         return None
     values: dict[str, str] = {}
     for mine, theirs in zip(left[:count], plain, strict=False):
+        if mine in ("$r", "$n") and "=" in theirs:
+            return None
         if mine.startswith("$"):
             values[mine] = theirs
         elif mine != theirs:
@@ -279,5 +328,5 @@ def _fitted(line: tuple[tuple[str, ...], tuple[str, ...]], words: list[str]) -> 
         if word == "*":
             made += plain[count:]
         else:
-            made.append(re.sub(r"\$\d", lambda found: values[found[0]], word))
+            made.append(re.sub(r"\$\w", lambda found: values[found[0]], word))
     return [*made, *options]

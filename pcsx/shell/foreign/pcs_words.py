@@ -1,4 +1,4 @@
-"""Translate commands of pcs 0.9 and 0.10 to present ones, for older guides and scripts."""
+"""Translate commands of pcs 0.9, 0.10 and 0.12 to those of 0.11, for guides and scripts."""
 
 from __future__ import annotations
 
@@ -6,15 +6,19 @@ from collections.abc import Sequence
 from typing import Final
 
 from pcsx.errors import PcsxError
+from pcsx.shell.core.called import is_called
 from pcsx.shell.core.words import split_leading
 
 _SECTIONS: Final = {"--master": "promotable", "master": "promotable", "--clone": "clone"}
 _CLONES: Final = ("clone", "promotable")
 _STATES: Final = ("standby", "unstandby", "maintenance", "unmaintenance")
+_PLACES: Final = ("group", "before", "after")
+_NO_EFFECT: Final = ("--future", "--no-stop", "--overwrite")
+"""Options of pcs 0.12. The cluster stops a deleted resource, and a report replaces its file."""
 
 
 def older(words: Sequence[str]) -> list[str] | None:
-    """Return *words* as pcs 0.11 spells them, or None if they are not an older command."""
+    """Return *words* as pcs 0.11 spells them, or None if they are not of another release."""
     try:
         rest = split_leading(words)[1]
     except PcsxError:
@@ -29,9 +33,9 @@ def _today(words: list[str]) -> list[str] | None:
         case ["resource", "master", clone, id, *more] if "=" not in id:
             return ["resource", "promotable", id, clone, *more]
         case ["resource", "master", id, *more]:
-            return ["resource", "promotable", id, *more]
+            return ["resource", "promotable", id, *_master_id(id), *more]
         case ["resource", "create", id, agent, *more]:
-            return ["resource", "create", id, agent, *_created(more)]
+            return ["resource", "create", id, agent, *_created(id, more)]
         case ["constraint", "colocation", "add", one, other, *more] if other != "with":
             return ["constraint", "colocation", "add", one, "with", other, *more]
         case ["constraint", "rm" | "remove", *more]:
@@ -42,16 +46,36 @@ def _today(words: list[str]) -> list[str] | None:
             return ["node", "attribute", node, *more]
         case ["property", "set", option, *more] if option.startswith("--node="):
             return ["node", "attribute", option.removeprefix("--node="), *more]
+        case ["stonith", "confirm", *_] | ["quorum", "unblock", *_]:
+            return ["--force" if word == "--yes" else word for word in words]
+        case ["resource" | "stonith" | "booth", "delete" | "remove", *_] | [
+            "cluster",
+            "node" | "report",
+            *_,
+        ]:
+            return [word for word in words if word not in _NO_EFFECT]
     return None
 
 
-def _created(words: list[str]) -> list[str]:
-    """Return the arguments after the agent, with the present keywords for clones.
+def _master_id(id: str) -> list[str]:
+    """Return the id that pcs 0.9 gave the clone of *id*, which the next lines of a guide use."""
+    return [f"{id}-master"] if is_called("pcs") else []
 
-    With --future, `meta` after `clone` applies to the clone, as `clone NAME=VALUE` does here.
+
+def _created(id: str, words: list[str]) -> list[str]:
+    """Return the arguments after the agent, with the present keywords for clones and groups.
+
+    With --future and after `master`, `meta` applies to the clone, as `clone NAME=VALUE` does here.
     """
-    made = [_SECTIONS.get(word, word) for word in words if word not in ("params", "--future")]
-    if "--future" in words:
-        begins = min((made.index(word) for word in _CLONES if word in made), default=len(made))
-        made = [*made[:begins], *(word for word in made[begins:] if word != "meta")]
+    made: list[str] = []
+    in_clone = False
+    for word, following in zip(words, [*words[1:], "="], strict=False):
+        if word in ("params", "--future") or (word == "meta" and in_clone):
+            continue
+        is_master = word.removeprefix("--") == "master"
+        in_clone |= is_master or (word in _CLONES and "--future" in words)
+        is_place = word in _PLACES and "--future" in words and made[-1:] != ["--group"]
+        made.append(f"--{word}" if is_place else _SECTIONS.get(word, word))
+        if is_master and ("=" in following or following in ("meta", "op") or following[:1] == "-"):
+            made += _master_id(id)
     return made

@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Final
 
 from pcsx.errors import Failed, Finding, PcsxError, Refused, did_you_mean
 from pcsx.shell.core.asking import print_error
+from pcsx.shell.core.called import is_called
 from pcsx.shell.core.guard import run_words
 from pcsx.shell.core.levels import LEVELS, listing
 from pcsx.shell.core.overview import all_commands
@@ -216,7 +217,13 @@ class Interpreter:
             if self.pending():
                 raise Failed("there are uncommitted changes", "First: commit, or refresh.")
             self.drop()
-        return self.run_program([*self._spelt(found), *found.rest])
+        words = [*self._spelt(found), *found.rest]
+        if is_called("crm") and found.path[:1] in (("resource",), ("node",), ("maintenance",)):
+            from pcsx.shell.foreign.crm_words import as_pcsx
+
+            meant = as_pcsx([*(word for word in self.options if word == "--force"), *words])
+            words = words if meant[0].startswith("!") else meant
+        return self.run_program(words)
 
     def _has_work(self) -> bool:
         return self._level is not None and (self._level.session.can_undo or bool(self.pending()))

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Sequence
+from functools import reduce
 from typing import Final
 
 from pcsx.cib.document import Cib
@@ -37,8 +38,8 @@ def register(level: CommandGroup) -> None:
             "output-format": "Print as text, cmd or json.",
         },
     )(config)
-    made.verb("add", usage="ID RESOURCE NODE SCORE [resource-discovery=WHEN]")(add)
-    made.verb("delete", "remove", usage="ID")(delete)
+    made.verb("add", usage="ID RESOURCE NODE [SCORE] [score=SCORE] [resource-discovery=WHEN]")(add)
+    made.verb("delete", "remove", usage="ID...")(delete)
     made.verb(
         "of",
         usage="[RESOURCE prefers|avoids NODE[=SCORE]... | "
@@ -118,14 +119,17 @@ def _judge_nodes(run: Run, nodes: Sequence[str]) -> None:
 
 
 def add(run: Run, words: list[str]) -> None:
-    """Add a location constraint with an id of your choice.
+    """Add a location constraint with an id of your choice; the default score is INFINITY.
 
     \b
     Example:
         pcsx constraint location add l-web web n1 100 resource-discovery=never
     """
-    id, subject_text, node, score = words[:4]
-    options = args.filled(words[4:])
+    id, subject_text, node, *rest = words
+    if rest and "=" not in rest[0]:
+        rest[0] = f"score={rest[0]}"
+    options = args.filled(rest)
+    score = options.pop("score", "INFINITY")
     subject = LocationSubject.parse(subject_text)
     run.judge(_discovery_faults(options))
     _judge_nodes(run, [node])
@@ -155,13 +159,13 @@ def _discovery_faults(options: dict[str, str]) -> list[Finding]:
 
 
 def delete(run: Run, words: list[str]) -> None:
-    """Delete a location constraint.
+    """Delete location constraints.
 
     \b
     Example:
         pcsx constraint location delete l-web
     """
-    run.change(lambda base: constraints.unlocate(base, words[0]))
+    run.change(lambda base: reduce(constraints.unlocate, dict.fromkeys(words), base))
 
 
 def rule_words(

@@ -44,7 +44,7 @@ def register(level: CommandGroup) -> None:
             "all": IGNORED,
         },
     )(create)
-    level.verb("delete", "remove", usage="ID")(delete)
+    level.verb("delete", "remove", usage="ID...")(delete)
 
 
 def create(run: Run, words: list[str]) -> None:
@@ -245,9 +245,9 @@ def judge_by_agent(
 
 
 def delete(run: Run, words: list[str]) -> None:
-    """Delete a resource, with its members and the constraints that name it.
+    """Delete resources as one change, with their members and the constraints that name them.
 
-    The cluster stops the resource.
+    The cluster stops the resources.
 
     \b
     Example:
@@ -255,13 +255,19 @@ def delete(run: Run, words: list[str]) -> None:
     """
     notes: list[str] = []
 
-    def change(cib: Cib) -> Cib:
-        done = deletion.delete(cib, words[0])
-        notes.extend(done.notes)
-        return done.cib
+    def change(base: Cib) -> Cib:
+        cib = base
+        for id in ids:  # a resource may have gone with an earlier one, such as its group
+            if read.kind_of(cib, id) is not None or read.kind_of(base, id) is None:
+                done = deletion.delete(cib, id)
+                notes.extend(done.notes)
+                cib = done.cib
+        return cib
 
-    run.wanted.expect(words[0], running=False)
-    if run.flag("idempotent") and read.kind_of(run.cib(), words[0]) is None:
+    for id in words:
+        run.wanted.expect(id, running=False)
+    ids = [id for id in words if not run.flag("idempotent") or read.kind_of(run.cib(), id)]
+    if not ids:
         run.changed = False
         return
     run.change(change)

@@ -7,7 +7,7 @@ from typing import Any
 
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import read
-from pcsx.errors import NoCluster, PcsxError
+from pcsx.errors import Failed, NoCluster, PcsxError
 from pcsx.shell.commands.resource.state import asked_of, clean_up, interval_ms_of
 from pcsx.shell.core import args
 from pcsx.shell.core.run import Run
@@ -30,6 +30,7 @@ def register_failcount(level: CommandGroup) -> None:
     )
     count.verb("show", usage=FAILCOUNT, options={"full": "Show each failed operation."})(show)
     count.verb("reset", usage=FAILCOUNT)(reset)
+    count.verb("set", usage="ID NODE COUNT [OPERATION [INTERVAL]]")(set_count)
     level.add_command(count)
 
 
@@ -124,6 +125,36 @@ def reset(run: Run, words: list[str]) -> None:
         interval_ms=interval_ms_of(options),
     )
     clean_up(run, wish)
+
+
+def set_count(run: Run, words: list[str]) -> None:
+    """Set the failure count of a resource on a node; by default for the one operation that failed.
+
+    \b
+    Example: as if the check that runs every 10 s had failed twice
+        pcsx resource failcount set web n1 2 monitor 10s
+    """
+    from pcsx.shell.transient import set_transient
+
+    run.live_only("it changes what the cluster remembers")
+    id, node, count, *operation = words
+    if not count.isdecimal() and count != "INFINITY":
+        raise Failed(f"'{count}' is not a count: use a whole number or INFINITY")
+    if read.require_resource(run.cib(), id) != "primitive":
+        raise Failed(f"only a primitive has a failure count, and {id} is not one")
+    asked_of(run, [id, f"node={node}"], "node")
+    found = [
+        f"{entry['resource']}#{entry['operation']}_{entry['interval']}"
+        for entry in failures(run.cib())
+        if _is_of(entry["resource"], id) and entry["node"] == node
+        if entry["operation"] in (operation[:1] or [entry["operation"]])
+    ]
+    if len(operation) == 2:
+        found = [f"{id}#{operation[0]}_{interval_ms_of({'interval': operation[1]})}"]
+    if len(found) > 1:
+        raise Failed(f"several operations of {id} have failed on {node}", f"Usage: {run.usage}")
+    name = found[0] if found else f"{id}#{operation[0] if operation else 'monitor'}_0"
+    set_transient(run, node, f"fail-count-{name}", count)
 
 
 def diaries(run: Run, resource: str, node: str = "") -> Iterator[dict[str, Any]]:

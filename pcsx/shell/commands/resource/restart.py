@@ -18,19 +18,24 @@ LIMIT_S = 3600.0
 
 def register(level: CommandGroup) -> None:
     """Add the commands of this file to *level*."""
-    level.verb("restart", usage="ID [NODE]")(restart)
+    level.verb("restart", usage="ID [NODE] | ID...")(restart)
 
 
 def restart(run: Run, words: list[str]) -> None:
     """Stop a resource and start it again. For a clone, NODE restarts only the instance there.
 
     All resources that depend on it are restarted too. The command returns when all of them run
-    again, or after the time of --wait.
+    again, or after the time of --wait. Several resources are restarted one after the other.
 
     \b
     Example:
         pcsx resource restart web --wait=120
     """
+    are_ids = all(read.kind_of(run.cib(), id) for id in words)
+    if len(words) > 1 and are_ids and words[1] not in read.node_names(run.cib()):
+        for id in words:
+            restart(run, [id])
+        return
     names, options = args.leading_and_pairs(words)
     node = options.pop("node", names[1] if len(names) == 2 else "")
     if not 1 <= len(names) <= 2 or options:

@@ -9,7 +9,7 @@ from pcsx.shell.core.words import CommandGroup
 def register(level: CommandGroup) -> None:
     """Add the commands of this file to *level*."""
     history.register_failcount(level)
-    level.verb("delete", "remove", usage="ID")(create.delete)
+    level.verb("delete", "remove", usage="ID...")(create.delete)
     level.verb("meta", usage="ID NAME=VALUE...")(update.meta)
     level.verb("enable", usage="ID...")(state.enable)
     level.verb("disable", usage="ID...")(state.disable)

@@ -1,0 +1,28 @@
+"""Attributes that a node has until it restarts, such as fail counts and a temporary standby."""
+
+from __future__ import annotations
+
+from pcsx.cib.document import Cib
+from pcsx.errors import Failed
+from pcsx.protocol import Tool
+from pcsx.shell.core.run import Run
+
+
+def transient_value(cib: Cib, node: str, name: str) -> str | None:
+    """Return the transient attribute *name* of *node*, or None."""
+    states = (each for each in cib.tree.iterfind("status/node_state") if each.get("uname") == node)
+    pairs = (pair for state in states for pair in state.iterfind("transient_attributes//nvpair"))
+    return next((pair.get("value") for pair in pairs if pair.get("name") == name), None)
+
+
+def set_transient(run: Run, node: str, name: str, value: str | None) -> None:
+    """Set the transient attribute *name* of *node* in the running cluster; None deletes it."""
+    run.changed = True
+    what = f"delete {name}" if value is None else f"set {name}={value}"
+    if not run.acts(f"{what} in the status of {node}"):
+        return
+    how = "--delete" if value is None else f"--update={value}"
+    words = (f"--node={node}", f"--name={name}", "--lifetime=reboot", how)
+    answer = run.source.call(Tool("crm_attribute", words))
+    if answer["status"]:
+        raise Failed(f"cannot {what} on {node}: {answer['stderr'].strip()}")

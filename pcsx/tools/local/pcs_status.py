@@ -1,0 +1,57 @@
+"""`pcs status` and `pcs cluster status`: the text of `crm_mon`, which scripts search."""
+
+from __future__ import annotations
+
+import textwrap
+from collections.abc import Sequence
+
+from pcsx.errors import Failed, PcsxError
+from pcsx.shell.commands.status import read_state
+from pcsx.shell.core.guard import guarded
+from pcsx.shell.core.run import Run
+from pcsx.shell.core.words import split
+from pcsx.tools.local.host import LocalHost
+
+_WHOLE = (["status"], ["status", "status"])
+_SUMMARY = (["status", "cluster"], ["cluster", "status"])
+
+
+def main(argv: Sequence[str]) -> int | None:
+    """Print the status and return the exit status; None leaves *argv* to the normal command."""
+    run = Run(argv)
+    try:
+        given, words = split(argv)
+        if words not in (*_WHOLE, *_SUMMARY) or given.keys() - {"f", "full", "hide-inactive"}:
+            return None
+        run.take(given)
+        lines = _summary(run) if words in _SUMMARY else _whole(run)
+    except PcsxError:
+        return None
+    return guarded(run, lambda _: run.print("\n".join(lines)))
+
+
+def _summary(run: Run) -> list[str]:
+    text = _crm_mon(run, "--include=none,summary,nodes")
+    return ["Cluster Status:", textwrap.indent(text, " ")]
+
+
+def _whole(run: Run) -> list[str]:
+    value, _ = read_state(run)
+    options = [] if run.flag("hide-inactive") else ["--inactive"]
+    if run.flag("full"):
+        options += ["--show-detail", "--show-node-attributes", "--failcounts", "--tickets"]
+    problems = [problem["text"] for problem in value["problems"]]
+    return [
+        f"Cluster name: {value['cluster']['name']}",
+        *(("", "WARNINGS:", *problems, "") if problems else ()),
+        _crm_mon(run, *options),
+        *(("", "Daemon Status:", "  pcsx: active") if run.is_live else ()),
+    ]
+
+
+def _crm_mon(run: Run, *options: str) -> str:
+    host = LocalHost(lambda _: 1, run.option("f"))  # crm_mon runs no command of the shell
+    result = host.run("crm_mon", ["--one-shot", *options])
+    if result.status:
+        raise Failed(result.stderr)
+    return result.stdout.rstrip("\n")
