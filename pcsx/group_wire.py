@@ -22,8 +22,6 @@ _PLACED: Final = 3
 
 _SEND_HEAD: Final = struct.Struct(">BQBB")
 """The type byte, the request's id, 1 for a safe message, the length of the group's name."""
-SEND_START: Final = struct.Struct(HEADER.format + _SEND_HEAD.format[1:])
-"""The same after the length of the whole request."""
 _ARRIVED_HEAD: Final = struct.Struct(">BQQIB")
 """The type byte, the id of the join request, the sender's key and pid, its node name's length."""
 _PLACED_ALL: Final = struct.Struct(">BQQQ")

@@ -140,11 +140,6 @@ def _machine_missing(node: ImpliedNode) -> Finding:
     )  # fmt: skip
 
 
-def is_connection(element: etree._Element) -> bool:
-    """Return whether *element* is a primitive of the agent `ocf:pacemaker:remote`."""
-    return element.tag == "primitive" and _agent(element) == CONNECTION
-
-
 def inactive_bundles(cib: Cib, remotes: Collection[str]) -> list[str]:
     """Return the ids of bundles without a node in *remotes*."""
     active = {node.resource for name, node in implied_nodes(cib).items() if name in remotes}

@@ -50,14 +50,6 @@ def answer(id: int, error: int = CsError.OK, body: bytes = b"", *, size: int = 0
     return (_ANSWER.pack(id, length, error) + body).ljust(length, b"\0")
 
 
-def numbers(data: bytes, at: int, count: int = 1, kind: str = "I") -> tuple[int, ...]:
-    """Return *count* consecutive numbers from offset *at*; *kind* is their `struct` format."""
-    try:
-        return struct.unpack_from(f"<{count}{kind}", data, at)
-    except struct.error as error:
-        raise Invalid(str(error)) from None
-
-
 def number(data: bytes, at: int, kind: str = "I") -> int:
     """Return the number at offset *at*; *kind* is its `struct` format."""
     try:

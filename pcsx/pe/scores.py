@@ -23,7 +23,7 @@ _SINGLE: Final = Struct("f")
 
 __all__ = [
     "INFINITY", "NEVER", "UNUSABLE", "add_scores", "add_to", "ban", "ban_everywhere",
-    "best_score", "factor_of", "give", "has_usable", "multiply", "score_lines", "score_text",
+    "factor_of", "give", "has_usable", "multiply", "score_lines", "score_text",
 ]  # fmt: skip
 
 
@@ -75,11 +75,6 @@ def ban_everywhere(rsc: Resource, nodes: Iterable[Node]) -> None:
     """Ban everything in *rsc* from all *nodes*."""
     for node in nodes:
         give(rsc, node, NEVER)
-
-
-def best_score(table: Table, nodes: Iterable[Node]) -> int:
-    """Return the highest score of *nodes*, or minus infinity if none has an entry."""
-    return max((table[node] for node in nodes if node in table), default=NEVER)
 
 
 def has_usable(table: Table) -> bool:

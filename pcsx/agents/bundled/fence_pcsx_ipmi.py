@@ -16,9 +16,9 @@ if TYPE_CHECKING:
     from collections.abc import Mapping
     from typing import Any
 
-    from pcsx.agents.bundled.fence_protocol import FenceAgent, Trouble, wait_at_most
+    from pcsx.agents.bundled.fence_protocol import FenceAgent, Trouble, password_of, wait_at_most
 else:
-    from fence_protocol import FenceAgent, Trouble, wait_at_most
+    from fence_protocol import FenceAgent, Trouble, password_of, wait_at_most
 
 LEVELS = {"user": 2, "operator": 3, "administrator": 4, "admin": 4}
 LOGOUT_S = 0.1
@@ -43,7 +43,7 @@ class Bmc:
         wanted = {"privlevel": LEVELS[level]} if LEVELS[level] != 4 else {}
         try:
             self._command: Any = Command(
-                bmc=options["ip"], userid=options["username"], password=_password(options),
+                bmc=options["ip"], userid=options["username"], password=password_of(options),
                 port=int(port), **wanted,
             )  # fmt: skip
         except self._failures as error:
@@ -88,17 +88,6 @@ class Bmc:
             raise self._trouble(f"cannot switch it {state}", error) from None
         if isinstance(answer, dict) and answer.get("error"):
             raise Trouble(f"{self._where}: cannot switch it {state}: {answer['error']}")
-
-
-def _password(options: Mapping[str, str]) -> str:
-    path = options.get("password_file", "")
-    if not path:
-        return options.get("password", "")
-    try:
-        with open(path) as file:
-            return file.read().rstrip("\n")
-    except OSError as error:
-        raise Trouble(f"cannot read {path}: {error.strerror}") from None
 
 
 AGENT = FenceAgent(

@@ -29,10 +29,11 @@ if TYPE_CHECKING:
         FenceAgent,
         Trouble,
         Unsettled,
+        password_of,
         wait_at_most,
     )
 else:
-    from fence_protocol import GOING_OFF, FenceAgent, Trouble, Unsettled, wait_at_most
+    from fence_protocol import GOING_OFF, FenceAgent, Trouble, Unsettled, password_of, wait_at_most
 
 TRUE = ("1", "true", "yes", "on")
 
@@ -127,7 +128,7 @@ class Redfish:
         """The last answer about the machine."""
         try:
             root, _ = self._bmc.ask("GET", ROOT)
-            self._log_in(root, options["username"], _password(options))
+            self._log_in(root, options["username"], password_of(options))
             self._system = self._find_system(root, options.get("systems_uri", ""))
         except BaseException as error:
             self.close()
@@ -230,17 +231,6 @@ def _message(answer: Any) -> str:
     first = details[0] if isinstance(details, list) and details else None
     text = _at(first, "Message") or _at(first, "MessageId") or _at(answer, "error", "message")
     return str(text or "")[:200]
-
-
-def _password(options: Mapping[str, str]) -> str:
-    path = options.get("password_file", "")
-    if not path:
-        return options.get("password", "")
-    try:
-        with open(path) as file:
-            return file.read().rstrip("\n")
-    except OSError as error:
-        raise Trouble(f"cannot read {path}: {error.strerror}") from None
 
 
 AGENT = FenceAgent(

@@ -317,6 +317,18 @@ def _switch(device: PowerSwitch, plug: str, wanted: str, wait_s: float, *, is_ol
                 raise
 
 
+def password_of(options: Mapping[str, str]) -> str:
+    """Return the password in *options*, or the one in their `password_file`."""
+    path = options.get("password_file", "")
+    if not path:
+        return options.get("password", "")
+    try:
+        with open(path) as file:
+            return file.read().rstrip("\n")
+    except OSError as error:
+        raise Trouble(f"cannot read {path}: {error.strerror}") from None
+
+
 def wait_at_most(seconds: float, work: Callable[[], None]) -> None:
     """Call *work*, which may never return, and wait for it no longer than *seconds*."""
     from threading import Thread

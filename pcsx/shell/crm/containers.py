@@ -16,7 +16,7 @@ from pcsx.shell.crm.cursor import Cursor
 from pcsx.shell.crm.definition import Definition, FindAgent
 from pcsx.shell.crm.formatter import CrmFormatter, Inexpressible, clauses
 from pcsx.shell.crm.lexer import pair
-from pcsx.shell.crm.nvsets import WORDS, format_set, read_set
+from pcsx.shell.crm.nvsets import WORDS, format_description, format_set, read_set
 from pcsx.shell.crm.resources import SET_WORD
 
 _STOP: Final = frozenset(("params", "meta", "utilization"))
@@ -114,13 +114,7 @@ def format_container(formatter: CrmFormatter, element: Element) -> str:
     if not members or (element.tag != "group" and len(members) > 1):
         raise Inexpressible
     head = " ".join([_HEAD[element.tag], element.id, *members])
-    return clauses(head, [*_format_description(element), *_format_sets(formatter, element)])
-
-
-def _format_description(element: Element) -> list[str]:
-    if "description" not in element.attributes:
-        return []
-    return [pair("description", element.get("description"))]
+    return clauses(head, [*format_description(element), *_format_sets(formatter, element)])
 
 
 def _format_sets(formatter: CrmFormatter, element: Element) -> list[str]:
@@ -134,7 +128,7 @@ def _format_sets(formatter: CrmFormatter, element: Element) -> list[str]:
 def format_bundle(formatter: CrmFormatter, element: Element) -> str:
     """Return the definition of a bundle."""
     formatter.only(element, ("id", "description"))
-    parts = _format_description(element)
+    parts = format_description(element)
     for child in element.children:
         if child.tag in (*ENGINES, "network", "storage"):
             words = [child.tag, *(formatter.value(n, v) for n, v in child.attributes.items())]

@@ -119,3 +119,10 @@ def format_pair(formatter: CrmFormatter, element: Element) -> str:
     if "value" not in element.attributes:
         return f"{lead}{name}"
     return f"{lead}{formatter.value(name, element.get('value'))}"
+
+
+def format_description(element: Element) -> list[str]:
+    """Return the word for the description of *element*, if it has one."""
+    if "description" not in element.attributes:
+        return []
+    return [pair("description", element.get("description"))]

@@ -17,8 +17,8 @@ from pcsx.errors import Refused
 from pcsx.shell.crm.cursor import Cursor
 from pcsx.shell.crm.definition import Definition, FindAgent, MergeMode
 from pcsx.shell.crm.formatter import CrmFormatter, Inexpressible, clauses
-from pcsx.shell.crm.lexer import pair, quote
-from pcsx.shell.crm.nvsets import WORDS, format_set, is_bracket, read_set
+from pcsx.shell.crm.lexer import quote
+from pcsx.shell.crm.nvsets import WORDS, format_description, format_set, is_bracket, read_set
 
 _ALERT_STOP: Final = frozenset(("attributes", "meta", "params", "select", "to"))
 _SELECTED: Final = ("nodes", "fencing", "resources", "attributes")
@@ -138,7 +138,7 @@ def format_tag(formatter: CrmFormatter, element: Element) -> str:
 def format_alert(formatter: CrmFormatter, element: Element) -> str:
     """Return the definition of an alert."""
     formatter.only(element, ("id", "path", "description"))
-    parts = _format_described(element)
+    parts = format_description(element)
     for child in element.children:
         match child.tag:
             case "instance_attributes" | "meta_attributes":
@@ -151,12 +151,6 @@ def format_alert(formatter: CrmFormatter, element: Element) -> str:
                 raise Inexpressible
     path = quote(element.get("path"))
     return clauses(f"alert {element.id} {path}", parts)
-
-
-def _format_described(element: Element) -> list[str]:
-    if "description" not in element.attributes:
-        return []
-    return [pair("description", element.get("description"))]
 
 
 def _word_of(element: Element) -> str:
@@ -178,7 +172,7 @@ def _format_select(formatter: CrmFormatter, select: Element) -> str:
 def _format_recipient(formatter: CrmFormatter, recipient: Element) -> str:
     formatter.only(recipient, ("id", "value", "description"))
     words = ["to", *formatter.id_word(recipient), quote(formatter.text(recipient.get("value")))]
-    words += _format_described(recipient)
+    words += format_description(recipient)
     for child in recipient.children:
         if child.tag not in ("instance_attributes", "meta_attributes"):
             raise Inexpressible
