@@ -108,9 +108,13 @@ class LifeCycle:
         entropy: Callable[[int], bytes],
         away: RingConfig | None,
         away_cib: Cib | None,
+        copy_reason: str,
         discovery: bool,
     ) -> None:
-        """Begin stopped in the cluster of *away*, or else in the lobby."""
+        """Begin stopped in the cluster of *away*, or else in the lobby.
+
+        A *copy_reason* is why the stopped machine counts as a copy of the node's.
+        """
         self.host, self._random, self._discovery = host, random, discovery
         self.own = Credentials(me, entropy, self._level)
         self.owners = Owners()
@@ -120,6 +124,8 @@ class LifeCycle:
         self.life = NodeLife(NodePhase.LOBBY)
         if away is not None:
             self.life = NodeLife(NodePhase.STOPPED, away.cluster, config=away, cib=away_cib)
+        if copy_reason:
+            self.life = replace(self.life, verdict="COPY", reason=_as_copy(copy_reason))
         self._observer = observer
         self._stops: list[Answerer] = []
         """The requests that wait until this node has left the ring."""
@@ -239,6 +245,9 @@ class LifeCycle:
         if boot_record is not None:
             self._move(NodeTrigger.OPEN)
             return self._enter(boot_record, now)
+        if self.is_copy:
+            note = Note("node", f"{self.life.reason}. {COPY_CURE}", Priority.ERROR)
+            return [note, RunsHere(self.life.reason, True)]
         text = f"stopped, in cluster {self.stopped}" if self.stopped else "waiting in the lobby"
         return [*self.announce(on=not self.stopped), Note("node", text), RunsHere(text, True)]
 
@@ -416,7 +425,7 @@ class LifeCycle:
                 text = f"{reason}; it is stopped; to join that cluster: pcsx cluster rejoin"
                 effects += [Note("node", text), RunsHere(text)]
             case "COPY":
-                reason = f"{member.shutdown.reason}: this machine is a copy, and stays out"
+                reason = _as_copy(member.shutdown.reason)
                 note = Note("node", f"{reason}. {COPY_CURE}", Priority.ERROR)
                 effects += [note, RunsHere(reason)]
             case "VERSION":
@@ -477,3 +486,7 @@ class LifeCycle:
     def _exit_if_ended(self) -> list[Effect]:
         """End the daemon if SIGTERM came while this node was leaving for another reason."""
         return [ExitDaemon(EXIT_OK)] if self.life.phase is NodePhase.ENDED else []
+
+
+def _as_copy(reason: str) -> str:
+    return f"{reason}: this machine is a copy, and stays out"

@@ -237,6 +237,7 @@ def run_brain(
         entropy=os.urandom,
         boot_record=stored.boot_record,
         away=stored.away,
+        copy_reason=stored.copy_reason,
         away_cib=state.last_cib(state.cluster()) if stored.away is not None else None,
         discovery=settings.discovery,
     )

@@ -57,11 +57,13 @@ class Brain:
         boot_record: events.BootRecord | None = None,
         away: RingConfig | None = None,
         away_cib: Cib | None = None,
+        copy_reason: str = "",
         discovery: bool = True,
     ) -> None:
         """Start in the cluster of *boot_record*, stopped in that of *away*, or in the lobby."""
         self.life_cycle = life_cycle = LifeCycle(
             me, self, host=host, random=random, entropy=entropy, away=away, away_cib=away_cib,
+            copy_reason=copy_reason,
             discovery=discovery,
         )  # fmt: skip
         self.own, self.owners = life_cycle.own, life_cycle.owners

@@ -3,7 +3,7 @@
 `identity.key` is created in the lobby. While the key changes, the next one is in `identity.next`;
 afterwards the old one is in `identity.former`. A cluster's directory is named by its UUID. It holds
 the log and `member`: this node's id and the cluster's keys. If it has the mark `stopped`, the node
-does not enter the cluster at start.
+does not enter the cluster at start. `hardware.json` describes the machine of the last boot.
 
 A node stopped by a command stays out until the machine boots: that mark is in the run directory, in
 a part that a boot empties.
@@ -26,10 +26,10 @@ from typing import Final
 from pcsx.cib import Cib
 from pcsx.daemon.effects import KeepDecision, KeepIdentity, StoreFounding
 from pcsx.daemon.events import BootRecord
-from pcsx.daemon.io import disk
+from pcsx.daemon.io import disk, hardware
 from pcsx.daemon.state.stored_cib import stored_cib
 from pcsx.errors import Failed
-from pcsx.ring.config import RingConfig
+from pcsx.ring.config import Address, RingConfig
 from pcsx.ring.log.entries import Entries
 from pcsx.ring.port import Recovered
 from pcsx.ring.transport.frames import Boot
@@ -40,6 +40,7 @@ _MEMBER: Final = "member.json"
 REMOTE: Final = "remote.json"
 """The file that makes this machine a remote node."""
 _STOPPED: Final = "stopped"
+_HARDWARE: Final = "hardware.json"
 _OF_THIS_BOOT: Final = "agents"
 """The directory in the run directory that is emptied when the machine boots."""
 _UUID_LENGTH: Final = 32
@@ -145,6 +146,15 @@ class StateDirectory:
         """Return the newest stored ring configuration of *cluster*, committed or not."""
         return newest_config(disk.recover(self.path / cluster))
 
+    def last_hardware(self, cluster: str) -> hardware.Hardware:
+        """Return the hardware of the last boot in *cluster*."""
+        return hardware.stored(self.path / cluster / _HARDWARE)
+
+    def last_addresses(self, cluster: str) -> tuple[Address, ...]:
+        """Return this node's addresses in the newest stored configuration of *cluster*."""
+        (me, _), config = self._member(self.path / cluster), self.last_config(cluster)
+        return config.node(me).addresses if config.has(me) else ()
+
     def last_cib(self, cluster: str) -> Cib | None:
         """Return the newest stored CIB of *cluster*; None if it cannot be read."""
         return stored_cib(disk.recover(self.path / cluster))
@@ -219,6 +229,9 @@ class StateDirectory:
         if (place / _FOUNDING).exists():
             (place / _FOUNDING).unlink()
             sync_directories((place,))
+        if (machine := hardware.present()) != self.last_hardware(cluster):
+            with contextlib.suppress(OSError):  # a node runs with a full disk, too
+                write_secret(place / _HARDWARE, machine.to_bytes())
         recovered = disk.begin_boot(place)
         nonce = int.from_bytes(os.urandom(7), "big")
         boot = Boot(recovered.hard.boot_counter, nonce)

@@ -8,7 +8,8 @@ from __future__ import annotations
 from collections.abc import Callable
 
 from pcsx.daemon.events import BootRecord
-from pcsx.daemon.io import disk, remote
+from pcsx.daemon.io import disk, hardware, remote
+from pcsx.daemon.io.late_address import has_address
 from pcsx.daemon.io.state import StateDirectory, newest_config
 from pcsx.daemon.remote.seat import RemoteSeat
 from pcsx.lean import dataclass
@@ -24,6 +25,8 @@ class StoredNode:
     seat: RemoteSeat | None = None
     boot_record: BootRecord | None = None
     away: RingConfig | None = None
+    copy_reason: str = ""
+    """Why the stopped machine counts as a copy of the node's; empty if it does not."""
 
 
 def read(state: StateDirectory, log: Callable[[str, str, Priority], None]) -> StoredNode:
@@ -38,6 +41,9 @@ def read(state: StateDirectory, log: Callable[[str, str, Priority], None]) -> St
             error = disk.unusable(f"{file} is missing, so this node is in no cluster", file.parent)
             log("main", f"{error}. {error.hint}", Priority.ERROR)
         return StoredNode()
+    if reason := _why_copy(state, cluster):
+        state.set_stopped(cluster, on=True)
+        return StoredNode(away=state.last_config(cluster), copy_reason=reason)
     if state.is_stopped(cluster):
         return StoredNode(away=state.last_config(cluster))
     boot_record = state.open(cluster)
@@ -46,6 +52,18 @@ def read(state: StateDirectory, log: Callable[[str, str, Priority], None]) -> St
         text = f"this node's identity {file} is not the one by which its cluster knows it"
         raise disk.unusable(text, state.path / cluster)
     return StoredNode(boot_record=boot_record)
+
+
+def _why_copy(state: StateDirectory, cluster: str) -> str:
+    """Return why this is not the machine of the last boot in *cluster*; empty if it may be."""
+    differences = hardware.present().differences(state.last_hardware(cluster))
+    if len(differences) == 1:
+        hosts = [address.host for address in state.last_addresses(cluster)]
+        if hosts and not any(map(has_address, hosts)):
+            differences.append("another IP address")
+    if len(differences) < 2:
+        return ""
+    return f"the node last ran on a machine with {' and '.join(differences)}"
 
 
 def _is_known_by(identity: bytes, boot_record: BootRecord) -> bool:
