@@ -12,7 +12,7 @@ from collections.abc import Iterator, Mapping
 from pathlib import Path
 from typing import Final
 
-from pcsx.agents.bundled import FENCE_AGENTS, OCF_AGENTS, RESOURCE_AGENTS
+from pcsx.agents.bundled import FENCE_AGENTS, OCF_AGENTS, RESOURCE_AGENTS, SUBSTITUTES
 from pcsx.agents.invoke import Host
 from pcsx.agents.metadata import AdvisedAction, AgentDescription
 from pcsx.agents.names import AgentName, parse_agent
@@ -52,7 +52,7 @@ class InstalledAgents:
     def providers(self, type_: str = "") -> list[str]:
         """Return the OCF providers, sorted; *type_* selects those with an agent of this type."""
         root = Path(self.host.ocf_root) / "resource.d"
-        names = {"pcsx", *(entry.name for entry in _entries(root) if entry.is_dir())}
+        names = {"pacemaker", "pcsx", *(entry.name for entry in _entries(root) if entry.is_dir())}
         return [name for name in sorted(names) if not type_ or type_ in self.types("ocf", name)]
 
     def types(self, standard: str, provider: str = "") -> list[str]:
@@ -80,7 +80,8 @@ class InstalledAgents:
     def _ocf(self, provider: str) -> set[str]:
         if provider == "pcsx":
             return set(RESOURCE_AGENTS)
-        return set(_programs(Path(self.host.ocf_root) / "resource.d" / provider))
+        found = set(_programs(Path(self.host.ocf_root) / "resource.d" / provider))
+        return found | set(SUBSTITUTES) if provider == "pacemaker" else found
 
     def _units(self) -> Iterator[str]:
         for directory in self._unit_dirs:
@@ -125,7 +126,10 @@ class InstalledAgents:
                 file = OCF_AGENTS.get(type_)
                 return bundled / file if file else None
             case AgentName("ocf", provider, type_):
-                return _program(Path(self.host.ocf_root) / "resource.d" / provider / type_)
+                found = _program(Path(self.host.ocf_root) / "resource.d" / provider / type_)
+                if found is None and provider == "pacemaker" and type_ in SUBSTITUTES:
+                    return bundled / SUBSTITUTES[type_]
+                return found
             case AgentName("stonith", _, type_):
                 if type_ in FENCE_AGENTS:
                     return bundled / FENCE_AGENTS[type_]

@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Final
 from urllib.parse import unquote
 
-from pcsx.agents.bundled import FENCE_AGENTS, HELPERS, OCF_AGENTS
+from pcsx.agents.bundled import FENCE_AGENTS, HELPERS, OCF_AGENTS, SUBSTITUTES
 from pcsx.agents.metadata import AgentDescription
 from pcsx.agents.names import AgentName, parse_agent
 from pcsx.agents.outcome import INSTALLED
@@ -217,6 +217,8 @@ def _argv(agent: tuple[str, str, str], task: str, host: Host) -> tuple[str, ...]
                     INSTALLED, OperationStatus.NOT_INSTALLED, f"agent {name} does not exist"
                 )
             return (*host.bundled(OCF_AGENTS[type_]), task)
+        case ("ocf", "pacemaker", type_) if type_ in SUBSTITUTES:
+            return (*host.bundled(SUBSTITUTES[type_]), task)
         case ("ocf", provider, type_):
             return (f"{host.ocf_root}/resource.d/{provider}/{type_}", task)
         case ("lsb", _, type_):

@@ -43,6 +43,12 @@ PCMK: Final = (
 )  # fmt: skip
 """Parameters that every fence device accepts, because the fencer reads them."""
 
+_PACKAGES: Final = {
+    "heartbeat": ("resource-agents", "Dummy"),
+    "pacemaker": ("pacemaker-resource-agents (Red Hat and SUSE: pacemaker-cli)", "Stateful"),
+}
+"""By provider: the package with its agents, and one agent that shows that it is installed."""
+
 _PREFERRED: Final = ("ocf", "stonith")
 
 
@@ -193,6 +199,17 @@ class Agents:
         by_type = {name.type: str(name) for name in self.names() if name.standard in _PREFERRED}
         return did_you_mean([text], by_type, 1)
 
+    def _package_of(self, name: AgentName) -> str:
+        """Return the advice to install the package with the agent *name*, if that is missing."""
+        package, sample = _PACKAGES.get(name.provider, ("", ""))
+        if (
+            not package
+            or self._given is not None
+            or AgentName("ocf", name.provider, sample) in self.names()
+        ):
+            return ""
+        return f"The agents ocf:{name.provider}:* are in the package {package}."
+
     def unknown(self, name: AgentName) -> Finding:
         """Return the finding for an agent without readable metadata."""
         why = self.why.get(str(name), "it is not installed here")
@@ -200,7 +217,7 @@ class Agents:
             "agent-not-installed",
             str(name),
             f"Agent '{name}' is not installed or does not provide valid metadata: {why}",
-            hint=self.near(str(name)),
+            hint=self._package_of(name) or self.near(str(name)),
             force="agent-not-installed",
         )
 

@@ -45,7 +45,7 @@ def installed(tmp_path: Path) -> InstalledAgents:
 
 
 def test_providers_and_types_are_those_that_are_programs(installed: InstalledAgents):
-    assert installed.providers() == ["acme", "heartbeat", "pcsx"]
+    assert installed.providers() == ["acme", "heartbeat", "pacemaker", "pcsx"]
     assert installed.providers("Dummy") == ["acme", "heartbeat"]
     assert installed.types("ocf", "heartbeat") == ["Dummy", "IPaddr2"]
     assert installed.types("ocf") == ["Dummy", "IPaddr2", "dummy", "http", "stateful"]
@@ -65,6 +65,7 @@ def test_without_anything_installed_ours_are_all(tmp_path: Path):
     host = Host(ocf_root=nowhere, fence_dir=nowhere, init_dir=nowhere)
     found = [str(name) for name in InstalledAgents(host, ()).agents()]
     assert found == [
+        "ocf:pacemaker:controld", "ocf:pacemaker:ping",
         "ocf:pcsx:dummy", "ocf:pcsx:http", "ocf:pcsx:stateful", "stonith:fence_pcsx_demo",
         "stonith:fence_pcsx_ipmi", "stonith:fence_pcsx_redfish",
     ]  # fmt: skip

@@ -17,6 +17,9 @@ INTERNAL_AGENTS: Final = {"pacemaker": "pacemaker.sh"}
 
 OCF_AGENTS: Final = RESOURCE_AGENTS | INTERNAL_AGENTS
 
+SUBSTITUTES: Final = {"controld": "controld.sh", "ping": "ping.sh"}
+"""The files for `ocf:pacemaker:TYPE`, by type. Each runs Pacemaker's agent if that is installed."""
+
 FENCE_AGENTS: Final = {
     "fence_pcsx_demo": "fence_pcsx_demo.py",
     "fence_pcsx_ipmi": "fence_pcsx_ipmi.py",

@@ -60,7 +60,7 @@ def install(tools: Path) -> None:
     files = {name: source / file for name, file in bundled.CONTAINER_SCRIPTS.items()}
     files |= dict.fromkeys(TOOLS, source / bundled.CONTAINER_TOOL)
     agents = (file for file in bundled.OCF_AGENTS.values() if file.endswith(".sh"))
-    files |= {file: source / file for file in agents}
+    files |= {file: source / file for file in (*agents, *bundled.SUBSTITUTES.values())}
     for name, file in files.items():
         fresh = tools / f".{name}.new"
         fresh.write_bytes(file.read_bytes())

@@ -30,6 +30,7 @@ from pcsx.agents.bundled import (
     FENCE_AGENTS,
     INTERNAL_AGENTS,
     RESOURCE_AGENTS,
+    SUBSTITUTES,
 )
 from tests.agents.running import run
 
@@ -311,7 +312,7 @@ def test_every_bundled_file_is_one_of_those_that_are_named():
     named = {"__init__.py", "fence_protocol.py", "systemd_unit.sh", "system_service.sh"}
     named |= set(RESOURCE_AGENTS.values()) | set(FENCE_AGENTS.values())
     named |= set(INTERNAL_AGENTS.values()) | set(CONTAINER_SCRIPTS.values())
-    named |= {CONTAINER_TOOL, CONTAINER_ENGINE}
+    named |= {CONTAINER_TOOL, CONTAINER_ENGINE, *SUBSTITUTES.values()}
     assert {path.name for path in folder.iterdir() if path.is_file()} == named
 
 

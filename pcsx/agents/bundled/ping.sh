@@ -1,0 +1,173 @@
+#!/bin/sh
+# ocf:pacemaker:ping on a machine without Pacemaker: counts the hosts that answer in an attribute.
+
+installed=${OCF_ROOT:-/usr/lib/ocf}/resource.d/pacemaker/ping
+[ ! -x "$installed" ] || exec "$installed" "$@"
+
+case $OCF_TRACE_RA in
+    1 | true | yes | on) set -x ;;
+esac
+
+describe() {
+    cat <<'END'
+<?xml version="1.0"?>
+<resource-agent name="ping" version="1.0">
+<version>1.1</version>
+<longdesc lang="en">
+Each monitor pings all hosts at once, and stores the number of those that answer, times the
+multiplier, in an attribute of the node. Use it in a clone, with a location rule on that attribute.
+pcsx uses this agent where Pacemaker's is not installed.
+</longdesc>
+<shortdesc lang="en">Counts the hosts that this node reaches</shortdesc>
+<parameters>
+<parameter name="host_list" required="1">
+<longdesc lang="en">The hosts, separated by blanks.</longdesc>
+<shortdesc lang="en">Hosts</shortdesc>
+<content type="string"/>
+</parameter>
+<parameter name="name" unique-group="name">
+<longdesc lang="en">The attribute that gets the result.</longdesc>
+<shortdesc lang="en">Attribute</shortdesc>
+<content type="string" default="pingd"/>
+</parameter>
+<parameter name="multiplier">
+<longdesc lang="en">The value of each host that answers.</longdesc>
+<shortdesc lang="en">Value of a host</shortdesc>
+<content type="integer" default="1"/>
+</parameter>
+<parameter name="dampen" reloadable="1">
+<longdesc lang="en">The delay of a changed result, so that all nodes report a common fault together.</longdesc>
+<shortdesc lang="en">Delay of a change</shortdesc>
+<content type="string" default="5s"/>
+</parameter>
+<parameter name="attempts" reloadable="1">
+<longdesc lang="en">The number of packets for each host. One answer is enough.</longdesc>
+<shortdesc lang="en">Packets</shortdesc>
+<content type="integer" default="3"/>
+</parameter>
+<parameter name="timeout" reloadable="1">
+<longdesc lang="en">The time to wait for an answer, in seconds.</longdesc>
+<shortdesc lang="en">Time for an answer</shortdesc>
+<content type="string" default="2"/>
+</parameter>
+<parameter name="options">
+<longdesc lang="en">More options of the program ping.</longdesc>
+<shortdesc lang="en">Options</shortdesc>
+<content type="string" default=""/>
+</parameter>
+<parameter name="failure_score">
+<longdesc lang="en">The resource fails if its result is less than this.</longdesc>
+<shortdesc lang="en">Lowest result</shortdesc>
+<content type="integer"/>
+</parameter>
+<parameter name="pidfile" unique-group="pidfile">
+<longdesc lang="en">The file that remembers that the resource is started.</longdesc>
+<shortdesc lang="en">State file</shortdesc>
+<content type="string" default=""/>
+</parameter>
+<parameter name="debug" reloadable="1">
+<longdesc lang="en">Name the hosts that do not answer in the agent's output.</longdesc>
+<shortdesc lang="en">Name silent hosts</shortdesc>
+<content type="string" default="false"/>
+</parameter>
+<parameter name="use_fping">
+<longdesc lang="en">Has no effect: ping is always used, for all hosts at once.</longdesc>
+<shortdesc lang="en">No effect</shortdesc>
+<content type="boolean" default="false"/>
+</parameter>
+</parameters>
+<actions>
+<action name="start" timeout="60s"/>
+<action name="stop" timeout="20s"/>
+<action name="monitor" timeout="60s" interval="10s" depth="0"/>
+<action name="reload-agent" timeout="20s"/>
+<action name="validate-all" timeout="30s"/>
+<action name="meta-data" timeout="5s"/>
+</actions>
+</resource-agent>
+END
+}
+
+fail() {  # fail STATUS REASON
+    echo "${OCF_EXIT_REASON_PREFIX:-ocf-exit-reason:}$2" >&2
+    exit "$1"
+}
+
+set -f
+name=${OCF_RESKEY_name:-pingd}
+dampen=${OCF_RESKEY_dampen:-5s}
+# The same file as Pacemaker's agent has, so that either can follow the other.
+case ${OCF_RESKEY_CRM_meta_globally_unique:-false} in
+    false) owner=$name ;;
+    *) owner=$OCF_RESOURCE_INSTANCE ;;
+esac
+state=${OCF_RESKEY_pidfile:-${HA_VARRUN:-/var/run}/ping-$owner}
+
+require_number() {  # require_number PARAMETER VALUE
+    case ${2#-} in
+        '' | *[!0-9]* | 0?*) fail 6 "$1 is not a whole number: '$2'" ;;
+    esac
+}
+
+validate() {
+    [ -n "${OCF_RESKEY_host_list:-}" ] || fail 6 "host_list is empty"
+    multiplier=${OCF_RESKEY_multiplier:-1} attempts=${OCF_RESKEY_attempts:-3}
+    require_number multiplier "$multiplier"
+    require_number attempts "$attempts"
+    require_number failure_score "${OCF_RESKEY_failure_score:-0}"
+    timeout=${OCF_RESKEY_timeout:-2}
+    number=${timeout%%[a-z]*}
+    require_number timeout "$number"
+    case ${timeout#"$number"} in
+        '' | s | sec) seconds=$number ;;
+        ms | msec) seconds=$(((number + 999) / 1000)) ;;
+        m | min) seconds=$((number * 60)) ;;
+        *) fail 6 "timeout is not a number of seconds: '$timeout'" ;;
+    esac
+    [ "$seconds" -ge 1 ] || seconds=1
+}
+
+require_program() {
+    command -v ping >/dev/null || fail 5 "the program ping is not installed"
+}
+
+# Print a line for each host that answers.
+answering() {
+    for host in $OCF_RESKEY_host_list; do
+        # shellcheck disable=SC2086 # the parameter holds several words
+        if ping -n -q -W "$seconds" -c "$attempts" $OCF_RESKEY_options -- "$host" >/dev/null 2>&1; then
+            echo "$host"
+        else
+            case ${OCF_RESKEY_debug:-false} in
+                0 | [Ff]*) ;;
+                *) echo "$host does not answer" >&2 ;;
+            esac
+        fi &
+    done
+    wait
+}
+
+count() {  # count OPTION: store the result with this option of attrd_updater
+    validate
+    require_program
+    result=$(($(answering | wc -l) * multiplier))
+    attrd_updater --name="$name" "$1=$result" --delay="$dampen" || fail 1 "cannot set $name"
+    [ "$result" -ge "${OCF_RESKEY_failure_score:-$result}" ] ||
+        fail 1 "$name is $result, less than failure_score"
+}
+
+case $1 in
+    meta-data) describe ;;
+    validate-all) validate; [ "${OCF_CHECK_LEVEL:-0}" != 10 ] || require_program ;;
+    start)
+        touch "$state" || fail 1 "cannot write $state"
+        count --update-both ;;
+    monitor)
+        [ -f "$state" ] || exit 7
+        count --update ;;
+    stop)
+        attrd_updater --name="$name" --delete --delay="$dampen"
+        rm -f "$state" ;;
+    reload-agent) ;;
+    *) fail 3 "no such action: '$1'" ;;
+esac
