@@ -35,6 +35,7 @@ _PLACES: Final = {
     "pcsx-metrics.timer": PurePosixPath("etc/systemd/system/pcsx-metrics.timer"),
     "pcsx-podman.conf": PurePosixPath("etc/systemd/system/libpod-.scope.d/pcsx-podman.conf"),
     "pcsx-docker.conf": PurePosixPath("etc/systemd/system/docker-.scope.d/pcsx-docker.conf"),
+    "pcsx.xml": PurePosixPath("etc/firewalld/services/pcsx.xml"),
     "pcsx.toml": SETTINGS,
     "pcsx.bash": _SHARE / "bash-completion/completions/pcsx",
     "_pcsx": _SHARE / "zsh/site-functions/_pcsx",
@@ -75,7 +76,7 @@ def _sources() -> Iterator[Path]:
     except metadata.PackageNotFoundError:
         return
     for path in listed:
-        if "share" in path.parts or "systemd" in path.parts:
+        if {"share", "systemd", "firewalld"} & set(path.parts):
             yield Path(str(path.locate()))
 
 

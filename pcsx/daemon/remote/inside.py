@@ -49,7 +49,8 @@ def started_with_tools(invocation: Invocation, container: str, host: Host) -> In
     """
     env = dict(invocation.env)
     options = _NOT_NEEDED.sub("", env.get("OCF_RESKEY_run_opts", ""))
-    mounts = f"-v {host.containers}:{TOOLS}:ro -v {host.container_pipes}/{container}:{TOOLS}/io"
+    # With SELinux, z labels a directory for all containers, and Z for this one alone.
+    mounts = f"-v {host.containers}:{TOOLS}:ro,z -v {host.container_pipes}/{container}:{TOOLS}/io:Z"
     env["OCF_RESKEY_run_opts"] = f"{mounts}{options}"
     if env.get("OCF_RESKEY_run_cmd") == _REMOTED:
         env["OCF_RESKEY_run_cmd"] = f"/bin/sh {TOOLS}/idle"

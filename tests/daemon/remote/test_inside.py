@@ -40,6 +40,6 @@ def test_a_container_gets_tools_and_a_first_process_that_any_image_has():
     env = dict(started_with_tools(start, "c", HOST).env)
     assert env["OCF_RESKEY_run_cmd"] == "/bin/sh /run/pcsx/idle"
     assert env["OCF_RESKEY_run_opts"] == (
-        "-v /state/containers:/run/pcsx:ro -v /run/containers/c:/run/pcsx/io"
+        "-v /state/containers:/run/pcsx:ro,z -v /run/containers/c:/run/pcsx/io:Z"
         " -h box-0 -e PCMK_stderr=1 -v /srv:/srv"
     )
