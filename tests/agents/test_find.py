@@ -48,7 +48,15 @@ def test_providers_and_types_are_those_that_are_programs(installed: InstalledAge
     assert installed.providers() == ["acme", "heartbeat", "pacemaker", "pcsx"]
     assert installed.providers("Dummy") == ["acme", "heartbeat"]
     assert installed.types("ocf", "heartbeat") == ["Dummy", "IPaddr2"]
-    assert installed.types("ocf") == ["Dummy", "IPaddr2", "dummy", "http", "stateful"]
+    assert installed.types("ocf") == [
+        "Dummy",
+        "IPaddr2",
+        "controld",
+        "dummy",
+        "http",
+        "ping",
+        "stateful",
+    ]
     assert installed.types("lsb") == ["web"]
     assert installed.types("systemd") == ["data.mount", "nginx", "vpn@"]
     assert installed.types("service") == ["nginx", "vpn@", "web"]
