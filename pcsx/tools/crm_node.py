@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from typing import Final
 
 from pcsx.tools.call import Program, ToolCall
-from pcsx.tools.exits import NO_QUORUM, NO_SUCH, OK, ToolError
+from pcsx.tools.exits import NO_HOST, NO_QUORUM, OK, ToolError
 from pcsx.tools.markup import element, joined
 from pcsx.tools.port import NodeFacts, ToolResult, shown
 
@@ -40,7 +40,7 @@ def crm_node(call: ToolCall) -> ToolResult:
     if command == "name-for-id" and value != "0":
         found = next((node for node in facts.nodes if str(node.id) == value), None)
     if found is None:
-        raise ToolError("Node is not known to cluster", NO_SUCH)
+        raise ToolError("Node is not known to cluster", NO_HOST)
     if command == "cluster-id":
         return shown([str(found.id)], element("node-info", {"nodeid": found.id}))
     return shown([found.name], element("node-info", {"nodeid": found.id, "uname": found.name}))

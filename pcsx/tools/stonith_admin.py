@@ -8,7 +8,7 @@ from typing import Final
 
 from pcsx.protocol import ConfirmFence, Fence, ForgetFences
 from pcsx.tools.call import Program, ToolCall
-from pcsx.tools.exits import NO_SUCH, ToolError
+from pcsx.tools.exits import NO_OUTPUT, NO_SUCH, OK, ToolError
 from pcsx.tools.fencings import Case, ended_at, event_text, event_xml, events
 from pcsx.tools.markup import counted, element, item_list, joined, time_text
 from pcsx.tools.port import ToolResult, shown
@@ -105,7 +105,9 @@ def _history(call: ToolCall, name: str) -> ToolResult:
 def _last(call: ToolCall, name: str) -> ToolResult:
     done = [case for case in _done(call, _target(call, name)) if case["action"] != "on"]
     if not done:
-        return shown([f"Node {name} has never been fenced"])
+        return shown(
+            [f"Node {name} has never been fenced"], status=NO_OUTPUT if call.is_xml else OK
+        )
     return shown(
         [f"Node {name} last fenced at: {time_text(done[-1]['ended_s'])}"],
         element("last-fenced", {"target": name, "when": ended_at(done[-1])}),

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from pcsx.tools.local import launcher
+from pcsx.tools.local import launcher, limits
 from pcsx.tools.main import main
 from tests.shell.support import EMPTY, Shell, shell
 
@@ -216,3 +216,10 @@ def test_cibadmin_refuses_a_file_in_another_encoding(
     monkeypatch.setenv("CIB_file", str(shell.path))
     assert main("cibadmin", ["-C", "-o", "resources", "-x", str(file)]) == 66
     assert shell.path.read_bytes() == EMPTY
+
+
+def test_an_xpath_on_a_file_ends_in_time(shell: Shell, monkeypatch: pytest.MonkeyPatch, capsys):
+    monkeypatch.setenv("CIB_file", str(shell.path))
+    monkeypatch.setattr(limits, "PROCESSOR_S", 0.1)
+    assert main("cibadmin", ["-D", "-A", f"{'//*[' * 30}//x{']' * 30}"]) == 1
+    assert "was ended after" in capsys.readouterr().err and shell.path.read_bytes() == EMPTY
