@@ -23,7 +23,7 @@ from pcsx.ring.port import (
     ToWitness,
 )
 
-TellHeart = SendFrame
+SendToHeart = SendFrame
 """A frame for the heart, from the ring's machine or from another part of the brain."""
 
 
@@ -429,7 +429,7 @@ class UseIdentity:
 
 
 Effect = (
-    TellHeart
+    SendToHeart
     | Persist
     | Spawn
     | LoadAgent

@@ -14,7 +14,7 @@ from dataclasses import replace
 from typing import Final
 
 from pcsx.daemon import events
-from pcsx.daemon.effects import Effect, PackedReplies, Reply, TellHeart
+from pcsx.daemon.effects import Effect, PackedReplies, Reply, SendToHeart
 from pcsx.daemon.member.member import Member
 from pcsx.daemon.requests.dispatch import answerer_of, require_right_to_send
 from pcsx.daemon.services.interface import Answerer
@@ -177,7 +177,7 @@ class GroupShortcut:
 
     def send_direct(self, nodes: Sequence[int], data: bytes) -> None:
         """Send *data* to *nodes* on the direct path."""
-        self._effects.append(TellHeart(Transmit(tuple(nodes), data, True)))
+        self._effects.append(SendToHeart(Transmit(tuple(nodes), data, True)))
 
     def deliver(self, first: int, items: Sequence[OrderedMessage]) -> None:
         """Collect what clients get of *items*, which have the places from *first* on."""

@@ -25,8 +25,8 @@ from pcsx.daemon.effects import (
     RememberStopped,
     Reopen,
     RunsHere,
+    SendToHeart,
     Spawn,
-    TellHeart,
 )
 from pcsx.daemon.joining import managers
 from pcsx.daemon.joining.original import COPY_CURE
@@ -383,7 +383,7 @@ class LifeCycle:
         ended = [*member.fences.fencer.end_agents(), *member.shutdown.dismiss_watchdog()]
         answers = [*self._answer_stops(), *self._answer_destroys("")]
         answers += [*self._observer.forgotten(""), RunsHere("waiting in the lobby")]
-        return [*ended, TellHeart(Unconfigure()), *answers, *self._exit_if_ended()]
+        return [*ended, SendToHeart(Unconfigure()), *answers, *self._exit_if_ended()]
 
     def left_ring(self, effect: LeftRing, _now: Now) -> list[Effect]:
         """Continue outside of the ring: stopped, in the lobby, or in a new boot of the daemon."""

@@ -95,7 +95,7 @@ class Brain:
             UseIdentity: self._use_identity,
             LeftRing: life_cycle.left_ring,
             DiskReturned: life_cycle.disk_returned,
-            ToWitness: self.contacts.tell_witness,
+            ToWitness: self.contacts.send_to_witness,
             FetchSnapshot: self.contacts.fetch,
             ServeForward: self.requests.forwarded,
             RemoteAsks: self.requests.remote_asks,

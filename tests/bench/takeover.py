@@ -19,7 +19,7 @@ from pcsx.daemon.controller.controller import Controller
 from pcsx.daemon.controller.past_decisions import Decisions
 from pcsx.daemon.effects import PlanTransition
 from pcsx.daemon.events import Planned
-from pcsx.daemon.ports.controller import Came, OpCame, TellAll
+from pcsx.daemon.ports.controller import Came, MulticastOrder, OpCame
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.ledger import Admitted, Ledger
 from pcsx.daemon.state.messages import NodeStatus, Orders
@@ -105,7 +105,9 @@ class Dc:
         )  # fmt: skip
         told = self.controller.step(Planned(self.job, Transition(actions)), self.now)
         orders = [
-            e.message for e in told if isinstance(e, TellAll) and isinstance(e.message, Orders)
+            e.message
+            for e in told
+            if isinstance(e, MulticastOrder) and isinstance(e.message, Orders)
         ]
         for each in orders:
             for order in each.orders:

@@ -454,13 +454,13 @@ class Cluster:
 
     def _perform(self, machine: Machine, effects: list[out.Effect]) -> None:
         frames: list[ToHeart] = []
-        for frame in [each.frame for each in effects if isinstance(each, out.TellHeart)]:
+        for frame in [each.frame for each in effects if isinstance(each, out.SendToHeart)]:
             is_direct = frame.__class__ is Transmit and frame.direct
             frames += self._send_direct(machine, frame) if is_direct else (frame,)
         if frames:
             self._give(machine, 0, self._heart, heart_port.FromBrain(tuple(frames)), "heart")
         for effect in effects:
-            if effect.__class__ is not out.TellHeart:
+            if effect.__class__ is not out.SendToHeart:
                 self._perform_one(machine, effect)
         self._mind(machine, "node")
         self.judge.after(machine)

@@ -50,7 +50,7 @@ def test_views_that_are_formed_over_and_over_are_found():
 
 
 def test_a_node_that_lost_its_log_and_does_not_say_so_is_found(monkeypatch: pytest.MonkeyPatch):
-    monkeypatch.setattr(StateRepair, "say_log", lambda self, now: [])
+    monkeypatch.setattr(StateRepair, "report_log", lambda self, now: [])
     cluster = Cluster(1, 2, resources=RESOURCES)
     cluster.boot()
     cluster.until(cluster.at_rest, 40_000)

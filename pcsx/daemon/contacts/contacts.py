@@ -12,7 +12,7 @@ from typing import Any, Final
 
 from pcsx.daemon import events
 from pcsx.daemon.contacts.move_check import why_not_followed
-from pcsx.daemon.effects import Effect, TellHeart
+from pcsx.daemon.effects import Effect, SendToHeart
 from pcsx.daemon.joining.key_recovery import (
     Barred,
     KeyRecovery,
@@ -209,7 +209,7 @@ class Contacts:
         if deaf:
             self._places_ms = now.ms + PROPOSE_MS
             member.stats_waits.append(lambda stats, _last: self._check_own(member, stats))
-            return [TellHeart(AskStats())]
+            return [SendToHeart(AskStats())]
         if not member.ring.new_addresses or not member.cluster_state.quorum.quorate:
             return []
         self._places_ms = now.ms + PROPOSE_MS
@@ -307,9 +307,9 @@ class Contacts:
 
     # --- the witness ------------------------------------------------------------------------------
 
-    def tell_witness(self, effect: ToWitness, _now: Now) -> list[Effect]:
+    def send_to_witness(self, effect: ToWitness, _now: Now) -> list[Effect]:
         """Send a message of the log to the witness."""
-        return list(self.line.say(effect.payload))
+        return list(self.line.send(effect.payload))
 
     def _of_line(self, results: list[LineEffect], now: Now) -> list[Effect]:
         effects: list[Effect] = []

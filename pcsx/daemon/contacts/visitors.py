@@ -21,8 +21,7 @@ from pcsx.daemon.joining.answers_to_nodes import (
 )
 from pcsx.daemon.joining.join import check_newcomer
 from pcsx.daemon.joining.lobby import Lobby
-from pcsx.daemon.joining.moved_addresses import as_told as addresses_as_json
-from pcsx.daemon.joining.moved_addresses import moved
+from pcsx.daemon.joining.moved_addresses import addresses_as_json, moved
 from pcsx.daemon.joining.snapshot_transfer import snapshot_as, spelled
 from pcsx.daemon.joining.start_stop import answer_of, as_answer
 from pcsx.daemon.joining.survey import is_numeric, split_address
@@ -84,7 +83,7 @@ class Visitors:
         return [effect for stream in streams for effect in self._send(stream, answer)]
 
     def _send(self, stream: int, message: dict[str, Any]) -> list[Effect]:
-        return self.lobby.say(stream, message)
+        return self.lobby.send_json(stream, message)
 
     def _do(self, outcomes: list[Effect | port.Outcome], now: Now) -> list[Effect]:
         """Carry out the effects and results of the lobby."""
@@ -139,7 +138,7 @@ class Visitors:
 
     def _let_in(self, newcomer: port.Newcomer, now: Now) -> list[Effect]:
         """Have the leader admit a new node that has authenticated with a token, and answer it."""
-        introduction = newcomer.said
+        introduction = newcomer.question
         try:
             fault = check_newcomer(introduction, now)
             name, listens = str(introduction["name"]), int(introduction["port"])
@@ -192,10 +191,10 @@ class Visitors:
     def _returned(self, asks: port.Returning, now: Now) -> list[Effect]:
         """Answer a node that has authenticated with its own key."""
         life_cycle, member = self._life_cycle, self._life_cycle.member
-        if life_cycle.forgetting and asks.said.get("ask") == "forgotten":
+        if life_cycle.forgetting and asks.question.get("ask") == "forgotten":
             self._wait_for_end.append(asks.stream)
             return []
-        if asks.said.get("ask") == original.ASK and asks.key == public_of(
+        if asks.question.get("ask") == original.ASK and asks.key == public_of(
             life_cycle.own.me.identity
         ):
             return self._answer_copy(asks, now)
@@ -205,9 +204,9 @@ class Visitors:
             text = f"{life_cycle.own.me.name} {NOT_IN_CLUSTER}"
             return self._send(asks.stream, {"error": text})
         known = any(each.key == asks.key for each in member.cluster_state.config.nodes)
-        if known and asks.said.get("ask") == "start":
+        if known and asks.question.get("ask") == "start":
             return life_cycle.start(partial(self._done, asks.stream), now)
-        if known and asks.said.get("ask") == "stop":
+        if known and asks.question.get("ask") == "stop":
             effects = self._send(asks.stream, {"ok": True, "already": False})
             return effects + life_cycle.stop(lambda _answer_of, _last: [], now)
         return self._answer(member, asks, now)
@@ -216,7 +215,7 @@ class Visitors:
         """Answer a machine with this node's own key that this one is the original; report it."""
         member = self._life_cycle.member
         # This boot asks itself if its address has just come.
-        is_own = member is not None and asks.said.get("nonce") == member.boot.nonce
+        is_own = member is not None and asks.question.get("nonce") == member.boot.nonce
         if is_own or self._life_cycle.is_copy:
             return self._send(asks.stream, {original.ASK: False})
         text = f"has a copy at {asks.host}, which was told to stay out. Switch the copy off"
@@ -229,13 +228,13 @@ class Visitors:
         life_cycle = self._life_cycle
         assert life_cycle.away is not None
         word, starts = start_of_stopped(
-            asks.said, key=asks.key, cluster=asks.cluster, config=life_cycle.away,
+            asks.question, key=asks.key, cluster=asks.cluster, config=life_cycle.away,
             fault=life_cycle.superseded or life_cycle.misfit,
         )  # fmt: skip
         if "error" in word:
             return self._send(asks.stream, word)
         done = partial(self._done, asks.stream)
-        force = asks.said.get("force") is True
+        force = asks.question.get("force") is True
         return life_cycle.start(done, now, force=force) if starts else life_cycle.stop(done, now)
 
     def _done(self, stream: int, result: Any, _last: bool) -> list[Effect]:
@@ -246,7 +245,7 @@ class Visitors:
         cluster_state, stream = member.cluster_state, asks.stream
         answer = partial(
             answer_of_member,
-            asks.said,
+            asks.question,
             key=asks.key,
             config=cluster_state.config,
             keys=member.keys.rotation.keys,
@@ -256,7 +255,7 @@ class Visitors:
 
         def send_reply(reply: dict[str, Any] | Snapshot | None) -> list[Effect]:
             assert reply is not None
-            if isinstance(reply, Snapshot) and asks.said.get("raw"):
+            if isinstance(reply, Snapshot) and asks.question.get("raw"):
                 return self.lobby.send(stream, spelled(reply))
             former = member.keys.rekeying.former
             if former and isinstance(reply, dict):  # a node that was away knows only that key
@@ -272,8 +271,8 @@ class Visitors:
         effects: list[Effect] = []
         config = member.ring.log.voters.newest
         came = next((each for each in config.nodes if each.key == asks.key), None)
-        if came is not None and (new := moved(config, came, asks.said, asks.host)):
-            nonce = asks.said.get("nonce")
+        if came is not None and (new := moved(config, came, asks.question, asks.host)):
+            nonce = asks.question.get("nonce")
             effects, reason = self._contacts.asked_to_move(member, new, nonce, now)
             reply |= {"not_followed": reason} if reason else {}
         places = {each.id: each.addresses for each in config.nodes} | member.ring.new_addresses

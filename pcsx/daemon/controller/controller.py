@@ -2,7 +2,7 @@
 
 `Controller` exists on every node, but acts only while its node is in charge: as the leader of the
 log, or without quorum as the local DC. It reads the `ClusterState` and returns messages to send
-(`TellAll`), facts to commit (`CommitFact`), and plans to make.
+(`MulticastOrder`), facts to commit (`CommitFact`), and plans to make.
 """
 
 from __future__ import annotations
@@ -38,12 +38,12 @@ from pcsx.daemon.ports.controller import (
     CommitFact,
     ControllerEffect,
     ControllerEvent,
-    FenceTold,
+    FenceReported,
+    MulticastOrder,
     OpCame,
     Release,
     RunProgress,
     Stir,
-    TellAll,
 )
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.ledger import (
@@ -171,7 +171,7 @@ class Controller:
         waits = self._fencing.waits
         if self._dirty and self._hold_why:
             waits.append(self._hold_why)
-        waits.append(self._repeats.told)
+        waits.append(self._repeats.text)
         if self.run is not None:
             waits.append(slow_text(in_flight(self.run), self._seen_ms))
         waits.append(slow_text(self._slow.operations, self._seen_ms))
@@ -181,7 +181,7 @@ class Controller:
         """Handle *event*; return the effects. Do nothing while another node is in charge."""
         self._seen_ms = now.ms
         if not self.cluster_state.in_charge:
-            if isinstance(event, FenceTold):
+            if isinstance(event, FenceReported):
                 self._cases.overheard(event.node, event.result)
             self._rest()
             return []
@@ -221,8 +221,8 @@ class Controller:
                 self._fencing.opened(case)
             case CaseClosed(case):
                 effects += self._of_fencing(self._fencing.closed(case, now), now)
-            case FenceTold(node, result):
-                effects += self._cases.told(node, result, now)
+            case FenceReported(node, result):
+                effects += self._cases.handle_result(node, result, now)
             case Planned():
                 effects += self._planned(event, now)
             case Tick():
@@ -326,7 +326,7 @@ class Controller:
             transition, now, self.cluster_state.options.recheck_interval_ms
         )
         self.run = TransitionRun(transition, moving=self._slow.moving)
-        repeated = self._repeats.told
+        repeated = self._repeats.text
         self._repeats.begun(transition, now)
         count = sum(1 for action in transition.actions if action.kind != "pseudo_event")
         effects: list[ControllerEffect] = [*kept, *self.faults.planned(transition)]
@@ -341,8 +341,8 @@ class Controller:
                 Note("controller", text, _weight(text))
                 for text in transition_lines.lines_of(transition, active)
             ]
-        if self._repeats.told and not repeated:
-            effects.append(Note("controller", self._repeats.told))
+        if self._repeats.text and not repeated:
+            effects.append(Note("controller", self._repeats.text))
         effects += self._announce_notifications(self.run)
         return effects + self._of_run(self.run.step(RunBegins(), now), now)
 
@@ -362,7 +362,7 @@ class Controller:
         for node, some in sorted(orders.items()):
             assert view is not None, "orders without a view"
             effects.append(
-                TellAll(Orders(self.cluster_state.order_term, view.id, node, tuple(some)))
+                MulticastOrder(Orders(self.cluster_state.order_term, view.id, node, tuple(some)))
             )
         return effects
 
@@ -406,9 +406,9 @@ class Controller:
         self._slow.add((self.cluster_state.order_term, self.number), running, self._ordered)
         return self._run_over(run.aborted)
 
-    def _announce_notifications(self, run: TransitionRun) -> list[TellAll]:
+    def _announce_notifications(self, run: TransitionRun) -> list[MulticastOrder]:
         """Report the notifications after the operations of *run*, which may outlast it."""
-        state, effects = self.cluster_state, list[TellAll]()
+        state, effects = self.cluster_state, list[MulticastOrder]()
         if state.config.level < OWED_NOTIFICATIONS:
             return effects
         for action, operations in post_notifications(run.actions):
@@ -418,12 +418,12 @@ class Controller:
                     for each in operations
                 )
                 order, target = self._order(action), state.id_of(action.node or "")
-                effects.append(TellAll(OwedNotification(member.id, target, order, after)))
+                effects.append(MulticastOrder(OwedNotification(member.id, target, order, after)))
         return effects
 
-    def _send_owed_notifications(self, now: Now) -> list[TellAll]:
+    def _send_owed_notifications(self, now: Now) -> list[MulticastOrder]:
         """Send the notifications that earlier transitions, of any DC, have left."""
-        state, effects = self.cluster_state, list[TellAll]()
+        state, effects = self.cluster_state, list[MulticastOrder]()
         if state.view is None or not state.quorum.quorate:
             return effects
         for owed in state.owed_notifications.due(state.node_table, now):
@@ -431,7 +431,9 @@ class Controller:
             is_sent = self._slow.has((order.term, order.transition), order.action)
             if owed.member in state.members and not is_sent:
                 self._slow.sent(OpenOrder(owed.target, order, now.ms), state)
-                effects.append(TellAll(Orders(order.term, state.view.id, owed.member, (order,))))
+                effects.append(
+                    MulticastOrder(Orders(order.term, state.view.id, owed.member, (order,)))
+                )
         return effects
 
     def _tick(self, now: Now) -> list[ControllerEffect]:
@@ -492,15 +494,17 @@ class Controller:
                     effects.append(CommitFact(fact))
                 else:
                     if runs:  # nothing can be recorded without quorum, so tell that it is not empty
-                        effects.append(TellAll(AttributesChanged(node.id, ((SHUTDOWN, ""),))))
+                        effects.append(
+                            MulticastOrder(AttributesChanged(node.id, ((SHUTDOWN, ""),)))
+                        )
                     effects.append(Release(node.id))
             case "clear_failcount":
                 pairs = self._failures_of(target, action)
-                effects.append(TellAll(AttributesChanged(target, pairs)))
+                effects.append(MulticastOrder(AttributesChanged(target, pairs)))
                 return self.run.step(ActionConfirmed(action.id), now)
             case "lrm_delete" if not self.cluster_state.node_table.nodes[node.id].present:
                 # The node is away, so its shutdown lock is deleted from its status here.
-                effects.append(TellAll(Clean(node.id, action.resource or "", refresh=True)))
+                effects.append(MulticastOrder(Clean(node.id, action.resource or "", refresh=True)))
                 return self.run.step(ActionConfirmed(action.id), now)
             case "maintenance_nodes":
                 return self.run.step(ActionConfirmed(action.id), now)

@@ -56,7 +56,7 @@ class FencingBackoff:
         pause = self._pauses.get(target)
         return pause.until_ms if pause is not None else 0
 
-    def told(self, target: int, name: str) -> str:
+    def wait_text(self, target: int, name: str) -> str:
         """Return that the cluster waits to fence *target*, called *name*; empty if it does not."""
         pause = self._pauses.get(target)
         if pause is None:

@@ -15,7 +15,7 @@ from pcsx.cib.fencing import devices_of
 from pcsx.daemon.controller.failed_resources import cause_of, must_wait
 from pcsx.daemon.controller.fencing_backoff import FencingBackoff
 from pcsx.daemon.controller.slow_operations import SlowOperations
-from pcsx.daemon.ports.controller import CommitFact, Stir, TellAll
+from pcsx.daemon.ports.controller import CommitFact, MulticastOrder, Stir
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.ledger import FenceClosed, FenceIntent, Fencing
 from pcsx.daemon.state.messages import CEDED, AttributesChanged, FenceOrder, FenceResult
@@ -29,7 +29,7 @@ from pcsx.ring.quorum import keep_ms
 from pcsx.ring.transport.frames import Boot, Reach
 from pcsx.values import Now, parse_duration_ms
 
-CaseEffect = TellAll | CommitFact | Note
+CaseEffect = MulticastOrder | CommitFact | Note
 FencingStep = CaseEffect | ActionConfirmed | Fail | Stir
 """An effect, the end of an action of the run, or a reason for a new plan."""
 
@@ -76,7 +76,9 @@ class FencingActions:
     @property
     def waits(self) -> list[str]:
         """Return a text for users about each fencing that waits after a failure."""
-        return [self.backoff.told(id, self._cluster_state.name_of(id)) for id in self._paused()]
+        return [
+            self.backoff.wait_text(id, self._cluster_state.name_of(id)) for id in self._paused()
+        ]
 
     def _paused(self) -> list[int]:
         """Return the nodes that must be fenced, but whose fencing waits after a failure."""
@@ -173,14 +175,14 @@ def _verb(action: GraphAction) -> str:
     return action.meta_value("stonith_action", "reboot")
 
 
-def _unfenced(target: int, action: GraphAction, now: Now) -> TellAll:
+def _unfenced(target: int, action: GraphAction, now: Now) -> MulticastOrder:
     """Return the attributes of *target* that name the devices by which *action* unfenced it."""
     pairs = (
         ("#digests-all", action.meta_value("digests-all")),
         ("#digests-secure", action.meta_value("digests-secure")),
         ("#node-unfenced", str(int(now.wall.timestamp()))),
     )
-    return TellAll(AttributesChanged(target, pairs))
+    return MulticastOrder(AttributesChanged(target, pairs))
 
 
 @dataclass(slots=True)
@@ -240,7 +242,7 @@ class Cases:
         effects: list[CaseEffect] = []
         cluster_state = self._cluster_state
         while self._overheard:
-            effects += self.told(*self._overheard.popitem()[1], now)
+            effects += self.handle_result(*self._overheard.popitem()[1], now)
         still_open = cluster_state.ledger.open_cases()
         for closed in self._cases.keys() - {case.case for case in still_open}:
             del self._cases[closed]
@@ -352,7 +354,7 @@ class Cases:
         running.ordered_in = view.id
         order = self._order(case, running.executor)
         name = self._cluster_state.name_of(running.executor)
-        return [TellAll(order), Note("controller", f"case {case.case} is for {name} alone")]
+        return [MulticastOrder(order), Note("controller", f"case {case.case} is for {name} alone")]
 
     def _order(self, case: Fencing, executor: int) -> FenceOrder:
         target = self._cluster_state.name_of(case.target)
@@ -383,7 +385,7 @@ class Cases:
         order, target = self._order(case, left[0]), self._cluster_state.name_of(case.target)
         by = self._cluster_state.name_of(left[0])
         note = f"fence {target} ({case.action}) by {by}, case {case.case}"
-        return [TellAll(order), Note("controller", note)]
+        return [MulticastOrder(order), Note("controller", note)]
 
     def _must_wait(self, case: Fencing, executor: int) -> bool:
         """Return whether *case* waits, so that no two members switch each other off.
@@ -443,7 +445,7 @@ class Cases:
             )
         )
 
-    def told(self, node: int, result: FenceResult, now: Now) -> list[CaseEffect]:
+    def handle_result(self, node: int, result: FenceResult, now: Now) -> list[CaseEffect]:
         """Handle the *result* from *node*: close the case, or give it to another member."""
         case = self._cluster_state.ledger.fencings.get(result.case)
         if case is None or case.verdict:

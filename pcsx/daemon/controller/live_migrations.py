@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from dataclasses import replace
 
-from pcsx.daemon.ports.controller import TellAll
+from pcsx.daemon.ports.controller import MulticastOrder
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.messages import Clean
 from pcsx.daemon.state.node_states import PENDING
@@ -43,13 +43,13 @@ def was_sent_to(cluster_state: ClusterState, target: int, resource: str) -> bool
     return False
 
 
-def find_moved(cluster_state: ClusterState) -> list[TellAll]:
+def find_moved(cluster_state: ClusterState) -> list[MulticastOrder]:
     """Have resources looked for on the nodes to which they were migrating.
 
     Their former nodes cannot tell whether they have arrived: these are lost or were restarted, or
     an operator had their history deleted.
     """
-    effects: list[TellAll] = []
+    effects: list[MulticastOrder] = []
     nodes = cluster_state.node_table.nodes
     for node in nodes.values():
         later: list[OpRecord] = []
@@ -60,7 +60,7 @@ def find_moved(cluster_state: ClusterState) -> list[TellAll]:
                 later.append(record)
                 continue
             there.history.forget(record.resource)  # so that no plan relies on it any more
-            effects.append(TellAll(Clean(target, record.resource, refresh=True)))
+            effects.append(MulticastOrder(Clean(target, record.resource, refresh=True)))
         node.sent_away = tuple(later)
     return effects
 

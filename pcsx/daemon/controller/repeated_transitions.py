@@ -61,7 +61,7 @@ class Repeats:
         self._what = first if len(actions) == 1 else f"{first} and {len(actions) - 1} more"
 
     @property
-    def told(self) -> str:
+    def text(self) -> str:
         """Return which actions repeat, as text for users; empty if none do."""
         if not self.until_ms:
             return ""

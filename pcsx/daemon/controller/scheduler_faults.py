@@ -9,7 +9,7 @@ from typing import Final
 
 from pcsx.cib import Cib
 from pcsx.cib.transient import PRIVATE
-from pcsx.daemon.ports.controller import TellAll
+from pcsx.daemon.ports.controller import MulticastOrder
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.messages import AttributesChanged
 from pcsx.pe import Transition
@@ -62,12 +62,12 @@ class SchedulerFaults:
         """Return the delay before the next plan after a failure."""
         return RETRY_MS[min(self._failures, len(RETRY_MS)) - 1]
 
-    def failed(self, failure: str) -> list[TellAll | Note]:
+    def failed(self, failure: str) -> list[MulticastOrder | Note]:
         """Record that a plan failed."""
         self.failure, self._failures = failure, self._failures + 1
         return self._report(FAILS + failure)
 
-    def planned(self, transition: Transition) -> list[TellAll | Note]:
+    def planned(self, transition: Transition) -> list[MulticastOrder | Note]:
         """Record that a plan was made."""
         self.clear()
         for reason in (IN_A_LOOP, NEVER_RUNS):
@@ -76,7 +76,7 @@ class SchedulerFaults:
                 return self._report(f"Actions of {listed} can never run: {reason}")
         return self._report("")
 
-    def _report(self, text: str) -> list[TellAll | Note]:
+    def _report(self, text: str) -> list[MulticastOrder | Note]:
         """Send *text* to all nodes, unless they have it. A new view may have lost the message."""
         text = "".join(char if char.isprintable() else " " for char in text[:_CAUSE_MAX])
         me = self._cluster_state.me
@@ -84,7 +84,9 @@ class SchedulerFaults:
         known = "" if own is None else own.attributes.get(_ATTRIBUTE, "")
         if text == known == self._reported:
             return []
-        effects: list[TellAll | Note] = [TellAll(AttributesChanged(me, ((_ATTRIBUTE, text),)))]
+        effects: list[MulticastOrder | Note] = [
+            MulticastOrder(AttributesChanged(me, ((_ATTRIBUTE, text),)))
+        ]
         if text != self._reported:
             priority = Priority.ERROR if text else Priority.NOTICE
             effects.append(Note("controller", text or "the scheduler works again", priority))

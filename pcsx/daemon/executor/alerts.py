@@ -104,7 +104,7 @@ class Alerts:
         self._running: dict[int, Teller] = {}
         self._waiting: deque[tuple[Teller, Invocation]] = deque()
 
-    def tell(self, event: Happened, now: Now) -> list[AlertEffect]:
+    def send(self, event: Happened, now: Now) -> list[AlertEffect]:
         """Start the alert agents that want *event*."""
         wanting = [t for t in self.tellers if t.wants(event.kind, event.attribute)]
         if not wanting:

@@ -17,7 +17,7 @@ AttributeEvent = AttributeChange | Tick
 
 
 @dataclass(frozen=True, slots=True)
-class AttributesToTell:
+class AttributesToSend:
     """Attributes of *node* to send to all members. An empty value deletes the attribute."""
 
     node: int
@@ -47,7 +47,7 @@ class Attributes:
         known = self._held.get(name)
         return known.values.get(node) if known is not None else None
 
-    def step(self, event: AttributeEvent, now: Now) -> list[AttributesToTell]:
+    def step(self, event: AttributeEvent, now: Now) -> list[AttributesToSend]:
         """Handle *event*; return the attributes to send now."""
         match event:
             case Update(node, name, value, delay_ms):
@@ -68,13 +68,13 @@ class Attributes:
                 pass
         return self._let_out(now)
 
-    def _let_out(self, now: Now) -> list[AttributesToTell]:
+    def _let_out(self, now: Now) -> list[AttributesToSend]:
         pairs: dict[int, list[tuple[str, str]]] = {}
         for name in sorted(self._held):
             if self._held[name].due_ms <= now.ms:
                 for node, value in self._held.pop(name).values.items():
                     pairs.setdefault(node, []).append((name, value))
-        return [AttributesToTell(node, tuple(changed)) for node, changed in sorted(pairs.items())]
+        return [AttributesToSend(node, tuple(changed)) for node, changed in sorted(pairs.items())]
 
 
 def merged(reported: Mapping[str, str], attributes: Attributes, node: int) -> dict[str, str]:

@@ -51,13 +51,13 @@ TOOLS: Final = "#tools"
 
 
 @dataclass(frozen=True, slots=True)
-class TellStatus:
+class MulticastStatus:
     """Send *message* to all members, in the view's order."""
 
     message: ViewMessage
 
 
-LocalEffect = TellStatus | Spawn | Kill | ForgetStart | AllStopped | Note
+LocalEffect = MulticastStatus | Spawn | Kill | ForgetStart | AllStopped | Note
 
 
 class LocalNode:
@@ -91,7 +91,7 @@ class LocalNode:
                     effects += self._take(record)
                 case Notified(order):
                     done = Acknowledged(order.term, order.transition, order.action)
-                    effects.append(TellStatus(done))
+                    effects.append(MulticastStatus(done))
                 case Cancelled(order):
                     meta = dict(order.meta)
                     operation = meta.get("operation", "monitor")
@@ -100,7 +100,7 @@ class LocalNode:
                     self.history.drop(order.resource, key)
                     name = (order.term, order.transition, order.action)
                     effects.append(
-                        TellStatus(Acknowledged(*name, resource=order.resource, key=key))
+                        MulticastStatus(Acknowledged(*name, resource=order.resource, key=key))
                     )
                 case Forgotten(order):
                     self.operation_log.forget(order.resource)
@@ -109,7 +109,7 @@ class LocalNode:
                     )
                 case Refuse(order, why):
                     declined = Declined(order.term, order.transition, order.action, why)
-                    effects.append(TellStatus(declined))
+                    effects.append(MulticastStatus(declined))
                 case Spawn() | Kill() | ForgetStart() | AllStopped() | Note():
                     effects.append(effect)
         return effects
@@ -142,7 +142,7 @@ class LocalNode:
         self.history.take(record)
         counted = self._count(record)
         self.set(counted)
-        effects: list[LocalEffect] = [TellStatus(Ran(record, counted))]
+        effects: list[LocalEffect] = [MulticastStatus(Ran(record, counted))]
         if record.status != PENDING and not (record.interval_ms and _is_well(record)):
             effects.append(Note("executor", _journal_line(record)))
         return effects
@@ -235,9 +235,9 @@ class LocalNode:
         self.history.forget(resource)
         cleared = self._failures(resource)
         self.set(cleared)
-        effects.append(TellStatus(Forgot(resource, *name)))
+        effects.append(MulticastStatus(Forgot(resource, *name)))
         if cleared:
-            effects.append(TellStatus(AttributesChanged(self._me, cleared)))
+            effects.append(MulticastStatus(AttributesChanged(self._me, cleared)))
         return effects
 
     def clean(
@@ -270,7 +270,7 @@ class LocalNode:
         )
         if leftover:
             self.set(leftover)
-            effects.append(TellStatus(AttributesChanged(self._me, leftover)))
+            effects.append(MulticastStatus(AttributesChanged(self._me, leftover)))
         return effects
 
     def _clean_history(self, id: str, *, lets_go: bool) -> list[LocalEffect]:
@@ -280,7 +280,7 @@ class LocalNode:
         how = None if lets_go or is_given_up else self.executor.doubt(id)
         if how is None or newest is None:
             return self.forget(id)
-        return [*self.forget(id), TellStatus(Ran(marked(id, how, newest.changed_s)))]
+        return [*self.forget(id), MulticastStatus(Ran(marked(id, how, newest.changed_s)))]
 
     def _clean_operation(
         self, ids: list[str], operation: str, interval_ms: int, *, lets_go: bool
@@ -298,7 +298,7 @@ class LocalNode:
                 effects += self._clean_history(id, lets_go=lets_go)
             elif gone:
                 self.set(gone)
-                effects.append(TellStatus(AttributesChanged(self._me, gone)))
+                effects.append(MulticastStatus(AttributesChanged(self._me, gone)))
         return effects
 
     def _failures(self, resource: str) -> Pairs:

@@ -233,7 +233,7 @@ class Fences(Part):
                     if self.silent.is_early(case):
                         # The lost node may be the coordinator that would have to order this
                         # message.
-                        report = dc.FenceTold(self._cluster_state.me, result)
+                        report = dc.FenceReported(self._cluster_state.me, result)
                         effects += self._member_port.control(report, now)
                     if ok:
                         effects += self._prove_by_case(result, now)

@@ -45,7 +45,7 @@ class WatchdogPolicy:
         """Store that *value* is being sent to the others. Some receive it before this node does."""
         self._promised = self._promised or value.endswith(BITES)
 
-    def told(self, value: str) -> None:
+    def confirmed(self, value: str) -> None:
         """Store the *value* that all other nodes have received about this node's watchdog."""
         self._promised = value.endswith(BITES)
 

@@ -55,7 +55,7 @@ def end_recorded(directory: str, wait_s: float) -> bool:
     for name in names:
         match name.split("_"):
             case [machine, session, brain, born, group, start] if group.isdecimal():
-                if machine == _machine() and _lives(brain, born):
+                if machine == _machine() and _is_same_process(brain, born):
                     continue  # of another daemon, beside which this one will refuse to run
                 over.append(name)
                 sessions = {fields[_SESSION] for fields in _members(int(group))}
@@ -104,7 +104,7 @@ def start_of(pid: int) -> str:
     return fields[_START] if fields else ""
 
 
-def _lives(pid: str, start: str) -> bool:
+def _is_same_process(pid: str, start: str) -> bool:
     fields = _stat(pid)
     return _is_running(fields) and fields[_START] == start
 

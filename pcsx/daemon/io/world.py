@@ -391,7 +391,7 @@ class World:
                 self._listener.write(effect.client, effect.data)
             elif effect.__class__ is out.Reply:
                 self._reply(effect)
-            elif effect.__class__ is out.TellHeart:
+            elif effect.__class__ is out.SendToHeart:
                 frame = effect.frame
                 if frame.__class__ is Transmit and frame.direct:
                     for rest in self._direct.send(frame.nodes, frame.payload):

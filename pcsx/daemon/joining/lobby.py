@@ -125,7 +125,7 @@ class Lobby:
                 stream = self._store_tickets.pop(ticket, 0)
                 if failure and stream and stream == self._founder:
                     self._end_adoption(undo=True)
-                return [*self.say(stream, {"error": failure} if failure else {"ok": True})]
+                return [*self.send_json(stream, {"error": failure} if failure else {"ok": True})]
 
     def reserve(self, cluster: str) -> bool:
         """Keep this node for the new *cluster* of its own founder; False: another has it."""
@@ -168,8 +168,8 @@ class Lobby:
             if channel is not None and channel.open and channel.digits == code:
                 visitor.accepted = same
                 if same:
-                    return [TrustStream(stream), *self.say(stream, {"accepted": True})]
-                return [*self.say(stream, {"error": "the codes differ"}), CloseStream(stream)]
+                    return [TrustStream(stream), *self.send_json(stream, {"accepted": True})]
+                return [*self.send_json(stream, {"error": "the codes differ"}), CloseStream(stream)]
         return []
 
     def knows(self, code: str) -> bool:
@@ -259,18 +259,18 @@ class Lobby:
             message = json_object(payload) if self._is_known(visitor) else {"ask": ""}
             ask = message["ask"]
         except (ValueError, KeyError) as error:
-            refusal = self.say(stream, {"error": f"the question is invalid: {error}"})
+            refusal = self.send_json(stream, {"error": f"the question is invalid: {error}"})
             return [*refusal, CloseStream(stream)]
         if visitor.channel.way is TrustMethod.NODE:
             cluster = (cluster_of(visitor.first) or b"").hex()
             return [Returning(stream, cluster, visitor.channel.peer_key, message, visitor.peer)]
         if visitor.channel.way is TrustMethod.TOKEN:
             if ask != "join":
-                return [*self.say(stream, {"error": f"a token does not allow to {ask}"})]
+                return [*self.send_json(stream, {"error": f"a token does not allow to {ask}"})]
             token = token_id(visitor.first) or b""
             return [Newcomer(stream, token, visitor.peer, visitor.channel.peer_key, message)]
         if visitor.channel.way is TrustMethod.CODE and not visitor.accepted:
-            return [*self.say(stream, {"error": "the code was not confirmed here yet"})]
+            return [*self.send_json(stream, {"error": "the code was not confirmed here yet"})]
         match ask:
             case "survey" if self.looks:
                 return [AskSurvey(stream)]
@@ -288,13 +288,13 @@ class Lobby:
                 return [StoreRemote(next(self._numbers), b"")]
             case "ignite" if stream == self._founder and (adoption := self.adoption):
                 again, adoption.is_started = adoption.is_started, True
-                return [*self.say(stream, {"ok": True}), *([] if again else [Ignite()])]
+                return [*self.send_json(stream, {"ok": True}), *([] if again else [Ignite()])]
             case "release" if stream == self._founder:
                 return [self._release(stream)]
             case "keep" if stream == self._founder:
                 self._end_adoption(undo=False)
-                return [*self.say(stream, {"ok": True})]
-        return [*self.say(stream, {"error": f"{self._own.me.name} cannot {ask} now"})]
+                return [*self.send_json(stream, {"ok": True})]
+        return [*self.send_json(stream, {"error": f"{self._own.me.name} cannot {ask} now"})]
 
     def _adopt(
         self, stream: int, message: dict[str, Any], channel: TrustChannel, now: Now
@@ -307,9 +307,9 @@ class Lobby:
             if mine.key != public_of(self._own.me.identity) or len(psk) != 32:
                 raise ValueError("not for this node")
         except (ValueError, KeyError, TypeError, StopIteration) as error:
-            return [*self.say(stream, {"error": f"the adoption is incomplete: {error}"})]
+            return [*self.send_json(stream, {"error": f"the adoption is incomplete: {error}"})]
         if fault := channel.fault_at(config.level):
-            return [*self.say(stream, {"error": fault})]
+            return [*self.send_json(stream, {"error": fault})]
         self.adopted, self._founder = config.cluster, stream
         self.adoption = LobbyAdoption(config, now.ms)
         ticket = next(self._numbers)
@@ -328,9 +328,9 @@ class Lobby:
         try:
             seat = RemoteSeat.from_bytes(message["seat"].encode())
         except (ValueError, KeyError, TypeError, AttributeError) as error:
-            return [*self.say(stream, {"error": f"its credentials are invalid: {error}"})]
+            return [*self.send_json(stream, {"error": f"its credentials are invalid: {error}"})]
         if fault := channel.fault_at(seat.config.level):
-            return [*self.say(stream, {"error": fault})]
+            return [*self.send_json(stream, {"error": fault})]
         self._server, ticket = stream, next(self._numbers)
         self._store_tickets[ticket] = stream
         text = f"a remote node of cluster {seat.config.name} as {seat.name}"
@@ -339,9 +339,9 @@ class Lobby:
     def surveyed(self, stream: int, managers: tuple[str, ...], now: Now) -> list[Effect | Outcome]:
         """Answer the survey on *stream*, with the other cluster *managers* on this machine."""
         me = replace(self._own.me, managers=managers)
-        return [*self.say(stream, survey_of(me, self.cluster, now.wall))]
+        return [*self.send_json(stream, survey_of(me, self.cluster, now.wall))]
 
-    def say(self, stream: int, message: dict[str, Any]) -> list[Effect]:
+    def send_json(self, stream: int, message: dict[str, Any]) -> list[Effect]:
         """Send *message* as JSON to the other end of *stream* if it is still connected."""
         return self.send(stream, json.dumps(message).encode())
 

@@ -100,13 +100,13 @@ def _bare(address: Address) -> Address:
     return Address(address.host.partition("%")[0], address.port)
 
 
-def as_told(addresses: Addresses) -> dict[str, list[str]]:
+def addresses_as_json(addresses: Addresses) -> dict[str, list[str]]:
     """Return *addresses* as plain JSON."""
     return {str(id): [f"{a.host} {a.port}" for a in each] for id, each in addresses.items()}
 
 
 def read(plain: Any) -> Addresses:
-    """Return the addresses that `as_told` wrote; empty if they are invalid."""
+    """Return the addresses that `addresses_as_json` wrote; empty if they are invalid."""
     found: Addresses = {}
     try:
         for id, texts in plain.items():

@@ -77,7 +77,7 @@ class Newcomer:
     token: bytes
     host: str
     key: bytes
-    said: dict[str, Any]
+    question: dict[str, Any]
 
 
 @dataclass(frozen=True, slots=True)
@@ -90,7 +90,7 @@ class Returning:
     stream: int
     cluster: str
     key: bytes
-    said: dict[str, Any]
+    question: dict[str, Any]
     host: str = ""
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 
 from pcsx.daemon import events
-from pcsx.daemon.effects import Effect, KeepIdentity, KeepKeys, TellHeart, UseIdentity
+from pcsx.daemon.effects import Effect, KeepIdentity, KeepKeys, SendToHeart, UseIdentity
 from pcsx.daemon.keys import cluster_key, node_key
 from pcsx.daemon.keys.cluster_key import Rotation
 from pcsx.daemon.keys.node_key import Rekeying
@@ -173,7 +173,7 @@ class Keys(Part):
                 case cluster_key.Use(keys):
                     effects.append(port.Note("keys", f"{len(keys)} keys open sessions now"))
                     effects += [
-                        TellHeart(ring_effect.frame)
+                        SendToHeart(ring_effect.frame)
                         for ring_effect in self._ring.use_keys(keys)
                         if isinstance(ring_effect, port.SendFrame)
                     ]
@@ -211,7 +211,7 @@ class Keys(Part):
                 case node_key.BeKnownBy(identities):
                     effects.append(UseIdentity(identities[0]))
                     effects += [
-                        TellHeart(ring_effect.frame)
+                        SendToHeart(ring_effect.frame)
                         for ring_effect in self._ring.use_identities(identities)
                         if isinstance(ring_effect, port.SendFrame)
                     ]

@@ -43,7 +43,7 @@ class AlertEvents(Part):
         """
         return self._cluster_state.members[:1] == (self._cluster_state.me,)
 
-    def tell(self, event: alerts.Happened | None, now: Now) -> list[Effect]:
+    def send(self, event: alerts.Happened | None, now: Now) -> list[Effect]:
         """Send alerts for *event*, if any are configured."""
         if event is None or not self.alerts.wanted:
             return []
@@ -52,11 +52,11 @@ class AlertEvents(Part):
             self.alerts.tellers = tellers_of(self._cluster_state.ledger.replica.cib, now.wall)
         except Exception as error:  # the daemon must survive any configuration
             return [Note("alerts", f"cannot read the alerts, the last ones stay in use: {error!r}")]
-        return list(self.alerts.tell(event, now))
+        return list(self.alerts.send(event, now))
 
     def of_operation(self, record: OpRecord, now: Now) -> list[Effect]:
         """Send alerts for the result of an operation on this node."""
-        return self.tell(alerts.operation_event(self._cluster_state.name, record), now)
+        return self.send(alerts.operation_event(self._cluster_state.name, record), now)
 
     def of_view(self, old: tuple[int, ...], new: tuple[int, ...], now: Now) -> list[Effect]:
         """Send alerts for nodes that entered or left the view."""
@@ -66,13 +66,13 @@ class AlertEvents(Part):
         states += [(id, "lost") for id in old if id not in new]
         effects: list[Effect] = []
         for id, state in sorted(states):
-            effects += self.tell(alerts.node_event(self._cluster_state.name_of(id), id, state), now)
+            effects += self.send(alerts.node_event(self._cluster_state.name_of(id), id, state), now)
         return effects
 
     def of_attribute(self, node: int, name: str, value: str, now: Now) -> list[Effect]:
         """Send alerts for a changed transient attribute of *node*."""
         event = alerts.attribute_event(self._cluster_state.name_of(node), node, name, value)
-        return self.tell(event, now)
+        return self.send(event, now)
 
     def _of_fencing(self, ended: FencingEnded, now: Now) -> list[Effect]:
         """Send alerts for the end of a fencing."""
@@ -84,4 +84,4 @@ class AlertEvents(Part):
             names.get(case.target, str(case.target)), case.action, by=names.get(case.executor, ""),
             origin=case.by, verdict=case.verdict, reason=case.reason, case=case.case,
         )  # fmt: skip
-        return self.tell(event, now)
+        return self.send(event, now)

@@ -64,14 +64,14 @@ class CrashNews:
     def show(self, news: str, now: Now) -> list[Effect]:
         """Have `pcsx status` show *news* after this node's name, for an hour."""
         self._state_repair.news, self._until_ms = news, now.ms + SHOWN_MS
-        return self._state_repair.say_log(now)
+        return self._state_repair.report_log(now)
 
     def look(self, now: Now) -> list[Effect]:
         """Stop showing this node's news after an hour. Called every few seconds."""
         if not self._until_ms or now.ms < self._until_ms:
             return []
         self._until_ms, self._state_repair.news = 0, ""
-        return self._state_repair.say_log(now)
+        return self._state_repair.report_log(now)
 
     def view_changed(self, members: Iterable[int], left: Iterable[Departed]) -> None:
         """Remember the nodes that *left* because their daemon died, until they are back."""

@@ -143,7 +143,7 @@ class DecidedFacts(Part):
     def _ticketed(self, fact: ledger.TicketDecided, now: Now) -> list[Effect]:
         """Note a changed ticket, and have the cluster scheduled again at once."""
         if left_running.is_record(fact.ticket):
-            text = left_running.told(fact)
+            text = left_running.journal_line(fact)
             return [
                 port.Note("cib", text),
                 *self._member_port.control(dc.Stir(text, anew=True), now),

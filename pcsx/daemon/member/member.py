@@ -29,15 +29,15 @@ from pcsx.daemon.effects import (
     LeftRing,
     PlanTransition,
     RunsHere,
+    SendToHeart,
     Spawn,
-    TellHeart,
 )
 from pcsx.daemon.executor import attributes as attrs
 from pcsx.daemon.executor import executor
 from pcsx.daemon.executor.agent_metadata import MetadataReader
 from pcsx.daemon.executor.alerts import Alerts
 from pcsx.daemon.executor.local_node import LocalEffect, LocalNode
-from pcsx.daemon.executor.local_node import TellStatus as LocalTell
+from pcsx.daemon.executor.local_node import MulticastStatus as LocalTell
 from pcsx.daemon.executor.throttle import jobs_at_once
 from pcsx.daemon.fencing.fencer import Fencer
 from pcsx.daemon.fencing.member_fencing import Fences
@@ -255,7 +255,7 @@ class Member:
     def begin(self, now: Now) -> list[Effect]:
         """Configure the heart and start the ring's machine."""
         self.shutdown.began_ms = now.ms
-        work: list[Effect] = [TellHeart(self.ring.heart_config(self.cluster_state.config))]
+        work: list[Effect] = [SendToHeart(self.ring.heart_config(self.cluster_state.config))]
         work += self.keys.configured(now)
         work += [*self.timed_undo.follow(now), *self._want_metadata(now)]
         return work + self.step_ring(Tick(), now)
@@ -441,7 +441,7 @@ class Member:
                 case port.Left():
                     effects += [
                         *self.shutdown.dismiss_watchdog(),
-                        TellHeart(Unconfigure()),
+                        SendToHeart(Unconfigure()),
                         LeftRing(),
                     ]
         return effects
@@ -508,7 +508,7 @@ class Member:
         if old and apart:
             effects += self.forwards.lost(now, apart)
         effects += self.run(executor.Anew(), now)
-        effects += self.state_repair.say_log(now)
+        effects += self.state_repair.report_log(now)
         self.state_writer.disconnect_remotes({gone.node for gone in regular.left})
         is_short = were_heard and self._may_be_short(regular.view)
         self.state_writer.records_shared()
@@ -740,7 +740,7 @@ class Member:
         effects: list[Effect] = []
         for effect in self.controller.step(event, now):
             match effect:
-                case dc.TellAll(message):
+                case dc.MulticastOrder(message):
                     # Without fencing, nothing starts before all members know of it.
                     safe = isinstance(message, messages.Orders) and not self.cluster_state.fencing
                     effects += self.multicast(message, now, safe=safe)
@@ -749,7 +749,7 @@ class Member:
                 case dc.CommitFact(fact):
                     effects += self.proposals.decide(fact, now)
                 case dc.RunProgress(text, done, of):
-                    effects += self.rest_waiters.told(text, done, of)
+                    effects += self.rest_waiters.send_progress(text, done, of)
                 case dc.AtRest():
                     effects += self.rest_waiters.serve(now)
                 case PlanTransition() | KeepDecision() | port.Note():

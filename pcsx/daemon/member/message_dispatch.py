@@ -38,12 +38,12 @@ class MessageDispatch:
             return [Note("node", f"a message of {name} is not valid: {error}")]
         if isinstance(message, messages.Served):
             return self.services.receive(sender, message.word, place)
-        if isinstance(message, messages.RemoteTold):
+        if isinstance(message, messages.ForwardedReports):
             return self._of_remote(sender, message, place, now)
         return [] if isinstance(message, _DIRECT) else self.parts.receive(sender, message, now)
 
     def _of_remote(
-        self, sender: int, forwarded: messages.RemoteTold, place: int, now: Now
+        self, sender: int, forwarded: messages.ForwardedReports, place: int, now: Now
     ) -> list[Effect]:
         """Handle the messages of a remote node like those of a member, except for its status."""
         node, effects = forwarded.node, list[Effect]()

@@ -71,7 +71,7 @@ class NodeReports(Part):
             self._takeover.heard(node, up_to_date=False)
         effects = self._member_port.publish(StatusStored(sender, status.attributes), now)
         for result in status.fenced:
-            effects += self._member_port.control(dc.FenceTold(sender, result), now)
+            effects += self._member_port.control(dc.FenceReported(sender, result), now)
         return effects + self._member_port.control(dc.Came(f"status of node {sender}"), now)
 
     def _attributes(
@@ -124,7 +124,7 @@ class NodeReports(Part):
         if not self._is_known(sender):
             return []
         self._state_writer.store_fence_result(sender, result.case)
-        return self._member_port.control(dc.FenceTold(sender, result), now)
+        return self._member_port.control(dc.FenceReported(sender, result), now)
 
     def _is_known(self, node: int) -> bool:
         return node in self._cluster_state.node_table.nodes

@@ -89,7 +89,7 @@ class ReceivedOrders(Part):
         return self._member_port.publish(order, now)
 
     def _clean(self, sender: int, clean: messages.Clean, now: Now) -> list[Effect]:
-        effects = self._remotes.tell(sender, clean.node, clean, now)
+        effects = self._remotes.forward(sender, clean.node, clean, now)
         if clean.refresh and self._state_writer.unlock(clean.node, clean.resource):
             why = f"{clean.resource or 'all'} is not locked to a node any more"
             effects += self._member_port.control(dc.Stir(why), now)
@@ -118,4 +118,4 @@ class ReceivedOrders(Part):
     ) -> list[Effect]:
         if changed.node == self._cluster_state.me != sender:
             self._local.set(changed.attributes)
-        return self._remotes.tell(sender, changed.node, changed, now)
+        return self._remotes.forward(sender, changed.node, changed, now)

@@ -46,7 +46,7 @@ class RestWaiters(Part):
         """Answer *waiter* once the cluster is at rest or its time is up."""
         self._all.append(waiter)
 
-    def told(self, text: str, done: int, of: int) -> list[Effect]:
+    def send_progress(self, text: str, done: int, of: int) -> list[Effect]:
         """Send the progress of the cluster's work to all waiting clients."""
         line = {"progress": {"action": text, "done": done, "of": of}}
         effects: list[Effect] = []

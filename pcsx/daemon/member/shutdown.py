@@ -14,7 +14,7 @@ from pcsx.cib import Cib
 from pcsx.cib.cluster_options import QuorumPolicy, cluster_options
 from pcsx.cib.left_alone import instances_of, left_alone, nodes_left_alone
 from pcsx.cib.stop_time import Stopping, stopping_of
-from pcsx.daemon.effects import Effect, LeftRing, ResetMachine, TellHeart
+from pcsx.daemon.effects import Effect, LeftRing, ResetMachine, SendToHeart
 from pcsx.daemon.executor import executor
 from pcsx.daemon.executor.local_node import LocalNode
 from pcsx.daemon.fencing.fencer import Fencer
@@ -401,19 +401,19 @@ class Shutdown(Part):
             # The others may already run these resources: end them at once.
             ending.append(ResetMachine(f"it was fenced and still runs {' '.join(failed)}"))
         if self.verdict:
-            return [*ending, TellHeart(Unconfigure()), LeftRing(self.verdict)]
+            return [*ending, SendToHeart(Unconfigure()), LeftRing(self.verdict)]
         if self._stopping and failed:
             # No leave notice: it would report that nothing runs here, and others would start the
             # resources.
             return [
                 *ending,
-                TellHeart(Unconfigure()),
+                SendToHeart(Unconfigure()),
                 LeftRing(f"it still runs {' '.join(failed)}"),
             ]
         if self._stopping:
             return [*ending, *self.leave(now)]
         if self._ends_boot:
-            return [*ending, TellHeart(Unconfigure()), LeftRing("quorum was lost")]
+            return [*ending, SendToHeart(Unconfigure()), LeftRing("quorum was lost")]
         return ending
 
     # --- the watchdog -----------------------------------------------------------------------------
@@ -426,7 +426,7 @@ class Shutdown(Part):
         wanted_ms = self._fencer.known.devices.watchdog_ms(self._cluster_state.name) if asked else 0
         watchdog_policy.relies(wanted_ms, pair=bool(self._ring.log.solo.partner))
         guards = watchdog_policy.look(now, quorate=self._cluster_state.quorum.quorate)
-        effects: list[Effect] = [TellHeart(guard) for guard in guards]
+        effects: list[Effect] = [SendToHeart(guard) for guard in guards]
         name, value = watchdog_policy.attribute
         if self._local.attributes.get(name, "") != value:
             self._local.set(((name, value),))
@@ -438,7 +438,7 @@ class Shutdown(Part):
 
     def _status(self, status: StatusStored, _now: Now) -> list[Effect]:
         if status.node == self._cluster_state.me:
-            self.watchdog_policy.told(dict(status.attributes).get(WATCHDOG, ""))
+            self.watchdog_policy.confirmed(dict(status.attributes).get(WATCHDOG, ""))
         return []
 
     def _attributes(
@@ -446,9 +446,9 @@ class Shutdown(Part):
     ) -> list[Effect]:
         is_own = changed.node == sender == self._cluster_state.me
         if is_own and WATCHDOG in (attributes := dict(changed.attributes)):
-            self.watchdog_policy.told(attributes[WATCHDOG])
+            self.watchdog_policy.confirmed(attributes[WATCHDOG])
         return []
 
     def dismiss_watchdog(self) -> list[Effect]:
         """Disarm the watchdog, unless only it can end a resource that still runs here."""
-        return [TellHeart(guard) for guard in self.watchdog_policy.dismiss()]
+        return [SendToHeart(guard) for guard in self.watchdog_policy.dismiss()]

@@ -80,7 +80,7 @@ class StateRepair(Part):
         self._due_ms = self._since_ms = now.ms
         text = f"this node's state does not match the log: entry {index}: {self._fault}"
         note = port.Note("cib", text)
-        return [note, *self._member_port.step_ring(port.Mistrust(), now), *self.say_log(now)]
+        return [note, *self._member_port.step_ring(port.Mistrust(), now), *self.report_log(now)]
 
     def tick(self, now: Now) -> list[Effect]:
         """Request the state of the leader, or of any other member if this node leads."""
@@ -132,9 +132,9 @@ class StateRepair(Part):
     def disk_changed(self, trouble: port.DiskTrouble, now: Now) -> list[Effect]:
         """Report to all members that this node's disk hangs, has failed, or works again."""
         self._disk_trouble = trouble.text
-        return self.say_log(now)
+        return self.report_log(now)
 
-    def say_log(self, now: Now) -> list[Effect]:
+    def report_log(self, now: Now) -> list[Effect]:
         """Report to all members whether and why this node does not fully take part in the log."""
         text = self._left_out or self.news
         if self._cluster_state.diverged:
@@ -179,4 +179,4 @@ class StateRepair(Part):
             self._state_writer.set_diverged(False)
             self._due_ms = None
             mended.append(port.Note("cib", "this node's state matches the cluster's again"))
-        return mended + self.say_log(now)
+        return mended + self.report_log(now)

@@ -141,7 +141,7 @@ class StateWriter:
         self.cluster_state.open_orders.add(node, orders, now)
         self.cluster_state.owed_notifications.ordered(orders)
         if (known := self.cluster_state.node_table.nodes.get(node)) is not None:
-            known.told(orders)
+            known.remember_orders(orders)
 
     def add_fence_order(self, order: messages.FenceOrder) -> None:
         """Store which member carries out a fencing case."""

@@ -68,7 +68,7 @@ class CaseClosed:
 
 
 @dataclass(frozen=True, slots=True)
-class FenceTold:
+class FenceReported:
     """*node* reports the result of a fencing case that it carried out."""
 
     node: int
@@ -76,7 +76,7 @@ class FenceTold:
 
 
 ControllerEvent = (
-    Stir | Came | OpCame | Answered | CaseOpened | CaseClosed | FenceTold | Planned | Tick
+    Stir | Came | OpCame | Answered | CaseOpened | CaseClosed | FenceReported | Planned | Tick
 )
 
 
@@ -84,7 +84,7 @@ ControllerEvent = (
 
 
 @dataclass(frozen=True, slots=True)
-class TellAll:
+class MulticastOrder:
     """Send *message* to all members, in the view's order."""
 
     message: ViewMessage
@@ -121,5 +121,12 @@ class AtRest:
 
 
 ControllerEffect = (
-    TellAll | CommitFact | Release | PlanTransition | KeepDecision | RunProgress | AtRest | Note
+    MulticastOrder
+    | CommitFact
+    | Release
+    | PlanTransition
+    | KeepDecision
+    | RunProgress
+    | AtRest
+    | Note
 )

@@ -16,7 +16,7 @@ from pcsx.agents.types import Exit, Invocation
 from pcsx.daemon.effects import ForgetStart, Kill, LeaveContainer, ServeContainer, Spawn
 from pcsx.daemon.events import ChildExited, Stored
 from pcsx.daemon.executor.executor import AllStopped, Anew, Executor, ExecutorEvent, Obey
-from pcsx.daemon.executor.local_node import LocalEffect, LocalNode, TellStatus
+from pcsx.daemon.executor.local_node import LocalEffect, LocalNode, MulticastStatus
 from pcsx.daemon.remote import inside
 from pcsx.daemon.remote.port import (
     ConnectionEffect,
@@ -31,10 +31,10 @@ from pcsx.daemon.state.messages import (
     AttributesChanged,
     Clean,
     Declined,
+    ForwardedReports,
     NodeStatus,
     Pairs,
     RemoteGone,
-    RemoteTold,
     ViewMessage,
     encode,
 )
@@ -294,8 +294,8 @@ class Containers:
         (number,) = self._children(ended, 1)
         return [Spawn(number, inside.watch(process, self._own.executor.host))]
 
-    def _status(self, known: _Container, now: Now) -> RemoteTold:
-        return RemoteTold(known.remote.id, (encode(known.local.status(known.boot, now)),))
+    def _status(self, known: _Container, now: Now) -> ForwardedReports:
+        return ForwardedReports(known.remote.id, (encode(known.local.status(known.boot, now)),))
 
     def status(self, name: str, now: Now) -> NodeStatus | None:
         """Return the whole status of the node *name*; None if it is not in use here."""
@@ -325,8 +325,8 @@ class Containers:
         effects: list[ConnectionEffect] = []
         for effect in local_effects:
             match effect:
-                case TellStatus(message):
-                    effects.append(Report(RemoteTold(known.remote.id, (encode(message),))))
+                case MulticastStatus(message):
+                    effects.append(Report(ForwardedReports(known.remote.id, (encode(message),))))
                 case Spawn(child, invocation):
                     effects += self._call(known, child, invocation, now)
                 case AllStopped() | ForgetStart():
@@ -371,7 +371,7 @@ class Containers:
 
     # --- what others decide -----------------------------------------------------------------------
 
-    def tell(self, node: int, message: ViewMessage, now: Now) -> list[ConnectionEffect]:
+    def forward(self, node: int, message: ViewMessage, now: Now) -> list[ConnectionEffect]:
         """Handle a message about the node *node*, if it is in use here."""
         known = next((each for each in self._running.values() if each.remote.id == node), None)
         match message:

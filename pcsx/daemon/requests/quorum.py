@@ -27,13 +27,15 @@ from pcsx.values import Now
 def info(context: RequestContext, request: QuorumInfo, now: Now) -> dict[str, Any]:
     """Return the state of quorum here, and with the effect of losing the nodes *lost*."""
     member = context.member
-    told = explained(member.cluster_state, member.ring, member.controller, member.fences.pair, now)
-    told["witness"] = witness.described(context)
+    result = explained(
+        member.cluster_state, member.ring, member.controller, member.fences.pair, now
+    )
+    result["witness"] = witness.described(context)
     if request.lost:
         lost = sorted({node_named(member.cluster_state.config, name).id for name in request.lost})
         near = member.ring.log.with_witness(member.cluster_state.members)
-        told["foreseen"] = foreseen(member.ring.log.voters, near, lost, request.how)
-    return told
+        result["foreseen"] = foreseen(member.ring.log.voters, near, lost, request.how)
+    return result
 
 
 def update(context: RequestContext, request: QuorumUpdate, now: Now) -> list[Effect]:
@@ -128,8 +130,8 @@ def unblock(context: RequestContext, _request: QuorumUnblock, now: Now) -> list[
     member = context.member
     if not member.ring.log.blocked:
         return context.ok({"unblocked": False})
-    told = member.multicast(messages.UnblockQuorum(context.user), now)
-    return [*told, *context.ok({"unblocked": True})]
+    sent = member.multicast(messages.UnblockQuorum(context.user), now)
+    return [*sent, *context.ok({"unblocked": True})]
 
 
 def _answered(

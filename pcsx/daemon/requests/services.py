@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from pcsx.daemon.effects import Effect, TellHeart
+from pcsx.daemon.effects import Effect, SendToHeart
 from pcsx.daemon.requests.context import RequestContext
 from pcsx.protocol import Request, RingStats, StoreGet
 from pcsx.ring.transport.frames import AskStats
@@ -20,7 +20,7 @@ def ask(context: RequestContext, request: Request, _now: Now) -> list[Effect]:
 def stats(context: RequestContext, _request: RingStats, _now: Now) -> list[Effect]:
     """Ask the heart for its counters, and answer with them."""
     context.member.stats_waits.append(context.answer)
-    return [TellHeart(AskStats())]
+    return [SendToHeart(AskStats())]
 
 
 def store_get(context: RequestContext, request: StoreGet, _now: Now) -> list[Effect]:
@@ -35,4 +35,4 @@ def store_get(context: RequestContext, request: StoreGet, _now: Now) -> list[Eff
         return context.report(read)
     # The answer waits for new counters from the heart.
     context.member.stats_waits.append(lambda _stats, _last: context.report(read))
-    return [TellHeart(AskStats())]
+    return [SendToHeart(AskStats())]

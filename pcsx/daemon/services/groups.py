@@ -132,7 +132,7 @@ class GroupService(Service):
         joined = self._clients.pop(client.key, None)
         effects: list[Effect] = []
         for group in joined.groups if joined is not None else ():
-            effects += self._place.say(Exited(group, client, True), False)
+            effects += self._place.multicast(Exited(group, client, True), False)
         return effects
 
     def ended(self, error: PcsxError) -> list[Effect]:
@@ -158,7 +158,7 @@ class GroupService(Service):
         if views:
             client.views.append(answer)
             effects += answer({"progress": self._view_line}, False) if self._view_line else []
-        return [*effects, *self._place.say(Entered(group, process), False)]
+        return [*effects, *self._place.multicast(Entered(group, process), False)]
 
     def _leave(self, process: Process, group: str) -> list[Effect]:
         """Leave *group*, and end its stream of messages."""
@@ -171,7 +171,7 @@ class GroupService(Service):
         if not client.groups:
             del self._clients[process.key]
         return [
-            *self._place.say(Exited(group, process, False), False),
+            *self._place.multicast(Exited(group, process, False), False),
             *answer({"left": group}, True),
         ]
 
@@ -185,7 +185,7 @@ class GroupService(Service):
             raise Failed(text, f"A group's message has up to {MESSAGE_MAX // 1024} KiB.")
         self._place.check_room()
         ticket = self._place.wait(answer)
-        return self._place.say(Sent(sent.group, process.key, sent.message, ticket), sent.safe)
+        return self._place.multicast(Sent(sent.group, process.key, sent.message, ticket), sent.safe)
 
     def _report_changes(self, changes: list[groups.GroupChanged]) -> list[Effect]:
         """Report *changes* to the clients in each group."""

@@ -22,7 +22,7 @@ UNORDERED_MAX: Final = 512
 
 Answerer = Callable[[Any, bool], list[Effect]]
 """Receives progress, then the answer or an error. The flag is true for the last call."""
-Say = Callable[[Any, bool], list[Effect]]
+Multicast = Callable[[Any, bool], list[Effect]]
 """Sends a message to all members in order. The flag asks for SAFE delivery."""
 
 
@@ -39,8 +39,8 @@ def first_lines(
 class ServicePlace:
     """This node's place in the view, and the requests that wait for the order of their message."""
 
-    def __init__(self, me: int, name_of: Callable[[int], str], say: Say) -> None:
-        self.me, self.name_of, self.say = me, name_of, say
+    def __init__(self, me: int, name_of: Callable[[int], str], multicast: Multicast) -> None:
+        self.me, self.name_of, self.multicast = me, name_of, multicast
         self.epoch = 0
         self.quorate = False
         self._ticket = 0

@@ -90,7 +90,7 @@ class LockService(Service):
             for name, answer in client.items():
                 text = f"the lock {name} cannot be granted now: quorum was lost"
                 effects += answer(NoQuorum(text), True)
-        return effects + [effect for each in freed for effect in self._place.say(each, False)]
+        return effects + [effect for each in freed for effect in self._place.multicast(each, False)]
 
     def hear(self, sender: int, message: Any, place: int) -> list[Effect]:
         """Apply an ordered message to the table."""
@@ -117,7 +117,7 @@ class LockService(Service):
         """Free the locks of *client*."""
         effects: list[Effect] = []
         for name in self._answers.pop(client, ()):
-            effects += self._place.say(Freed(name, client), False)
+            effects += self._place.multicast(Freed(name, client), False)
         return effects
 
     def ended(self, error: PcsxError) -> list[Effect]:
@@ -139,14 +139,14 @@ class LockService(Service):
             raise Failed(f"{locks.LOCKS_MAX} locks are held or waited for already")
         self._place.check_room()
         self._answers.setdefault(client, {})[name] = answer
-        return self._place.say(Asked(name, client), False)
+        return self._place.multicast(Asked(name, client), False)
 
     def _release(self, client: Process, name: str) -> list[Effect]:
         """Release the lock *name*, or stop waiting for it."""
         answer = self._answers.get(client, {}).pop(name, None)
         if answer is None:
             raise Failed(f"this connection has not asked for the lock {name}")
-        freed = self._place.say(Freed(name, client), False)
+        freed = self._place.multicast(Freed(name, client), False)
         return [*freed, *answer({"released": name}, True)]
 
     def _list(self) -> list[dict[str, Any]]:
@@ -167,7 +167,7 @@ class LockService(Service):
         for effect in pending:
             match effect:
                 case locks.SendLockMessage(word):
-                    effects += self._place.say(word, True)
+                    effects += self._place.multicast(word, True)
                 case locks.Grant(name, process, token):
                     answer = self._answers.get(process, {}).get(name)
                     if answer is not None:
@@ -175,7 +175,7 @@ class LockService(Service):
                         effects += answer(line, False)
                     elif process.node == self._place.me:
                         # The client that wanted the lock is gone: free the lock again.
-                        effects += self._place.say(Freed(name, process), False)
+                        effects += self._place.multicast(Freed(name, process), False)
                 case locks.Free(name, process, lost):
                     self._is_lock_lost |= lost
                     answer = self._answers.get(process, {}).pop(name, None)

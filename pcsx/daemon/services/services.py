@@ -92,7 +92,7 @@ class Services:
             self.locks.own_state,
             self.locks.table.of_others(),
         )
-        return effects + self.place.say(state, False)
+        return effects + self.place.multicast(state, False)
 
     def quorum_changed(self, quorum: dict[str, Any]) -> list[Effect]:
         """Pass a changed state of quorum to the services."""

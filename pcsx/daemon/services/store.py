@@ -143,7 +143,7 @@ class StoreService(Service):
         self._place.check_room()
         ticket = self._place.wait(answer)
         self._unordered[ticket] = written = Written(key, kind, value, ticket)
-        return self._place.say(written, False)
+        return self._place.multicast(written, False)
 
     def _watch(self, client: Process, prefix: str, revision: str, answer: Answerer) -> list[Effect]:
         """Send changes under *prefix* to *answer*: those after *revision*, or first all entries."""

@@ -408,7 +408,7 @@ class ClusterState:
         history = node.history.xml(name, self.config.cluster)
         if name in cut_off or self._is_between_boots(remote.id):
             history = ()
-        attributes = node.told_attributes
+        attributes = node.status_attributes
         if self.is_held(remote.id) and covers(self.ledger.tickets, remote.id, node.boot):
             attributes = tuple(sorted({**dict(attributes), **HELD}.items()))
         return NodeStateRecord(

@@ -55,7 +55,7 @@ def ended(node: int, *, by: str, wall_s: int) -> TicketDecided:
     return TicketDecided(f"{_NAME}{node}", (), (), True, by, wall_s)
 
 
-def told(fact: TicketDecided) -> str:
+def journal_line(fact: TicketDecided) -> str:
     """Return a journal line about *fact*, a record or its end."""
     node = fact.ticket.removeprefix(_NAME)
     if fact.forgotten:

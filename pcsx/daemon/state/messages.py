@@ -295,7 +295,7 @@ class KeyWish:
 
 
 @dataclass(frozen=True, slots=True)
-class RemoteTold:
+class ForwardedReports:
     """Reports of the remote node *node*: messages encoded by `encode`."""
 
     node: int
@@ -365,7 +365,7 @@ ViewMessage = (
     | KeyHeld
     | KeyOffer
     | KeyWish
-    | RemoteTold
+    | ForwardedReports
     | RemoteGone
     | RemoteBack
     | Relayed
@@ -396,7 +396,7 @@ _CODEC: Final[Codec[ViewMessage]] = Codec(
         31: KeyOffer,
         32: KeyWish,
         # Sent from feature level 2 on (`ring/feature_levels.py`):
-        40: RemoteTold,
+        40: ForwardedReports,
         41: RemoteGone,
         42: RemoteBack,
         43: Relayed,

@@ -461,7 +461,7 @@ class NodeStatusTable:
     _unanswered: dict[tuple[int, int, int], ActionOrder] = field(default_factory=dict)
     """Starts and probes ordered without an answer yet, by term, transition and action."""
 
-    def told(self, orders: Iterable[ActionOrder]) -> None:
+    def remember_orders(self, orders: Iterable[ActionOrder]) -> None:
         """Remember that *orders* were sent to the node, which may start resources from now on."""
         for order in orders:
             if order.task in STARTS or _is_probe(order):
@@ -566,7 +566,7 @@ class NodeStatusTable:
                 self.attributes.pop(name, None)
 
     @property
-    def told_attributes(self) -> Pairs:
+    def status_attributes(self) -> Pairs:
         """Return the attributes for the status section, by name."""
         every = sorted(self.attributes.items())
         return tuple(pair for pair in every if not pair[0].startswith(PRIVATE))
@@ -752,7 +752,7 @@ class NodeTable:
             if not clean_down:
                 return None
             return NodeStateRecord(str(id), name, False, False, "down", "down")
-        attributes = node.told_attributes
+        attributes = node.status_attributes
         history = node.history.xml(name, cluster)
         if node.present:
             join = "member" if online else "down"

@@ -112,7 +112,7 @@ class WitnessLine:
         dialogue, self._dialogue = self._dialogue, None
         return dialogue.close() if dialogue is not None else []
 
-    def say(self, payload: bytes) -> list[Effect]:
+    def send(self, payload: bytes) -> list[Effect]:
         """Send *payload* of the log to the witness if it is connected."""
         return self._dialogue.send(payload) if self.here and self._dialogue is not None else []
 

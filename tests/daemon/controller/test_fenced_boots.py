@@ -6,7 +6,7 @@ import pytest
 
 from pcsx.daemon.controller.fencing_cases import Cases
 from pcsx.daemon.events import Planned
-from pcsx.daemon.ports.controller import CaseClosed, CaseOpened, CommitFact, TellAll
+from pcsx.daemon.ports.controller import CaseClosed, CaseOpened, CommitFact, MulticastOrder
 from pcsx.daemon.state.ledger import FenceClosed, FenceIntent
 from pcsx.daemon.state.messages import FenceOrder, FenceResult, Orders
 from pcsx.pe import GraphAction, Transition
@@ -21,7 +21,9 @@ START = GraphAction(
 
 
 def told(effects, kind):
-    return [e.message for e in effects if isinstance(e, TellAll) and isinstance(e.message, kind)]
+    return [
+        e.message for e in effects if isinstance(e, MulticastOrder) and isinstance(e.message, kind)
+    ]
 
 
 @pytest.mark.parametrize(("boot", "starts"), [(1, True), (2, False)])

@@ -33,7 +33,7 @@ def test_after_too_many_failures_it_is_given_up_and_said_so():
     for _ in range(3):
         pauses.failed(2, "no answer", at(0), attempts_max=3)
     assert pauses.until_ms(2) == GIVEN_UP_MS
-    told = pauses.told(2, "n2")
+    told = pauses.wait_text(2, "n2")
     assert told.startswith(
         "waiting for the fencing of n2, which failed 3 times: no answer; no more"
     )
@@ -47,7 +47,7 @@ def test_success_and_a_new_configuration_begin_anew():
     assert not pauses.holds(2, at(0)) and pauses.holds(3, at(0))
     pauses.clear()
     assert not pauses.holds(3, at(0))
-    assert pauses.told(3, "n3") == ""
+    assert pauses.wait_text(3, "n3") == ""
 
 
 @pytest.mark.parametrize(

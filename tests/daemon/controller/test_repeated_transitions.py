@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from pcsx.daemon.effects import PlanTransition
 from pcsx.daemon.events import Planned
-from pcsx.daemon.ports.controller import Came, OpCame, Stir, TellAll
+from pcsx.daemon.ports.controller import Came, MulticastOrder, OpCame, Stir
 from pcsx.pe import GraphAction, Transition
 from pcsx.pe.transition import ActionKind
 from tests.bench.takeover import DUMMY, Dc
@@ -20,7 +20,7 @@ PROBE = GraphAction(
 def carry_out(dc: Dc, job: int) -> None:
     """Have the DC begin the same transition once more, and node 2 do what it says."""
     told = dc.controller.step(Planned(job, Transition((PROBE,))), dc.now)
-    (order,) = [effect.message.orders[0] for effect in told if isinstance(effect, TellAll)]
+    (order,) = [effect.message.orders[0] for effect in told if isinstance(effect, MulticastOrder)]
     record = replace(dc.record(1, "monitor", order.action), transition=order.transition)
     dc.controller.step(OpCame(2, record), dc.now)
 

@@ -6,7 +6,7 @@ from dataclasses import replace
 
 from pcsx.daemon.effects import PlanTransition
 from pcsx.daemon.events import Planned
-from pcsx.daemon.ports.controller import AtRest, Came, OpCame, Stir, TellAll
+from pcsx.daemon.ports.controller import AtRest, Came, MulticastOrder, OpCame, Stir
 from pcsx.pe import GraphAction, Transition
 from pcsx.pe.transition import ActionKind
 from pcsx.values import Tick
@@ -32,7 +32,7 @@ class Run:
         self.dc.ms += later_ms
         self.told = self.dc.controller.step(event, self.dc.now)
         for effect in self.told:
-            if isinstance(effect, TellAll):
+            if isinstance(effect, MulticastOrder):
                 self.orders |= {order.resource: order for order in effect.message.orders}
             elif isinstance(effect, PlanTransition):
                 self.dc.job = effect.job

@@ -50,7 +50,7 @@ def test_an_operation_is_told_but_a_probe_that_found_what_was_expected_is_not():
 
 def test_a_program_gets_the_events_variables_by_both_names():
     alerts = made_alerts(Teller("a", "/bin/tell", "ops", (("level", "2"),), 5000, "%H:%M"))
-    (spawn,) = alerts.tell(node_event("n2", 2, "lost"), NOW)
+    (spawn,) = alerts.send(node_event("n2", 2, "lost"), NOW)
     assert isinstance(spawn, Spawn)
     env = dict(spawn.invocation.env)
     assert (spawn.invocation.argv, spawn.invocation.timeout_ms) == (("/bin/tell",), 5000)
@@ -63,31 +63,31 @@ def test_a_program_gets_the_events_variables_by_both_names():
 def test_what_a_program_prints_shows_no_password():
     alerts = Alerts(Host(environment=(("https_proxy", "http://me:hush@p"),)), children=count(1))
     alerts.tellers = (Teller("a", "/bin/tell", "ops", (("api_key", "k123"),), 5000, "%H:%M"),)
-    (spawn,) = alerts.tell(node_event("n2", 2, "lost"), NOW)
+    (spawn,) = alerts.send(node_event("n2", 2, "lost"), NOW)
     assert isinstance(spawn, Spawn)
     assert set(spawn.invocation.hidden) == {"k123", "hush"}
 
 
 def test_who_does_not_want_an_event_is_not_called():
     alerts = made_alerts(Teller("a", "/x", kinds=("fencing",)))
-    assert alerts.tell(attribute_event("n1", 1, "pingd", "0"), NOW) == []
+    assert alerts.send(attribute_event("n1", 1, "pingd", "0"), NOW) == []
     fenced = fence_event("n2", "off", by="n1", origin="x", verdict="done", reason="", case=7)
-    assert len(alerts.tell(fenced, NOW)) == 1
+    assert len(alerts.send(fenced, NOW)) == 1
     assert fenced.desc == "Operation off of n2 by n1 for x: OK (ref=7)"
 
 
 def test_programs_run_a_few_at_a_time_and_too_many_events_are_dropped_with_a_note():
     alerts = made_alerts(Teller("a", "/x"))
-    told = [e for _ in range(PARALLEL + 1) for e in alerts.tell(node_event("n", 1, "lost"), NOW)]
+    told = [e for _ in range(PARALLEL + 1) for e in alerts.send(node_event("n", 1, "lost"), NOW)]
     assert len(told) == PARALLEL
     assert len(alerts.step(ChildExited(1, Exit(code=0)))) == 1
-    told = [e for _ in range(WAITING_MAX + 1) for e in alerts.tell(node_event("n", 1, "x"), NOW)]
+    told = [e for _ in range(WAITING_MAX + 1) for e in alerts.send(node_event("n", 1, "x"), NOW)]
     assert [type(effect) for effect in told] == [Note]
 
 
 def test_a_program_that_fails_is_noted():
     alerts = made_alerts(Teller("a", "/x"))
-    alerts.tell(node_event("n", 1, "lost"), NOW)
+    alerts.send(node_event("n", 1, "lost"), NOW)
     effects = alerts.step(ChildExited(1, Exit(code=1, stderr=b"no route\n")))
     assert effects == [Note("alerts", "a: no route")]
 

@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from pcsx.cib.transient import Delay, FlushAttributes, Update, grown
-from pcsx.daemon.executor.attributes import Attributes, AttributesToTell, merged
+from pcsx.daemon.executor.attributes import Attributes, AttributesToSend, merged
 from pcsx.values import Now, Tick
 
 
@@ -19,8 +19,8 @@ def at(ms: int) -> Now:
 
 def test_without_a_delay_a_change_is_told_at_once():
     attributes = Attributes()
-    assert attributes.step(Update(1, "x", "5"), at(0)) == [AttributesToTell(1, (("x", "5"),))]
-    assert attributes.step(Update(1, "x", None), at(1)) == [AttributesToTell(1, (("x", ""),))]
+    assert attributes.step(Update(1, "x", "5"), at(0)) == [AttributesToSend(1, (("x", "5"),))]
+    assert attributes.step(Update(1, "x", None), at(1)) == [AttributesToSend(1, (("x", ""),))]
     assert attributes.deadline_ms is None
 
 
@@ -30,7 +30,7 @@ def test_a_dampened_change_waits_and_a_further_one_begins_the_wait_anew():
     assert attributes.step(Update(1, "ping", "0"), at(4000)) == []
     assert attributes.deadline_ms == 9000
     assert attributes.step(Tick(), at(8999)) == []
-    assert attributes.step(Tick(), at(9000)) == [AttributesToTell(1, (("ping", "0"),))]
+    assert attributes.step(Tick(), at(9000)) == [AttributesToSend(1, (("ping", "0"),))]
 
 
 def test_values_of_several_nodes_go_out_together():
@@ -38,21 +38,21 @@ def test_values_of_several_nodes_go_out_together():
     attributes.step(Update(2, "ping", "0", 5000), at(0))
     attributes.step(Update(1, "ping", "100"), at(100))
     assert attributes.step(Tick(), at(5100)) == [
-        AttributesToTell(1, (("ping", "100"),)),
-        AttributesToTell(2, (("ping", "0"),)),
+        AttributesToSend(1, (("ping", "100"),)),
+        AttributesToSend(2, (("ping", "0"),)),
     ]
 
 
 def test_a_new_delay_counts_for_what_is_held():
     attributes = Attributes()
     attributes.step(Update(1, "x", "1", 60_000), at(0))
-    assert attributes.step(Delay("x", 0), at(10)) == [AttributesToTell(1, (("x", "1"),))]
+    assert attributes.step(Delay("x", 0), at(10)) == [AttributesToSend(1, (("x", "1"),))]
 
 
 def test_a_refresh_lets_everything_out():
     attributes = Attributes()
     attributes.step(Update(1, "x", "1", 60_000), at(0))
-    assert attributes.step(FlushAttributes(), at(10)) == [AttributesToTell(1, (("x", "1"),))]
+    assert attributes.step(FlushAttributes(), at(10)) == [AttributesToSend(1, (("x", "1"),))]
 
 
 def test_a_writer_reads_what_it_wrote_though_it_is_held():

@@ -20,7 +20,7 @@ def withdrawn(*, was_received: bool) -> WatchdogPolicy:
     policy.relies(-1, pair=False)
     policy.promise(policy.attribute[1])
     if was_received:
-        policy.told(policy.attribute[1])
+        policy.confirmed(policy.attribute[1])
     assert policy.look(NOW, quorate=True) == [Guard(Watch.PET)]
     policy.relies(0, pair=False)
     policy.promise(policy.attribute[1])
@@ -35,5 +35,5 @@ def test_loss_of_quorum_resets_a_node_while_others_may_rely_on_that(was_received
 
 def test_loss_of_quorum_resets_no_node_once_all_know_that():
     policy = withdrawn(was_received=True)
-    policy.told(policy.attribute[1])
+    policy.confirmed(policy.attribute[1])
     assert policy.look(NOW, quorate=False) == []

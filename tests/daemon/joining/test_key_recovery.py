@@ -153,7 +153,7 @@ class Call:
                     if self.former:
                         new = public_of(identity(self.answers))
                         word["formerly"] = vouched(identity(self.former), key, new)
-                    self._answer(self.lobby.say(stream, word))
+                    self._answer(self.lobby.send_json(stream, word))
 
 
 def test_nobody_is_asked_while_somebody_is_heard_or_silence_is_short():

@@ -11,7 +11,14 @@ from typing import Any
 import pytest
 
 from pcsx.agents.types import Exit
-from pcsx.daemon.joining.moved_addresses import as_told, attempt, is_troubled, moved, read, tried
+from pcsx.daemon.joining.moved_addresses import (
+    addresses_as_json,
+    attempt,
+    is_troubled,
+    moved,
+    read,
+    tried,
+)
 from pcsx.ring.config import Address
 from tests.daemon.joining.test_key_recovery import THREE
 
@@ -52,7 +59,7 @@ def test_a_link_local_address_keeps_its_zone(host: str, new: str):
 
 def test_addresses_are_read_as_they_were_told_and_nonsense_is_nothing():
     addresses = {node.id: node.addresses for node in THREE.nodes}
-    assert read(as_told(addresses)) == addresses
+    assert read(addresses_as_json(addresses)) == addresses
     for nonsense in (None, 7, {"x": ["192.0.2.1 1"]}, {"1": ["host 5450"]}, {"1": ["192.0.2.1"]}):
         assert read(nonsense) == {}
 

@@ -75,11 +75,11 @@ class Trip:
                         offered=lambda: OFFERED,
                     )  # fmt: skip
                     if not isinstance(word, Snapshot):
-                        self._answer(self.lobby.say(stream, word or {}))
+                        self._answer(self.lobby.send_json(stream, word or {}))
                     elif self.raw and said["raw"]:
                         self._answer(self.lobby.send(stream, spelled(word)))
                     else:
-                        self._answer(self.lobby.say(stream, snapshot_as(word)))
+                        self._answer(self.lobby.send_json(stream, snapshot_as(word)))
 
 
 @pytest.mark.parametrize("raw", [True, False])

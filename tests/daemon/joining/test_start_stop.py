@@ -73,7 +73,7 @@ class Street:
                         said, key=key, cluster=cluster, config=self.known, fault=""
                     )
                     self.started += [host] if starts else []
-                    self._to_asker(host, self.lobbies[host].say(stream, word))
+                    self._to_asker(host, self.lobbies[host].send_json(stream, word))
 
 
 def test_stopped_nodes_start_and_one_that_is_off_is_told_with_what_to_do():

@@ -62,7 +62,7 @@ class Call:
                     self.take(StreamData(stream, data))
                 case Returning(stream, _, _, said):
                     self.asked.append(said)
-                    self.answer(self.lobby.say(stream, {"ok": True}))
+                    self.answer(self.lobby.send_json(stream, {"ok": True}))
 
 
 def test_the_next_address_is_tried_and_the_question_is_asked_once():

@@ -168,7 +168,7 @@ def test_a_resource_is_a_remote_node_s_own_from_the_order_to_start_it(made):
     cluster_state, id = made.machines[1].node.member.cluster_state, made.remote_id("n4")
     state = cluster_state.node_table.nodes[id]
     order = ActionOrder(9, 9, 9, "new:0", "start", "new:0_start_0", ("", "", ""), (), (), 0, 1)
-    state.told([order])
+    state.remember_orders([order])
     assert {"new", "web"} <= set(remote_node(cluster_state, id, "").resources)
     state.answered(9, 9, 9)
     assert "new" not in remote_node(cluster_state, id, "").resources

@@ -78,7 +78,7 @@ def test_what_a_lost_node_was_told_to_begin_and_never_answered_for_may_run_there
     node = node_state.nodes[2]
     for action, task in enumerate(("start", "start", "stop", "monitor"), 1):
         name = f"r{action}"
-        node.told(
+        node.remember_orders(
             [ActionOrder(3, 4, action, name, task, f"{name}_{task}_0", agent, (), (), 0, 1000)]
         )
     node.answered(3, 4, 2)
@@ -93,7 +93,7 @@ def test_what_was_probed_on_a_lost_node_and_runs_elsewhere_is_not_held_for_it():
     node_state.take(1, status(boot, record("start", 0)))
     node_state.take(2, status(boot))
     order = ActionOrder(3, 4, 1, "r", "monitor", "r_monitor_0", agent, (), (), 0, 1000)
-    node_state.nodes[2].told([order])
+    node_state.nodes[2].remember_orders([order])
     node_state.gone(2, boot, ReachReason.SILENCE, 0)
     assert node_state.nodes[2].history.active == []
 

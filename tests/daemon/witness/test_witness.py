@@ -132,7 +132,7 @@ class Stand:
         ]
 
     def ask(self, line: WitnessLine, message: Any) -> None:
-        self.do(line, line.say(encode(message)))
+        self.do(line, line.send(encode(message)))
 
 
 def seated(**known: int) -> Stand:
@@ -212,7 +212,7 @@ def test_who_is_not_of_a_cluster_with_this_seat_is_told_and_not_heard(
     stand = seated()
     line = stand.line(name, known)
     assert not line.here and fault in line.fault
-    assert line.say(encode(Vote(1, 1, 1, 0))) == []
+    assert line.send(encode(Vote(1, 1, 1, 0))) == []
 
 
 def test_a_node_that_was_removed_is_heard_no_more():
@@ -285,7 +285,7 @@ def test_what_a_node_says_that_is_not_readable_harms_nobody(garbage: Any):
     stand = seated(term=3)
     line = stand.line("n1")
     payload = garbage if isinstance(garbage, bytes) else b"{" + garbage.encode()
-    stand.do(line, line.say(payload))
+    stand.do(line, line.send(payload))
     other = stand.line("n2")
     assert other.here
     assert stand.hub._tables[PAIR.cluster].witness.seat.term == 3 or payload[:1] == b"\x01"

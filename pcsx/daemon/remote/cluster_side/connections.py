@@ -36,10 +36,10 @@ from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.messages import (
     AttributesChanged,
     Declined,
+    ForwardedReports,
     NodeStatus,
     Orders,
     RemoteGone,
-    RemoteTold,
     ViewMessage,
     encode,
 )
@@ -526,8 +526,8 @@ class Connections:
             effects.append(ConnectionEnded(child, Exit(code=0)))
         return effects
 
-    def _forwarded(self, line: _Line, reports: list[ViewMessage]) -> RemoteTold:
-        return RemoteTold(line.remote.id, tuple(encode(message) for message in reports))
+    def _forwarded(self, line: _Line, reports: list[ViewMessage]) -> ForwardedReports:
+        return ForwardedReports(line.remote.id, tuple(encode(message) for message in reports))
 
     # --- what goes to remote nodes ----------------------------------------------------------------
 
@@ -551,13 +551,13 @@ class Connections:
         wish = {"ask": "orders", "orders": wrapped(message), **self._news(line)}
         return list(line.talk.ask(wish))
 
-    def tell(self, node: int, message: ViewMessage) -> list[ConnectionEffect]:
+    def forward(self, node: int, message: ViewMessage) -> list[ConnectionEffect]:
         """Forward a message about the remote node *node*, if it is connected here."""
         remote = self._cluster_state.ledger.remotes.by_id.get(node)
         line = self._lines.get(remote.name) if remote is not None else None
         if line is None or line.remote.id != node or line.child:
             return []
-        line.unconfirmed.told(message)
+        line.unconfirmed.add(message)
         if line.talk is None:
             return []
         # The status that answers the greeting is older than the message.

@@ -157,13 +157,15 @@ class MemberRemotes(Part):
             return self._do(self.connections.order(name, orders), now)
         return self._do(self.containers.order(name, orders, now), now)
 
-    def tell(self, sender: int, node: int, message: messages.ViewMessage, now: Now) -> list[Effect]:
+    def forward(
+        self, sender: int, node: int, message: messages.ViewMessage, now: Now
+    ) -> list[Effect]:
         """Forward a message of *sender* about the remote node *node* (0: all) connected here."""
         remotes = self._cluster_state.ledger.remotes.by_id
         meant = [id for id in remotes if node in (0, id) and id != sender]
-        told = [effect for id in meant for effect in self.connections.tell(id, message)]
-        told += [effect for id in meant for effect in self.containers.tell(id, message, now)]
-        return self._do(told, now)
+        effects = [effect for id in meant for effect in self.connections.forward(id, message)]
+        effects += [effect for id in meant for effect in self.containers.forward(id, message, now)]
+        return self._do(effects, now)
 
     def answer(
         self, node: int, ticket: int, reply: dict[str, Any], now: Now, *, last: bool

@@ -47,7 +47,7 @@ class Unconfirmed:
         self.unsent.clear()
         self._sent.clear()
 
-    def told(self, message: ViewMessage) -> None:
+    def add(self, message: ViewMessage) -> None:
         """Store a message until the next ping is answered."""
         self._messages.append((self._pings, message))
 

@@ -20,7 +20,7 @@ from pcsx.daemon.remote.containers import ContainerFacts, Containers, node_of
 from pcsx.daemon.remote.port import ConnectionEffect, ConnectionEnded, ConnectionFailed, Report
 from pcsx.daemon.remote.words import Claim, RemoteRules, claim_of, orders_of, unwrapped, wrapped
 from pcsx.daemon.state import messages
-from pcsx.daemon.state.messages import NodeStatus, Pairs, RemoteTold
+from pcsx.daemon.state.messages import ForwardedReports, NodeStatus, Pairs
 from pcsx.daemon.state.remote_registry import RemoteEntry
 from pcsx.lean import dataclass
 from pcsx.ring.transport.frames import Boot
@@ -40,7 +40,7 @@ class ContainerHost:
     """Passes the end of an operation to the node's own executor."""
     fail: Callable[[str, Now], list[Effect]]
     """Reports one of the node's own resources as failed."""
-    say: Callable[[int, dict[str, Any]], list[Effect]]
+    send: Callable[[int, dict[str, Any]], list[Effect]]
     """Sends a message on a stream."""
 
 
@@ -104,7 +104,7 @@ class RemoteContainers:
 
     def attend(self, stream: int, received: dict[str, Any], now: Now) -> list[Effect]:
         """Accept *stream* as the connection to a container, unless another has a higher claim."""
-        inside, send = received["inside"], self._host.say
+        inside, send = received["inside"], self._host.send
         (order,), claim = orders_of(inside["start"]), claim_of(received["claim"])
         node = self._named(order.resource)
         if node is None:
@@ -125,14 +125,14 @@ class RemoteContainers:
             return effects + self._do(self.containers.run(line.start, order, now), now)
         connection_effects = self.containers.anew(node.name, now)
         for text in received["repeated"] if received["boot"] == status.boot.counter else ():
-            connection_effects += self.containers.tell(node.id, unwrapped(text), now)
+            connection_effects += self.containers.forward(node.id, unwrapped(text), now)
         return [*effects, *self._do(connection_effects, now), *self._attending(node.name, now)]
 
     def _attending(self, name: str, now: Now) -> list[Effect]:
         line, status = self._lines[name], self.containers.status(name, now)
         assert status is not None
         answer = {"attending": line.claim, "status": wrapped(status), "stamp": now.ms}
-        return self._host.say(line.stream, answer | {"running": self.containers.running(name)})
+        return self._host.send(line.stream, answer | {"running": self.containers.running(name)})
 
     def heard(self, name: str, received: dict[str, Any], now: Now) -> list[Effect]:
         """Handle a message on the connection to *name*. Leases count only on the host's own."""
@@ -140,13 +140,13 @@ class RemoteContainers:
         match received["ask"]:
             case "ping":
                 answer = {"pong": now.ms} if self.containers.is_up(name) else {"ended": True}
-                return self._host.say(line.stream, answer)
+                return self._host.send(line.stream, answer)
             case "orders":
                 connection_effects = self.containers.order(
                     name, list(orders_of(received["orders"])), now
                 )
             case "tell":
-                connection_effects = self.containers.tell(
+                connection_effects = self.containers.forward(
                     line.node, unwrapped(received["message"]), now
                 )
             case "anew":
@@ -154,7 +154,7 @@ class RemoteContainers:
         effects = self._do(connection_effects, now)
         is_wanted = received["ask"] == "anew" or received.get("status")
         if is_wanted and (status := self.containers.status(name, now)) is not None:
-            effects += self._host.say(line.stream, {"told": [wrapped(status)]})
+            effects += self._host.send(line.stream, {"told": [wrapped(status)]})
         return effects
 
     def _do(self, connection_effects: list[ConnectionEffect], now: Now) -> list[Effect]:
@@ -165,12 +165,12 @@ class RemoteContainers:
                     effects += self._host.run(ChildExited(child, exit), now)
                 case ConnectionEnded():
                     effects += self._started(effect, now)
-                case Report(RemoteTold() as report):
+                case Report(ForwardedReports() as report):
                     effects += self._pass_on(report)
                 case ConnectionFailed(container) if container not in self._lines:
                     effects += self._host.fail(container, now)
                 case ConnectionFailed(name):
-                    effects += self._host.say(self._lines[name].stream, {"ended": True})
+                    effects += self._host.send(self._lines[name].stream, {"ended": True})
                 case Report():
                     pass  # the member itself reports a lost node, which ends its orders
                 case _:
@@ -185,11 +185,11 @@ class RemoteContainers:
         reason = ended.exit.stderr.decode(errors="replace").strip()
         # After a restart of this daemon, the member calls again until the container is probed.
         is_probed = any(id in self._host.local.history.resources for id in containers_of(name))
-        return self._host.say(line.stream, {"ended" if is_probed else "error": reason})
+        return self._host.send(line.stream, {"ended" if is_probed else "error": reason})
 
-    def _pass_on(self, report: RemoteTold) -> list[Effect]:
+    def _pass_on(self, report: ForwardedReports) -> list[Effect]:
         """Send reports to the member. The first status goes with the answer to its claim."""
         stream = next((each.stream for each in self._lines.values() if each.node == report.node), 0)
         decoded = map(messages.decode, report.messages)
         reports = [wrapped(each) for each in decoded if not isinstance(each, NodeStatus)]
-        return self._host.say(stream, {"told": reports}) if reports else []
+        return self._host.send(stream, {"told": reports}) if reports else []

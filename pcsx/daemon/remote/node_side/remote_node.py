@@ -41,7 +41,7 @@ from pcsx.daemon.executor.executor import (
     Resume,
     StopAll,
 )
-from pcsx.daemon.executor.local_node import LocalEffect, LocalNode, TellStatus
+from pcsx.daemon.executor.local_node import LocalEffect, LocalNode, MulticastStatus
 from pcsx.daemon.executor.throttle import THRESHOLD, jobs_at_once
 from pcsx.daemon.executor.unprobed import left_running
 from pcsx.daemon.owners import Owners
@@ -248,7 +248,7 @@ class RemoteNode:
         calls: list[Spawn | Kill] = []
         for effect in local_effects:
             match effect:
-                case TellStatus(message):
+                case MulticastStatus(message):
                     reports.append(wrapped(message))
                 case AllStopped(failed):
                     text = f"all stopped, except {' '.join(failed)}" if failed else "all stopped"
