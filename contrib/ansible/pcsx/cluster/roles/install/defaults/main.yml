@@ -1,6 +1,6 @@
 ---
-# The Debian package on the controller, as `make deb` builds it. Empty: the pcsx that the
-# host has already, or else the package from your own apt repository.
+# The file on the controller that `make deb` builds, or for hosts without apt `make onefile`.
+# Empty: the pcsx that the host has already, or else the package from your own apt repository.
 pcsx_package: ""
 # The key by which the nodes trust each other, on the controller. It is made if it is missing.
 pcsx_key: "{{ playbook_dir }}/secret/pcsx.key"

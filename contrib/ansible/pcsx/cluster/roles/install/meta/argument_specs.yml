@@ -5,7 +5,7 @@ argument_specs:
     options:
       pcsx_package:
         description:
-          - The Debian package on the controller.
+          - The Debian package on the controller, or for hosts without apt the one executable file.
           - If empty, the host's own pcsx is used, or the package from your own apt repository.
         type: str
         default: ""

@@ -12,10 +12,17 @@
 - name: Copy the package
   ansible.builtin.copy:
     src: "{{ pcsx_package }}"
-    dest: "/var/cache/{{ pcsx_package | basename }}"
-    mode: "0644"
+    dest: "{{ '/var/cache/' ~ (pcsx_package | basename) if pcsx_install_by_apt | bool else '/usr/local/bin/pcsx' }}"
+    mode: "{{ '0644' if pcsx_install_by_apt | bool else '0755' }}"
   register: pcsx_install_copied
   when: pcsx_package | length > 0
+
+- name: Install the units of the one file, and restart a running daemon with it
+  ansible.builtin.command: /usr/local/bin/pcsx install-unit
+  args:
+    # The unit is missing after a run that was interrupted here.
+    creates: "{{ omit if pcsx_install_copied is changed else '/etc/systemd/system/pcsx.service' }}"
+  when: not pcsx_install_by_apt | bool and not ansible_check_mode
 
 - name: Look for a pcsx that was installed in another way
   ansible.builtin.command: pcsx --version
@@ -29,7 +36,9 @@
 
 - name: Install pcsx
   # In check mode, the package was not copied.
-  when: (not ansible_check_mode) if pcsx_package else (pcsx_install_found.rc != 0)
+  when:
+    - pcsx_install_by_apt | bool
+    - (not ansible_check_mode) if pcsx_package else (pcsx_install_found.rc != 0)
   block:
     - name: Install the Debian package
       ansible.builtin.apt:
@@ -43,8 +52,8 @@
       ansible.builtin.fail:
         msg: >-
           pcsx could not be installed, and no distribution has it. On Debian, set pcsx_package to
-          the file that `make deb` builds. Elsewhere, run `make install` on the host first, and
-          leave pcsx_package empty.
+          the file that `make deb` builds. Elsewhere, set it to the file that `make onefile`
+          builds, or run `make install` on the host first and leave pcsx_package empty.
 
 - name: Copy the key
   ansible.builtin.copy:
