@@ -69,7 +69,7 @@ test-live: compiled
 
 test-machines: compiled
 	./.ci/install-live
-	./.ci/install user-mode-linux mmdebstrap dlm-controld gfs2-utils ocfs2-tools ansible-core python3-apt
+	./.ci/install user-mode-linux mmdebstrap debian-archive-keyring dlm-controld gfs2-utils ocfs2-tools ansible-core
 	$(PYTEST) -m "$(LIVE)" tests/machines
 
 storm: compiled

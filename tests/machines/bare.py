@@ -36,13 +36,17 @@ for place in /etc/pcsx /var/lib/pcsx; do
 done
 echo {KEY} | head -c 32 >/etc/pcsx/bootstrap.key && chmod 600 /etc/pcsx/bootstrap.key
 mkdir -p /run/lvm
+mount -t tmpfs tmpfs /usr/lib/ocf/resource.d/pacemaker 2>/dev/null
 (setsid bash /mnt/udev.sh >/dev/null 2>&1 </dev/null &)
 export PYTHONDONTWRITEBYTECODE=1 HOME=/root
 export PATH={ROOT}/.venv/bin:/usr/sbin:/usr/bin:/sbin:/bin
 (setsid pcsx daemon >>/mnt/pcsx.log 2>&1 </dev/null &)
 until [ -S /run/pcsx/pcsx.sock ]; do sleep 0.3; done
 """
-"""The life of a machine after it was switched on; its state is kept outside of it."""
+"""The life of a machine after it was switched on; its state is kept outside of it.
+
+Pacemaker's agents are hidden, so that the bundled `controld` runs.
+"""
 
 
 DISK: Final = "/dev/ubda1"

@@ -12,7 +12,8 @@ from tabulate import tabulate
 
 from tests.machines.bare import BareCluster
 from tests.machines.cluster import Cluster, package
-from tests.machines.rig import Machines, image, missing
+from tests.machines.images import image
+from tests.machines.rig import Machines, missing
 
 _TIMES: Final[list[tuple[str, str, float]]] = []
 

@@ -16,6 +16,9 @@ root, read-only: this checkout runs in them as it is (`.venv/bin/pcsx`), and the
 `Machines(3, "mine", light=True)` are Debian, too, but share this machine's kernel: see
 `containers.py`. What administrators do takes them a fifth of the time.
 
+The machines run Debian 13, or with PCSX_TEST_DEBIAN=12 or `release=12` Debian 12. They have no
+Pacemaker. `packages="postgresql"` adds packages, whose services are not enabled.
+
 With PCSX_TEST_KEEP=1 the machines stay on at the end, and the next tests use them as they are.
 """
 
@@ -23,7 +26,6 @@ from __future__ import annotations
 
 import contextlib
 import ctypes
-import fcntl
 import os
 import shutil
 import socket
@@ -37,28 +39,16 @@ from types import TracebackType
 from typing import Final
 
 from tests import waiting
+from tests.machines.images import RELEASE, image
 from tests.rigs import RIGS
 
 RIG: Final = RIGS / "machines/machines.py"
 LIGHT_RIG: Final = Path(__file__).with_name("containers.py")
 BMCS: Final = RIGS / "ipmi/bmc-rig.sh"
-IMAGE: Final = Path(os.environ.get("PCSX_TEST_IMAGE", "/var/tmp/debian-image"))
 PROGRAMS: Final = ("linux.uml", "mmdebstrap", "ip", "ipmi_sim")
 NET: Final = "10.77.0"
 DOOR: Final = 7000
 """The port at which each machine takes commands from outside."""
-
-PACKAGES: Final = (
-    "adduser pacemaker corosync pcs crmsh resource-agents fence-agents ipmitool nginx-light "
-    "redis-server redis-tools python3-click python3-prompt-toolkit python3-lxml "
-    "python3-cryptography python3-pyghmi python3-tabulate python3-zeroconf curl psmisc "
-    "xz-utils less"
-)
-DISABLED: Final = (
-    "nginx redis-server pacemaker corosync pcsd pcsd-ruby logd apt-daily.timer "
-    "apt-daily-upgrade.timer e2scrub_all.timer e2scrub_reap.service fstrim.timer"
-)
-"""Units that must not start by themselves: services belong to the cluster, timers take time."""
 
 HURRY: Final = "-10"
 """The machines' priority before the tests' own processes: what is late inside looks like a fault.
@@ -111,23 +101,6 @@ def until(holds: Callable[[], object], seconds: float, what: str, pause_s: float
     return waiting.until(holds, seconds, what, pause_s)
 
 
-def image() -> Path:
-    """Return the root of the image; make it if it is absent or has other packages."""
-    listed = IMAGE / "rig-packages"
-    wanted = f"{PACKAGES}\n{DISABLED}\n"
-    with Path(f"{IMAGE}.lock").open("w") as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX)
-        if not listed.exists() or listed.read_text() != wanted:
-            new = Path(f"{IMAGE}.new")
-            shutil.rmtree(new, ignore_errors=True)
-            sh(RIG, "image", new, "--include", PACKAGES.replace(" ", ","))
-            sh("chroot", new, "systemctl", "disable", *DISABLED.split())
-            (new / "rig-packages").write_text(wanted)
-            shutil.rmtree(IMAGE, ignore_errors=True)
-            new.rename(IMAGE)
-    return IMAGE
-
-
 @dataclass
 class Ran:
     """A command that ended inside a machine."""
@@ -139,8 +112,12 @@ class Ran:
 class Machines:
     """See the module's paragraph."""
 
-    def __init__(self, count: int, name: str, *, bare: bool = False, light: bool = False) -> None:
-        self.bare = bare
+    def __init__(
+        self, count: int, name: str, *, bare: bool = False, light: bool = False,
+        release: int = RELEASE, packages: str = "", disk: str = "0", memory: str = "384M",
+    ) -> None:  # fmt: skip
+        self.bare, self.release = bare, release
+        self._packages, self._disk, self._memory = packages, disk, memory
         self._program = LIGHT_RIG if light else RIG
         self.nodes = [f"n{number}" for number in range(1, count + 1)]
         self.place = Path(f"/var/tmp/machines-{name}")
@@ -153,7 +130,10 @@ class Machines:
         self.kept = bool(os.environ.get("PCSX_TEST_KEEP")) and (self.place / "rig.json").exists()
         if self.kept:
             return self
-        words = ("--disk", "256M") if self.bare else ("--image", str(image()), "--disk", "0")
+        words = ("--disk", "256M")
+        if not self.bare:
+            root = image(self.release, self._packages)
+            words = ("--image", str(root), "--disk", self._disk, "--mem", self._memory)
         self._rig("down")
         try:
             self._boot(words)

@@ -14,17 +14,13 @@ import pytest
 
 from tests.machines import readme
 from tests.machines.cluster import ROOT, WEB, Cluster
-from tests.machines.rig import NET, Machines, image, sh, until
+from tests.machines.rig import NET, Machines, sh, until
 
 PLAYBOOK = shutil.which("ansible-playbook")
-APT = Path("/usr/lib/python3/dist-packages")
-"""Where python3-apt is, which Ansible's module apt needs. It would fetch that from a mirror, but
-these machines reach none."""
 
 pytestmark = [
     pytest.mark.live,
     pytest.mark.skipif(PLAYBOOK is None, reason="needs ansible-playbook"),
-    pytest.mark.skipif(not (APT / "apt").exists(), reason="needs Debian's package python3-apt"),
 ]
 
 COLLECTION = ROOT / "contrib/ansible/pcsx/cluster"
@@ -33,6 +29,10 @@ SCRAPE = """python3 -c 'from urllib.request import urlopen
 try: print(urlopen("http://127.0.0.1:9664/metrics").read().decode())
 except OSError as error: print(error)'"""
 PATIENCE_S = 120
+ONE_FILE = """
+- hosts: n1
+  roles: [{role: pcsx.cluster.install, pcsx_package: files/pcsx}]
+"""
 
 
 class Site:
@@ -52,13 +52,6 @@ class Site:
         home = place / "collections/ansible_collections/pcsx"
         home.mkdir(parents=True)
         (home / "cluster").symlink_to(COLLECTION)
-
-    def add_apt(self, node: str) -> None:
-        """Give a blank machine the package python3-apt."""
-        place = self.machines.folder(node) / "apt"
-        place.mkdir(exist_ok=True)
-        sh("cp", "-r", APT / "apt", *APT.glob("apt_*.so"), place)
-        self.machines.run(node, f"cp -r /host/apt/* {APT}")
 
     def play(self, *options: str) -> tuple[dict[str, int], str]:
         """Run the playbook; return how many tasks changed at each machine, and the output."""
@@ -83,8 +76,7 @@ class Site:
 @pytest.fixture
 def cluster() -> Iterator[Cluster]:
     """Three machines without pcsx."""
-    image()
-    with Machines(3, "playbook", light=True) as machines:
+    with Machines(3, "playbook", light=True, packages="python3-apt") as machines:
         yield Cluster(machines)
 
 
@@ -100,8 +92,6 @@ def test_blank_machines_become_a_fenced_service(
         took("playbook", what, time.monotonic() - began)
         return played
 
-    for node in machines.nodes:
-        site.add_apt(node)
     changed, out = play("first run")
     assert [*changed] == machines.nodes and all(changed.values()), out
     assert cluster.online() == machines.nodes
@@ -111,7 +101,6 @@ def test_blank_machines_become_a_fenced_service(
     assert not any(changed.values()), out
 
     lose_with_disk(cluster, "n3")
-    site.add_apt("n3")
     template = site.place / "templates/web.crm.j2"
     template.write_text(template.read_text() + "property no-quorum-policy=freeze\n")
     changed, out = play("--check --diff", "--check", "--diff")
@@ -128,6 +117,22 @@ def test_blank_machines_become_a_fenced_service(
     cluster.run("systemctl start pcsx-exporter", "n2")
     until(lambda: "pcsx_up 1" in cluster.run(SCRAPE, "n2"), PATIENCE_S, "n2's exporter answers")
     machines.connect(WEB, 80).close()
+
+
+def test_the_role_installs_the_one_file_without_apt(tmp_path: Path):
+    sh("make", "-C", ROOT, "onefile", "PYTHON=/usr/bin/python3")
+    # The one file needs the Python of the machine that built it.
+    with Machines(1, "onefile", light=True, release=12) as machines:
+        machines.run("n1", "rm /usr/bin/apt /usr/bin/apt-get /usr/bin/dpkg")
+        site = Site(machines, ROOT / "dist/pcsx", tmp_path)
+        (tmp_path / "site.yml").write_text(ONE_FILE)
+        (tmp_path / "files/pcsx.deb").rename(tmp_path / "files/pcsx")
+        assert site.play("--check")[0]["n1"]
+        assert machines.run("n1", "command -v pcsx", check=False).status == 1
+        assert site.play()[0]["n1"]
+        machines.run("n1", "systemctl is-enabled pcsx && test -e /etc/firewalld/services/pcsx.xml")
+        machines.run("n1", "pcsx cluster setup alone n1=10.77.0.1")
+        assert site.play()[0] == {"n1": 0}
 
 
 def lose_with_disk(cluster: Cluster, node: str) -> None:

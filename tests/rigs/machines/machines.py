@@ -4,7 +4,8 @@
 Debian's user-mode-linux has the modules dlm, gfs2 and ocfs2. All machines stand in one network
 namespace as n1..nN at 10.77.0.1..N, share a disk (/dev/ubda), and lose power by SIGKILL.
 
-  machines.py image DIR [--include PACKAGES]     make a Debian root with systemd (90 s, once)
+  machines.py image DIR [--suite trixie] [--include PACKAGES]
+        make a Debian root with systemd (90 s, once)
   machines.py up N [--image DIR] [--disk 256M] [--mem 384M]
         with --image: Debian, booted by systemd, each with its own copy-on-write root (8 s);
         without: a bare init over this machine's own root, read-only (3 s)
@@ -50,11 +51,12 @@ def sh(line, check=True):
     return subprocess.run(line, shell=True, check=check, stdin=subprocess.DEVNULL)
 
 
-def image(root, include):
-    """Make a Debian root; packages come from this machine's own sources."""
-    sources = sorted(Path("/etc/apt/sources.list.d").glob("*.sources"))[:1] or [
-        "/etc/apt/sources.list"
-    ]
+def image(root, suite, include):
+    """Make a Debian root; packages come from this machine's own mirror."""
+    query = ["apt-get", "indextargets", "--format", "$(REPO_URI)", "Label: Debian"]
+    mirrors = subprocess.check_output(query, text=True).split()
+    if not mirrors:
+        sys.exit("apt knows no mirror of Debian: run apt-get update")
     packages = [
         "systemd-sysv",
         "dbus",
@@ -66,17 +68,15 @@ def image(root, include):
         "python3",
         *include,
     ]
-    release = subprocess.run(
-        ["sh", "-c", ". /etc/os-release; echo $VERSION_CODENAME"], capture_output=True, text=True
-    )
     subprocess.run(
         [
             "mmdebstrap",
             "--variant=minbase",
             f"--include={','.join(packages)}",
-            release.stdout.strip(),
+            "--dpkgopt=force-unsafe-io",
+            suite,
             str(root),
-            str(sources[0]),
+            mirrors[0],
         ],
         check=True,
     )
@@ -225,6 +225,7 @@ def main():
     verbs = parser.add_subparsers(dest="verb", required=True)
     verb = verbs.add_parser("image")
     verb.add_argument("root")
+    verb.add_argument("--suite", default="trixie", help="the release of Debian")
     verb.add_argument("--include", default="", help="packages, with commas")
     verb = verbs.add_parser("up")
     verb.add_argument("count", type=int)
@@ -240,7 +241,7 @@ def main():
     a = parser.parse_args()
     match a.verb:
         case "image":
-            image(a.root, [name for name in a.include.split(",") if name])
+            image(a.root, a.suite, [name for name in a.include.split(",") if name])
         case "up":
             up(a.count, a.image, a.mem, a.disk)
         case "run":
