@@ -8,7 +8,7 @@ import shlex
 import pytest
 
 from pcsx.errors import PcsxError
-from pcsx.shell.foreign.crm_words import as_pcsx
+from pcsx.shell.foreign.crm_words import as_pcsx, one_by_one
 from pcsx.shell.foreign.pcs_words import older
 from pcsx.tools.local import pcs_status
 from tests.shell.support import EMPTY, shell
@@ -175,6 +175,14 @@ def test_words_of_crm(line):
     typed, meant = line.split(" = ")
     assert as_pcsx(typed.split()) == meant.split()
     assert not wrong_with(meant.removeprefix("--force").split())
+
+
+@pytest.mark.parametrize(
+    "line", ["resource status {}", "resource locate {}", "node standby {} reboot"]
+)
+def test_crm_takes_several_names(line):
+    assert one_by_one(line.format("a b").split()) == [line.format(name).split() for name in "ab"]
+    assert one_by_one(line.format("a").split()) == [line.format("a").split()]
 
 
 def test_crm_does_not_ban_unless_it_is_forced():

@@ -75,7 +75,9 @@ def show(run: Run, words: list[str]) -> None:
 
 
 @command.verb(
-    "run", usage="NAME VALUE=...", options={"plan": "Show what would be done, and change nothing."}
+    "run",
+    usage="NAME [VALUE=TEXT]...",
+    options={"plan": "Show what would be done, and change nothing."},
 )
 def run_recipe(run: Run, words: list[str]) -> None:
     """Create the resources of a recipe, as one change; with --plan it is only shown.

@@ -7,7 +7,7 @@ differ between nodes; only a change can get errors.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
@@ -105,7 +105,7 @@ def _findings(cib: Cib, agents: Agents, only: Collection[str] | None) -> Iterato
         for finding in judge_parameters(name, metadata, given, kind=kind):
             if finding.severity is Severity.ERROR:
                 yield Finding.warning(finding.code, id, f"{id}: {finding.text}", hint=finding.hint)
-        yield from _operations(cib, id, metadata)
+        yield from unknown_operations(id, dict(operations_of(cib, id)), metadata)
         for parameter in metadata.parameters:
             if parameter.unique and (value := given.get(parameter.name)):
                 shared.setdefault((agent, parameter.name, value), []).append(id)
@@ -144,9 +144,12 @@ _ADDRESS: Final = ("ip", "ipaddr")
 _OUTLET: Final = ("plug", "port", "pcmk_host_map")
 
 
-def _operations(cib: Cib, id: str, metadata: AgentDescription) -> Iterator[Finding]:
+def unknown_operations(
+    id: str, names: Iterable[str], metadata: AgentDescription
+) -> Iterator[Finding]:
+    """Warn of each operation in *names* that the agent of the resource *id* does not have."""
     known = [action.name for action in metadata.actions]
-    for name in dict(operations_of(cib, id)):
+    for name in names:
         if name not in ("start", "stop", "monitor"):  # which some agents have, but do not list
             for finding in faults([{"name": name}], known):
                 yield Finding.warning(finding.code, id, f"{id}: {finding.text}")

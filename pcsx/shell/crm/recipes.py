@@ -277,6 +277,7 @@ primitive $id ocf:heartbeat:VirtualDomain params config=$config hypervisor="$hyp
 def recipe_named(name: str) -> Recipe:
     """Return the recipe *name*; raises `Refused` if it does not exist."""
     if name not in RECIPES:
-        hint = f"Recipes: {', '.join(RECIPES)}."
+        about = [each.name for each in RECIPES.values() if name.lower() in each.summary.lower()]
+        hint = f"Did you mean: {', '.join(about)}?" if about else f"Recipes: {', '.join(RECIPES)}."
         raise Refused([Finding.no_such("no-such-recipe", "recipe", name, RECIPES, hint)])
     return RECIPES[name]

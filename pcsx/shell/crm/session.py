@@ -320,6 +320,7 @@ class Session:
         base, before = self.base, self.workspace.root.copy()
         try:
             yield
+            self.document()  # refuses what XML cannot hold
         except BaseException:
             self.base, self.workspace = base, Workspace(before)
             raise

@@ -216,6 +216,20 @@ _FORCEABLE: Final = ("move", "migrate", "ban", "cleanup", "refresh", "reprobe")
 _LIFETIME: Final = re.compile(r"P(?=T?\d)(\d+[YMWD])*(T(\d+[HMS])+)?")
 
 
+def one_by_one(words: list[str]) -> list[list[str]]:
+    """Return a command of crm for each name, where pcsx or a tool takes only one name at a time."""
+    match words:
+        case ["resource" | "rsc", "status" | "show" | "list" | "locate", _, *_]:
+            names, last = words[2:], []
+        case ["node", "standby", _, *_, "reboot" | "forever"]:
+            names, last = words[2:-1], words[-1:]
+        case _:
+            return [words]
+    if any(name.startswith("-") or "=" in name for name in names):
+        return [words]
+    return [[*words[:2], name, *last] for name in names]
+
+
 def as_pcsx(words: Sequence[str]) -> list[str]:
     """Return the arguments of `crm` translated for pcsx."""
     taken: list[str] = []

@@ -157,11 +157,12 @@ def plan(old: Cib, new: Cib, wall: datetime) -> list[PlanStep]:
 
     A configuration without a status section has no online nodes, so it causes no actions.
     """
-    before, after = _wishes(old, wall), _wishes(new, wall)
+    before, after = planned(old, wall), planned(new, wall)
     return [step for step in after if step not in before]
 
 
-def _wishes(cib: Cib, wall: datetime) -> list[PlanStep]:
+def planned(cib: Cib, wall: datetime) -> list[PlanStep]:
+    """Return all actions that the cluster takes for *cib*."""
     from pcsx.pe.read.working_set import working_set
     from pcsx.pe.schedule import decide
     from pcsx.pe.summary import changes, fencings

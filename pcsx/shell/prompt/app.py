@@ -39,6 +39,7 @@ from pcsx.shell.core.asking import print_error
 from pcsx.shell.core.guard import guarded
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import split_leading
+from pcsx.shell.crm.session import Session
 from pcsx.shell.prompt.drafts import ShellDraft, left_drafts
 from pcsx.shell.prompt.interpreter import CONFIGURE, Interpreter
 from pcsx.shell.prompt.questions import ask_commit, ask_leave, ask_resume, show_plan
@@ -82,7 +83,7 @@ class Prompt:
         """Work on the cluster or file in *options*; *terminal* may replace the input and output."""
         self.options = list(options)
         self.interpreter = Interpreter(tree, options, leave=self._leave)
-        self.interpreter.confirm = ask_commit
+        self.interpreter.confirm = self._confirm
         self.facts = CompletionFacts()
         self.adviser = LineAdviser(tree, self.facts)
         self.marker = Marker(tree, self.facts)
@@ -211,7 +212,12 @@ class Prompt:
             return InMemoryHistory()
         return CarefulHistory(str(path))
 
+    def _confirm(self, session: Session) -> bool:
+        self._store_draft()  # the changes may be in the same paste as the commit
+        return ask_commit(session)
+
     def _leave(self) -> bool:
+        self._store_draft()
         return ask_leave(self.interpreter)
 
     # --- display

@@ -58,6 +58,8 @@ class Interpreter:
         self.commits = 0
         """How many working copies were committed."""
         self._leave = leave
+        self._is_undoing = False
+        """The last command undid a line, so one `undo` too many must not reach the cluster."""
         self._level: ConfigureLevel | None = None
 
     # --- the working copy
@@ -194,7 +196,9 @@ class Interpreter:
             return self.run_program(words)
         if words == ["/"]:
             return self.go(())
-        if words == ["undo"] and self.path == CONFIGURE and self._has_work():
+        was_undoing, self._is_undoing = self._is_undoing, False
+        if words == ["undo"] and self.path == CONFIGURE and (self._has_work() or was_undoing):
+            self._is_undoing = True
             return self.undo_line()
         found = self.tree.find(self.path, words)
         if found.path == self.path and not found.used:
@@ -238,6 +242,8 @@ class Interpreter:
     def undo_line(self) -> int:
         """Undo the last line that changed the working copy; the cluster is not changed."""
         run, line = self.level.run, self.level.session.undo_line()
+        if not line and not self.pending():
+            raise Failed("no line is left to undo", "To undo the cluster's last change: /undo")
         if not line:
             raise Failed("this line cannot be undone separately", "refresh discards all changes.")
         follow(self.level.session, quietly=True)

@@ -41,8 +41,13 @@ def _difference(session: Session) -> tuple[str, ...]:
 
 
 def _plan(session: Session) -> list[str]:
-    steps = change.plan(session.base, session.document(), datetime.now().astimezone())
-    return [step.sentence for step in steps] or ["The cluster would do nothing."]
+    """Return all actions after a commit; the cluster may still be busy with an earlier change."""
+    wall = datetime.now().astimezone()
+    anyway = change.planned(session.base, wall)
+    return [
+        f"{step.sentence}, also without these changes" if step in anyway else step.sentence
+        for step in change.planned(session.document(), wall)
+    ] or ["The cluster would do nothing."]
 
 
 def _proposal(session: Session) -> _Proposal:
@@ -137,7 +142,12 @@ def ask_resume(interpreter: Interpreter, draft: ShellDraft) -> bool:
     if (stored := draft.read()) is None:
         draft.release()
         return False
-    session = interpreter.level.session
+    try:
+        session = interpreter.level.session
+    except PcsxError:
+        draft.release()
+        print("An earlier shell left uncommitted changes. A shell offers them once it can connect.")
+        return False
     session.begin_with(*stored)
     follow(session)
     answer = "d"  # unless others have committed the same changes

@@ -6,7 +6,7 @@ import re
 from typing import Final
 
 from pcsx import __version__
-from pcsx.shell.foreign.crm_words import as_pcsx
+from pcsx.shell.foreign.crm_words import as_pcsx, one_by_one
 from pcsx.tools.call import Program, ToolCall
 from pcsx.tools.port import ToolResult, shown
 
@@ -18,10 +18,19 @@ def crm(call: ToolCall) -> ToolResult:
     if call.words == ("--version",):
         return shown([f"crm 4.4.1 (pcsx {__version__})"])
     # crmsh parses its arguments a second time, which removes the quotes of NAME="VALUE".
-    first, *rest = as_pcsx([_QUOTED.sub(r"\1\2", word) for word in call.words])
+    words = [_QUOTED.sub(r"\1\2", word) for word in call.words]
+    results = [_one_command(call, each) for each in one_by_one(words)]
+    return ToolResult(
+        max(result.status for result in results),
+        "".join(result.stdout for result in results),
+        "".join(result.stderr for result in results),
+    )
+
+
+def _one_command(call: ToolCall, words: list[str]) -> ToolResult:
+    first, *rest = as_pcsx(words)
     if first.startswith("!"):
-        result = call.host.call(first[1:], rest)
-        return ToolResult(result.status, result.stdout, result.stderr)
+        return call.host.call(first[1:], rest)
     return call.host.command(first, *rest, captured=False)
 
 

@@ -100,6 +100,18 @@ def test_undo_of_a_line_keeps_what_others_committed(shell, person):
     assert (sorted(shell.ids("primitive")), values(shell)["level"]) == ([*"abc"], "1")
 
 
+def test_one_undo_too_many_leaves_the_cluster_alone(shell, person):
+    assert person("set a.level 2\nundo").status == 0
+    assert [person("undo").status for _ in range(2)] == [1, 1]
+    assert shell.ids("primitive") == ["a"]
+
+
+def test_a_line_that_xml_cannot_hold_is_refused_at_once(person):
+    assert person("primitive b ocf:test:Service path=\x01").status == 1
+    assert person("set a.level \x01").status == 1
+    assert not person.pending()
+
+
 def test_a_change_during_the_question_is_shown_before_the_commit(shell, person):
     def meanwhile():
         person.capture()
@@ -109,6 +121,14 @@ def test_a_change_during_the_question_is_shown_before_the_commit(shell, person):
     ran = person("set a.level 2\ncommit", meanwhile, "n")
     assert "changed meanwhile" in ran.out and "/theirs" in ran.out
     assert (values(shell)["level"], person.pending()) == ("1", 1)
+
+
+def test_the_plan_has_what_the_cluster_has_not_done_yet(shell, person):
+    shell.must("property set stonith-enabled=false")
+    state = '<node_state id="1" uname="n1" in_ccm="true" crmd="online" join="member"/>'
+    shell.path.write_text(shell.path.read_text().replace("<status/>", f"<status>{state}</status>"))
+    ran = person("set a.level 2\ncommit", "n")
+    assert "start a (n1)" in ran.out and "also without these changes" in ran.out
 
 
 def test_a_shadow_has_the_changes_and_replaces_no_other_unasked(shell, person):

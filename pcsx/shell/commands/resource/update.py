@@ -53,7 +53,18 @@ def change(run: Run, words: list[str], *, kind: str) -> None:
     agent = read.agent_of(cib, id)
     if agent is not None:
         _judge(run, id, agent, given, kind=kind)
+        warn_of_operations(run, id, [operation["name"] for operation in ops])
     run.change(lambda base: resources.update(base, id, instance=given, meta=meta_pairs, ops=ops))
+
+
+def warn_of_operations(run: Run, id: str, names: list[str]) -> None:
+    """Warn of operations in *names* that the agent of the resource *id* does not have."""
+    agent = read.agent_of(run.cib(), id) if names else None
+    name = parse_agent(":".join(part for part in agent if part)) if agent is not None else None
+    if name is not None and (metadata := Agents(run).metadata(name)) is not None:
+        from pcsx.shell.crm.advice import unknown_operations
+
+        run.judge(unknown_operations(id, names, metadata))
 
 
 def _judge(
