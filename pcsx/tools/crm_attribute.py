@@ -103,7 +103,7 @@ class _Place:
         self.scope = _scope(options)
         self._facts = call.facts
         self._kind = "utilization" if "utilization" in options else "instance_attributes"
-        self._id = options.get("id", "")
+        self._id, self._wanted = options.get("id", ""), options.get("name")
         self._block = options.get("set-name", "")
         if self._id and not self._block:
             self._block = pair_with_id(self._facts.cib, self._id)[1]
@@ -118,7 +118,9 @@ class _Place:
             return lasting_attributes(cib, node.name, self._kind, block=self._block)
         values = properties(cib, self._block, self.scope)
         name, expected = INFRASTRUCTURE
-        if values.get(name) == "pcsx":  # stored by earlier releases
+        # Earlier releases stored another word, and a configuration that was pushed may have none.
+        is_lost = self._wanted == name and name not in values and not self._facts.file
+        if values.get(name) == "pcsx" or (is_lost and self.scope == "crm_config"):
             values[name] = expected
         return values
 

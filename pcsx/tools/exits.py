@@ -6,6 +6,7 @@ from typing import Final
 
 OK: Final = 0
 ERROR: Final = 1
+INVALID_PARAMETER: Final = 2
 UNSUPPORTED: Final = 3
 DENIED: Final = 4
 USAGE: Final = 64

@@ -254,6 +254,18 @@ cibadmin -6 -x FILE
 cibadmin -Rp
 cibadmin -P -X <diff/>
 cibadmin --de
+iso8601 -d 2026-05-28T20:26:40Z -L
+iso8601 -d "2026-05-28 20:26:40 +02:00"
+iso8601 -d "2026-05-28 20:26:40 +02:00" -L
+iso8601 -d 2026-148 -S
+iso8601 -d 2026-W22-4 -s
+iso8601 -d 2026-05-28 -O -E "2026-148 00:00:00Z"
+iso8601 -d 2026-05-28 -W -E other
+iso8601 -d 2026-01-31 -D P1M -E "2026-02-28 00:00:00Z"  # output wording
+iso8601 -p 2026-01-01/P1M
+iso8601 -p 2026-01-01/2026-02-01 -S
+iso8601 -n -d nonsense
+iso8601 -D nonsense
 pacemakerd -F  # output version
 """
 

@@ -37,9 +37,10 @@ def test_type_and_lifetime_are_one_option(words: str):
     assert call(f"crm_attribute -n ping -G -q {words}").stdout == "100\n"
 
 
-@pytest.mark.parametrize("stored", ["corosync", "pcsx"])
-def test_hana_finds_the_infrastructure_that_it_knows(stored: str):
+@pytest.mark.parametrize("stored", ["corosync", "pcsx", None])
+def test_hana_finds_the_infrastructure_that_it_knows(stored: str | None):
     cib = SAMPLE.replace('value="corosync"', f'value="{stored}"')
+    cib = cib if stored else cib.replace("cluster-infrastructure", "other")
     line = "crm_attribute --type crm_config --name cluster-infrastructure -q"
     assert call(line, cib).stdout == "corosync\n"
 

@@ -52,7 +52,7 @@ def content(path: Path) -> str:
 def test_a_call_on_a_file(call: Compared, tmp_path: Path, monkeypatch, capsys):
     file = tmp_path / "cib.xml"
     name, *words = (word.replace("FILE", str(file)) for word in call.words)
-    for variable, value in {"CIB_file": file, "TZ": "UTC", "HA_VARRUN": tmp_path}.items():
+    for variable, value in {"CIB_file": file, "TZ": "UTC"}.items():
         monkeypatch.setenv(variable, str(value))
     monkeypatch.delenv("OCF_ROOT", raising=False)
     time.tzset()

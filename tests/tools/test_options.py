@@ -17,7 +17,7 @@ from tests.tools.support import answer
 from tests.tools.test_tools import FACTS
 
 WITH_OPTIONS = [name for name in TOOLS if program_of(name).options is not None]
-OF_PACEMAKER = [name for name in WITH_OPTIONS if not name.startswith("corosync")]
+OF_PACEMAKER = [name for name in WITH_OPTIONS if not name.startswith(("corosync", "crm_report"))]
 SINCE_2_1_5 = {
     "attrd_updater": "pattern P wait W utilization z",
     "cibadmin": "score",
@@ -51,7 +51,7 @@ def documented(tool: str) -> set[str]:
         pytest.skip("Pacemaker is not installed")
     texts = (
         subprocess.run([program, word], capture_output=True, text=True).stdout
-        for word in ("--help-all", "--help")
+        for word in ("--help-all", "--help")[tool == "crm_report" :]
     )
     found = re.findall(r"(?m)^ {1,2}(?:-(\S), )?--([\w-]+)", next(filter(None, texts)))
     return {name for names in found for name in names if name and not name.startswith("help-")}
@@ -71,6 +71,11 @@ def test_each_option_is_known_and_compared(tool: str):
             except ToolError:
                 continue
     assert not {known[name].names[0] for name in theirs} - compared
+
+
+def test_each_option_of_crm_report_is_known():
+    """It is not compared: the original collects the logs of this machine."""
+    assert not documented("crm_report") - options_of(table_of("crm_report")).keys()
 
 
 @pytest.mark.parametrize("tool", WITH_OPTIONS)

@@ -87,7 +87,9 @@ def clear(call: ToolCall) -> ToolResult:
     options, cib = call.options, call.facts.cib
     expired_at = call.facts.wall if "expired" in options else None
     if expired_at is not None and "resource" not in options:
-        ids = [each.get("rsc", "") for each in cib.tree.iter("rsc_location")]
+        call.limit()  # each resource costs a copy of the configuration
+        made = (e for e in cib.tree.iter("rsc_location") if e.get("id", "").startswith("cli-"))
+        ids = [each.get("rsc", "") for each in made]
     else:
         ids = [_whole(call), id_of(call)]
     node = options.get("node", "")  # it may have left the cluster
