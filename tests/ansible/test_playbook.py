@@ -204,6 +204,16 @@ def test_a_cluster_from_nothing(town: Town, tmp_path: Path, programs: Path):
     assert found["runs_hello"]["hosts"] == ["n1"] and len(found["pcsx_dc"]["hosts"]) == 1
 
 
+@pytest.mark.slow
+def test_the_role_install_has_a_check_mode(town: Town, tmp_path: Path, programs: Path):
+    site = Site(town, tmp_path, programs)
+    (tmp_path / "pcsx.deb").touch()
+    role = {"role": "pcsx.cluster.install", "pcsx_package": "pcsx.deb"}
+    play = {"hosts": "n1", "gather_facts": False, "roles": [role]}
+    (tmp_path / "site.yml").write_text(json.dumps([play]))
+    assert site.play("--check")[0]["n1"] > 0
+
+
 def test_the_collection_builds(tmp_path: Path):
     ran = subprocess.run(
         [shutil.which("ansible-galaxy") or "", "collection", "build", str(ROOT),
