@@ -38,7 +38,8 @@
   # In check mode, the package was not copied.
   when:
     - pcsx_install_by_apt | bool
-    - (not ansible_check_mode) if pcsx_package else (pcsx_install_found.rc != 0)
+    - pcsx_package | length == 0 or not ansible_check_mode
+    - pcsx_package | length > 0 or pcsx_install_found.rc != 0
   block:
     - name: Install the Debian package
       ansible.builtin.apt:
