@@ -480,6 +480,20 @@ class RunAgent(Request):
 
 
 @dataclass(frozen=True, slots=True)
+class CheckReadiness(Request):
+    """Check whether *node* (empty: this one) could start the services that it may take over.
+
+    *cib* is a configuration as XML. If it is empty, the committed one is checked, and the result
+    enters the reserve. Answers `faults`, `risks` and `unchecked`, each with a reason by resource,
+    and `files`, with checksums.
+    """
+
+    node: str = ""
+    cib: str = ""
+    do: ClassVar[str] = "check-readiness"
+
+
+@dataclass(frozen=True, slots=True)
 class ProbeDevices(Request):
     """Query the power state of every node from *node* (empty: this one), without fencing any.
 

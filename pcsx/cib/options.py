@@ -444,6 +444,16 @@ META: Final = _table((
         "Operations to trace, separated by spaces, or all",
         own=True,
     ),
+    Option(
+        "pcsx-reserve", Kind.BOOLEAN, "true",
+        "Whether the status warns if this resource would stay down after the loss of a node",
+        own=True,
+    ),
+    Option(
+        "pcsx-skip-checks", Kind.STRING, "",
+        "Checks of pcsx cluster check to leave out, separated by spaces: agent, unit, files",
+        own=True,
+    ),
     _number("clone-max", "", "Maximum number of instances in the cluster", 0),
     _number("clone-node-max", "1", "Maximum number of instances on a node", 0),
     _number(

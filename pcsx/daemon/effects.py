@@ -6,6 +6,7 @@ from collections.abc import Callable
 from datetime import datetime
 from typing import Any
 
+from pcsx.agents.invoke import Host
 from pcsx.agents.types import Invocation
 from pcsx.cib import Cib
 from pcsx.cib.status import Situation
@@ -112,6 +113,33 @@ class Depict:
     live: dict[str, Any]
     wall: datetime
     hide_inactive: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Forecast:
+    """Plan the loss of each node in a child process; `Evaluated` answers.
+
+    The child calls *read* for the CIB. *unfit* has (resource, node) of starts that would fail.
+    """
+
+    job: int
+    read: Callable[[], Cib]
+    wall: datetime
+    unfit: tuple[tuple[str, str], ...]
+
+
+@dataclass(frozen=True, slots=True)
+class CheckStarts:
+    """Check in a child process whether *host* could start the services; `Evaluated` answers.
+
+    The child calls *read* for the CIB. Its result is the report, and the checks that have *passed*.
+    """
+
+    job: int
+    read: Callable[[], Cib]
+    wall: datetime
+    host: Host
+    passed: frozenset[str] = frozenset()
 
 
 @dataclass(frozen=True, slots=True)
@@ -437,6 +465,8 @@ Effect = (
     | PlanTransition
     | PrepareLoss
     | Depict
+    | Forecast
+    | CheckStarts
     | Search
     | TryPlan
     | WriteState

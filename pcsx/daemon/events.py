@@ -124,6 +124,21 @@ class Planned:
 
 
 @dataclass(frozen=True, slots=True)
+class Evaluated:
+    """The *result* of a `Forecast` or of `CheckStarts`, or the `PcsxError` that ended it."""
+
+    job: int
+    result: Any
+
+
+@dataclass(frozen=True, slots=True)
+class DiskSeen:
+    """The state directory is `full` or `gone`; *fault* is empty if it is neither."""
+
+    fault: str
+
+
+@dataclass(frozen=True, slots=True)
 class Searched:
     """The *result* of a `Search`, or the `PcsxError` that ended it."""
 
@@ -288,6 +303,8 @@ Event = (
     | Planned
     | Depicted
     | Searched
+    | Evaluated
+    | DiskSeen
     | PlanTried
     | StateWritten
     | StateRead

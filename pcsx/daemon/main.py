@@ -56,6 +56,7 @@ _HELP = {
     "group": "the group whose members may open the local socket",
     "realtime": "request real-time priority and locked memory for the heart (yes or no)",
     "requests_max": "how many requests may wait, 4096 by default; more are refused as busy",
+    "ready_dir": "where your own checks of resources are, /etc/pcsx/ready by default",
     "agents_root": "where the OCF agents are, /usr/lib/ocf by default",
 }
 

@@ -21,6 +21,7 @@ _NUMBER_OF: Final[dict[type, Callable[[Any], int]]] = {
     events.ChildExited: lambda event: int(event.child),
     events.Depicted: lambda event: int(event.job),
     events.Searched: lambda event: int(event.job),
+    events.Evaluated: lambda event: int(event.job),
     events.PlanTried: lambda event: int(event.job),
     events.StateWritten: lambda event: int(event.job),
     events.StateRead: lambda event: int(event.job),

@@ -53,6 +53,8 @@ class Settings:
     The heart runs without them if the system refuses.
     """
     agents_root: str = "/usr/lib/ocf"
+    ready_dir: str = "/etc/pcsx/ready"
+    """The administrator's programs that check whether a resource could start, by its id."""
     requests_max: int = 4096
     """Most waiting requests of local clients. More are refused as busy."""
 

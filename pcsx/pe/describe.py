@@ -99,7 +99,7 @@ class StepDescriber:
         meta = {**self._options_of(rsc, action), **action.meta}
         inherited = self._inherited.get(rsc)
         if inherited is None:
-            inherited = self._inherited[rsc] = _inherited_meta(rsc)
+            inherited = self._inherited[rsc] = inherited_meta(rsc)
         meta.update(inherited)
         if action.node is not None and action.node.is_guest:
             _add_host(rsc, action, action.node, meta)
@@ -157,7 +157,7 @@ def _shown_key(action: Action) -> str:
     return f"{name}_{action.cancels or action.task}_{action.interval_ms}"
 
 
-def _inherited_meta(rsc: Resource) -> dict[str, str]:
+def inherited_meta(rsc: Resource) -> dict[str, str]:
     """Return the meta attributes that *rsc* gets from its kind and from its clone."""
     meta: dict[str, str] = {}
     if rsc.kind == ResourceKind.PRIMITIVE:

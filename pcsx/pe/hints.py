@@ -1,7 +1,7 @@
 """One sentence for each resource that should run and does not: the first answer of `pcsx why`.
 
 The status shows it. It is computed only if a resource is stopped, and only for small clusters,
-where it takes well below a second.
+where it takes well below a second. Larger ones get it from the DC's forecast.
 """
 
 from __future__ import annotations
@@ -10,8 +10,9 @@ from datetime import datetime
 from typing import Final
 
 from pcsx.cib.document import Cib
+from pcsx.pe.dependencies import reached, relations
 from pcsx.pe.model import Primitive, Role, WorkingSet
-from pcsx.pe.read.working_set import working_set
+from pcsx.pe.read.working_set import read_constraints, working_set
 from pcsx.pe.schedule import decide
 from pcsx.pe.why import Explainer, Explanation, is_held
 
@@ -23,18 +24,48 @@ _NODES_MAX: Final = 3
 def hints(cib: Cib, wall: datetime, read: WorkingSet) -> dict[str, str]:
     """Return, by id, why primitives are stopped that should run. *read* is the parsed *cib*."""
     every = [one for top in read.resources for one in top.primitives()]
-    idle = [one for one in every if _is_idle(one)]
-    if not idle or not read.cib.states or len(every) * len(read.nodes) > _SIZE_MAX:
+    if not (is_small(read) and read.cib.states and any(map(_is_idle, every))):
         return {}
     work = working_set(cib, wall)
     decide(work)
+    return reasons_of_idle(work, len(every))
+
+
+def is_small(work: WorkingSet) -> bool:
+    """Return whether the cluster is small enough to be planned for each status."""
+    return sum(1 for top in work.resources for _ in top.primitives()) * len(work.nodes) <= _SIZE_MAX
+
+
+def reasons_of_idle(work: WorkingSet, most: int) -> dict[str, str]:
+    """Return the hints of the scheduled *work*, for *most* primitives at most."""
+    every = (one for top in work.resources for one in top.primitives())
+    stuck = [one for one in every if _is_idle(one) and _cannot_run(one)][:most]
+    if not stuck:
+        return {}
     explainer = Explainer(work)
-    found: dict[str, str] = {}
-    for one in idle:
-        now = work.by_id.get(one.id)
-        if isinstance(now, Primitive) and _cannot_run(now) and (text := _first(explainer, now)):
-            found[one.id] = text
-    return found
+    return {one.id: text for one in stuck if (text := first_reason(explainer, one))}
+
+
+def without_ticket(cib: Cib, wall: datetime) -> set[str]:
+    """Return the configured ids of the primitives that depend on a ticket of another site."""
+    if cib.tree.find("configuration/constraints/rsc_ticket") is None:
+        return set()
+    work = working_set(cib, wall)
+    read_constraints(work)
+    lacking = {
+        one.base_id
+        for top in work.resources
+        for rsc in top.walk()
+        if any(not each.ticket.granted or each.ticket.standby for each in rsc.tickets)
+        for one in rsc.primitives()
+    }
+    before, _ = relations(work)
+    every = (one for top in work.resources for one in top.primitives()) if lacking else ()
+    return {
+        one.base_id
+        for one in every
+        if any(each.base_id in lacking for each in (one, *reached(one, before)))
+    }
 
 
 def _is_idle(one: Primitive) -> bool:
@@ -50,11 +81,15 @@ def _cannot_run(one: Primitive) -> bool:
     return one.assigned is None or one.next_role <= Role.STOPPED or is_held(one)
 
 
-def _first(explainer: Explainer, one: Primitive) -> str:
+def first_reason(explainer: Explainer, one: Primitive, *, only_online: bool = False) -> str:
+    """Return why *one* is stopped. *only_online* leaves out nodes that are offline."""
     explanation: Explanation = explainer.explain(one)
-    if explanation.texts:
-        named = (text for text in explanation.texts if text.startswith("It waits for "))
-        return next(named, explanation.texts[0]).removesuffix(".")
-    against = [f"{on.node}: {on.texts[0]}" for on in explanation.nodes if on.texts]
+    if texts := [text for text in explanation.texts if "is not promoted" not in text]:
+        named = (text for text in texts if text.startswith("It waits for "))
+        return next(named, texts[0]).removesuffix(".")
+    away = {node.name for node in explainer.work.nodes if only_online and not node.online}
+    against = [
+        f"{on.node}: {on.texts[0]}" for on in explanation.nodes if on.texts and on.node not in away
+    ]
     more = ", …" if len(against) > _NODES_MAX else ""
     return "; ".join(against[:_NODES_MAX]) + more

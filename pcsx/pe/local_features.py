@@ -54,7 +54,7 @@ _META: Final = frozenset("""
     migration-threshold failure-timeout multiple-active allow-migrate allow-unhealthy-nodes
     pcsx-trace clone-max clone-node-max clone-min notify globally-unique ordered collocated
     interleave promotable promoted-max promoted-node-max master-max master-node-max
-    timeout on-fail record-pending description
+    timeout on-fail record-pending description pcsx-reserve pcsx-skip-checks
 """.split())  # fmt: skip  # noqa: SIM905
 
 _OPTIONS: Final = frozenset("""

@@ -14,7 +14,8 @@ from typing import Any, Final
 from pcsx.cib.document import Cib
 from pcsx.cib.tickets import plain_values
 from pcsx.pe.fence_limits import limit_problems, limits_object
-from pcsx.pe.model import Bundle, Clone, Collective, Node, Primitive, Resource, WorkingSet
+from pcsx.pe.hints import is_small, without_ticket
+from pcsx.pe.model import Bundle, Clone, Collective, Node, Primitive, Resource, Role, WorkingSet
 from pcsx.pe.report import (
     StatusReport,
     health_of,
@@ -25,6 +26,7 @@ from pcsx.pe.report import (
     shown_name,
     shown_role,
 )
+from pcsx.pe.reserve.verdict import reserve_of
 from pcsx.pe.status_reading import read_for_status
 
 SCHEMA: Final = "pcsx-status/1"
@@ -78,6 +80,10 @@ def status_object(cib: Cib, live: Json | None, wall: datetime) -> tuple[dict[str
     """
     known_fault = "" if live is None else live["cluster"].get("scheduler_fault", "")
     work, why, fault = read_for_status(cib, wall, known_fault)
+    facts = (live or {}).get("reserve_facts")
+    if not why and facts and facts["forecast"] and not is_small(work):
+        why = {id: text for id, text in facts["forecast"]["idle"].items() if _is_stopped(work, id)}
+    unpromoted = [*_unpromoted(work)]
     total, disabled, blocked = instance_counts(work)
     nodes = [_node_object(work, node, live) for node in work.nodes]
     value: dict[str, Any] = {
@@ -102,9 +108,28 @@ def status_object(cib: Cib, live: Json | None, wall: datetime) -> tuple[dict[str
         },
         "fence_limits": limits_object(work, cib),
         "failures": [_failure_object(failure) for failure in work.failures],
+        "unpromoted": unpromoted,
+        "without_ticket": sorted(without_ticket(cib, wall))
+        if (why or unpromoted) and not fault
+        else [],
+        "reserve": reserve_of(facts),
     }
     value["problems"] = list(problems(value))
     return value, work
+
+
+def _is_stopped(work: WorkingSet, id: str) -> bool:
+    return id in work.by_id and not work.by_id[id].active
+
+
+def _unpromoted(work: WorkingSet) -> Iterator[str]:
+    """Yield the primitives of promotable clones that run, and lack their promoted instance."""
+    for clone in (each for top in work.resources for each in top.walk()):
+        if isinstance(clone, Clone) and clone.promotable and clone.promoted_max and clone.managed:
+            every = [*clone.primitives()]
+            is_fine = any(one.role == Role.PROMOTED or one.pending_task for one in every)
+            if not is_fine and any(one.active and not is_disabled(one) for one in every):
+                yield every[0].base_id
 
 
 def _cluster_object(work: WorkingSet, live: Json | None) -> dict[str, Any]:
@@ -253,7 +278,9 @@ def problems(value: Json) -> Iterator[dict[str, str]]:
         yield from _resource_problems(resource)
     if cluster["quorate"]:  # without quorum nothing starts, which is reported once, above
         yield from _idle_problems(value)
+        yield from _unpromoted_problems(value)
     yield from _failure_problems(value)
+    yield from value["reserve"]["problems"]
 
 
 def _fencing_problems(value: Json) -> Iterator[dict[str, str]]:
@@ -438,15 +465,30 @@ def _failure_problems(value: Json) -> Iterator[dict[str, str]]:
     for failure in value["failures"]:
         failures.setdefault(failure["resource"], []).append(failure)
     for id, failed in failures.items():
-        where = sorted({node for one in _instances(value, id) for node in one["nodes"]})
-        cleanup = f"pcsx resource cleanup {id}"
+        instances = _instances(value, id)
+        where = sorted(
+            {node for one in instances if not one.get("failed") for node in one["nodes"]}
+        )
+        what, cleanup = _what_failed(id, failed), f"pcsx resource cleanup {id}"
+        link = "; it" if what.startswith(f"{id}: its ") else " and"
         if where:
-            what = _what_failed(id, failed)
-            link = "; it" if what.startswith(f"{id}: its ") else " and"
             text = f"{what}{link} {_what_followed(failed, where)}"
             yield _problem("warning", text, f"pcsx why --failed {id}\n{cleanup}")
-        elif not any(one.get("why") for one in _instances(value, id)):
-            yield _problem("warning", f"{_what_failed(id, failed)}.", f"pcsx why {id}\n{cleanup}")
+        elif any(one["nodes"] for one in instances):
+            text = f"{what}{link} is not recovered yet."
+            yield _problem(
+                _severity(instances[0], value), text, f"pcsx why --failed {id}\n{cleanup}"
+            )
+        elif not any("fail" in one.get("why", "") for one in instances):
+            yield _problem("warning", f"{what}.", f"pcsx why {id}\n{cleanup}")
+
+
+def _severity(resource: Json, value: Json) -> str:
+    """Return how bad it is that *resource* does not run: critical for a service that should."""
+    is_wanted = resource["managed"] and not (resource["disabled"] or resource["orphan"])
+    is_here = resource["id"].partition(":")[0] not in value["without_ticket"]
+    is_service = not resource["agent"].startswith("stonith:")
+    return "critical" if is_wanted and is_here and is_service else "warning"
 
 
 def _instances(value: Json, id: str) -> list[Json]:
@@ -482,15 +524,22 @@ def leaves(resources: Sequence[Json]) -> Iterator[Json]:
 
 def _idle_problems(value: Json) -> Iterator[dict[str, str]]:
     """Report resources that should run and do not, grouped by cause."""
-    idle: dict[str, list[str]] = {}
+    idle: dict[tuple[str, str], dict[str, None]] = {}
     for resource in leaves(value["resources"]):
         if text := resource.get("why"):
-            idle.setdefault(text, []).append(resource["name"])
-    for text, names in idle.items():
+            idle.setdefault((_severity(resource, value), text), {})[resource["name"]] = None
+    for (severity, text), found in idle.items():
+        names = list(found)
         more = f" and {len(names) - 3} more" if len(names) > 3 else ""
         verb = "does" if len(names) == 1 else "do"
         lead = f"{', '.join(names[:3])}{more} {verb} not run"
-        yield _problem("warning", f"{lead}: {text}.", f"pcsx why {names[0]}")
+        yield _problem(severity, f"{lead}: {text}.", f"pcsx why {names[0]}")
+
+
+def _unpromoted_problems(value: Json) -> Iterator[dict[str, str]]:
+    for id in value["unpromoted"]:
+        severity = "warning" if id in value["without_ticket"] else "critical"
+        yield _problem(severity, f"{id} runs, but no instance is promoted.", f"pcsx why {id}")
 
 
 def _resource_problems(resource: Json) -> Iterator[dict[str, str]]:

@@ -6,7 +6,7 @@ All changes are made to a copy. `Wishes` has the requested changes. Each change 
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from dataclasses import field
 from datetime import datetime
 from typing import Final
@@ -82,6 +82,18 @@ def with_wishes(
 
     changed.cib = cib.edited(change)
     return changed
+
+
+def with_bans(cib: Cib, bans: Iterable[tuple[str, str]]) -> Cib:
+    """Return *cib* with a ban for each (resource, node) in *bans*."""
+
+    def ban(tree: etree._Element) -> None:
+        constraints = child(child(tree, "configuration"), "constraints")
+        for number, (id, node) in enumerate(bans):
+            values = {"id": f"what-if-{number}", "rsc": id, "node": node, "score": "-INFINITY"}
+            etree.SubElement(constraints, "rsc_location", values)
+
+    return cib.edited(ban)
 
 
 class _Editor:

@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-import subprocess
-import time
 from typing import TYPE_CHECKING, Any
 
-from pcsx.agents.types import Exit, Invocation
+from pcsx.agents.types import Exit
 from pcsx.errors import Failed
-from pcsx.redact import without_values
+from pcsx.tools.local.run_here import run_here
 
 if TYPE_CHECKING:
     from pcsx.agents.names import AgentName
@@ -57,29 +55,3 @@ def run_without_daemon(asked: RunAgent) -> dict[str, Any]:
         "stderr": exit.stderr.decode(errors="replace"),
         "took_ms": exit.took_ms,
     }
-
-
-def run_here(child: Invocation) -> Exit:
-    """Run *child* on this machine and return its exit."""
-    began = time.monotonic()
-    try:
-        done = subprocess.run(
-            child.argv,
-            env=dict(child.env),
-            input=child.stdin,
-            capture_output=True,
-            timeout=child.timeout_ms / 1000,
-            check=False,
-        )
-    except subprocess.TimeoutExpired:
-        return Exit(timed_out=True)
-    except OSError as error:
-        return Exit(errno=error.errno)
-    code = done.returncode
-    return Exit(
-        code=None if code < 0 else code,
-        signal=-code if code < 0 else None,
-        stdout=without_values(done.stdout, child.hidden),
-        stderr=without_values(done.stderr, child.hidden),
-        took_ms=int((time.monotonic() - began) * 1000),
-    )

@@ -168,7 +168,7 @@ class Agents:
         from pcsx.agents.invoke import metadata_invocation
         from pcsx.agents.outcome import outcome_of
         from pcsx.agents.types import Invocation
-        from pcsx.shell.agent_runs import run_here
+        from pcsx.tools.local.run_here import run_here
 
         child = metadata_invocation(name, self.installed.host)
         if not isinstance(child, Invocation):

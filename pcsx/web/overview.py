@@ -199,12 +199,8 @@ def _facts(state: Json, nodes: Sequence[Json]) -> list[str]:
     here = sum(node["phase"] in UP for node in nodes)
     cluster = state["cluster"]
     facts = [f"{here} of {len(nodes)} nodes"]
-    votes, needed = cluster.get("votes", 0), cluster.get("needed_votes", 0)
-    if cluster["quorate"] and votes > 2 and needed:
-        spare = votes - needed
-        facts.append(f"{'one' if spare == 1 else spare} more may fail")
-    elif cluster["quorate"] and len(nodes) > 2 and needed and votes == needed:
-        facts.append("no other node may fail")
+    if cluster["quorate"] and len(nodes) > 1 and (reserve := state.get("reserve", {}).get("text")):
+        facts.append(reserve)
     if not cluster["fencing"].get("required"):
         facts.append("fencing is off")
     elif not cluster["fencing"].get("devices") and not cluster["fencing"].get(

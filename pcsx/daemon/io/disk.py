@@ -634,6 +634,17 @@ class Disk:
             self._wanted = wal.SEGMENT_BYTES + ROOM + give_up_ballast(self._path)
             self.full = True
 
+    def silent_fault(self) -> str:
+        """Return `gone` or `full` if the log can only go on in its open files, else ""."""
+        try:
+            if not os.listdir(self._path / "wal"):
+                return "gone"
+            return "full" if free_bytes(self._path) < ROOM else ""
+        except FileNotFoundError:
+            return "gone"
+        except OSError:  # the next write reports that
+            return ""
+
     def has_room(self) -> bool:
         """Return whether the disk has enough space for another boot and its ballast."""
         with suppress(OSError):

@@ -36,9 +36,11 @@ from pcsx.daemon.io.listener import Listener
 from pcsx.daemon.io.own_addresses import own_addresses
 from pcsx.daemon.io.planner import Planner
 from pcsx.daemon.io.request_queue import RequestQueue
+from pcsx.daemon.io.reserve_work import ReserveWork
 from pcsx.daemon.io.searches import Searches
 from pcsx.daemon.io.state import StateDirectory, read_bootstrap_key
 from pcsx.daemon.io.streams import Streams
+from pcsx.daemon.io.threads import in_a_thread
 from pcsx.daemon.io.units import Units
 from pcsx.daemon.io.watchdog import reset_machine
 from pcsx.daemon.io.worker import WorkerProcess
@@ -136,6 +138,8 @@ class World:
             settings.socket_path, settings.group, self._feed_asked, self._needs_groups
         )
         self._searches = Searches()
+        self._reserve_work = ReserveWork(settings.ready_dir)
+        self._disk_look: asyncio.Task[None] | None = None
         self._streams = Streams(self.feed)
         pipes = Path(settings.run_dir, PLACE)
         self._doors = ContainerDoors(
@@ -342,6 +346,8 @@ class World:
             journal.send_kept()
             if self._disk is not None and self._disk.full:
                 self._spawn_task(self._look_for_room(self._disk))
+            elif self._disk is not None and (self._disk_look is None or self._disk_look.done()):
+                self._disk_look = self._spawn_task(self._look_at_disk(self._disk))
         if self._queue or self._asked:
             self._turn_soon()
             return
@@ -421,6 +427,8 @@ class World:
             case out.Kill(child):
                 if not (self._units.kill(child) or self._doors.kill(child)):
                     self._children.kill(child)
+            case out.Forecast() | out.CheckStarts():
+                self._spawn_task(self._evaluate(effect))
             case out.Search():
                 self._spawn_task(self._search(effect))
             case out.PlanTransition() | out.PrepareLoss() | out.Depict() | out.TryPlan():
@@ -529,6 +537,10 @@ class World:
             self._status = HEART_GONE
             asyncio.get_running_loop().remove_reader(self._heart.fileno())
         self._turn()
+
+    async def _look_at_disk(self, disk: Disk) -> None:
+        """Report whether the state directory is full or gone. A disk that hangs blocks this."""
+        self.feed(events.DiskSeen(await in_a_thread(disk.silent_fault)))
 
     async def _look_for_room(self, disk: Disk) -> None:
         """Begin a new boot once a full disk has space again, because this one cannot write."""
@@ -652,6 +664,9 @@ class World:
             except (OSError, ValueError, KeyError) as error:
                 failure = f"{error}" or type(error).__name__
         self.feed(events.KeysKept(order.keys, failure))
+
+    async def _evaluate(self, order: out.Forecast | out.CheckStarts) -> None:
+        self.feed(await self._reserve_work.run(order))
 
     async def _search(self, order: out.Search) -> None:
         self.feed(await self._searches.run(order))

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
-from pcsx.cib.fencing import Devices
+from pcsx.cib.fencing import Device, Devices
 from pcsx.cib.remote import NodeKind
 from pcsx.daemon.controller.controller import Controller
 from pcsx.daemon.controller.scheduler_faults import scheduler_fault_of
@@ -87,14 +87,15 @@ def _waiting_bundles(cluster_state: ClusterState) -> Iterator[str]:
         yield f"{' '.join(waiting)}: not all nodes can run bundles yet (see: pcsx ring status)"
 
 
-def _is_covered(name: str, devices: Devices) -> bool:
-    """Return whether a fence device may cover the node *name*, according to the configuration."""
-    return any(
-        not (listed := static_names(device))
+def covering(name: str, devices: Devices) -> list[Device]:
+    """Return the fence devices that may cover the node *name*, according to the configuration."""
+    return [
+        device
+        for device in devices.devices
+        if not (listed := static_names(device))
         or name in listed
         or device.param("pcmk_host_check") in ("none", "dynamic-list", "status")
-        for device in devices.devices
-    )
+    ]
 
 
 def recovery_of(
@@ -118,7 +119,7 @@ def recovery_of(
             "uncovered": devices.enabled
             and bool(devices.devices)
             and not devices.watchdog_ms(str(node.name))
-            and not _is_covered(str(node.name), devices),
+            and not covering(str(node.name), devices),
         }
     return recovery
 
@@ -153,7 +154,7 @@ def fencing_summary(
         "devices": devices,
         "watchdog_timeout_ms": watchdog_timeout_ms,
         "last_done_s": last,
-        "device_faults": [*_device_faults(cluster_state)],
+        "device_faults": [*device_faults(cluster_state)],
         "open": [fencing_of(case, cluster_state) for case in cluster_state.ledger.open_cases()],
         "failed": [
             {**fencing_of(case, cluster_state), "times": times}
@@ -164,7 +165,7 @@ def fencing_summary(
     }
 
 
-def _device_faults(cluster_state: ClusterState) -> Iterator[dict[str, str]]:
+def device_faults(cluster_state: ClusterState) -> Iterator[dict[str, str]]:
     """Return the fence devices that report a node that runs as `off`, or do not answer."""
     for id in cluster_state.members:
         node = cluster_state.node_table.nodes.get(id)

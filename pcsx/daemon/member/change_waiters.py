@@ -14,6 +14,7 @@ from pcsx.daemon.effects import Effect
 from pcsx.daemon.member.answers import cluster_of, nodes_of
 from pcsx.daemon.ports.member import Answerer
 from pcsx.daemon.state.cluster_state import ClusterState
+from pcsx.daemon.state.reserve_reports import FORECAST, OWN_FAULTS, READINESS
 from pcsx.lean import dataclass
 from pcsx.values import Now
 
@@ -84,4 +85,8 @@ class ChangeWaiters:
             for node in cluster_state.config.nodes
         ]
         cluster = cluster_of(cluster_state, self._controller, devices=Devices(), version="")
-        return histories, nodes_of(cluster_state), cluster
+        reports = [
+            [node.attributes.get(name) for name in (FORECAST, READINESS, OWN_FAULTS)]
+            for node in cluster_state.node_table.nodes.values()
+        ]
+        return histories, nodes_of(cluster_state), cluster, reports

@@ -50,12 +50,16 @@ from pcsx.daemon.member.answers import quorum_of
 from pcsx.daemon.member.cib_members import CibMembers
 from pcsx.daemon.member.crash_news import CrashNews
 from pcsx.daemon.member.decided_facts import DecidedFacts
+from pcsx.daemon.member.forecasts import Forecasts
 from pcsx.daemon.member.forwards import Forwards
 from pcsx.daemon.member.leader_wait import LeaderWait
 from pcsx.daemon.member.message_dispatch import MessageDispatch
 from pcsx.daemon.member.message_size import in_parts
 from pcsx.daemon.member.node_reports import NodeReports
+from pcsx.daemon.member.own_faults import OwnFaults
+from pcsx.daemon.member.own_report import OwnReport
 from pcsx.daemon.member.parts import Parts
+from pcsx.daemon.member.readiness_checks import ReadinessChecks
 from pcsx.daemon.member.received_orders import ReceivedOrders
 from pcsx.daemon.member.remote_reports import RemoteReports
 from pcsx.daemon.member.rest_waiters import RestWaiters
@@ -219,13 +223,17 @@ class Member:
         )
         self.forwards = add(Forwards(boot, state, proposals, member_port))
         self.shutdown = add(Shutdown(writer, ring, local, fences.fencer, takeover, member_port))
-        self.state_repair = add(StateRepair(writer, ring, local, member_port))
+        own_report = OwnReport(state, local, member_port)
+        self.state_repair = add(StateRepair(writer, ring, own_report, member_port))
         self.timed_undo = add(TimedUndo(state, proposals))
         rotation = Rotation(self.me, psks)
         self.keys = add(Keys(rekeying, rotation, state, ring, proposals, member_port, own.entropy))
         self.rest_waiters = add(RestWaiters(state, controller))
         self.received_orders = add(ReceivedOrders(writer, local, self.remotes, member_port))
         add(NodeReports(writer, takeover, self.alert_events, member_port, self._in_transition))
+        add(Forecasts(state, own_report, numbers, lambda: controller.at_rest))
+        self.readiness_checks = add(ReadinessChecks(state, local, own_report, numbers))
+        self.own_faults = OwnFaults(state, ring, own_report)
         add(Unblocking(proposals, member_port))
         remote_reports = add(RemoteReports(writer, local, takeover, member_port))
         readers: dict[str, Callable[[Cib], None]] = {
@@ -313,7 +321,10 @@ class Member:
                 self.shutdown.watchdog_policy.timeout_ms = timeout_ms
                 return self.shutdown.guard(now)
             case events.HeartSays(HeartStats(text=text)):
-                return self._stats(json.loads(text))
+                stats = json.loads(text)
+                return [*self.own_faults.links_counted(stats, now), *self._stats(stats)]
+            case events.DiskSeen(fault):
+                return self.own_faults.disk_seen(fault, now)
             case events.HeartSays():
                 return self.step_ring(event, now)
             case events.DiskPersisted(ticket):
@@ -331,7 +342,7 @@ class Member:
                     load=percent,
                     threshold=self.cluster_state.options.load_threshold,
                 )
-                return self.crash_news.look(now)
+                return [*self.crash_news.look(now), *self.own_faults.look(now)]
             case events.Crashed():
                 return self.crash_news.happened(event, now)
             case events.UnitChanged():
@@ -751,7 +762,7 @@ class Member:
                 case dc.RunProgress(text, done, of):
                     effects += self.rest_waiters.send_progress(text, done, of)
                 case dc.AtRest():
-                    effects += self.rest_waiters.serve(now)
+                    effects += [*self.parts.publish(effect, now), *self.rest_waiters.serve(now)]
                 case PlanTransition() | KeepDecision() | port.Note():
                     effects.append(effect)
         return effects

@@ -12,7 +12,7 @@ from typing import Final
 
 from pcsx.cib.replica import Diverged
 from pcsx.daemon.effects import Effect
-from pcsx.daemon.executor.local_node import LocalNode
+from pcsx.daemon.member.own_report import OwnReport
 from pcsx.daemon.member.state_writer import StateWriter
 from pcsx.daemon.ports.member import MemberPort
 from pcsx.daemon.ports.part import (
@@ -21,8 +21,8 @@ from pcsx.daemon.ports.part import (
     NewsHandler,
     Part,
 )
-from pcsx.daemon.state import messages
 from pcsx.daemon.state.node_states import LOG
+from pcsx.daemon.state.reserve_reports import NO_VOTE
 from pcsx.ring import port
 from pcsx.ring.ring import Ring
 from pcsx.values import Now
@@ -41,10 +41,10 @@ class StateRepair(Part):
     """Detects that this node's state does not match the log, and fetches the cluster's."""
 
     def __init__(
-        self, state_writer: StateWriter, ring: Ring, local: LocalNode, member_port: MemberPort
+        self, state_writer: StateWriter, ring: Ring, own_report: OwnReport, member_port: MemberPort
     ) -> None:
         self._state_writer, self._cluster_state = state_writer, state_writer.cluster_state
-        self._ring, self._local, self._member_port = ring, local, member_port
+        self._ring, self._own_report, self._member_port = ring, own_report, member_port
         self._due_ms: int | None = None
         self._diverged_at = 0
         self._term = 0
@@ -143,15 +143,8 @@ class StateRepair(Part):
             text = self._disk_trouble
         elif self._ring.log.status(now).role == "amnesiac":
             text = self._lost_log()
-        if self._local.attributes.get(LOG, "") == text:
-            return []
-        pairs = ((LOG, text),)
-        self._local.set(pairs)
-        if self._cluster_state.view is None:
-            return []
-        return self._member_port.multicast(
-            messages.AttributesChanged(self._cluster_state.me, pairs), now
-        )
+        lacks_vote = self._disk_trouble or self._ring.log.status(now).role == "amnesiac"
+        return self._own_report.send({LOG: text, NO_VOTE: "1" if lacks_vote else ""}, now)
 
     def _lost_log(self) -> str:
         """Return the text about this node's lost log, with the cure if there may be no leader."""

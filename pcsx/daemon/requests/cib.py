@@ -5,7 +5,8 @@ from __future__ import annotations
 from functools import partial
 from typing import Any
 
-from pcsx.cib import Version
+from pcsx.cib import Cib, Version
+from pcsx.cib.access import is_limited
 from pcsx.cib.change_rights import require_patch
 from pcsx.cib.replica import Change, ChangeCommitted, Proposal
 from pcsx.daemon.border import reading_input
@@ -13,6 +14,7 @@ from pcsx.daemon.effects import Depict, Effect
 from pcsx.daemon.events import Depicted
 from pcsx.daemon.member.answers import cluster_of, nodes_of, rest_of
 from pcsx.daemon.member.member import Member
+from pcsx.daemon.member.reserve_facts import reserve_facts, without_details
 from pcsx.daemon.member.rest_waiters import RestWaiter
 from pcsx.daemon.requests.context import RequestContext, reporting
 from pcsx.daemon.requests.newest import unchanged, when_newest
@@ -40,8 +42,8 @@ SETTLE_MS = 150
 @reporting
 def status(context: RequestContext, _request: GetStatus, _now: Now) -> dict[str, Any]:
     """Return the cluster, the nodes and the whole CIB, as this node knows them."""
-    text = context.readable(context.member.cluster_state.document()).packed().decode()
-    return {**_known(context), "cib": text}
+    document = context.readable(context.member.cluster_state.document())
+    return {**_known(context, document), "cib": document.packed().decode()}
 
 
 def state(context: RequestContext, request: GetState, now: Now) -> list[Effect]:
@@ -49,7 +51,8 @@ def state(context: RequestContext, request: GetState, now: Now) -> list[Effect]:
     if context.member.controller.is_planning:
         return context.ok({})
     with reading_input():
-        document, known = context.readable(context.member.cluster_state.document()), _known(context)
+        document = context.readable(context.member.cluster_state.document())
+        known = _known(context, document)
 
     def then(depicted: Depicted) -> list[Effect]:
         return context.ok(depicted.state or {})
@@ -64,8 +67,8 @@ def next_change(context: RequestContext, request: NextChange, now: Now) -> list[
     return changes.add(context.answer, request.revision, request.timeout_ms, now)
 
 
-def _known(context: RequestContext) -> dict[str, object]:
-    """Return the state of the cluster and its nodes as this node knows it, without the CIB."""
+def _known(context: RequestContext, readable: Cib) -> dict[str, object]:
+    """Return the state of the cluster and its nodes, for a user who may read *readable*."""
     member = context.member
     cluster_state = member.cluster_state
     cluster = cluster_of(
@@ -77,7 +80,11 @@ def _known(context: RequestContext) -> dict[str, object]:
     if context.subject.node is not None:
         cluster["me"] = context.subject.node.name
     cluster["rest"] = rest_of(cluster_state, member.controller, rested=member.controller.at_rest)
-    return {"cluster": cluster, "nodes": nodes_of(cluster_state)}
+    facts = reserve_facts(cluster_state, member.fences.fencer.known.devices, member.takeover)
+    if is_limited(cluster_state.ledger.replica.cib, context.subject):
+        ids = readable.tree.iterfind("configuration/resources//*[@id]")
+        facts = without_details(facts, {each.get("id", "") for each in ids})
+    return {"cluster": cluster, "nodes": nodes_of(cluster_state), "reserve_facts": facts}
 
 
 def cib(context: RequestContext, request: GetCib, now: Now) -> list[Effect]:

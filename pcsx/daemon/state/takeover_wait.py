@@ -102,6 +102,13 @@ class Takeover:
             return Wait(kind, _slow_clocks(wait_ms), "an armed watchdog", why)
         return Wait(kind, _slow_clocks(keep_ms + stop_ms + beat_ms), "no watchdog", why)
 
+    def needs_confirmation(self, node: int, node_state: NodeStatusTable | None) -> bool:
+        """Return whether no wait would be long enough if the online *node* were lost now."""
+        if self._now is None:
+            return False
+        stops = watchdog_of(node_state)[1] or self._now.stops_on(node)
+        return self._now.takeover == "never" or not stops
+
     def stop_ms(self, node: int, node_state: NodeStatusTable | None) -> int:
         """Return how many ms the stops on *node* may take, as computed by the nodes that wait."""
         worst = self._worst.get(node, self._now)

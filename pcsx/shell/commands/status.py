@@ -132,7 +132,7 @@ def _watch(run: Run) -> None:
 
 
 def _check(run: Run, value: dict[str, Any]) -> None:
-    from pcsx.shell.output.status import severity_of
+    from pcsx.shell.output.status import reserve_text, severity_of
 
     run.exit_status = severity_of(value)
     if run.flag("quiet"):
@@ -141,7 +141,10 @@ def _check(run: Run, value: dict[str, Any]) -> None:
     texts = [problem["text"] for problem in value["problems"]]
     counts = value["counts"]
     running = f"{counts['nodes_online']} of {counts['nodes']} nodes online"
-    run.print(f"{word}: {' '.join(texts) or running}")
+    reserve = reserve_text(value)
+    if reserve and texts:
+        texts.append(f"Reserve: {reserve}.")
+    run.print(f"{word}: {' '.join(texts) or ', '.join(filter(None, (running, reserve)))}")
 
 
 @command.verb(

@@ -354,6 +354,12 @@ in-a-cluster: The node is in a cluster already. Remove it there first, or destro
 links: The nodes have different numbers of addresses.
 loopback: The name resolves to a loopback address such as 127.0.0.1, which other machines cannot \
 reach. Correct /etc/hosts or give an address.
+cannot-start: A node could not start a resource that it may have to take over. Repair the cause \
+there; pcsx cluster check asks again.
+start-risk: A resource can start on the node, but a file differs between nodes, or its unit is \
+not fit for a cluster. The meta attribute pcsx-skip-checks leaves such a check out.
+not-checked: A node cannot find out whether a resource would start there. This is not a fault.
+reserve: The loss of one node, or the next fault of a link, would end a service.
 mtu: Large packets are lost on this link.
 name: The name of this machine does not resolve to an address that others can use.
 no-nodes: A cluster needs at least one node.

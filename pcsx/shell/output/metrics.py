@@ -86,8 +86,22 @@ def _lines(
             for severity in ("warning", "critical")
         ),
     )
+    yield from _of_reserve(value["reserve"])
     yield from _of_fencing(value["nodes"], fencings)
     yield from _of_failovers(failovers)
+
+
+def _of_reserve(reserve: Json) -> Iterator[str]:
+    yield from family(
+        "pcsx_reserve",
+        "Whether the reserve is in that state; whole means that any one node may fail.",
+        (({"state": state}, reserve["state"] == state) for state in ("whole", "lost", "unknown")),
+    )
+    yield from family(
+        "pcsx_node_may_fail",
+        "Whether every service is known to run again if this online node is lost.",
+        (({"node": node["name"]}, bool(node["survives"])) for node in reserve["nodes"]),
+    )
 
 
 def _of_resources(parts: Sequence[Json]) -> Iterator[str]:

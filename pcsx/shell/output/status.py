@@ -62,7 +62,8 @@ def summary_line(value: Json) -> str:
     if value["source"] == "file":
         name = f"{name} (from a file)"
         words = words if value["observed"] else [_count(counts["nodes"], "node")]
-    runs = [bool(one["nodes"]) for one in _wanted(value["resources"])]
+    online = {node["name"] for node in value["nodes"] if node["online"]}
+    runs = [_runs(one, online) for one in _wanted(value["resources"], online)]
     wanted, down = len(runs), runs.count(False)
     if not value["observed"]:
         words.append(_count(counts["instances"], "resource"))
@@ -72,9 +73,20 @@ def summary_line(value: Json) -> str:
         words.append(f"all {_count(wanted, 'resource')} run" if wanted > 1 else "1 resource runs")
     if not cluster["quorate"] and value["observed"]:
         words.append("no quorum")
-    elif "votes" in cluster:
+    elif text := reserve_text(value):
+        words.append(text)
+    elif "votes" in cluster:  # a daemon of release 0.2.0
         words.append(_spare(cluster["votes"] - cluster["needed_votes"]))
     return f"{name}: {', '.join(words)}"
+
+
+def reserve_text(value: Json) -> str:
+    """Return the reserve in a few words; empty if the state has none."""
+    return str(value.get("reserve", {}).get("text", ""))
+
+
+def _runs(one: Json, online: set[str]) -> bool:
+    return not one["failed"] and not online.isdisjoint(one["nodes"])
 
 
 def _count(count: int, what: str) -> str:
@@ -86,16 +98,16 @@ def _spare(votes: int) -> str:
     return f"{_count(votes, 'node')} may fail" if votes > 0 else "no further node may fail"
 
 
-def _wanted(resources: Sequence[Json]) -> Iterator[Json]:
+def _wanted(resources: Sequence[Json], online: set[str]) -> Iterator[Json]:
     """Yield the resources that should run; for a clone that runs, only its running instances."""
     for one in resources:
         if "children" not in one:
             if not one["disabled"] and one["managed"]:
                 yield one
             continue
-        inner = list(_wanted(one["children"]))
-        if one["kind"] in ("clone", "promotable") and one["active"]:
-            inner = [each for each in inner if each["nodes"]]
+        inner = list(_wanted(one["children"], online))
+        if one["kind"] in ("clone", "promotable"):
+            inner = [each for each in inner if _runs(each, online)] or inner
         yield from inner
 
 
@@ -133,13 +145,16 @@ def _placement(value: Json) -> Iterator[tuple[str, list[str]]]:
         elif not nodes:
             stopped.append(f"{name} (disabled)" if top["disabled"] else name)
         elif top["kind"] in ("clone", "promotable"):
-            clones.append(name if {*online} <= {*nodes} else f"{name} ({' '.join(nodes)})")
+            failed = {node for leaf in leaves if leaf["failed"] for node in leaf["nodes"]}
+            places = " ".join(f"{node}:failed" if node in failed else node for node in nodes)
+            clones.append(name if {*online} <= {*nodes} - failed else f"{name} ({places})")
             for leaf in leaves:
-                if leaf["role"] == "Promoted" and leaf["nodes"]:
+                if leaf["role"] == "Promoted" and leaf["nodes"] and not leaf["failed"]:
                     there.setdefault(leaf["nodes"][0], []).append(f"{name} (promoted)")
         else:
+            has_failed = any(leaf["failed"] for leaf in leaves)
             for node in nodes:
-                there.setdefault(node, []).append(name)
+                there.setdefault(node, []).append(f"{name} (failed)" if has_failed else name)
     for node in value["nodes"]:
         state = node["state"].partition(" (")[0].lower() if value["observed"] else "never seen"
         notes = [*(["DC"] if node["dc"] else []), *([state] if state != "online" else [])]
@@ -175,6 +190,9 @@ def status_lines(
 ) -> list[str]:
     """Return the long form: headline, problems, nodes, and resources (*running*)."""
     lines = [headline(value)]
+    if text := reserve_text(value):
+        lines.append(f"Reserve: {text}")
+        lines += [f"  unknown: {each}" for each in value["reserve"]["unknown"] if full]
     found = value["problems"]
     if found:
         lines.append("")

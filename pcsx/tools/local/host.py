@@ -142,9 +142,9 @@ class LocalHost:
         """Return the metadata of an agent unchanged."""
         from pcsx.agents.invoke import metadata_invocation
         from pcsx.agents.types import Invocation
-        from pcsx.shell.agent_runs import run_here
         from pcsx.shell.agents import Agents
         from pcsx.shell.core.run import Run
+        from pcsx.tools.local.run_here import run_here
 
         known = Agents(Run(()))
         name = known.resolve(agent)

@@ -32,15 +32,20 @@ def limited(work: Callable[[], Any]) -> Any:
     return result_of(*wait_for_child(*start_child(work)))
 
 
-def start_child(work: Callable[[], Any]) -> tuple[int, int]:
-    """Return the process id of a child that does *work*, and the pipe with its result."""
+def start_child(
+    work: Callable[[], Any], limit: Callable[[], None] | None = None
+) -> tuple[int, int]:
+    """Return the process id of a child that does *work*, and the pipe with its result.
+
+    *limit* sets other limits in the child than those of a search; one must be a timer.
+    """
     ours, theirs = os.pipe()
     try:
         # A lock that another thread holds stays locked in the child, which `CLOCK_S` then ends.
         with warnings.catch_warnings(action="ignore", category=DeprecationWarning):
             pid = os.fork()
         if not pid:
-            _be_the_child(work, theirs)
+            _be_the_child(work, limit or _limit_search, theirs)
     except OSError:
         os.close(ours)
         raise
@@ -69,20 +74,17 @@ def wait_for_child(pid: int, pipe: int) -> tuple[bytes, int]:
     return data, os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1])
 
 
-def _be_the_child(work: Callable[[], Any], pipe: int) -> NoReturn:
+def _be_the_child(work: Callable[[], Any], limit: Callable[[], None], pipe: int) -> NoReturn:
     status = 1
     try:
         gc.disable()
         signal.set_wakeup_fd(-1)
         for number in (signal.SIGTERM, signal.SIGINT, signal.SIGPROF, signal.SIGALRM):
             signal.signal(number, signal.SIG_DFL)
-        signal.setitimer(signal.ITIMER_PROF, PROCESSOR_S)
-        signal.setitimer(signal.ITIMER_REAL, CLOCK_S)
         # A copy of a socket would keep it open when the brain closes it or ends.
         os.closerange(0, pipe)
         os.closerange(pipe + 1, resource.getrlimit(resource.RLIMIT_NOFILE)[0])
-        _limit_memory()
-        os.nice(max(0, _NICE - os.nice(0)))
+        limit()
         try:
             answer = pickle.dumps((work(), None))
         except PcsxError as error:
@@ -94,7 +96,10 @@ def _be_the_child(work: Callable[[], Any], pipe: int) -> NoReturn:
         os._exit(status)
 
 
-def _limit_memory() -> None:
+def _limit_search() -> None:
+    signal.setitimer(signal.ITIMER_PROF, PROCESSOR_S)
+    signal.setitimer(signal.ITIMER_REAL, CLOCK_S)
+    os.nice(max(0, _NICE - os.nice(0)))
     with open("/proc/self/statm", encoding="ascii") as file:
         most = 2 * int(file.read().split()[0]) * resource.getpagesize() + MEMORY_MAX
     soft, hard = resource.getrlimit(resource.RLIMIT_AS)

@@ -24,8 +24,11 @@ def operation(id: str, task: str, code: int, *, interval: int = 0, reason: str =
     )
 
 
-def cluster(*, offline: str = "", failed: dict[str, str] | None = None) -> dict:
-    """Return the state of 5 nodes with 40 resources, of which those in *failed* failed there."""
+def cluster(*, offline: str = "", failed: dict[str, str] | None = None, back: bool = True) -> dict:
+    """Return the state of 5 nodes with 40 resources, of which those in *failed* failed there.
+
+    *back*: they were started again.
+    """
     failed = failed or {}
     ids = [f"service-{number}" for number in range(40)]
     resources = "".join(
@@ -40,6 +43,8 @@ def cluster(*, offline: str = "", failed: dict[str, str] | None = None) -> dict:
             steps = operation(id, "start", 0)
             if id in failed:
                 steps += operation(id, "monitor", 7, interval=10000, reason=failed[id])
+                if back:
+                    steps = steps.replace('call-id="5"', 'call-id="20000"')
             history += (
                 f'<lrm_resource id="{id}" class="ocf" provider="test" type="Service">{steps}'
                 "</lrm_resource>"
@@ -81,6 +86,13 @@ def test_a_restarted_service_is_told_in_plain_words():
     assert "service-3 had stopped on n4 at " in lines[2]
     assert lines[2].endswith("(no such device) and was restarted there.")
     assert lines[3].strip() == "pcsx why --failed service-3"
+
+
+def test_a_failed_service_is_not_called_running():
+    lines = shown(cluster(failed={"service-3": "no such device"}, back=False))
+    assert "1 resource is down" in lines[0]
+    assert lines[2].startswith("x service-3 had") and lines[2].endswith("is not recovered yet.")
+    assert any("service-3 (failed)" in line for line in lines)
 
 
 def test_what_followed_a_failure_is_said_of_the_resource():

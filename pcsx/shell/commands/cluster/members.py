@@ -544,27 +544,31 @@ def key_status(run: Run, words: list[str]) -> None:
 def check(run: Run, words: list[str]) -> None:
     """Check for common causes of failures: names, clocks, packet sizes, ports, the watchdog.
 
-    With --fix, names of nodes that cannot be resolved here are added to /etc/hosts. The exit status
-    is 1 if there is an error.
+    Each node also checks whether it could start the services that it may take over, and starts
+    nothing. With --fix, names of nodes that cannot be resolved here are added to /etc/hosts. The
+    exit status is 1 if there is an error.
 
     \b
     Example:
         pcsx cluster check
     """
     from pcsx.cib.unsupported_agents import unusable_findings
+    from pcsx.shell.readiness import could_run, reserve_findings
 
     client = _client(run)
     try:
         status = client.call(GetStatus())
         nodes, me = status["nodes"], str(status["cluster"]["me"])
-        in_cluster = [*unusable_findings(run.cib()), *_bootstrap_key()]
+        in_cluster = [*unusable_findings(run.cib()), *_bootstrap_key(), *could_run()]
+        in_cluster += reserve_findings(client, in_cluster)
     except NoCluster:
         in_cluster = []
         me = str(client.call(LobbyInfo())["name"])
         nodes = [{"name": me, "addresses": [], "id": 0, "online": False}]
     findings = [*_names(run, nodes, me), *_ports(nodes), *_ring(client, nodes), *_watchdog()]
     findings += [*other_managers(client), *in_cluster]
-    run.give({"checked": ["names", "ports", "clocks", "packets", "watchdog", "managers"]})
+    checked = ["names", "ports", "clocks", "packets", "watchdog", "managers", "services", "reserve"]
+    run.give({"checked": checked})
     run.judge(findings)
     if all(finding.severity is Severity.INFO for finding in findings):
         run.print("No problems were found from this node.")

@@ -1,0 +1,90 @@
+"""Does the slow work for the reserve in forks of the brain, at the lowest priority."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import gc
+import os
+import signal
+from collections.abc import Callable
+from functools import partial
+from typing import Any, Final
+
+from pcsx.daemon.border import reading_input
+from pcsx.daemon.effects import CheckStarts, Forecast
+from pcsx.daemon.events import Evaluated
+from pcsx.daemon.io.loss_planning import end_with
+from pcsx.daemon.io.start_checks import check_all
+from pcsx.daemon.io.threads import in_a_thread
+from pcsx.errors import Failed, PcsxError
+from pcsx.pe.reserve.forecast import forecast
+from pcsx.pe.reserve.start_checks import start_checks
+from pcsx.tools.local.limits import result_of, start_child, wait_for_child
+
+LIMIT_S: Final = 1800
+"""Most time of one job by the clock, in seconds."""
+CHECKS_MAX: Final = 3
+"""Most rounds of checks that run at the same time."""
+_NICE: Final = 19
+
+
+class ReserveWork:
+    """Runs the jobs. *ready_dir* has the administrator's own checks."""
+
+    def __init__(self, ready_dir: str) -> None:
+        self._ready_dir = ready_dir
+        self._forecasts: set[int] = set()
+        """The processes that make forecasts. Only the newest is needed."""
+        self._places = asyncio.Semaphore(CHECKS_MAX)
+
+    async def run(self, order: Forecast | CheckStarts) -> Evaluated:
+        """Return the result of *order*, or the reason why there is none."""
+        try:
+            if isinstance(order, Forecast):
+                return Evaluated(order.job, await self._plan(order))
+            async with self._places:
+                return Evaluated(order.job, await _result(_start(partial(self._check, order))))
+        except OSError as error:
+            return Evaluated(order.job, Failed(f"no process can be started: {error.strerror}"))
+        except PcsxError as error:
+            return Evaluated(order.job, error)
+
+    async def _plan(self, order: Forecast) -> Any:
+        for pid in self._forecasts:
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(pid, signal.SIGKILL)
+        child = _start(lambda: forecast(order.read(), order.wall, order.unfit))
+        self._forecasts.add(child[0])
+        try:
+            return await _result(child)
+        finally:
+            self._forecasts.remove(child[0])
+
+    def _check(self, order: CheckStarts) -> Any:
+        checks = start_checks(order.read(), order.wall, order.host.node)
+        return check_all(checks, order.host, self._ready_dir, order.passed)
+
+
+async def _result(child: tuple[int, int]) -> Any:
+    data, status = await in_a_thread(partial(wait_for_child, *child))
+    if status == -signal.SIGALRM:
+        raise Failed(f"it took more than {LIMIT_S // 60} minutes")
+    if status:
+        raise Failed(f"its process ended with status {status}")
+    return result_of(data, status)
+
+
+def _start(work: Callable[[], Any]) -> tuple[int, int]:
+    brain = os.getpid()
+
+    def limit() -> None:
+        end_with(brain)
+        signal.alarm(LIMIT_S)
+        os.nice(_NICE - os.nice(0))
+        for _ in range(3):  # the standard streams, whose numbers no pipe to an agent may get
+            os.open(os.devnull, os.O_RDWR)
+        gc.freeze()  # the brain's objects have files whose numbers are used again
+        gc.enable()
+
+    return start_child(reading_input()(work), limit)

@@ -1,0 +1,104 @@
+"""Notices this node's faults that break nothing yet: dead links, the witness, the state disk."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any, Final
+
+from pcsx.daemon.effects import Effect, SendToHeart
+from pcsx.daemon.member.own_report import OwnReport
+from pcsx.daemon.state.cluster_state import ClusterState
+from pcsx.daemon.state.reserve_reports import OWN_FAULTS, encoded
+from pcsx.ring.port import Note, Priority
+from pcsx.ring.ring import Ring
+from pcsx.ring.transport.frames import AskStats
+from pcsx.ring.transport.packets import PACKET_SIZES
+from pcsx.values import Now
+
+LASTS_MS: Final = 4000
+"""A fault is reported once it has lasted this long, in ms: at the second look."""
+
+_Fault = tuple[str, str, int]
+"""A key of the report, the peer or the disk's state, and the number of the link."""
+
+
+class OwnFaults:
+    """Reports the faults to all members, and writes their beginning and end to the journal."""
+
+    def __init__(self, cluster_state: ClusterState, ring: Ring, own_report: OwnReport) -> None:
+        self._cluster_state, self._ring, self._own_report = cluster_state, ring, own_report
+        self._since_ms: dict[_Fault, int] = {}
+        self._reported: list[_Fault] = []
+        self._wide: set[tuple[int, int, str]] = set()
+        """The peer, its boot and the address of each link that has carried large packets."""
+
+    def look(self, now: Now) -> list[Effect]:
+        """Look at the witness, and ask the heart about the links. Called every few seconds."""
+        state, log = self._cluster_state, self._ring.log
+        is_away = log.voters.has_witness and not log.witness_reachable
+        effects = self._see("witness", [("", 0)] * is_away, now)
+        if len(state.config.node(state.me).addresses) > 1:
+            return [*effects, SendToHeart(AskStats())]
+        return effects + self.links_counted({}, now)
+
+    def links_counted(self, stats: Mapping[str, Any], now: Now) -> list[Effect]:
+        """Find the links to members in the heart's *stats* that are down, or lose large packets."""
+        state, peers = self._cluster_state, stats.get("peers", {})
+        dead, narrow, wide = [], [], set()
+        for id in filter(state.is_online, state.members):
+            links = peers.get(str(id), {}).get("links", ())
+            for number, link in enumerate(links if len(links) > 1 else ()):
+                path, silent_ms = (id, state.newest_boot(id), link["address"]), link["silent_ms"]
+                if link["size"] > PACKET_SIZES[0] or path in self._wide:
+                    wide.add(path)
+                if (
+                    silent_ms is None
+                    or silent_ms > state.config.timers.down_ms
+                    or not link["reaches"]
+                ):
+                    dead.append((state.name_of(id), number))
+                    wide.discard(path)
+                elif path in wide and link["size"] == PACKET_SIZES[0]:
+                    narrow.append((state.name_of(id), number))
+        self._wide = wide
+        return [*self._see("links", dead, now), *self._see("narrow", narrow, now)]
+
+    def disk_seen(self, fault: str, now: Now) -> list[Effect]:
+        """Note whether the state directory is `full` or `gone`."""
+        return self._see("disk", [(fault, 0)] * bool(fault), now)
+
+    def _see(self, key: str, found: list[tuple[str, int]], now: Now) -> list[Effect]:
+        """Replace the faults of the kind *key* by *found*, and report those that have lasted."""
+        known = self._since_ms
+        self._since_ms = {fault: since for fault, since in known.items() if fault[0] != key}
+        self._since_ms |= {(key, *each): known.get((key, *each), now.ms) for each in found}
+        lasting = sorted(f for f, since in self._since_ms.items() if now.ms - since >= LASTS_MS)
+        before, self._reported = self._reported, lasting
+        if lasting == before:
+            return []
+        report = {
+            "links": [[peer, number] for kind, peer, number in lasting if kind == "links"],
+            "narrow": [[peer, number] for kind, peer, number in lasting if kind == "narrow"],
+            "witness": any(kind == "witness" for kind, _, _ in lasting),
+            "disk": next((word for kind, word, _ in lasting if kind == "disk"), ""),
+        }
+        notes = [
+            _note(fault, has_begun=fault in lasting) for fault in sorted({*before} ^ {*lasting})
+        ]
+        sent = self._own_report.send({OWN_FAULTS: encoded(report) if lasting else ""}, now)
+        return [*filter(None, notes), *sent]
+
+
+def _note(fault: _Fault, *, has_begun: bool) -> Note | None:
+    """Return the line for the journal. The witness has its own lines."""
+    kind, word, number = fault
+    if kind == "witness":
+        return None
+    text = {
+        "disk": f"the state directory is {word}",
+        "links": f"link {number} to {word} is down",
+        "narrow": f"link {number} to {word} is losing large packets",
+    }[kind]
+    if has_begun:
+        return Note("node", text, Priority.WARNING)
+    return Note("node", text.replace(" is ", " is no longer "), Priority.NOTICE)

@@ -1,0 +1,28 @@
+"""Sends a private attribute of this node to all members."""
+
+from __future__ import annotations
+
+from pcsx.daemon.effects import Effect
+from pcsx.daemon.executor.local_node import LocalNode
+from pcsx.daemon.ports.member import MemberPort
+from pcsx.daemon.state.cluster_state import ClusterState
+from pcsx.daemon.state.messages import AttributesChanged
+from pcsx.values import Now
+
+
+class OwnReport:
+    """Reports this node's attributes: at once, and in its status in each later view."""
+
+    def __init__(
+        self, cluster_state: ClusterState, local: LocalNode, member_port: MemberPort
+    ) -> None:
+        self._cluster_state, self._local, self._member_port = cluster_state, local, member_port
+
+    def send(self, values: dict[str, str], now: Now) -> list[Effect]:
+        """Report those of *values* that have changed. An empty value deletes its attribute."""
+        known = self._local.attributes
+        pairs = tuple(pair for pair in values.items() if known.get(pair[0], "") != pair[1])
+        self._local.set(pairs)
+        if not pairs or self._cluster_state.view is None:
+            return []
+        return self._member_port.multicast(AttributesChanged(self._cluster_state.me, pairs), now)

@@ -1,0 +1,31 @@
+"""The request "could it run there?"."""
+
+from __future__ import annotations
+
+from functools import partial
+
+from pcsx.cib import Cib
+from pcsx.daemon.effects import CheckStarts, Effect
+from pcsx.daemon.events import Evaluated
+from pcsx.daemon.member.member import Member
+from pcsx.daemon.requests.context import RequestContext
+from pcsx.errors import PcsxError
+from pcsx.protocol import CheckReadiness
+from pcsx.values import Now
+
+
+def check(context: RequestContext, request: CheckReadiness, now: Now) -> list[Effect]:
+    """Answer with a node's report about the committed configuration, or about the given one."""
+
+    def evaluated(event: Evaluated, _now: Now) -> list[Effect]:
+        result = event.result
+        return context.fail(result) if isinstance(result, PcsxError) else context.ok(result[0])
+
+    def here(member: Member) -> list[Effect]:
+        if not request.cib:
+            return member.readiness_checks.ask(context.answer, now)
+        read = partial(Cib.from_bytes, request.cib.encode())
+        job = context.life_cycle.owners.number(evaluated)
+        return [CheckStarts(job, read, now.wall, member.local.executor.host)]
+
+    return context.on_node(request.node, here, now)

@@ -1,0 +1,109 @@
+"""The private attributes in which members report facts of the reserve, and their one reader.
+
+Nodes of every release pass private attributes on. An agent can set one too, so a value of another
+form counts as missing.
+"""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from functools import lru_cache
+from typing import Any, Final
+
+from pcsx.checksums import checksum_of
+from pcsx.cib import Cib
+from pcsx.cib.document import by_sections
+from pcsx.cib.transient import PRIVATE
+from pcsx.daemon.state.cluster_state import ClusterState
+from pcsx.json_input import json_object
+from pcsx.pe.reserve.readiness import KINDS, unfit_of
+
+FORECAST: Final = f"{PRIVATE}#forecast"
+"""The DC's `pe.reserve.forecast`, with the `basis` for which it holds, or a `fault`."""
+READINESS: Final = f"{PRIVATE}#readiness"
+"""A member's report (`pe.reserve.readiness`), with the `basis` for which it holds."""
+OWN_FAULTS: Final = f"{PRIVATE}#own-faults"
+"""A member's faults (`pe.reserve.silent_faults`)."""
+NO_VOTE: Final = f"{PRIVATE}#no-vote"
+"""Set while a member's disk hangs or has failed, or its log is lost."""
+
+_DOWN: Final = {"service": str, "resource": str, "why": str}
+_FORMS: Final[dict[str, Any]] = {
+    FORECAST: {
+        "basis": str,
+        "fault": str,
+        "down": {str: [_DOWN]},
+        "failed_devices": [str],
+        "idle": {str: str},
+    },
+    READINESS: {"basis": str, "files": {str: {str: str}}} | {kind: {str: str} for kind in KINDS},
+    OWN_FAULTS: {"links": [(str, int)], "narrow": [(str, int)], "witness": bool, "disk": str},
+}
+
+
+def encoded(report: Mapping[str, Any]) -> str:
+    """Return *report* as the value of an attribute."""
+    return json.dumps(report, sort_keys=True, separators=(",", ":"))
+
+
+def report_of(cluster_state: ClusterState, node: int, name: str) -> dict[str, Any] | None:
+    """Return the report in the attribute *name* of *node*, or None. Do not change it."""
+    known = cluster_state.node_table.nodes.get(node)
+    return _decoded(name, known.attributes.get(name, "")) if known is not None else None
+
+
+@lru_cache(maxsize=256)
+def _decoded(name: str, text: str) -> dict[str, Any] | None:
+    try:
+        report = json_object(text)
+    except ValueError:
+        return None
+    return report if _has_form(report, _FORMS[name]) else None
+
+
+def _has_form(value: Any, form: Any) -> bool:
+    """Return whether *value* is like *form*. A later release may add keys."""
+    if isinstance(form, dict):
+        if not isinstance(value, dict):
+            return False
+        if str in form:
+            return all(_has_form(each, form[str]) for each in value.values())
+        return all(_has_form(value.get(key), inner) for key, inner in form.items())
+    if isinstance(form, list):
+        return isinstance(value, list) and all(_has_form(each, form[0]) for each in value)
+    if isinstance(form, tuple):
+        return isinstance(value, list) and tuple(map(type, value)) == form
+    return isinstance(value, form)
+
+
+@by_sections("resources", "constraints", "rsc_defaults")
+def readiness_basis(cib: Cib) -> str:
+    """Return a name for the services of *cib* and their places."""
+    return checksum_of(
+        cib.sections.get(n, b"") for n in ("resources", "constraints", "rsc_defaults")
+    )
+
+
+def readiness_of(cluster_state: ClusterState) -> dict[str, dict[str, Any]]:
+    """Return the last report of each online member, by name. It may be about older services."""
+    online = filter(cluster_state.is_online, cluster_state.members)
+    found = {cluster_state.name_of(id): report_of(cluster_state, id, READINESS) for id in online}
+    return {name: report for name, report in found.items() if report is not None}
+
+
+def forecast_basis(cluster_state: ClusterState) -> str:
+    """Return a name for the configuration, the online nodes and the starts that would fail.
+
+    After any other change, the last forecast stays in use until the next one has come.
+    """
+    version = cluster_state.ledger.replica.cib.version
+    present = [id for id, node in sorted(cluster_state.node_table.nodes.items()) if node.present]
+    unfit = unfit_of(readiness_of(cluster_state))
+    return checksum_of([repr((version.admin_epoch, version.epoch, present, unfit)).encode()])
+
+
+def forecast_of(cluster_state: ClusterState) -> dict[str, Any] | None:
+    """Return the DC's forecast if it holds for the present state, else None."""
+    report = report_of(cluster_state, cluster_state.dc, FORECAST)
+    return report if report and report["basis"] == forecast_basis(cluster_state) else None

@@ -1,0 +1,86 @@
+"""Joins the nodes' answers to "could it run there?", and words them.
+
+A node's report has a mapping by resource for each of `KINDS`, with texts, and `files`: the checksum
+of each file that a parameter names, by resource and `PARAMETER=PATH`; empty if it does not exist.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import Any, Final, NamedTuple
+
+from pcsx.pe.reserve.wording import listed
+
+FAULTS: Final = "faults"
+"""The resource cannot start on the node."""
+RISKS: Final = "risks"
+"""The resource can start, but something about it is wrong."""
+UNCHECKED: Final = "unchecked"
+"""The node cannot find out whether the resource starts. This is never a fault."""
+KINDS: Final = (FAULTS, RISKS, UNCHECKED)
+
+Reports = Mapping[str, Mapping[str, Any]]
+"""The report of each node, by its name."""
+
+
+class Remark(NamedTuple):
+    """A result of one of `KINDS` for *resource*, which is the same on *nodes*."""
+
+    kind: str
+    resource: str
+    nodes: tuple[str, ...]
+    why: str
+
+    @property
+    def text(self) -> str:
+        """Return the remark as a sentence without its full stop."""
+        verb = {FAULTS: " cannot start", RISKS: "", UNCHECKED: " is not checkable"}[self.kind]
+        return f"{self.resource}{verb} on {listed(self.nodes)}: {self.why}"
+
+
+def remarks_of(reports: Reports) -> list[Remark]:
+    """Return all results in *reports* but the good ones; faults come first."""
+    found = {
+        (kind, resource, node): why
+        for node, report in reports.items()
+        for kind in KINDS
+        for resource, why in report[kind].items()
+    }
+    for key, why in _of_files(reports):
+        found.setdefault(key, why)
+    nodes: dict[tuple[str, str, str], list[str]] = {}
+    for (kind, resource, node), why in sorted(found.items()):
+        nodes.setdefault((kind, resource, why), []).append(node)
+    remarks = [Remark(kind, id, tuple(names), why) for (kind, id, why), names in nodes.items()]
+    return sorted(remarks, key=lambda remark: KINDS.index(remark.kind))
+
+
+def unfit_of(reports: Reports) -> list[tuple[str, str]]:
+    """Return (resource, node) for each start that would fail, sorted."""
+    faults = (remark for remark in remarks_of(reports) if remark.kind == FAULTS)
+    return sorted((remark.resource, node) for remark in faults for node in remark.nodes)
+
+
+def absent_files(reports: Reports) -> list[tuple[str, str]]:
+    """Return (resource, `PARAMETER=PATH`) for each file that exists on no node."""
+    return [key for key, sums in _checksums(reports).items() if not any(sums.values())]
+
+
+def _checksums(reports: Reports) -> dict[tuple[str, str], dict[str, str]]:
+    """Return the checksum on each node, by resource and file."""
+    found: dict[tuple[str, str], dict[str, str]] = {}
+    for node, report in sorted(reports.items()):
+        for resource, files in report["files"].items():
+            for file, checksum in files.items():
+                found.setdefault((resource, file), {})[node] = checksum
+    return found
+
+
+def _of_files(reports: Reports) -> Iterator[tuple[tuple[str, str, str], str]]:
+    """Yield the files that are missing on some nodes, or differ. The agent may need none at all."""
+    for (resource, file), sums in _checksums(reports).items():
+        present = {node: checksum for node, checksum in sums.items() if checksum}
+        for node in sums.keys() - present.keys() if present else ():
+            yield (FAULTS, resource, node), f"the file {file} does not exist"
+        for node in present if len(set(present.values())) > 1 else ():
+            yield (RISKS, resource, node), f"the file {file} is not the same on all of them"

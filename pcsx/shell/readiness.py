@@ -1,0 +1,75 @@
+"""Asks every online node "could it run there?", for `pcsx cluster check` and for recipes."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Collection, Iterator
+from typing import Any, Final
+
+from pcsx.cib.document import Cib
+from pcsx.client import Client
+from pcsx.errors import Finding, PcsxError
+from pcsx.pe.reserve.readiness import FAULTS, RISKS, absent_files, remarks_of
+from pcsx.pe.reserve.verdict import reserve_of
+from pcsx.protocol import CheckReadiness, GetStatus
+
+TIMEOUT_S: Final = 1800.0
+"""Longest wait for the nodes' checks, in seconds."""
+PLANNED_S: Final = 5.0
+"""Longest wait for the DC's forecast, in seconds."""
+_LOOK_S: Final = 0.2
+
+
+def could_run(cib: Cib | None = None, resources: Collection[str] | None = None) -> list[Finding]:
+    """Return whether each node could start the services that it may take over. Nothing is started.
+
+    A start that would fail is an error that `--force` overrides, a risk is a warning, and what
+    cannot be checked is a note. *cib* is a configuration that is not committed yet. Without it the
+    committed one is checked, and the results enter the reserve. *resources* limits the findings to
+    these primitives.
+    """
+    text = cib.to_bytes().decode() if cib is not None else ""
+    reports: dict[str, dict[str, Any]] = {}
+    findings = []
+    with Client(timeout_s=TIMEOUT_S) as client:
+        names = [node["name"] for node in client.call(GetStatus())["nodes"] if node["online"]]
+        for request, answer in client.calls(CheckReadiness(name, text) for name in names):
+            assert isinstance(request, CheckReadiness)
+            if isinstance(answer, PcsxError):
+                why = f"the services were not checked on {request.node}: {answer}"
+                findings.append(Finding.warning("not-checked", request.node, why))
+            else:
+                reports[request.node] = answer
+    found = _findings(reports, is_new=cib is not None)
+    findings.sort(key=lambda finding: finding.subject)
+    return findings + [each for each in found if resources is None or each.subject in resources]
+
+
+def reserve_findings(client: Client, known: Collection[Finding]) -> list[Finding]:
+    """Return the warnings about the reserve that are not *known*, once the DC has planned it."""
+    until_s = time.monotonic() + PLANNED_S
+    while True:
+        live = client.call(GetStatus())
+        facts = live.get("reserve_facts")
+        is_coming = facts and facts["forecast"] is None and live["cluster"]["quorate"]
+        if not is_coming or time.monotonic() >= until_s:
+            break
+        time.sleep(_LOOK_S)
+    texts = {f"{finding.text.removesuffix('.')}." for finding in known}
+    return [
+        Finding.warning("reserve", "reserve", problem["text"], hint=problem["next"])
+        for problem in reserve_of(facts)["problems"]
+        if problem["text"] not in texts
+    ]
+
+
+def _findings(reports: dict[str, dict[str, Any]], *, is_new: bool) -> Iterator[Finding]:
+    for remark in remarks_of(reports):
+        if remark.kind == FAULTS:
+            yield Finding.error("cannot-start", remark.resource, remark.text, force="cannot-start")
+        elif remark.kind == RISKS:
+            yield Finding.warning("start-risk", remark.resource, remark.text)
+        else:
+            yield Finding.info("not-checked", remark.resource, remark.text)
+    for resource, file in absent_files(reports) if is_new else ():
+        yield Finding.warning("start-risk", resource, f"{resource}: no node has the file {file}")

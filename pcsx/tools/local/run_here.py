@@ -1,0 +1,48 @@
+"""Runs one child process and waits for its end, for programs that have no loop."""
+
+from __future__ import annotations
+
+import os
+import signal
+import subprocess
+import time
+from typing import BinaryIO, Final
+
+from pcsx.agents.types import Exit, Invocation
+from pcsx.redact import without_values
+
+_OUTPUT_MAX: Final = 1 << 22
+
+
+def run_here(child: Invocation) -> Exit:
+    """Run *child* on this machine and return its exit. At its time limit, its children end too."""
+    began = time.monotonic()
+    with _memory() as stdout, _memory() as stderr:  # a process that it leaves would hold a pipe
+        try:
+            process = subprocess.Popen(
+                child.argv, env=dict(child.env), stdin=subprocess.PIPE, stdout=stdout,
+                stderr=stderr, process_group=0,
+            )  # fmt: skip
+        except OSError as error:
+            return Exit(errno=error.errno)
+        try:
+            process.communicate(child.stdin, timeout=child.timeout_ms / 1000)
+        except subprocess.TimeoutExpired:
+            return Exit(timed_out=True)
+        finally:
+            if process.returncode is None:
+                os.killpg(process.pid, signal.SIGKILL)
+                process.wait()
+        out, err = (os.pread(file.fileno(), _OUTPUT_MAX, 0) for file in (stdout, stderr))
+    code = process.returncode
+    return Exit(
+        code=None if code < 0 else code,
+        signal=-code if code < 0 else None,
+        stdout=without_values(out, child.hidden),
+        stderr=without_values(err, child.hidden),
+        took_ms=int((time.monotonic() - began) * 1000),
+    )
+
+
+def _memory() -> BinaryIO:
+    return open(os.memfd_create("output"), "r+b")

@@ -1,0 +1,168 @@
+"""Every node gives the same answer to "may a node fail?", and names each silent fault."""
+
+from __future__ import annotations
+
+import pytest
+
+from pcsx.daemon import effects, events
+from pcsx.daemon.member.reserve_facts import without_details
+from pcsx.daemon.state.reserve_reports import FORECAST, OWN_FAULTS, READINESS
+from pcsx.pe.reserve.forecast import forecast
+from pcsx.pe.reserve.verdict import reserve_of
+from pcsx.protocol import CheckReadiness, GetStatus
+from tests.sim.cluster import Cluster, set_property
+
+WEB = '<primitive id="web" class="ocf" provider="pcsx" type="dummy"/>'
+POWER = '<primitive id="power" class="stonith" type="fence_pcsx_demo"/>'
+
+
+class Planning(Cluster):
+    """A cluster whose forecasts and checks are answered. `broken` names nodes where web fails."""
+
+    broken = ""
+
+    def _perform_one(self, machine, effect) -> None:
+        if isinstance(effect, effects.Forecast):
+            result = forecast(effect.read(), effect.wall, effect.unfit)
+        elif isinstance(effect, effects.CheckStarts):
+            faults = {"web": "bad syntax"} if machine.name in self.broken.split() else {}
+            result = {"faults": faults, "risks": {}, "unchecked": {}, "files": {}}, frozenset()
+        else:
+            return super()._perform_one(machine, effect)
+        return self._give(machine, 50, self._node, events.Evaluated(effect.job, result))
+
+    def facts(self, id: int) -> dict:
+        call = self.ask(id, GetStatus())
+        self.run(1)
+        return call.ok["reserve_facts"]
+
+    def reserve(self) -> dict:
+        """Return the reserve once the cluster is idle. All nodes that run must agree on it."""
+        self.until(self.at_rest, 15_000)
+        self.run(1500)
+        first, *others = (reserve_of(self.facts(each.id)) for each in self.members())
+        assert all(each == first for each in others)
+        return first
+
+    def look(self, *also: tuple[int, object]) -> None:
+        """Have each node look at its faults twice, as its world does every 5 s."""
+        for _ in range(2):
+            for machine in self.members():
+                self.hand(machine, events.Load(0, 1))
+            for id, event in also:
+                self.hand(self.machines[id], event)
+            self.run(4500)
+
+
+def started(count: int = 3, resources: str = WEB + POWER, **more) -> Planning:
+    made = Planning(1, count, resources=resources, **more)
+    made.boot()
+    return made
+
+
+def texts(reserve: dict) -> list[str]:
+    return [problem["text"] for problem in reserve["problems"]]
+
+
+@pytest.mark.parametrize("count", [2, 3])
+def test_a_sound_cluster_has_a_whole_reserve_and_no_warning(count: int):
+    reserve = started(count).reserve()
+    assert (reserve["state"], reserve["text"]) == ("whole", "1 node may fail")
+    assert [node["survives"] for node in reserve["nodes"]] == [True] * count
+    assert not reserve["problems"] and not reserve["unknown"]
+
+
+@pytest.mark.parametrize(
+    ("count", "properties", "why"),
+    [
+        (1, {}, "no other node"),
+        (2, {"stonith-enabled": "false"}, "only when you confirm"),
+        (3, {"stonith-enabled": "false", "unfenced-takeover": "never"}, "only when you confirm"),
+        (3, {"maintenance-mode": "true"}, "maintenance"),
+    ],
+)
+def test_a_known_lack_loses_the_reserve_without_a_second_warning(count, properties, why):
+    reserve = started(count, properties=tuple(properties.items())).reserve()
+    assert reserve["text"] == "no further node may fail" and not reserve["problems"]
+    assert all(why in node["why"] for node in reserve["nodes"])
+
+
+def test_the_reserve_is_unknown_from_a_change_to_its_forecast():
+    made = started()
+    made.reserve()
+    made.commit(1, lambda tree: set_property(tree, "turn", "1"))
+    made.run(100)
+    assert reserve_of(made.facts(2))["state"] == "unknown"
+    assert made.reserve()["state"] == "whole"
+
+
+def test_a_service_that_cannot_start_elsewhere_loses_the_reserve_until_it_is_repaired():
+    made = started()
+    made.reserve()
+    (home,) = made.active("web")
+    others = [each for each in made.machines.values() if each.name != home]
+    made.broken, names = " ".join(m.name for m in others), " and ".join(m.name for m in others)
+    calls = [made.ask(1, CheckReadiness(each.name)) for each in others]
+    reserve = made.reserve()
+    assert all(call.ok["faults"] for call in calls) and reserve["text"] == f"{home} must not fail"
+    assert texts(reserve) == [
+        f"If {home} fails, web stays down: web cannot start on {names}.",
+        f"web cannot start on {names}: bad syntax.",
+    ]
+    hidden = reserve_of(without_details(made.facts(1), set()))
+    assert hidden["state"] == "lost" and not {"web", "syntax"} & {*str(hidden).split()}
+    made.broken = ""
+    made.run(60_000)
+    assert made.reserve()["state"] == "whole"
+
+
+def test_a_disk_that_hangs_or_is_full_has_no_vote():
+    made = started()
+    made.reserve()
+    sick = made.machines[1].node.member.cluster_state.dc % 3 + 1
+    line = " or ".join(f"n{id}" for id in (1, 2, 3) if id != sick)
+    line = f"If {line} fails, quorum is lost: n{sick} cannot vote."
+    made.look((sick, events.DiskSeen("full")))
+    full, lost = texts(made.reserve())
+    assert f"state disk of n{sick} is full" in full and lost == line
+    made.look((sick, events.DiskSeen("")))
+    assert made.reserve()["state"] == "whole"
+    made.hang_disk(sick, 60_000)
+    made.commit(sick % 3 + 1, lambda tree: set_property(tree, "turn", "1"))
+    made.run(10_000)
+    assert texts(reserve_of(made.facts(sick % 3 + 1))) == [line]
+
+
+def test_a_report_of_another_form_counts_as_missing():
+    made = started()
+    made.reserve()
+    for text in ("[", "{}", '{"basis": 1, "links": [[[], 1]], "down": []}'):
+        for node in made.machines[1].node.member.cluster_state.node_table.nodes.values():
+            node.attributes.update(dict.fromkeys((FORECAST, READINESS, OWN_FAULTS), text))
+        assert reserve_of(made.facts(1))["state"] == "unknown"
+
+
+def test_a_dead_link_is_named_once_until_it_works_again():
+    made = started(links=2)
+    made.reserve()
+    made.look()
+    assert not made.reserve()["problems"]
+    made.network.unplugged.add((3, 1))
+    made.run(4000)
+    made.look()
+    (text,) = texts(made.reserve())
+    assert text.startswith("Link 1 from n3 to n1 and n2 is down")
+    assert any("link 1 to n3 is down" in line for line in made.story)
+    made.network.heal()
+    made.look()
+    assert not made.reserve()["problems"]
+
+
+def test_a_link_that_begins_to_lose_large_packets_is_named():
+    made = started(links=2)
+    made.run(12_000)
+    made.look()
+    made.network.narrow.add(frozenset((1, 2)))
+    made.run(36_000)
+    made.look()
+    assert "Link 0 from n1 to n2 has begun to lose large" in texts(reserve_of(made.facts(3)))[0]
