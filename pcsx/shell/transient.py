@@ -17,6 +17,9 @@ def transient_value(cib: Cib, node: str, name: str) -> str | None:
 
 def set_transient(run: Run, node: str, name: str, value: str | None) -> None:
     """Set the transient attribute *name* of *node* in the running cluster; None deletes it."""
+    if transient_value(run.cib(), node, name) == value:
+        run.changed = bool(run.changed)
+        return
     run.changed = True
     what = f"delete {name}" if value is None else f"set {name}={value}"
     if not run.acts(f"{what} in the status of {node}"):
