@@ -254,7 +254,7 @@ _pcsx_options() {
         'dr set-recovery-site') printf '%s\n' '--dr-conf=' ;;
         'dr status') printf '%s\n' '--full' '--hide-inactive' '--dr-conf=' ;;
         'group send') printf '%s\n' '--safe' ;;
-        'history') printf '%s\n' '--changes' '--since=' '--limit=' ;;
+        'history') printf '%s\n' '--all' '--changes' '--since=' '--limit=' ;;
         'install-unit') printf '%s\n' '--remove' '--root=' '--restart' ;;
         'maintenance off') printf '%s\n' '--node=' '--resource=' ;;
         'maintenance on') printf '%s\n' '--for=' '--node=' '--resource=' ;;

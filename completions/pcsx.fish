@@ -503,7 +503,7 @@ function __pcsx_options
         case 'group send'
             printf '%s\n' '--safe	Wait until all members have the message.'
         case 'history'
-            printf '%s\n' '--changes	Show only changes of the configuration.' '--since=	Show what happened since TIME: 2h, 18:30, today, 2026-12-24T18:30.' '--limit=	Show at most N entries.'
+            printf '%s\n' '--all	Show all kinds of events, also in a pipe and with --json.' '--changes	Show only changes of the configuration.' '--since=	Show what happened since TIME: 2h, 18:30, today, 2026-12-24T18:30.' '--limit=	Show at most N entries.'
         case 'install-unit'
             printf '%s\n' '--remove	Stop the daemon and remove these files again.' '--root=	Install below DIR, for an image.' '--restart	Only restart a running daemon (see above).'
         case 'maintenance off'

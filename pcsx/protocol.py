@@ -87,11 +87,13 @@ class NextChange(Request):
 
     An empty *revision* is answered at once. After *timeout_ms* (at most a minute), the answer comes
     even if nothing changed. Revisions are valid for one boot of one daemon, so begin with an empty
-    one after each connection.
+    one after each connection. With *fresh*, the leader first confirms that this node has all that
+    is committed. That fails without quorum; the answer has `fresh` too.
     """
 
     revision: str = ""
     timeout_ms: int = 30_000
+    fresh: bool = False
     do: ClassVar[str] = "next-change"
     only_reads: ClassVar[bool] = True
 
@@ -226,6 +228,25 @@ class FenceHistory(Request):
 
     node: str = ""
     do: ClassVar[str] = "fence-history"
+    only_reads: ClassVar[bool] = True
+
+
+@dataclass(frozen=True, slots=True)
+class GetStory(Request):
+    """Failures, moves, fencing and nodes since *since_ms* (since 1970): `events`, newest first.
+
+    With *about*, only those of that node or resource; with *kind*, only those of that kind. If
+    `more` is not 0, ask again with it as *before*. An event has the fields of
+    `daemon.state.story.StoryEvent`, and `text`, `remark` and `about`. The story begins at
+    `began_ms`; events up to `deleted_ms` and moves up to `moves_deleted_ms` were deleted. `is_kept`
+    is false while a node runs an older release, and `is_current` without quorum.
+    """
+
+    since_ms: int = 0
+    about: str = ""
+    kind: str = ""
+    before: int = 0
+    do: ClassVar[str] = "story"
     only_reads: ClassVar[bool] = True
 
 

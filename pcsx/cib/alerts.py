@@ -5,6 +5,7 @@ from __future__ import annotations
 from datetime import datetime
 from typing import Final
 
+from pcsx.cib.bundled_alerts import PREFIX
 from pcsx.cib.document import Cib
 from pcsx.cib.evaluate import Circumstances, fill
 from pcsx.cib.objects import Document
@@ -34,9 +35,19 @@ class Teller:
     attributes: tuple[str, ...] = ()
     """Names of the attributes; empty means all."""
 
+    @property
+    def key(self) -> str:
+        """Return what tells this recipient from all others."""
+        return f"{self.id} {self.recipient}"
+
+    @property
+    def is_bundled(self) -> bool:
+        """Return whether the program comes with pcsx. It gets incidents, and no single events."""
+        return self.path.startswith(PREFIX)
+
     def wants(self, kind: str, attribute: str = "") -> bool:
         """Return whether the program is called for this event."""
-        if kind not in self.kinds:
+        if kind not in self.kinds or self.is_bundled:
             return False
         return kind != "attribute" or not self.attributes or attribute in self.attributes
 

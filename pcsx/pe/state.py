@@ -153,6 +153,7 @@ def _cluster_object(work: WorkingSet, live: Json | None) -> dict[str, Any]:
                 "needed_votes",
                 "version",
                 "waits_for",
+                "alert_faults",
             )
             if name in known
         },
@@ -280,7 +281,18 @@ def problems(value: Json) -> Iterator[dict[str, str]]:
         yield from _idle_problems(value)
         yield from _unpromoted_problems(value)
     yield from _failure_problems(value)
+    yield from _alert_problems(cluster.get("alert_faults", ()))
     yield from value["reserve"]["problems"]
+
+
+def _alert_problems(faults: Sequence[Json]) -> Iterator[dict[str, str]]:
+    """Report each alert that fails. A call that succeeds on a node ends its fault there."""
+    for id in dict.fromkeys(each["alert"] for each in faults):
+        own = [each for each in faults if each["alert"] == id]
+        nodes, reason = ", ".join(each["node"] for each in own), own[0]["reason"].removesuffix(".")
+        text = f"Alert {id} fails on {nodes}: {reason}. Repair or change it, then test it."
+        tests = (f"pcsx alert test {id} node={each['node']}" for each in own)
+        yield _problem("warning", text, "\n".join(tests))
 
 
 def _fencing_problems(value: Json) -> Iterator[dict[str, str]]:
@@ -427,6 +439,11 @@ def _node_problems(node: Json, fencing: Json, at: str) -> Iterator[dict[str, str
         yield _problem("warning", f"Node {name} is {node['held_out']}.", "pcsx ring status")
         if not node["unclean"]:
             return
+    if node.get("held_out", "").startswith("left out") and not node["online"]:
+        text = f"Node {name} runs, but is {node['held_out']}. Repair the network between them."
+        yield _problem("warning", text, "pcsx ring links")
+        if not node["unclean"] and not node["lost"]:
+            return
     if node["lost"] or (node.get("left_running") and not node["unclean"]):
         yield _lost_problem(node, at)
     elif node["unclean"]:
@@ -440,8 +457,14 @@ def _node_problems(node: Json, fencing: Json, at: str) -> Iterator[dict[str, str
         yield _problem("warning", f"Node {name} is joining.", "pcsx status --watch")
     elif not node["online"] and node.get("held_out"):
         yield _problem("warning", f"Node {name} is {node['held_out']}.", "pcsx ring links")
+    elif not node["online"] and node.get("reach") == "up":
+        text = f"Node {name} runs and is heard, but is not a member. pcsx status there shows why."
+        yield _problem("warning", text, "pcsx ring status")
     elif not node["online"] and node["type"] != "guest" and node.get("why", "left") != "left":
-        text = f"Node {name} is offline. Switch it on: it joins by itself."
+        text = (
+            f"Node {name} is offline. Switch it on: it joins by itself. If it runs already, "
+            "pcsx status and journalctl -u pcsx there show why it does not."
+        )
         yield _problem("warning", text, "pcsx status --watch")
     elif not node["online"] and node["type"] != "guest":
         yield _problem("warning", f"Node {name} is offline.", f"pcsx cluster start {name}")

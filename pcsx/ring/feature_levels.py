@@ -34,6 +34,9 @@ HIDDEN_TOKENS: Final = 3
 OWED_NOTIFICATIONS: Final = 3
 """From this level on, the DC reports the notifications of a transition to all members first."""
 
+STORY: Final = 3
+"""From this level on, the log keeps failures, moves, the reasons of fencing, and incidents."""
+
 ON_DEMAND: Final[dict[int, str]] = {REMOTE_NODES: "remote_nodes"}
 """Levels that become active only if the quorum option with this name is on, or on the way up.
 

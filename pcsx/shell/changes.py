@@ -174,7 +174,9 @@ def list_changes(run: Run, words: list[str]) -> None:
     since = run.option("since")
     # Programs that read the history understand only changes.
     is_program = run.as_json or not sys.stdout.isatty()
-    if run.flag("changes") or (is_program and not since and not word):
+    if run.flag("changes") or (is_program and not (since or word or run.flag("all"))):
+        if run.is_live and not run.as_json and not run.flag("changes"):
+            run.note("Only changes are listed in a pipe. For failures and moves too, add --all.")
         records = history.newest(_count(run))
         if run.as_json:
             names = option_names(run)
@@ -200,13 +202,14 @@ def _show_timeline(run: Run, history: ChangeHistory, since: str, about: str) -> 
     moment = moment_since(since, datetime.now().astimezone()) if since else None
     entries = timeline(run, history, moment)[::-1]
     if about:
-        entries = [entry for entry in entries if about in entry.about]
+        entries = [entry for entry in entries if about in entry.about or entry.kind == "gap"]
     entries = entries[: _count(run)]
     run.give([entry.to_json() for entry in entries])
     for entry in entries:
         name = entry.id if entry.kind == "change" else entry.kind
         when = f"{entry.at.astimezone():%Y-%m-%d %H:%M:%S}"
-        run.print(f"{name:<8} {when}  {entry.who:<12}  {entry.text}")
+        remark = f" ({entry.remark})" if entry.remark else ""
+        run.print(f"{name:<8} {when}  {entry.who:<12}  {entry.text}{remark}")
     if not entries:
         where = f" about {about}" if about else ""
         run.note(f"Nothing is recorded{where}{' since then' if since else ''}.")

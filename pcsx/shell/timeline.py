@@ -1,7 +1,7 @@
 """The timeline of the cluster: changes, failures, fencing, actions, and nodes that come and go.
 
-Changes and fencing are recorded in the cluster's log. Everything else comes from the decisions that
-nodes store: each has the cluster state that it was based on, and the actions that followed.
+All of these are in the cluster's log. For the time before the log had them, they come from the
+decisions that nodes store: each has the state that it was based on, and the actions that followed.
 """
 
 from __future__ import annotations
@@ -22,11 +22,12 @@ from pcsx.pe.read.working_set import working_set
 from pcsx.redact import redacted, redacted_command
 from pcsx.shell.core.run import Run
 from pcsx.shell.preview.past_decision import past_decision
+from pcsx.shell.story import read_story, time_of
 from pcsx.values import parse_duration_ms
 
 DECISIONS_MAX: Final = 100
 PATIENCE_S: Final = 1.0
-_CAUSES: Final = ("change", "node", "failure", "decision", "fencing")
+_CAUSES: Final = ("gap", "change", "cluster", "node", "failure", "decision", "resource", "fencing")
 """The kinds of entries; of entries at the same time, causes come before their effects."""
 _UNITS: Final = {"minute": "min", "hour": "h", "day": "d", "second": "s", "week": "w"}
 _NOT_RUNNING: Final = 7
@@ -38,11 +39,14 @@ class TimelineEntry:
 
     at: datetime
     kind: str
-    """`change`, `failure`, `fencing`, `decision` or `node`."""
+    """One of `_CAUSES`."""
     text: str
     id: str = ""
     who: str = ""
     about: frozenset[str] = frozenset()
+    remark: str = ""
+    away_ms: int = 0
+    times: int = 1
 
     def to_json(self) -> dict[str, Any]:
         """Return the entry for `--json`."""
@@ -53,6 +57,8 @@ class TimelineEntry:
             "who": self.who,
             "text": self.text,
             "about": sorted(self.about),
+            "away_ms": self.away_ms,
+            "times": self.times,
         }
 
 
@@ -60,10 +66,22 @@ def timeline(run: Run, history: ChangeHistory, since: datetime | None) -> list[T
     """Return the events since *since*, oldest first; a file has only changes."""
     entries = [_of_command(records) for records in history.commands()]
     if run.is_live:
-        entries += _fencings(run)
-        entries += _decided(run, since)
+        story = read_story(run, since)
+        entries += map(_of_event, reversed(story.events))
+        entries += (TimelineEntry(at, "gap", text) for at, text in story.gaps(since))
+        if story.began is None or since is None or since < story.began:
+            earlier = (*_fencings(run), *_decided(run, since, story.began))
+            began = story.began and story.began.replace(microsecond=0)
+            entries += (each for each in earlier if began is None or each.at < began)
+        if story.doubt:
+            run.note(story.doubt)
     wanted = (entry for entry in entries if since is None or entry.at >= since)
-    return sorted(wanted, key=lambda entry: (entry.at, _CAUSES.index(entry.kind)))
+    return sorted(wanted, key=_order)
+
+
+def _order(entry: TimelineEntry) -> tuple[datetime, int]:
+    """Sort by time. Entries in whole seconds have only their kind to put causes first."""
+    return entry.at, 0 if entry.at.microsecond else _CAUSES.index(entry.kind)
 
 
 def moment_since(text: str, now: datetime) -> datetime:
@@ -97,6 +115,14 @@ def _of_command(records: Sequence[Record]) -> TimelineEntry:
     return TimelineEntry(_time(change.wall), "change", text, record.name, who, frozenset(names))
 
 
+def _of_event(event: Mapping[str, Any]) -> TimelineEntry:
+    id = str(event["id"]) if event["kind"] == "decision" and event["resource"] else ""
+    return TimelineEntry(
+        time_of(event["at_ms"]), event["kind"], event["text"], id, event["who"],
+        frozenset(event["about"]), event["remark"], event["away_ms"], event["times"],
+    )  # fmt: skip
+
+
 def _fencings(run: Run) -> Iterator[TimelineEntry]:
     from pcsx.protocol import FenceHistory
 
@@ -121,7 +147,7 @@ def _time(wall: str) -> datetime:
 # --- from the stored decisions --------------------------------------------------------------------
 
 
-def _decided(run: Run, since: datetime | None) -> Iterator[TimelineEntry]:
+def _decided(run: Run, since: datetime | None, before: datetime | None) -> Iterator[TimelineEntry]:
     """Yield the actions of decisions, and the changes between the states they were based on.
 
     The newest decisions are read first. Without *since*, reading stops after `PATIENCE_S` seconds,
@@ -130,6 +156,9 @@ def _decided(run: Run, since: datetime | None) -> Iterator[TimelineEntry]:
     from pcsx.protocol import Transitions
 
     rows = run.source.call(Transitions())["transitions"][:DECISIONS_MAX]
+    rows = [row for row in rows if before is None or _time(row["wall"]) < before]
+    if before is not None and not any(row["moved"] or row["fenced"] for row in rows):
+        return
     if since is not None:  # and one more before, to compare with
         later = sum(_time(row["wall"]) >= since for row in rows)
         rows = rows[: later + 1]

@@ -65,16 +65,17 @@ class Watcher(threading.Thread):
                     can_wait = False
             else:
                 self._ending.wait(LOOK_S)
-            state = self._state(client)
+            state = present_state(client)
             self._seen(time.time(), state)
 
-    def _state(self, client: Client) -> dict[str, Any]:
-        """Return the present state."""
-        for _ in range(BUSY_TIMES):
-            answer = client.call(GetState())
-            if "state" in answer:
-                state: dict[str, Any] = answer["state"]
-                return state
-            self._ending.wait(BUSY_S)
-        live = client.call(GetStatus())
-        return status_object(Cib.from_bytes(live["cib"].encode()), live, datetime.now(UTC))[0]
+
+def present_state(client: Client) -> dict[str, Any]:
+    """Return the state that `pcsx status` shows now."""
+    for _ in range(BUSY_TIMES):
+        answer = client.call(GetState())
+        if "state" in answer:
+            state: dict[str, Any] = answer["state"]
+            return state
+        time.sleep(BUSY_S)
+    live = client.call(GetStatus())
+    return status_object(Cib.from_bytes(live["cib"].encode()), live, datetime.now(UTC))[0]

@@ -35,6 +35,7 @@ from pcsx.daemon.state.ledger import Ledger
 from pcsx.errors import PcsxError
 from pcsx.group_wire import pack_reply, read_reply
 from pcsx.pe.schedule import schedule
+from pcsx.pe.state import state_of
 from pcsx.pe.trial import try_plan
 from pcsx.protocol import HEADER, GroupSend
 from pcsx.ring.config import Address, RingConfig, RingNode
@@ -518,6 +519,8 @@ class Cluster:
                 self._give(machine, 10, self._node, events.Searched(job, result))
             case out.ReadState(job, state):
                 self._give(machine, 3, self._node, events.StateRead(job, Ledger.restored(state)))
+            case out.Depict(job, cib, live, wall):
+                self._give(machine, 5, self._node, events.Depicted(job, state_of(cib, live, wall)))
             case out.TryPlan(job, cib, before, wall):
                 try_plan(before.sections, cib.sections, wall)
                 self._give(machine, 2, self._node, events.PlanTried(job, ""))

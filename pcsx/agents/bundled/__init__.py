@@ -27,6 +27,9 @@ FENCE_AGENTS: Final = {
 }
 """The file of each agent `stonith:TYPE`, by type."""
 
+ALERT_AGENT: Final = "alert_agent.py"
+"""The file of the alert agents `pcsx:mail` and `pcsx:webhook`."""
+
 HELPERS: Final = {"systemd": "systemd_unit.sh", "service": "system_service.sh"}
 """Bundled agents for systemd units and system services, by standard."""
 

@@ -1,21 +1,25 @@
 """Alert agents: started for events, with the environment variables that Pacemaker sets.
 
 One node sends the alerts for each event: for an operation the node that ran it, else the member
-with the lowest id. A slow alert agent delays only its own later events. If too many wait, the
-oldest are dropped and the log says so.
+with the lowest id. Each recipient has a queue of its own, so a slow alert agent delays only its own
+later events. If too many wait, the oldest are dropped and the log says so.
 """
 
 from __future__ import annotations
 
+import json
+import os
 import re
 from collections import deque
 from collections.abc import Iterator
 from datetime import datetime
-from typing import Final
+from typing import Any, Final
 
 from pcsx.agents import Exit, Host, Invocation, last_words
+from pcsx.agents.bundled import ALERT_AGENT
 from pcsx.agents.invoke import base_environment, hidden_values
 from pcsx.cib.alerts import Teller
+from pcsx.cib.bundled_alerts import PREFIX
 from pcsx.daemon.effects import Spawn
 from pcsx.daemon.events import ChildExited
 from pcsx.daemon.state.records import OpRecord
@@ -26,6 +30,7 @@ from pcsx.values import Now
 VERSION: Final = "3.0.2"
 PARALLEL: Final = 8
 WAITING_MAX: Final = 256
+"""Most calls for one recipient that run at once, and that wait."""
 
 Pairs = tuple[tuple[str, str], ...]
 AlertEffect = Spawn | Note
@@ -95,14 +100,16 @@ class Alerts:
     """Runs the alert agents for events. *tellers* may be set at any time."""
 
     def __init__(self, host: Host, *, children: Iterator[int]) -> None:
-        self._host = host
+        self.host = host
         self._children = children
         self.tellers: tuple[Teller, ...] = ()
         self.wanted = False
         """Whether the CIB has alerts at all."""
         self._sequence = 0
         self._running: dict[int, Teller] = {}
-        self._waiting: deque[tuple[Teller, Invocation]] = deque()
+        self._waiting: dict[str, deque[tuple[Teller, Invocation]]] = {}
+        self.faults: dict[Teller, str] = {}
+        """The programs whose last call has failed, each with the reason."""
 
     def send(self, event: Happened, now: Now) -> list[AlertEffect]:
         """Start the alert agents that want *event*."""
@@ -112,35 +119,63 @@ class Alerts:
         self._sequence += 1
         effects: list[AlertEffect] = []
         for teller in wanting:
-            made = alert_invocation(teller, event, self._host, now.wall, sequence=self._sequence)
-            self._waiting.append((teller, made))
-        while len(self._waiting) > WAITING_MAX:
-            lost, _ = self._waiting.popleft()
-            effects.append(Note("alerts", f"{lost.id}: too slow, an event was dropped"))
-        return effects + self._go()
+            made = alert_invocation(teller, event, self.host, now.wall, sequence=self._sequence)
+            waiting = self._waiting.setdefault(teller.key, deque())
+            waiting.append((teller, made))
+            if len(waiting) > WAITING_MAX:
+                waiting.popleft()
+                effects.append(Note("alerts", f"{teller.id}: too slow, an event was dropped"))
+            effects += self._go(teller.key)
+        return effects
 
     def step(self, event: ChildExited) -> list[AlertEffect]:
         """Handle the end of an alert agent, and start the next."""
         teller = self._running.pop(event.child, None)
-        effects: list[AlertEffect] = []
-        if teller is not None and (event.exit.code != 0 or event.exit.timed_out):
-            effects.append(Note("alerts", f"{teller.id}: {_ended(event.exit)}"))
-        return effects + self._go()
+        return [] if teller is None else [*self.ended(teller, event.exit), *self._go(teller.key)]
 
-    def _go(self) -> list[AlertEffect]:
+    def ended(self, teller: Teller, exit: Exit) -> list[Note]:
+        """Store whether a call of *teller* has failed."""
+        if has_succeeded(exit):
+            self.faults.pop(teller, None)
+            return []
+        self.faults[teller] = _fault(teller, exit)
+        return [Note("alerts", f"{teller.id}: {self.faults[teller]}")]
+
+    def _go(self, key: str) -> list[AlertEffect]:
         effects: list[AlertEffect] = []
-        while self._waiting and len(self._running) < PARALLEL:
-            teller, made = self._waiting.popleft()
+        waiting = self._waiting.pop(key, deque())
+        while waiting and sum(each.key == key for each in self._running.values()) < PARALLEL:
+            teller, made = waiting.popleft()
             child = next(self._children)
             self._running[child] = teller
             effects.append(Spawn(child, made))
+        if waiting:
+            self._waiting[key] = waiting
         return effects
 
 
-def _ended(exit: Exit) -> str:
+def has_succeeded(exit: Exit) -> bool:
+    """Return whether an alert agent has done its work."""
+    return exit.code == 0 and not exit.timed_out
+
+
+def _fault(teller: Teller, exit: Exit) -> str:
     if exit.timed_out:
-        return "did not finish in time"
-    return last_words(exit) or f"exit status {exit.code}"
+        return f"did not finish within {teller.timeout_ms / 1000:g} s"
+    if exit.errno is not None:
+        return f"cannot run {teller.path}: {os.strerror(exit.errno)}"
+    ended = f"signal {exit.signal}" if exit.code is None else f"exit status {exit.code}"
+    return last_words(exit) or ended
+
+
+def message_invocation(teller: Teller, message: dict[str, Any], host: Host) -> Invocation:
+    """Return the call of a bundled agent. Its secrets are on standard input only."""
+    order = {"options": dict(teller.params), "recipient": teller.recipient, "message": message}
+    argv = (*host.bundled(ALERT_AGENT), teller.path.removeprefix(PREFIX))
+    return Invocation(
+        argv, tuple(sorted(base_environment(host).items())), json.dumps(order).encode(),
+        teller.timeout_ms, hidden=hidden_values(dict(teller.params), host),
+    )  # fmt: skip
 
 
 def alert_invocation(

@@ -2,19 +2,27 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Mapping
 
+from pcsx.agents import Exit
 from pcsx.cib import Cib
-from pcsx.cib.alerts import tellers_of
+from pcsx.cib.alerts import Teller, tellers_of
 from pcsx.daemon.effects import Effect
+from pcsx.daemon.events import ChildExited
 from pcsx.daemon.executor import alerts
 from pcsx.daemon.executor.alerts import Alerts
+from pcsx.daemon.member.operation_events import recorded
+from pcsx.daemon.member.own_report import OwnReport
 from pcsx.daemon.ports.part import (
+    CibApplied,
     FencingEnded,
     NewsHandler,
     Part,
 )
 from pcsx.daemon.state.cluster_state import ClusterState
+from pcsx.daemon.state.incidents import IncidentDelivered
+from pcsx.daemon.state.node_states import ALERT_FAULTS
 from pcsx.daemon.state.records import OpRecord
 from pcsx.ring.port import Note
 from pcsx.values import Now
@@ -23,12 +31,16 @@ from pcsx.values import Now
 class AlertEvents(Part):
     """Turns cluster events into the alerts that this member sends."""
 
-    def __init__(self, alerts: Alerts, cluster_state: ClusterState) -> None:
-        self.alerts, self._cluster_state = alerts, cluster_state
+    def __init__(self, alerts: Alerts, cluster_state: ClusterState, own_report: OwnReport) -> None:
+        self.alerts, self._cluster_state, self._own_report = alerts, cluster_state, own_report
 
     def news_handlers(self) -> Mapping[type, NewsHandler]:
-        """Return the handler of closed fencing cases."""
-        return {FencingEnded: self._of_fencing}
+        """Return the handlers of closed fencing cases, and of news that end an alert's fault."""
+        return {
+            FencingEnded: self._of_fencing,
+            CibApplied: self._cib_applied,
+            IncidentDelivered: self._delivered,
+        }
 
     def read_settings(self, cib: Cib) -> None:
         """Note whether *cib* has any alert."""
@@ -47,12 +59,49 @@ class AlertEvents(Part):
         """Send alerts for *event*, if any are configured."""
         if event is None or not self.alerts.wanted:
             return []
+        return self._read_tellers(now) or list(self.alerts.send(event, now))
+
+    def bundled(self, now: Now) -> list[Teller]:
+        """Return the recipients of messages about incidents."""
+        if not self.alerts.wanted:
+            return []
+        self._read_tellers(now)
+        return [teller for teller in self.alerts.tellers if teller.is_bundled]
+
+    def _read_tellers(self, now: Now) -> list[Effect]:
         # Read the configuration at each event: events are rare, and rules depend on the time.
         try:
             self.alerts.tellers = tellers_of(self._cluster_state.ledger.replica.cib, now.wall)
         except Exception as error:  # the daemon must survive any configuration
             return [Note("alerts", f"cannot read the alerts, the last ones stay in use: {error!r}")]
-        return list(self.alerts.send(event, now))
+        return []
+
+    def exited(self, exited: ChildExited, now: Now) -> list[Effect]:
+        """Handle the end of an alert agent that was called for an event."""
+        return [*self.alerts.step(exited), *self._report_faults(now)]
+
+    def ended(self, teller: Teller, exit: Exit, now: Now) -> list[Effect]:
+        """Handle the end of another call of *teller*: for an incident, or a test."""
+        return [*self.alerts.ended(teller, exit), *self._report_faults(now)]
+
+    def _cib_applied(self, _news: CibApplied, now: Now) -> list[Effect]:
+        return self._report_faults(now)
+
+    def _delivered(self, delivered: IncidentDelivered, now: Now) -> list[Effect]:
+        """Forget a failed delivery that the next leader has made."""
+        faults = self.alerts.faults
+        self.alerts.faults = {t: text for t, text in faults.items() if t.key != delivered.recipient}
+        return self._report_faults(now)
+
+    def _report_faults(self, now: Now) -> list[Effect]:
+        """Send all members the failing alerts, except those that were changed or deleted since."""
+        if self.alerts.faults:
+            self._read_tellers(now)
+        faults = {t: text for t, text in self.alerts.faults.items() if t in self.alerts.tellers}
+        self.alerts.faults = faults
+        by_id = {teller.id: recorded(text) for teller, text in faults.items()}
+        report = json.dumps(by_id, sort_keys=True) if by_id else ""
+        return self._own_report.send({ALERT_FAULTS: report}, now)
 
     def of_operation(self, record: OpRecord, now: Now) -> list[Effect]:
         """Send alerts for the result of an operation on this node."""

@@ -5,6 +5,7 @@ The functions only read `ClusterState`. The shell formats the results.
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
@@ -17,7 +18,7 @@ from pcsx.daemon.fencing.case_json import fencing_of
 from pcsx.daemon.fencing.device_params import static_names
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.ledger import Fencing
-from pcsx.daemon.state.node_states import FENCE_FAULTS, LOG
+from pcsx.daemon.state.node_states import ALERT_FAULTS, FENCE_FAULTS, LOG
 from pcsx.daemon.state.takeover_wait import watchdog_of
 from pcsx.ring.transport.frames import Reach
 
@@ -61,11 +62,20 @@ def cluster_of(
         if cluster_state.in_charge
         else "",
         "scheduler_fault": scheduler_fault_of(cluster_state),
+        "alert_faults": [*_alert_faults(cluster_state)],
         "recovery": recovery_of(cluster_state, controller, devices),
         "fencing": fencing_summary(
             cluster_state, len(devices.devices), watchdog_timeout_ms=devices.watchdog_timeout_ms
         ),
     }
+
+
+def _alert_faults(cluster_state: ClusterState) -> Iterator[dict[str, str]]:
+    for id in cluster_state.members:
+        node = cluster_state.node_table.nodes.get(id)
+        report = node.attributes.get(ALERT_FAULTS) if node is not None else None
+        for alert, reason in json.loads(report).items() if report else ():
+            yield {"alert": alert, "node": cluster_state.name_of(id), "reason": reason}
 
 
 def _absent_remotes(cluster_state: ClusterState) -> Iterator[str]:

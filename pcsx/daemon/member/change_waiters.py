@@ -16,7 +16,7 @@ from pcsx.daemon.ports.member import Answerer
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.reserve_reports import FORECAST, OWN_FAULTS, READINESS
 from pcsx.lean import dataclass
-from pcsx.values import Now
+from pcsx.values import NodeName, Now
 
 LOOK_MS: Final = 100
 WAIT_MAX_MS: Final = 60_000
@@ -84,9 +84,14 @@ class ChangeWaiters:
             )
             for node in cluster_state.config.nodes
         ]
+        remotes = [
+            (known.present, known.history.xml(NodeName(remote.name), cluster_state.config.cluster))
+            for remote in cluster_state.remotes
+            if (known := cluster_state.node_table.nodes.get(remote.id)) is not None
+        ]
         cluster = cluster_of(cluster_state, self._controller, devices=Devices(), version="")
         reports = [
             [node.attributes.get(name) for name in (FORECAST, READINESS, OWN_FAULTS)]
             for node in cluster_state.node_table.nodes.values()
         ]
-        return histories, nodes_of(cluster_state), cluster, reports
+        return histories, remotes, nodes_of(cluster_state), cluster, reports

@@ -46,12 +46,13 @@ from pcsx.daemon.keys.cluster_key import Rotation
 from pcsx.daemon.keys.member_keys import Keys
 from pcsx.daemon.keys.node_key import Rekeying
 from pcsx.daemon.member.alert_events import AlertEvents
-from pcsx.daemon.member.answers import quorum_of
+from pcsx.daemon.member.answers import cluster_of, nodes_of, quorum_of
 from pcsx.daemon.member.cib_members import CibMembers
 from pcsx.daemon.member.crash_news import CrashNews
 from pcsx.daemon.member.decided_facts import DecidedFacts
 from pcsx.daemon.member.forecasts import Forecasts
 from pcsx.daemon.member.forwards import Forwards
+from pcsx.daemon.member.incident_alerts import IncidentAlerts
 from pcsx.daemon.member.leader_wait import LeaderWait
 from pcsx.daemon.member.message_dispatch import MessageDispatch
 from pcsx.daemon.member.message_size import in_parts
@@ -62,11 +63,14 @@ from pcsx.daemon.member.parts import Parts
 from pcsx.daemon.member.readiness_checks import ReadinessChecks
 from pcsx.daemon.member.received_orders import ReceivedOrders
 from pcsx.daemon.member.remote_reports import RemoteReports
+from pcsx.daemon.member.reserve_events import ReserveEvents
+from pcsx.daemon.member.reserve_facts import reserve_facts
 from pcsx.daemon.member.rest_waiters import RestWaiters
 from pcsx.daemon.member.shutdown import Shutdown
 from pcsx.daemon.member.state_bytes import States
 from pcsx.daemon.member.state_repair import StateRepair
 from pcsx.daemon.member.state_writer import StateWriter
+from pcsx.daemon.member.story_writer import StoryWriter
 from pcsx.daemon.member.unblocking import Unblocking
 from pcsx.daemon.member.unconfirmed_changes import TimedUndo
 from pcsx.daemon.owners import Owners, Take
@@ -181,8 +185,9 @@ class Member:
         parts.add_machine(own_executor, self.run)
         self.local = LocalNode(self.me, own_executor, lambda: state.options.start_failure_is_fatal)
         self.local.set((LARGE,))
-        alerts = Alerts(host, children=numbers(lambda event, _: list(alerts.step(event))))
-        self.alert_events = parts.add(AlertEvents(alerts, state))
+        alerts = Alerts(host, children=numbers(lambda e, now: self.alert_events.exited(e, now)))
+        self._own_report = OwnReport(state, self.local, self.member_port)
+        self.alert_events = parts.add(AlertEvents(alerts, state, self._own_report))
         fencer = Fencer(
             host,
             children=numbers(lambda event, now: self.fences.step(event, now)),
@@ -223,13 +228,14 @@ class Member:
         )
         self.forwards = add(Forwards(boot, state, proposals, member_port))
         self.shutdown = add(Shutdown(writer, ring, local, fences.fencer, takeover, member_port))
-        own_report = OwnReport(state, local, member_port)
+        own_report = self._own_report
         self.state_repair = add(StateRepair(writer, ring, own_report, member_port))
         self.timed_undo = add(TimedUndo(state, proposals))
         rotation = Rotation(self.me, psks)
         self.keys = add(Keys(rekeying, rotation, state, ring, proposals, member_port, own.entropy))
         self.rest_waiters = add(RestWaiters(state, controller))
         self.received_orders = add(ReceivedOrders(writer, local, self.remotes, member_port))
+        self._add_story(numbers)
         add(NodeReports(writer, takeover, self.alert_events, member_port, self._in_transition))
         add(Forecasts(state, own_report, numbers, lambda: controller.at_rest))
         self.readiness_checks = add(ReadinessChecks(state, local, own_report, numbers))
@@ -252,6 +258,30 @@ class Member:
         parts.add_machine(self.services.locks, lambda _tick, _now: self.services.locks.end_wait())
         ring.views.readers_of = self.services.readers_of
         self.message_dispatch = MessageDispatch(state, parts, self.services, remote_reports)
+
+    def _add_story(self, numbers: Callable[[Take], Iterator[int]]) -> None:
+        """Make the parts that record what happens, and send messages about it."""
+        add, state, proposals = self.parts.add, self.cluster_state, self.proposals
+        controller, alert_events = self.controller, self.alert_events
+
+        def facts() -> dict[str, Any]:
+            return reserve_facts(state, self.fences.fencer.known.devices, self.takeover)
+
+        def live() -> dict[str, Any]:
+            devices = self.fences.fencer.known.devices
+            cluster = cluster_of(state, controller, devices=devices, version="")
+            return {"cluster": cluster, "nodes": nodes_of(state), "reserve_facts": facts()}
+
+        def is_calm() -> bool:
+            return controller.at_rest and reserve_events.is_settled
+
+        self.story_writer = story_writer = add(
+            StoryWriter(
+                state, proposals, self.member_port, lambda now: bool(alert_events.bundled(now))
+            )
+        )
+        reserve_events = add(ReserveEvents(state, story_writer, facts, lambda: controller.at_rest))
+        add(IncidentAlerts(state, proposals, story_writer, alert_events, numbers, is_calm, live))
 
     @property
     def ledger(self) -> Ledger:
@@ -445,6 +475,7 @@ class Member:
                     effects += self._quorum(effect, now)
                 case port.PeerReach():
                     self.state_writer.set_reach(effect)
+                    effects += self.parts.publish(effect, now)
                 case port.Verdict(kind, reason):
                     effects += self.shutdown.refused(kind, reason, now)
                 case port.DiskTrouble():
@@ -514,7 +545,7 @@ class Member:
         self.crash_news.view_changed(regular.view.nodes, regular.left)
         self.state_writer.enter_view(regular, now)
         self.fences.pair.view_changed(now)
-        effects: list[Effect] = []
+        effects = self.parts.publish(regular, now)
         apart = {*old, *regular.view.nodes} - {*self._together, self.me}
         if old and apart:
             effects += self.forwards.lost(now, apart)
@@ -588,6 +619,7 @@ class Member:
             return []
         self.leader_wait.quorum_changed(before, now, stop_at_ms=self.shutdown.quorum_due_ms)
         effects: list[Effect] = [*self.services.quorum_changed(quorum_of(self.cluster_state))]
+        effects += self.parts.publish(quorum, now)
         if before.quorate != quorum.quorate:
             word = "has quorum" if quorum.quorate else "has no quorum"
             weight = port.Priority.NOTICE if quorum.quorate else port.Priority.ERROR

@@ -24,9 +24,13 @@ from pcsx.daemon.executor.alerts import (
     alert_invocation,
     attribute_event,
     fence_event,
+    has_succeeded,
+    message_invocation,
     node_event,
 )
+from pcsx.daemon.member.incident_message import sample_message
 from pcsx.daemon.member.member import Member
+from pcsx.daemon.member.node_events import wall_ms
 from pcsx.daemon.requests.context import RequestContext
 from pcsx.errors import Failed, Finding, Refused
 from pcsx.protocol import AgentMetadata, RunAgent, TestAlert
@@ -123,13 +127,16 @@ def test_alert(context: RequestContext, request: TestAlert, now: Now) -> list[Ef
 
             def then(exited: ChildExited, by: Teller = teller) -> list[Effect]:
                 deliveries.append(_delivery(by.recipient, by.path, exited.exit))
-                return (
-                    context.ok({"node": name, "told": deliveries})
-                    if len(deliveries) == len(mine)
-                    else []
-                )
+                later, is_last = context.life_cycle.now, len(deliveries) == len(mine)
+                found = [] if member.gone else member.alert_events.ended(by, exited.exit, later)
+                return found + (context.ok({"node": name, "told": deliveries}) if is_last else [])
 
-            made = alert_invocation(teller, event, context.life_cycle.host, now.wall, sequence=0)
+            host, cluster = context.life_cycle.host, member.cluster_state.config.name
+            made = (
+                message_invocation(teller, sample_message(cluster, name, wall_ms(now)), host)
+                if teller.is_bundled
+                else alert_invocation(teller, event, host, now.wall, sequence=0)
+            )
             effects += context.life_cycle.ask_child(made, then)
         return effects
 
@@ -145,7 +152,7 @@ _SAMPLE: Final = (
 def _delivery(recipient: str, path: str, exit: Exit) -> dict[str, Any]:
     return {
         "recipient": recipient,
-        "ok": exit.code == 0 and not exit.timed_out,
+        "ok": has_succeeded(exit),
         "code": exit.code,
         "timed_out": exit.timed_out,
         "error": f"{path}: {os.strerror(exit.errno)}" if exit.errno is not None else "",

@@ -64,7 +64,14 @@ def state(context: RequestContext, request: GetState, now: Now) -> list[Effect]:
 def next_change(context: RequestContext, request: NextChange, now: Now) -> list[Effect]:
     """Answer when the state has changed."""
     changes = context.member.rest_waiters.changes
-    return changes.add(context.answer, request.revision, request.timeout_ms, now)
+    if not request.fresh:
+        return changes.add(context.answer, request.revision, request.timeout_ms, now)
+
+    def answer(reply: dict[str, Any] | PcsxError, last: bool) -> list[Effect]:
+        return context.answer(reply | {"fresh": True} if isinstance(reply, dict) else reply, last)
+
+    wait = partial(changes.add, answer, request.revision, request.timeout_ms)
+    return when_newest(context, wait, now)
 
 
 def _known(context: RequestContext, readable: Cib) -> dict[str, object]:
@@ -83,6 +90,8 @@ def _known(context: RequestContext, readable: Cib) -> dict[str, object]:
     facts = reserve_facts(cluster_state, member.fences.fencer.known.devices, member.takeover)
     if is_limited(cluster_state.ledger.replica.cib, context.subject):
         ids = readable.tree.iterfind("configuration/resources//*[@id]")
+        for fault in cluster["alert_faults"]:
+            fault["reason"] = "an administrator can see why"
         facts = without_details(facts, {each.get("id", "") for each in ids})
     return {"cluster": cluster, "nodes": nodes_of(cluster_state), "reserve_facts": facts}
 

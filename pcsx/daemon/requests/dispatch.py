@@ -25,6 +25,7 @@ from pcsx.daemon.requests.remote_rights import (
     remote_node,
     require_served,
 )
+from pcsx.daemon.requests.story import record_when_done
 from pcsx.daemon.requests.table import TABLE
 from pcsx.daemon.requests.tool_rights import ReadableParts
 from pcsx.daemon.rights import require_right
@@ -238,6 +239,7 @@ class RequestDispatch:
             context.request = request
             with reading_input():
                 self.check(request, context.subject)
+            record_when_done(context)
             handle, _ = TABLE[type(request)]
             effects += handle(context, request, now)
         except PcsxError as error:

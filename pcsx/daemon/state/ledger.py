@@ -22,7 +22,9 @@ from pcsx.cib.tickets import TicketChange
 from pcsx.daemon.state.boots import Boots
 from pcsx.daemon.state.compression import packed, unpacked
 from pcsx.daemon.state.failure_fencings import CausesForgotten, FailureFencings, FencingCause
+from pcsx.daemon.state.incidents import IncidentComposed, IncidentDelivered, Incidents
 from pcsx.daemon.state.remote_registry import RemoteAdded, RemoteRegistry, RemoteRemoved
+from pcsx.daemon.state.story import Story, StoryEvent, StoryWritten
 from pcsx.daemon.state.tokens import (
     KeyActive,
     KeyPrepared,
@@ -198,6 +200,9 @@ Fact = (
     | RemoteRemoved
     | FencingCause
     | CausesForgotten
+    | StoryWritten
+    | IncidentComposed
+    | IncidentDelivered
 )
 
 _CODEC: Final[Codec[Fact]] = Codec(
@@ -225,6 +230,9 @@ _CODEC: Final[Codec[Fact]] = Codec(
         # From level 3 on:
         50: FencingCause,
         51: CausesForgotten,
+        60: StoryWritten,
+        61: IncidentComposed,
+        62: IncidentDelivered,
     },
 )
 
@@ -284,8 +292,9 @@ class LedgerSnapshot:
             "fencings": [asdict(case) for case in self._cases],
             "history": [change.to_bytes().decode() for change in self._changes],
         }
-        before = json.dumps({k: v for k, v in plain.items() if k < "replica"}, sort_keys=True)
-        after = json.dumps({k: v for k, v in plain.items() if k > "replica"}, sort_keys=True)
+        encoded = json.JSONEncoder(sort_keys=True, default=StoryEvent.to_row).encode
+        before = encoded({k: v for k, v in plain.items() if k < "replica"})
+        after = encoded({k: v for k, v in plain.items() if k > "replica"})
         data = self._replica.to_bytes()
         parts = range(0, len(data), _SLICE // 4 * 3)
         text = b"".join(base64.b64encode(data[at : at + _SLICE // 4 * 3]) for at in parts)
@@ -311,6 +320,8 @@ class Ledger:
         self.fencings: dict[int, Fencing] = {}
         """Cases by number: the open ones, and the newest `HISTORY_MAX` closed ones."""
         self.failure_fencings = FailureFencings()
+        self.story = Story()
+        self.incidents = Incidents()
 
     def apply(self, index: int, fact: Fact) -> None:
         """Apply the *fact* at *index*. Each fact is applied once, in order."""
@@ -341,6 +352,11 @@ class Ledger:
             case FencingCause() | CausesForgotten():
                 self.failure_fencings.apply(fact)
                 self._forget_deleted()
+            case StoryWritten():
+                added = self.story.apply(fact)
+                self.incidents.add(added if fact.is_reported else ())
+            case IncidentComposed() | IncidentDelivered():
+                self.incidents.apply(fact)
             case TicketDecided():
                 self._change_ticket(fact)
             case RemoteAdded() | RemoteRemoved():
@@ -434,6 +450,8 @@ class Ledger:
             plain["remotes"] = self.remotes.to_json()
         if self.failure_fencings.resources:
             plain["failure_fencings"] = self.failure_fencings.to_json()
+        if self.story.count:
+            plain |= {"story": self.story.to_json(), "incidents": self.incidents.to_json()}
         cases = tuple(case for _, case in sorted(self.fencings.items()))
         changes = tuple(record.change for record in reversed(self.history.newest()))
         return LedgerSnapshot(plain, cases, changes, self.replica.still())
@@ -461,6 +479,9 @@ class Ledger:
         ledger.tickets = {name: dict(state) for name, state in plain.get("tickets", ())}
         ledger.remotes = RemoteRegistry.from_json(plain.get("remotes", ()))
         ledger.failure_fencings = FailureFencings(plain.get("failure_fencings", ()))
+        if "story" in plain:
+            ledger.story = Story.from_json(plain["story"])
+            ledger.incidents = Incidents(plain["incidents"])
         ledger.boots = Boots(plain["admitted"], plain["over"])
         ledger.fencings = {case["case"]: Fencing(**case) for case in plain["fencings"]}
         return ledger

@@ -12,6 +12,7 @@ from typing import Final
 
 from pcsx.daemon.state.compression import packed, unpacked
 from pcsx.daemon.state.records import ActionOrder, OpRecord
+from pcsx.daemon.state.story import StoryEvent
 from pcsx.lean import dataclass
 from pcsx.ring.codec import Codec, Malformed
 from pcsx.ring.port import ViewId
@@ -341,6 +342,13 @@ class Relayed:
     data: bytes
 
 
+@dataclass(frozen=True, slots=True)
+class StoryShared:
+    """*events* of the story that are not committed yet, and that other members may lack."""
+
+    events: tuple[StoryEvent, ...]
+
+
 ViewMessage = (
     NodeStatus
     | ShortStatus
@@ -369,6 +377,7 @@ ViewMessage = (
     | RemoteGone
     | RemoteBack
     | Relayed
+    | StoryShared
 )
 
 _CODEC: Final[Codec[ViewMessage]] = Codec(
@@ -404,6 +413,7 @@ _CODEC: Final[Codec[ViewMessage]] = Codec(
         44: ShortStatus,
         # Sent from feature level 3 on:
         50: OwedNotification,
+        60: StoryShared,
     },
 )
 

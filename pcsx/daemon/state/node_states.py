@@ -46,6 +46,9 @@ FENCE_FAULTS: Final = f"{PRIVATE}fence-faults"
 Each is a line: device, node, and `off` (though the node runs) or `silent`.
 """
 
+ALERT_FAULTS: Final = f"{PRIVATE}alert-faults"
+"""The attribute with the alerts whose last call on the node has failed: JSON, reasons by id."""
+
 SKEW_S: Final = 2
 """Clocks that differ by less are taken as equal, because a status takes time to arrive."""
 DONE: Final = 0

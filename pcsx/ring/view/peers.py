@@ -131,12 +131,16 @@ class Peers:
 
     @property
     def held_out(self) -> dict[int, str]:
-        """Return the nodes that are held out after too many losses, with the reasons."""
+        """Return the heard nodes that losses or a broken path keep out, with the reasons."""
         minutes = WINDOW_MS // 60_000
-        return {
+        found = {
             node: f"held out: lost {self.damping.losses(node)} times within {minutes} minutes"
             for node in self.held
         }
+        for node in self.reachable() if self._cut_since else ():
+            if node not in self.inside and (ways := self._broken_ways(self.inside, (node,))):
+                found[node] = f"left out: {ways}"
+        return found
 
     def group(self, now: Now) -> tuple[int, ...]:
         """Return the nodes with which this node would form a view now, sorted."""
@@ -279,6 +283,10 @@ class Peers:
 
     def exclusion_reason(self, inside: tuple[int, ...], outside: tuple[int, ...]) -> str:
         """Return the one-way links that keep the heard nodes *outside* from those *inside*."""
+        names = " ".join(map(self.name, outside))
+        return self._broken_ways(inside, outside) or f"{names} did not answer in time"
+
+    def _broken_ways(self, inside: tuple[int, ...], outside: tuple[int, ...]) -> str:
         ways = [
             f"{self.name(x)} does not hear {self.name(y)}"
             for one, other in sorted(self._cut_since)
@@ -287,5 +295,4 @@ class Peers:
             and {x, y} <= {*inside, *outside}
             and self._is_deaf(x, y)
         ]
-        names = " ".join(map(self.name, outside))
-        return ", ".join(ways) or f"{names} did not answer in time"
+        return ", ".join(ways)

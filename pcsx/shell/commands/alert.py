@@ -81,8 +81,14 @@ def _settings(words: Sequence[str], known: Sequence[str]) -> tuple[dict[str, str
 def create(run: Run, words: list[str]) -> None:
     """Create an alert: a program that the cluster calls when something happens.
 
+    Two programs come with pcsx, and send one message for each incident. The path pcsx:mail takes
+    the options to, from, server, tls, ca_file, user, password, password_file and sendmail. The path
+    pcsx:webhook takes secret_url, url_file, format (json, slack or teams), token and ca_file.
+
     \b
-    Example:
+    Example: a mail for each incident
+        pcsx alert create path=pcsx:mail id=ops options to=ops@example.com
+    Example: your own program, for each event
         pcsx alert create path=/usr/local/bin/alert options from=ha meta timeout=15s
     """
     main, settings = _settings(words, ("path", "id", "description"))

@@ -24,7 +24,8 @@ def metrics(run: Run, words: list[str]) -> None:
 
     With --listen, the metrics are served at http://ADDRESS/metrics until you end the program. They
     then also contain the duration of each failover. ADDRESS is an IP address or IP:PORT; the
-    default port is 9664.
+    default port is 9664. For load balancers, /runs/ID and /promoted/ID answer with status 200 if
+    the resource runs or is promoted on this node, and else with 503.
 
     \b
     Example: for the textfile collector of the node exporter, which pcsx-metrics.timer also serves

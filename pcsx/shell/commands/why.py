@@ -85,6 +85,8 @@ def command(
         else:
             trace.show(run, [failed, *([f"node={on}"] if on else [])])
         return
+    if fenced and run.is_live and not transition and _show_last_fencing(run, fenced):
+        return
     asked = resource or moved or ""
     number = transition or 0
     if not number and run.is_live and (fenced or moved):
@@ -106,6 +108,29 @@ def command(
     if alone:
         run.print(LONE_NODE)
     run.give(story.data | ({"transition": number} if number else {}))
+
+
+def _show_last_fencing(run: Run, node: str) -> bool:
+    """Show why *node* was last fenced, and whether it must be now; return whether it ever was."""
+    from pcsx.protocol import GetStatus
+    from pcsx.shell.story import fencing_lines
+
+    lines, events = fencing_lines(run, node)
+    if not events:
+        return False
+    explanation = CibExplanation(run.cib(), moment_of_file(run, None))
+    if any(each.unclean and each.name == node for each in explanation.work.nodes):
+        explanation.fencing = run.source.call(GetStatus())["cluster"].get("fencing", {})
+        is_open = events[-1]["task"] != "done"
+        lines += explanation.of_node(node)[1 if is_open else 0 :]
+    for line in lines:
+        run.print(line)
+    number = _latest(run, fenced=node, moved="")
+    run.give(
+        {"node": node, "texts": lines, "events": events}
+        | ({"transition": number} if number else {})
+    )
+    return True
 
 
 def _is_frozen(run: Run, cib: Cib) -> bool:

@@ -42,6 +42,8 @@ deprecated: This form of the command still works, but will be removed one day. T
 new form.
 hidden: The text has only stars in place of a secret, and the cluster has no such secret yet. Type \
 the value itself, or take the text from pcsx configure save FILE.
+bundled-alert: The alert pcsx:mail or pcsx:webhook has an option or a value that it does not know. \
+pcsx alert create --help lists the options.
 json: The text is not valid JSON, or not in the form that pcsx writes. The message names the place.
 empty-text: The file or input has no definitions, and loading it would delete everything. It may \
 come from a failed export or template. With --force it is loaded.

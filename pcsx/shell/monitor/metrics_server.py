@@ -15,9 +15,11 @@ import time
 from collections.abc import Callable, Sequence
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any, Final
+from urllib.parse import unquote
 
 from pcsx.client import socket_path
 from pcsx.errors import Failed, PcsxError, Usage
+from pcsx.shell.monitor.local_services import LocalServices
 from pcsx.web.overview import overview_of
 from pcsx.web.recall import recall
 from pcsx.web.tracker import IncidentTracker
@@ -84,13 +86,13 @@ def serve(listen: str, read: Callable[[Failovers], str], report: Callable[[str],
 
 
 class _Server(ThreadingHTTPServer):
-    """Answers each request with the current metrics."""
+    """Answers each request with the current metrics, or with whether a resource runs here."""
 
     daemon_threads = True
 
     def __init__(self, place: tuple[str, int], text: Callable[[], str]) -> None:
         self.address_family = socket.AF_INET6 if ":" in place[0] else socket.AF_INET
-        self.text = text
+        self.text, self.local_services = text, LocalServices(socket_path())
         super().__init__(place, _Request)
 
 
@@ -100,7 +102,14 @@ class _Request(BaseHTTPRequestHandler):
 
     def do_GET(self) -> None:
         """Answer one request."""
-        if self.path.partition("?")[0] not in ("/", "/metrics"):
+        path = self.path.partition("?")[0]
+        question, _, id = path.removeprefix("/").partition("/")
+        if question in ("runs", "promoted") and id:
+            name = unquote(id.removesuffix("/"))
+            is_so, text = self.server.local_services.answer(name, promoted=question == "promoted")
+            self._send(200 if is_so else 503, "text/plain; charset=utf-8", f"{text}\n".encode())
+            return
+        if path not in ("/", "/metrics"):
             self.send_error(404)
             return
         try:
@@ -108,11 +117,19 @@ class _Request(BaseHTTPRequestHandler):
         except PcsxError as error:
             self.send_error(503, str(error).splitlines()[0])
             return
-        self.send_response(200)
-        self.send_header("Content-Type", KIND)
-        self.send_header("Content-Length", str(len(body)))
-        self.end_headers()
-        self.wfile.write(body)
+        self._send(200, KIND, body)
+
+    do_HEAD = do_OPTIONS = do_GET  # HAProxy asks with OPTIONS
+
+    def _send(self, status: int, kind: str, body: bytes) -> None:
+        with contextlib.suppress(ConnectionError):  # load balancers hang up after the status
+            self.send_response(status)
+            self.send_header("Content-Type", kind)
+            self.send_header("Content-Length", str(len(body)))
+            self.send_header("Cache-Control", "no-store")
+            self.end_headers()
+            if self.command != "HEAD":
+                self.wfile.write(body)
 
     def log_message(self, format: str, *args: Any) -> None:
         """Log nothing, as Prometheus sends a request every few seconds."""

@@ -73,6 +73,7 @@ def show(run: Run, words: list[str]) -> None:
         raise args.misused(run.usage)
     read.require_resource(run.cib(), names[0])
     found = stories(run, names[0], options.get("node", ""))
+    found = _with_recorded(run, found, names[0], options.get("node", ""))
     if len(names) == 2:
         found = [story for story in found if story["task"] == names[1]]
     run.give(found)
@@ -104,7 +105,7 @@ def show_failures(run: Run, node: str = "") -> None:
     known = [story for story in stories(run, "", node) if not is_well(story)]
     value, _ = status_object(run.cib(), None, datetime.now(UTC))
     on_record = [each for each in value["failures"] if node in ("", each["node"])]
-    found = [*known, *unexplained(on_record, known)]
+    found = _with_recorded(run, [*known, *unexplained(on_record, known)], "", node)
     cases = run.source.call(FenceHistory())["history"]
     fencing = [case for case in cases if case["verdict"] == "failed" and not node]
     run.give({"operations": found, "fencing": fencing})
@@ -114,6 +115,25 @@ def show_failures(run: Run, node: str = "") -> None:
         run.print("\n".join(story_lines(story)))
     for case in fencing:
         run.print(record_text(case))
+
+
+def _with_recorded(
+    run: Run, known: list[dict[str, Any]], resource: str, node: str
+) -> list[dict[str, Any]]:
+    """Return *known* and the last failure of each other operation in the log, the newest first."""
+    from pcsx.shell.story import read_story, time_of
+
+    failures: dict[tuple[str, str, str], dict[str, Any]] = {}
+    for event in read_story(run, about=resource, kind="failure").events:
+        if node in ("", event["node"]):
+            rc, status, interval_ms = event["result"]
+            failure = event | {
+                "resource": event["resource"].partition(":")[0], "interval_ms": interval_ms,
+                "at": time_of(event["at_ms"]).isoformat(), "exit_code": rc, "op_status": status,
+            }  # fmt: skip
+            failures.setdefault((event["node"], failure["resource"], event["task"]), failure)
+    found = [*known, *unexplained([*failures.values()], known)]
+    return sorted(found, key=lambda story: -int(story["wall_s"]))
 
 
 def is_well(story: dict[str, Any]) -> bool:
@@ -160,7 +180,9 @@ def story_lines(story: dict[str, Any]) -> list[str]:
     if story["reason"]:
         lines.append(f"  reason: {story['reason']}")
     if not story["timeout_ms"]:
-        lines.append("  no more is known, because that node's daemon was restarted since")
+        lines.append(
+            "  no more is known, because that node is offline or its daemon was restarted since"
+        )
     if story["evidence"]:
         lines.append("  shortly before the timeout:")
         lines += _quoted(str(story["evidence"]))

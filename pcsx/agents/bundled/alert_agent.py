@@ -1,0 +1,295 @@
+"""Alert agents that deliver the message about an incident: `mail` and `webhook`, the argument.
+
+Standard input has one JSON object: the alert's `options`, the `recipient`, and the `message`
+(`daemon/member/incident_message.py`). A failure is one line on standard error, without secrets.
+"""
+
+from __future__ import annotations
+
+import ipaddress
+import json
+import smtplib
+import socket
+import ssl
+import subprocess
+import sys
+from collections.abc import Callable, Mapping
+from email.message import EmailMessage
+from email.policy import SMTP
+from email.utils import formatdate, getaddresses
+from http.client import HTTPException
+from typing import Any
+from urllib.error import HTTPError, URLError
+from urllib.parse import urlsplit
+from urllib.request import HTTPRedirectHandler, HTTPSHandler, Request, build_opener
+
+Options = Mapping[str, str]
+Message = Mapping[str, Any]
+
+SILENCE_S = 20
+"""Longest wait for one answer of a server."""
+SENDMAIL = "/usr/sbin/sendmail"
+SLACK_TEXT_MAX = 3000
+"""Most characters in a section of Slack's blocks."""
+TEAMS_PART_MAX = 4000
+"""Most bytes of one part, so that a card stays below the 28 KB that Teams accepts."""
+
+
+class DeliveryError(Exception):
+    """The message was not delivered. The text is the reason."""
+
+
+def plain_text(message: Message) -> str:
+    """Return the parts of *message*, each under its heading."""
+    parts = (
+        "\n".join((f"{part['heading']}:", *(f"- {line}" for line in part["lines"])))
+        for part in message["parts"]
+    )
+    return "\n\n".join(parts)
+
+
+def _secret(options: Options, name: str, file: str) -> str:
+    """Return the option *name*, or the content of the file that the option *file* names."""
+    if name in options or file not in options:
+        return options.get(name, "")
+    try:
+        with open(options[file], encoding="utf-8") as opened:
+            return opened.readline().rstrip("\r\n")
+    except OSError as error:
+        raise DeliveryError(f"cannot read {options[file]}: {error.strerror}") from None
+
+
+def _tls_context(options: Options) -> ssl.SSLContext:
+    try:
+        return ssl.create_default_context(cafile=options.get("ca_file"))
+    except OSError as error:
+        raise DeliveryError(f"cannot read {options['ca_file']}: {error.strerror}") from None
+
+
+def _reason(error: object) -> str:
+    if isinstance(error, ssl.SSLCertVerificationError):
+        return f"its certificate is not trusted ({error.verify_message}); set the option ca_file"
+    return str(getattr(error, "strerror", None) or error)
+
+
+# --- mail -----------------------------------------------------------------------------------------
+
+
+def send_mail(options: Options, recipient: str, message: Message) -> None:
+    """Send *message* through the SMTP server in *options*, or else through sendmail."""
+    to = recipient or options.get("to", "")
+    addresses = [address for _, address in getaddresses([to]) if address]
+    if not addresses:
+        raise DeliveryError("it has no address: pcsx alert recipient add ID value=ADDRESS")
+    mail = EmailMessage(SMTP.clone(cte_type="7bit"))
+    mail["From"] = options.get("from") or f"pcsx@{socket.gethostname()}"
+    mail["To"] = to
+    mail["Subject"] = f"[{message['severity']}] {message['title']}"
+    mail["Date"] = formatdate(usegmt=True)
+    mail["Message-ID"] = f"<{message['id']}@pcsx.invalid>"  # mailboxes drop a second copy
+    mail["Auto-Submitted"] = "auto-generated"
+    mail.set_content(f"{message['title']}\n\n{plain_text(message)}\n")
+    sender = getaddresses([mail["From"]])[0][1]
+    if "server" in options:
+        _by_smtp(options, mail, sender, addresses)
+    else:
+        _by_sendmail(options.get("sendmail", SENDMAIL), mail, sender, addresses)
+
+
+def _by_sendmail(program: str, mail: EmailMessage, sender: str, addresses: list[str]) -> None:
+    try:
+        ran = subprocess.run(
+            [program, "-i", "-f", sender, "--", *addresses],
+            input=mail.as_bytes(policy=mail.policy.clone(linesep="\n")), capture_output=True,
+        )  # fmt: skip
+    except OSError as error:
+        text = f"cannot run {program}: {error.strerror}; install it, or set the option server"
+        raise DeliveryError(text) from None
+    if ran.returncode:
+        words = ran.stderr.decode(errors="replace").strip() or f"exit status {ran.returncode}"
+        raise DeliveryError(f"{program}: {words}")
+
+
+def _by_smtp(options: Options, mail: EmailMessage, sender: str, addresses: list[str]) -> None:
+    server = options["server"]
+    place = urlsplit(f"//{server}")
+    host, is_local = place.hostname or "", _is_loopback(place.hostname or "")
+    tls = options.get("tls") or ("tls" if place.port == 465 else "none" if is_local else "starttls")
+    if "user" in options and tls == "none" and not is_local:
+        raise DeliveryError("a password is not sent without TLS; remove tls=none")
+    port = place.port or (465 if tls == "tls" else 587 if "user" in options else 25)
+    try:
+        smtp = (
+            smtplib.SMTP_SSL(host, port, timeout=SILENCE_S, context=_tls_context(options))
+            if tls == "tls"
+            else smtplib.SMTP(host, port, timeout=SILENCE_S)
+        )
+        if tls == "starttls":
+            smtp.ehlo_or_helo_if_needed()
+            if not smtp.has_extn("starttls"):
+                raise DeliveryError(f"{server} does not offer STARTTLS; set tls=none to do without")
+            smtp.starttls(context=_tls_context(options))
+        if "user" in options:
+            _log_in(smtp, options["user"], _secret(options, "password", "password_file"))
+        refused = smtp.send_message(mail, sender, addresses)
+    except smtplib.SMTPRecipientsRefused as error:
+        code, words = next(iter(error.recipients.values()))
+        raise DeliveryError(f"{server}: {code} {words.decode(errors='replace')}") from None
+    except smtplib.SMTPResponseException as error:
+        answer = error.smtp_error
+        text = answer.decode(errors="replace") if isinstance(answer, bytes) else answer
+        raise DeliveryError(f"{server}: {error.smtp_code} {text}") from None
+    except OSError as error:
+        raise DeliveryError(f"{server}: {_reason(error)}") from None
+    if refused:  # a new attempt would reach the other addresses twice
+        print(f"{server} has refused {', '.join(refused)}", file=sys.stderr)
+    try:
+        smtp.quit()
+    except OSError:
+        smtp.close()  # the server has accepted the mail
+
+
+def _log_in(smtp: smtplib.SMTP, user: str, password: str) -> None:
+    if (user + password).isascii():
+        smtp.login(user, password)
+        return
+    from base64 import b64encode  # smtplib sends only ASCII; RFC 4616 has UTF-8
+
+    smtp.ehlo_or_helo_if_needed()
+    words = b64encode(f"\0{user}\0{password}".encode()).decode()
+    code, answer = smtp.docmd("AUTH", f"PLAIN {words}")
+    if code != 235:
+        raise smtplib.SMTPAuthenticationError(code, answer)
+
+
+def _is_loopback(host: str) -> bool:
+    try:
+        return ipaddress.ip_address(host).is_loopback
+    except ValueError:
+        return host == "localhost"
+
+
+# --- webhook --------------------------------------------------------------------------------------
+
+
+def as_json(message: Message) -> dict[str, Any]:
+    """Return *message* itself, and all of it as `text`."""
+    return {**message, "text": f"{message['title']}\n\n{plain_text(message)}"}
+
+
+def as_slack(message: Message) -> dict[str, Any]:
+    """Return *message* as blocks of plain text, in which Slack reads no markup or mention."""
+
+    def block(kind: str, text: str, most: int) -> dict[str, Any]:
+        return {
+            "type": kind,
+            "text": {"type": "plain_text", "text": _cut(text, most), "emoji": False},
+        }
+
+    title = message["title"]
+    parts = (plain_text({"parts": [part]}) for part in message["parts"])
+    return {
+        "text": title.replace("&", "&amp;").replace("<", "&lt;").replace(">", "&gt;"),
+        "mrkdwn": False,
+        "blocks": [
+            block("header", title, 150),
+            *(block("section", text, SLACK_TEXT_MAX) for text in parts),
+        ],
+    }
+
+
+def as_teams(message: Message) -> dict[str, Any]:
+    """Return *message* as an Adaptive Card. Unlike a `TextBlock`, a `TextRun` has no Markdown."""
+
+    def block(text: str, **style: str) -> dict[str, Any]:
+        return {"type": "RichTextBlock", "inlines": [{"type": "TextRun", "text": text, **style}]}
+
+    body = [block(message["title"], weight="Bolder", size="Medium")]
+    for part in message["parts"]:
+        body.append(block(part["heading"], weight="Bolder"))
+        room = TEAMS_PART_MAX
+        for line in part["lines"]:
+            if (room := room - len(json.dumps(block(line)))) < 0:
+                body.append(block("and more: see pcsx history and pcsx status"))
+                break
+            body.append(block(line))
+    card = {
+        "$schema": "http://adaptivecards.io/schemas/adaptive-card.json",
+        "type": "AdaptiveCard",
+        "version": "1.2",
+        "body": body,
+    }
+    kind = "application/vnd.microsoft.card.adaptive"
+    attachment = {"contentType": kind, "contentUrl": None, "content": card}
+    return {"type": "message", "attachments": [attachment]}
+
+
+def _cut(text: str, most: int) -> str:
+    return text if len(text) <= most else f"{text[: most - 3]}..."
+
+
+FORMS: Mapping[str, Callable[[Message], dict[str, Any]]] = {
+    "json": as_json,
+    "slack": as_slack,
+    "teams": as_teams,
+}
+
+
+class _NoRedirects(HTTPRedirectHandler):
+    """A redirection would drop the message, and pass the token to another server."""
+
+    def redirect_request(self, *_: Any, **__: Any) -> None:
+        return None
+
+
+def post(options: Options, _recipient: str, message: Message) -> None:
+    """Post *message* to the URL in *options*. Errors name only its host."""
+    url = _secret(options, "secret_url", "url_file").strip()
+    place = urlsplit(url)
+    if place.scheme not in ("http", "https") or not place.hostname:
+        raise DeliveryError("it has no URL: pcsx alert update ID options secret_url=URL")
+    host = place.netloc.rpartition("@")[2]
+    form = options.get("format") or ("slack" if host == "hooks.slack.com" else "json")
+    headers = {"Content-Type": "application/json", "User-Agent": "pcsx"}
+    if "token" in options:
+        headers["Authorization"] = f"Bearer {options['token']}"
+    elif place.username is not None:
+        from base64 import b64encode
+        from urllib.parse import unquote
+
+        account = f"{unquote(place.username)}:{unquote(place.password or '')}"
+        headers["Authorization"] = f"Basic {b64encode(account.encode()).decode()}"
+    body = json.dumps(FORMS[form](message)).encode()
+    opener = build_opener(_NoRedirects, HTTPSHandler(context=_tls_context(options)))
+    try:
+        request = Request(place._replace(netloc=host).geturl(), body, headers)
+        opener.open(request, timeout=SILENCE_S).close()
+    except HTTPError as error:
+        raise DeliveryError(f"{host} answered with status {error.code}") from None
+    except URLError as error:
+        raise DeliveryError(f"{host}: {_reason(error.reason)}") from None
+    except OSError as error:
+        raise DeliveryError(f"{host}: {_reason(error)}") from None
+    except (HTTPException, ValueError) as error:  # their texts may quote the URL or the token
+        raise DeliveryError(
+            f"{host}: invalid URL, token or answer ({type(error).__name__})"
+        ) from None
+
+
+def main() -> int:
+    """Deliver the message on standard input; return the exit status."""
+    order = json.load(sys.stdin.buffer)
+    deliver = {"mail": send_mail, "webhook": post}[sys.argv[1]]
+    try:
+        deliver(order["options"], order["recipient"], order["message"])
+    except DeliveryError as error:
+        print(" ".join(str(error).split()), file=sys.stderr)
+        return 1
+    except ValueError as error:
+        print(f"an address or an option is invalid ({type(error).__name__})", file=sys.stderr)
+        return 1
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main())

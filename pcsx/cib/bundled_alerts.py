@@ -1,0 +1,55 @@
+"""The alert agents that come with pcsx: their paths and options, and the check of both."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Final
+
+from lxml import etree
+
+from pcsx.errors import Finding
+
+PREFIX: Final = "pcsx:"
+WEBHOOK: Final = "pcsx:webhook"
+OPTIONS: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
+    "pcsx:mail": {
+        "to": (), "from": (), "server": (), "tls": ("starttls", "tls", "none"), "ca_file": (),
+        "user": (), "password": (), "password_file": (), "sendmail": (),
+    },
+    WEBHOOK: {
+        "secret_url": (), "url_file": (), "format": ("json", "slack", "teams"), "token": (),
+        "ca_file": (),
+    },
+}  # fmt: skip
+"""The options of each agent, each with its values if there are only a few."""
+_CODE: Final = "bundled-alert"
+_URL_HINT: Final = "The URL is a secret. Give it as: options secret_url=URL"
+
+
+def check_bundled_alerts(elements: Iterable[etree._Element]) -> Iterator[Finding]:
+    """Yield an error for each fault in the alerts among *elements* that use a bundled agent."""
+    for alert in elements:
+        if alert.tag == "alert" and alert.get("path", "").startswith(PREFIX):
+            id = alert.get("id", "")
+            for text, hint in _faults(alert):
+                yield Finding.error(_CODE, id, f"Alert {id}: {text}", hint=hint)
+
+
+def _faults(alert: etree._Element) -> Iterator[tuple[str, str]]:
+    path = alert.get("path", "")
+    if path not in OPTIONS:
+        yield f"the agent {path} does not exist", f"pcsx has {' and '.join(OPTIONS)}."
+        return
+    known = OPTIONS[path]
+    for pair in alert.iterfind(".//instance_attributes/nvpair"):
+        name, value = pair.get("name", ""), pair.get("value", "")
+        if name and name not in known:
+            hint = _URL_HINT if name == "url" else f"Options: {', '.join(known)}."
+            yield f"{path} has no option {name}", hint
+        elif name and known[name] and value not in known[name]:
+            yield f"{name}={value} is invalid", f"Values: {', '.join(known[name])}."
+        elif name == "secret_url" and not value.startswith(("https://", "http://", "*")):
+            yield "secret_url must begin with https:// or http://", ""
+    for recipient in alert.iterfind("recipient") if path == WEBHOOK else ():
+        if "://" in recipient.get("value", ""):
+            yield "the value of a recipient is its name, and is shown to all", _URL_HINT

@@ -1,0 +1,200 @@
+"""The events of the story about nodes: why each was lost, and why it was fenced.
+
+Every member notes the circumstances of a loss. Only the leader turns them into events, by comparing
+the story's nodes with its own view. So a node that is cut off never records the others as lost.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator
+from dataclasses import replace
+from typing import Final
+
+from pcsx.cib.remote import NodeKind
+from pcsx.daemon.member.operation_events import recorded
+from pcsx.daemon.state.cluster_state import ClusterState
+from pcsx.daemon.state.failure_fencings import FencingCause
+from pcsx.daemon.state.ledger import Fencing
+from pcsx.daemon.state.story import Story, StoryEvent
+from pcsx.daemon.state.story_text import text_of
+from pcsx.ring.port import PeerReach
+from pcsx.ring.transport.frames import Reach, ReachReason
+from pcsx.values import Now
+
+_SILENT: Final = "it is not heard any more: it crashed, it hangs, or the network to it failed"
+_REASONS: Final = {
+    ReachReason.DIED: "its daemon crashed",
+    ReachReason.REBOOTED: "its daemon or its machine has restarted",
+    ReachReason.BRAIN: "its daemon hangs",
+    ReachReason.LEFT: "it has left the cluster, and services may still run there",
+}
+_BY_CLUSTER: Final = "the cluster"
+
+
+def wall_ms(now: Now) -> int:
+    """Return the wall clock of *now* in ms since 1970."""
+    return int(now.wall.timestamp() * 1000)
+
+
+class NodeEvents:
+    """The last loss of each node. *services_of* returns what runs only on a node."""
+
+    def __init__(
+        self, cluster_state: ClusterState, services_of: Callable[[int], tuple[str, ...]]
+    ) -> None:
+        self._cluster_state, self._services_of = cluster_state, services_of
+        self._silent_ms: dict[int, int] = {}
+        """When each silent node was last heard, by the wall clock."""
+        self._losses: dict[int, tuple[int, StoryEvent]] = {}
+        """The boot that each node has lost last, and the event."""
+        self._causes: dict[int, FencingCause] = {}
+
+    def reach_changed(self, reach: PeerReach, now: Now) -> None:
+        """Note when a node fell silent. Its services may have been away since then."""
+        timers = self._cluster_state.config.timers
+        if reach.reach is Reach.UP and reach.why is not ReachReason.REBOOTED:
+            self._silent_ms.pop(reach.node, None)
+        elif reach.reach is Reach.SUSPECT:
+            self._silent_ms.setdefault(reach.node, wall_ms(now) - timers.suspect_ms)
+        elif reach.reach is Reach.DOWN and reach.why is ReachReason.SILENCE:
+            self._silent_ms.setdefault(reach.node, wall_ms(now) - timers.down_ms)
+
+    def lost(self, node: int, boot: int, why: ReachReason, now: Now) -> None:
+        """Note that the *boot* of *node* has left the view or is fenced, whichever is first."""
+        if self._loss_of(node, boot) is not None:
+            return
+        at_ms, name = wall_ms(now), self._cluster_state.name_of(node)
+        event = StoryEvent("", at_ms, "node", "left", name)
+        if why not in (ReachReason.LEFT, ReachReason.REMOVED):
+            event = replace(
+                event, task="lost", reason=self._loss_reason(node, boot, why),
+                began_ms=self._silent_ms.pop(node, at_ms), services=self._services_of(node),
+            )  # fmt: skip
+        self._losses[node] = (boot, event)
+
+    def heard(self, node: int) -> None:
+        """Forget the loss of *node* if the same boot is back."""
+        state = self._cluster_state
+        boot = state.node_table.nodes[node].boot.counter
+        if self._loss_of(node, boot) is not None and not state.is_ghost(node):
+            del self._losses[node]
+
+    def _loss_of(self, node: int, boot: int) -> StoryEvent | None:
+        lost_boot, event = self._losses.get(node, (-1, None))
+        return event if lost_boot == boot else None
+
+    def _loss_reason(self, node: int, boot: int, why: ReachReason) -> str:
+        state = self._cluster_state
+        if any(
+            (case.target, case.boot) == (node, boot) and _is_deliberate(case)
+            for case in state.ledger.fencings.values()
+        ):
+            return "it was fenced"
+        if why in _REASONS:
+            return _REASONS[why]
+        if node in state.ledger.remotes.by_id:
+            return "its connection has failed"
+        if state.reaches(node) is Reach.UP and node not in state.members:
+            return f"it runs, but is {state.held_out.get(node, 'left out: it does not answer')}"
+        return _SILENT
+
+    # --- the leader's comparison ------------------------------------------------------------------
+
+    def online(self) -> dict[int, int]:
+        """Return the nodes that are online, with their boots. Containers do not count."""
+        state, found = self._cluster_state, {}
+        for id, known in state.node_table.nodes.items():
+            remote = state.ledger.remotes.by_id.get(id)
+            implied = state.implied.get(remote.name) if remote is not None else None
+            if remote is not None and (implied is None or implied.kind is NodeKind.BUNDLE):
+                continue
+            is_moving = remote is not None and known.why is ReachReason.HEARD
+            is_here = known.present or (is_moving and id in state.ledger.story.online)
+            if is_here and state.knows(id) and not state.is_ghost(id):
+                found[id] = known.boot.counter
+        return found
+
+    def changes(self, story: Story, online: dict[int, int], now: Now) -> Iterator[StoryEvent]:
+        """Yield the events that lead from the nodes of *story* to those *online*."""
+        state, at_ms = self._cluster_state, wall_ms(now)
+        gone = {id: boot for id, boot in story.online.items() if online.get(id) != boot}
+        is_unwatched = not any(self._loss_of(*each) for each in gone.items())
+        if story.events and gone and gone == story.online and is_unwatched:
+            last_ms = next(reversed(story.events.values())).at_ms
+            yield StoryEvent(f"gap.{story.count}", at_ms, "gap", "stopped", began_ms=last_ms)
+            gone = {}
+        for id, boot in sorted(gone.items()):
+            if (event := self._loss_of(id, boot)) is None:
+                name = state.name_of(id) if state.knows(id) else state.former_name(id) or str(id)
+                reason = "it was away when this leader started"
+                event = StoryEvent("", at_ms, "node", "lost", name, reason=reason, began_ms=at_ms)
+            yield replace(event, key=f"gone.{id}.{story.count}")
+        for id, boot in sorted(online.items()):
+            if story.online.get(id) != boot:
+                yield StoryEvent(
+                    f"online.{id}.{story.count}", at_ms, "node", "online", state.name_of(id),
+                    services=self._services_of(id) if story.down else (),
+                )  # fmt: skip
+
+    # --- fencing ----------------------------------------------------------------------------------
+
+    def caused(self, cause: FencingCause) -> None:
+        """Note the failures for which the next case against a node is opened."""
+        self._causes[cause.node] = cause
+
+    def intent_event(self, case: Fencing, story: Story, now: Now) -> StoryEvent:
+        """Return the event that *case* is opened, with its reason."""
+        state = self._cluster_state
+        return StoryEvent(
+            f"intent.{case.case}", _within(case.began_s, now), "decision", "fence",
+            state.name_of(case.target), reason=recorded(self._fence_reason(case, story)),
+            who=case.by, id=case.case, source=case.action,
+        )  # fmt: skip
+
+    def result_event(self, case: Fencing, story: Story, now: Now) -> StoryEvent:
+        """Return the event that *case* is closed."""
+        intent = story.events.get(f"intent.{case.case}") or self.intent_event(case, story, now)
+        return replace(
+            intent, key=f"result.{case.case}", at_ms=_within(case.ended_s, now), kind="fencing",
+            task=case.verdict, began_ms=intent.at_ms, source=case.device, times=1, first_ms=0,
+            reason=intent.reason if case.verdict == "done" else recorded(case.reason),
+        )  # fmt: skip
+
+    def _fence_reason(self, case: Fencing, story: Story) -> str:
+        state, node = self._cluster_state, case.target
+        if case.device == "a human":
+            return f"{case.by} confirmed that it is off"
+        if not case.by.startswith(_BY_CLUSTER):
+            return f"{case.by} asked for it"
+        loss, known = self._loss_of(node, case.boot), state.node_table.nodes.get(node)
+        if case.lost and loss is not None:
+            return loss.reason or _REASONS[ReachReason.LEFT]
+        if case.lost and known is None:
+            return "it was not heard since the other nodes started"
+        if case.lost and known is not None:
+            return self._loss_reason(node, case.boot, known.why)
+        cause = self._causes.get(node)
+        if cause is not None and cause.boot == case.boot:
+            name = state.name_of(node)
+            return "; ".join(_failure(story, name, *each) for each in cause.failures)
+        if known is not None and "terminate" in known.attributes:
+            return "its attribute terminate asked for it"
+        return "the state of its resources is not certain"
+
+
+def _is_deliberate(case: Fencing) -> bool:
+    """Return whether *case* ends a node that answered."""
+    return not case.lost and case.action != "on" and case.verdict in ("", "done")
+
+
+def _failure(story: Story, node: str, resource: str, task: str) -> str:
+    for each in story.about(resource):
+        if (each.kind, each.node, each.task) == ("failure", node, task):
+            return text_of(each)
+    return f"{task} of {resource} failed on {node}"
+
+
+def _within(wall_s: int, now: Now) -> int:
+    """Return the time in ms of an entry from the second *wall_s*: now, unless it is read late."""
+    at_ms = wall_ms(now)
+    return at_ms if abs(at_ms // 1000 - wall_s) <= 60 else wall_s * 1000

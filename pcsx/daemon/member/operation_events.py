@@ -1,0 +1,106 @@
+"""The events of the story that the results of operations give."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Final
+
+from pcsx.agents import plain
+from pcsx.agents.outcome import OK, RUNNING_PROMOTED
+from pcsx.cib import Cib
+from pcsx.daemon.state.cluster_state import ClusterState
+from pcsx.daemon.state.node_states import PENDING, failed
+from pcsx.daemon.state.records import OpRecord
+from pcsx.daemon.state.story import StoryEvent
+from pcsx.plain_text import one_line
+from pcsx.redact import redacted
+
+REASON_MAX: Final = 300
+"""Most characters of a reason that are recorded."""
+_TASKS: Final = {
+    "start": "start", "stop": "stop", "promote": "promote", "demote": "demote",
+    "migrate_from": "migrate",
+}  # fmt: skip
+
+
+def recorded(text: str) -> str:
+    """Return *text* of a user or an agent as the story stores it: one line without secrets."""
+    line = one_line(redacted(text[: 8 * REASON_MAX]))
+    return line if len(line) <= REASON_MAX else f"{line[: REASON_MAX - 3]}..."
+
+
+class OperationEvents:
+    """Turns results into events. Every member gets the same results, and so the same events."""
+
+    def __init__(self, cluster_state: ClusterState) -> None:
+        self._cluster_state = cluster_state
+        self._failing: set[tuple[int, str]] = set()
+        """Nodes and resources whose monitor has failed, and that were not stopped since."""
+        self._migrated: set[tuple[str, str]] = set()
+        """Nodes and resources that have left them alive. The stop that follows ends nothing."""
+        self._cloned: tuple[Cib, frozenset[str]] | None = None
+
+    def event_of(self, node: int, record: OpRecord, at_ms: int) -> StoryEvent | None:
+        """Return the event for a result that arrived from *node* at *at_ms*, if it is one."""
+        state = self._cluster_state
+        known = state.node_table.nodes.get(node)
+        if record.status == PENDING or known is None:
+            return None
+        kind, task = self._classified(node, record)
+        if not kind:
+            return None
+        key = f"{node}.{known.boot.counter}.{record.call}.{record.rc}.{record.changed_s % 100_000}"
+        event = StoryEvent(
+            key, at_ms, kind, task, state.name_of(node), record.resource, id=record.transition,
+            began_ms=at_ms - record.exec_ms, is_instance=self._is_cloned(record.resource),
+        )  # fmt: skip
+        if kind == "failure":
+            result = (record.rc, record.status, record.interval_ms)
+            return replace(event, reason=recorded(record.reason), result=result)
+        return replace(event, source=record.migrate_source) if task == "migrate" else event
+
+    def _classified(self, node: int, record: OpRecord) -> tuple[str, str]:
+        """Return kind and task of the event for *record*; empty if it is not an event."""
+        where, place = (node, record.resource), (self._cluster_state.name_of(node), record.resource)
+        if failed(record):
+            if record.interval_ms:
+                self._failing.add(where)
+            return "failure", record.task
+        was_failing = where in self._failing
+        if record.task != "notify":
+            self._failing.discard(where)
+        if record.task == "monitor":
+            if record.interval_ms:
+                return ("resource", "recovered") if was_failing else ("", "")
+            return ("resource", "found") if plain(record.rc) in (OK, RUNNING_PROMOTED) else ("", "")
+        if record.task == "migrate_from":
+            self._migrated.add((record.migrate_source, record.resource))
+        elif place in self._migrated:
+            self._migrated.discard(place)
+            if record.task == "stop":
+                return "", ""
+        return ("decision", _TASKS[record.task]) if record.task in _TASKS else ("", "")
+
+    def services_of(self, node: int) -> tuple[str, ...]:
+        """Return what runs on *node* and nowhere else, by `StoryEvent.service`."""
+        known = self._cluster_state.node_table.nodes.get(node)
+        found = []
+        for id in known.history.left_running if known is not None else ():
+            if not self._is_cloned(id):
+                found.append(id)
+            elif known is not None and _is_promoted(known.history.newest(id)):
+                found.append(f"{id} promoted")
+        return tuple(found)
+
+    def _is_cloned(self, resource: str) -> bool:
+        cib = self._cluster_state.ledger.replica.cib
+        if self._cloned is None or self._cloned[0] is not cib:
+            section = cib.section("resources")
+            clones = section.iter("clone", "master", "bundle") if section is not None else ()
+            ids = (each.get("id", "") for clone in clones for each in clone.iter("primitive"))
+            self._cloned = (cib, frozenset(ids))
+        return resource.partition(":")[0] in self._cloned[1]
+
+
+def _is_promoted(record: OpRecord | None) -> bool:
+    return record is not None and (record.task == "promote" or plain(record.rc) == RUNNING_PROMOTED)

@@ -1,0 +1,83 @@
+"""Requests about the story: read it, and record the commands that change no configuration."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from itertools import islice
+from typing import Any, Final
+
+from pcsx import protocol as ask
+from pcsx.cib.subject import DAEMON
+from pcsx.daemon.effects import Effect
+from pcsx.daemon.requests.context import RequestContext, reporting
+from pcsx.daemon.state.story_text import event_json, names_in
+from pcsx.errors import PcsxError
+from pcsx.ring.feature_levels import STORY
+from pcsx.values import Now
+
+PAGE_MAX: Final = 300
+"""Most events in one answer."""
+
+_COMMANDS: Final[dict[type, Callable[[Any], list[str]]]] = {
+    ask.QuorumUpdate: lambda r: ["quorum update", *map("=".join, r.options)],
+    ask.QuorumExpect: lambda r: ["quorum expected-votes", str(r.votes)],
+    ask.QuorumUnblock: lambda _: ["quorum unblock"],
+    ask.WitnessAdd: lambda _: ["quorum witness add"],
+    ask.WitnessSet: lambda r: [] if r.key else ["quorum witness remove"],
+    ask.LinkChange: lambda r: [
+        f"cluster link {r.action}", str(r.link) if r.link >= 0 else "",
+        *map("=".join, r.addresses),
+    ],
+    ask.ClusterRename: lambda r: ["cluster rename", r.to],
+    ask.KeyRotate: lambda _: ["the cluster's key is replaced"],
+    ask.NodeKeyRotate: lambda r: [f"the key of {r.node or 'this node'} is replaced"],
+    ask.Cleanup: lambda r: [
+        "resource refresh" if r.refresh else "resource cleanup", r.resource,
+        r.node and f"node={r.node}",
+    ],
+    ask.ForgetFences: lambda r: ["stonith history cleanup", r.node],
+}  # fmt: skip
+"""The words for each request that the history of the configuration does not show."""
+
+
+@reporting
+def story(context: RequestContext, request: ask.GetStory, _now: Now) -> dict[str, Any]:
+    """Return a page of the story, the newest event first."""
+    state, known = context.member.cluster_state, context.member.story_writer.story
+    wanted = (
+        event
+        for event in reversed(known.events.values())
+        if not 0 < request.before <= event.number
+        and event.at_ms >= request.since_ms
+        and request.kind in ("", event.kind)
+        and (not request.about or event.kind == "gap" or request.about in names_in(event))
+    )
+    page = [*islice(wanted, PAGE_MAX + 1)]
+    return {
+        "events": [event_json(event) for event in page[:PAGE_MAX]],
+        "more": page[PAGE_MAX - 1].number if len(page) > PAGE_MAX else 0,
+        "is_kept": state.config.level >= STORY,
+        "is_current": state.quorum.quorate,
+        "began_ms": known.began_ms,
+        "deleted_ms": known.deleted_ms[0],
+        "moves_deleted_ms": known.deleted_ms[1],
+    }
+
+
+def record_when_done(context: RequestContext) -> None:
+    """Have the story record the request of *context* if it is such a command, and succeeds."""
+    words_of, answer = _COMMANDS.get(type(context.request)), context.answer
+    if words_of is None or context.passed or context.user == DAEMON:
+        return
+    text = " ".join(filter(None, words_of(context.request)))
+
+    def recording(reply: dict[str, Any] | PcsxError, last: bool) -> list[Effect]:
+        member, effects = context.life_cycle.member, answer(reply, last)
+        if not (
+            text and last and member and isinstance(reply, dict) and reply.get("changed", True)
+        ):
+            return effects
+        who = f"{context.user}@{context.origin or member.cluster_state.name}"
+        return [*effects, *member.story_writer.record("command", text, who, context.life_cycle.now)]
+
+    context.answer = recording

@@ -1,0 +1,87 @@
+"""The events of the story as sentences, and as clients get them."""
+
+from __future__ import annotations
+
+from datetime import UTC, datetime
+from typing import Any, Final
+
+from pcsx.agents import OperationStatus
+from pcsx.agents.outcome import NOT_RUNNING
+from pcsx.daemon.state.story import FIELDS, StoryEvent
+
+_TEXTS: Final = {
+    "move": "move {resource}: {source} -> {node}",
+    "migrate": "migrate {resource}: {source} -> {node}",
+    "fence": "fence {node} ({source}): {reason}",
+    "found": "{resource} was found running on {node}",
+    "recovered": "{resource} works again on {node}",
+    "lost": "{node} is lost: {reason}",
+    "left": "{node} has left the cluster",
+    "online": "{node} is online",
+    "failed": "fencing of {node} failed: {reason}",
+    "void": "fencing of {node} was called off: {reason}",
+    "command": "{reason}",
+    "no-quorum": "{node} had no quorum: {reason}",
+    "reserve-lost": "the reserve is lost: {reason}",
+    "reserve-whole": "the reserve is whole",
+}
+
+
+def text_of(event: StoryEvent) -> str:
+    """Return *event* as one line, without its count and the time for which a resource was away."""
+    if event.kind == "failure":
+        return _failure_text(event)
+    if event.kind == "gap":
+        return f"the whole cluster was down; nothing is recorded since {moment(event.began_ms)}"
+    if event.task == "done":
+        device = f" with {event.source}" if event.source else ""
+        return f"{event.node} was fenced{device}: {event.reason}"
+    return _TEXTS.get(event.task, "{task} {resource} on {node}").format(
+        task=event.task, resource=event.resource, node=event.node, source=event.source,
+        reason=event.reason,
+    )  # fmt: skip
+
+
+def _failure_text(event: StoryEvent) -> str:
+    rc, status, _ = event.result
+    if event.task == "monitor" and (rc, status) == (NOT_RUNNING, OperationStatus.DONE):
+        return f"{event.resource} had stopped on {event.node}" + (
+            f": {event.reason}" if event.reason else ""
+        )
+    unexplained = "timed out" if status == OperationStatus.TIMEOUT else f"exit code {rc}"
+    return f"{event.task} of {event.resource} failed on {event.node}: {event.reason or unexplained}"
+
+
+def remark_of(event: StoryEvent) -> str:
+    """Return for how long the resource was away and how often *event* repeated; may be empty."""
+    parts = [f"away for {duration(event.away_ms)}"] if event.away_ms else []
+    if event.times > 1:
+        parts.append(f"{event.times} times since {moment(event.first_ms)}")
+    return ", ".join(parts)
+
+
+def duration(ms: int) -> str:
+    """Return *ms* in the unit that people read best."""
+    if ms < 120_000:
+        return f"{max(ms, 100) / 1000:.1f} s"
+    return f"{ms / 60_000:.0f} min" if ms < 7_200_000 else f"{ms / 3_600_000:.1f} h"
+
+
+def moment(at_ms: int) -> str:
+    """Return *at_ms* as a date and time in UTC, which reads the same on every node."""
+    return f"{datetime.fromtimestamp(at_ms // 1000, UTC):%Y-%m-%d %H:%M:%S} UTC"
+
+
+def names_in(event: StoryEvent) -> list[str]:
+    """Return the nodes, resources and devices that *event* is about, sorted."""
+    services = (name.partition(" ")[0] for name in event.services)
+    source = "" if event.task == "fence" else event.source
+    return sorted(
+        {event.node, event.resource.partition(":")[0], event.resource, source, *services} - {""}
+    )
+
+
+def event_json(event: StoryEvent) -> dict[str, Any]:
+    """Return the fields of *event*, with `text`, `remark` and `about`."""
+    known = {name: getattr(event, name) for name in FIELDS if name != "key"}
+    return known | {"text": text_of(event), "remark": remark_of(event), "about": names_in(event)}

@@ -1,0 +1,266 @@
+"""The story outlives any node, and each incident gives one message."""
+
+from __future__ import annotations
+
+import json
+from typing import Any
+
+import pytest
+from lxml import etree
+
+from pcsx.agents import Exit, Invocation
+from pcsx.protocol import Fence, GetState, GetStory, NextChange, NodeStop, QuorumUpdate
+from tests.sim.chaos import RESOURCES
+from tests.sim.cluster import Cluster
+from tests.sim.machine import Machine
+from tests.sim.test_reserve import Planning
+
+
+class Outside:
+    """The agents of all machines: operations that fail, and the messages that arrive."""
+
+    def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
+        self.failing: set[tuple[str, str]] = set()
+        self.messages: list[dict[str, Any]] = []
+        self.senders: list[str] = []
+        self.is_mail_down = False
+        real = Machine.run_agent
+
+        def run_agent(machine: Machine, invocation: Invocation) -> Exit:
+            if invocation.argv[-1] == "mail":
+                if self.is_mail_down:
+                    return Exit(code=1, stderr=b"mx: Connection refused")
+                self.messages.append(json.loads(invocation.stdin)["message"])
+                self.senders.append(machine.name)
+                return Exit(code=0)
+            if (machine.name, invocation.argv[-1]) in self.failing:
+                return Exit(code=1, stderr=b"ocf-exit-reason:the volume is busy, password=hush")
+            return real(machine, invocation)
+
+        monkeypatch.setattr(Machine, "run_agent", run_agent)
+
+
+@pytest.fixture
+def outside(monkeypatch: pytest.MonkeyPatch) -> Outside:
+    return Outside(monkeypatch)
+
+
+DEVICE = etree.tostring(
+    etree.fromstring(f"<r>{RESOURCES}</r>").find("*[@class='stonith']")
+).decode()
+WEB = (
+    '<primitive id="web" class="ocf" provider="pcsx" type="dummy"><operations>'
+    '<op id="m" name="monitor" interval="1s" timeout="5s"/></operations><meta_attributes id="a">'
+    '<nvpair id="s" name="resource-stickiness" value="100"/></meta_attributes></primitive>'
+)
+
+
+def add_mail(root: Any) -> None:
+    alerts = (
+        '<alerts><alert id="ops" path="pcsx:mail"><recipient id="r" value="a@b"/></alert></alerts>'
+    )
+    root.find("configuration").append(etree.fromstring(alerts))
+
+
+def started(
+    *, on_dc: bool = True, action: str = "reboot", kind: type = Cluster
+) -> tuple[Cluster, int]:
+    """Return a cluster with an alert, and the node that runs `web`."""
+    made = kind(1, 3, resources=DEVICE, properties=(("stonith-action", action),))
+    made.boot()
+    made.until(made.at_rest, 40_000)
+    dc = state(made, 1).leader
+    home = dc if on_dc else dc % 3 + 1
+
+    def furnish(root: Any) -> None:
+        add_mail(root)
+        root.find("configuration/resources").append(etree.fromstring(WEB))
+        wish = f'<rsc_location id="l" rsc="web" node="n{home}" score="10"/>'
+        root.find("configuration/constraints").append(etree.fromstring(wish))
+
+    made.commit(dc, furnish)
+    made.until(lambda: made.active("web") == [f"n{home}"], 10_000)
+    made.run(2000)
+    return made, home
+
+
+def state(made: Cluster, at: int) -> Any:
+    return made.machines[at].node.member.cluster_state
+
+
+def answer(made: Cluster, at: int, request: Any) -> Any:
+    call = made.ask(at, request)
+    made.until(lambda: call.done, 30_000, 10)
+    return call.ok
+
+
+def events(made: Cluster, at: int) -> list[dict[str, Any]]:
+    return answer(made, at, GetStory())["events"][::-1]
+
+
+def texts(made: Cluster, at: int) -> list[str]:
+    return [event["text"] for event in events(made, at)]
+
+
+def problems(made: Cluster, at: int) -> list[dict[str, str]]:
+    return answer(made, at, GetState())["state"]["problems"]
+
+
+def lines(message: dict[str, Any], heading: str) -> str:
+    return "\n".join(next(p["lines"] for p in message["parts"] if p["heading"] == heading))
+
+
+def test_a_fenced_dc_leaves_its_failure_and_the_reason_to_all_nodes_for_good(outside: Outside):
+    made, dc = started(action="off")
+    outside.failing.add((f"n{dc}", "stop"))
+    del made.machines[dc].services["web"]
+    made.until(lambda: made.active("web") not in ([], [f"n{dc}"]), 60_000)
+    outside.failing.clear()
+    made.power_on(dc)
+    made.until(lambda: len(made.members()) == 3 and made.at_rest(), 60_000)
+    made.run(8000)
+    before, there = texts(made, 1), made.active("web")[0]
+    failed = f"stop of web failed on n{dc}: the volume is busy, password=********"
+    assert {f"web had stopped on n{dc}", failed, f"move web: n{dc} -> {there}"} <= {*before}
+    assert any(text.startswith(f"n{dc} was fenced") and text.endswith(failed) for text in before)
+    assert f"n{dc} is lost: it was fenced" in before
+    assert events(made, 1) == events(made, 2) == events(made, 3)
+    (message,) = outside.messages
+    assert failed in lines(message, "What failed") and "hush" not in json.dumps(message)
+    assert f"n{dc} was fenced" in lines(message, "What was done")
+    for id in (1, 2, 3):
+        made.power_off(id)
+    made.run(1000)
+    for id in (1, 2, 3):
+        made.power_on(id)
+    made.until(lambda: len(made.members()) == 3 and made.at_rest(), 90_000)
+    made.run(2000)
+    after = events(made, dc)
+    assert [event["text"] for event in after[: len(before)]] == before
+    assert [event["kind"] for event in after].count("gap") == 1
+
+
+def test_an_outage_counts_from_the_silence_and_gives_one_message(outside: Outside):
+    made, home = started()
+    made.partition((home,), tuple({1, 2, 3} - {home}))
+    took_ms = made.until(lambda: bool({*made.active("web")} - {f"n{home}"}), 60_000, 10)
+    made.until(lambda: bool(outside.messages), 30_000)
+    other = home % 3 + 1
+    (move,) = [event for event in events(made, other) if event["task"] == "move"]
+    assert abs(move["away_ms"] - took_ms) < 500 and took_ms > 2500
+    made.run(12_000)
+    (message,) = outside.messages
+    assert message["title"].startswith(f"sim: n{home} is lost; web ran again after")
+    assert f"n{home} is offline" in lines(message, "What is left to do")
+    assert [
+        text for text in texts(made, other) if "is lost:" in text and "reserve" not in text
+    ] == [
+        f"n{home} is lost: it is not heard any more: it crashed, it hangs, or the network to it "
+        "failed"
+    ]
+
+
+def test_the_next_leader_delivers_what_a_lost_one_could_not(outside: Outside):
+    made, home = started(on_dc=False)
+    leader, outside.is_mail_down = state(made, 1).leader, True
+    del made.machines[home].services["web"]
+    made.until(lambda: bool(state(made, home).ledger.incidents.outbox), 20_000)
+    made.run(1500)
+    (fault,) = [each for each in problems(made, home) if "Alert" in each["text"]]
+    assert fault["text"].startswith(f"Alert ops fails on n{leader}: mx: Connection refused.")
+    assert fault["next"] == f"pcsx alert test ops node=n{leader}"
+    made.power_off(leader)
+    outside.is_mail_down = False
+    made.until(lambda: len(outside.messages) == 2, 90_000)
+    made.run(3000)
+    assert [message["title"].partition(";")[0] for message in outside.messages] == [
+        f"sim: web had stopped on n{home}", f"sim: n{leader} is lost",
+    ]  # fmt: skip
+    assert f"n{leader}" not in outside.senders and not state(made, home).ledger.incidents.outbox
+
+
+def test_a_flapping_resource_is_counted_and_floods_neither_log_nor_mail(outside: Outside):
+    made, home = started()
+    index = state(made, home).ledger.index
+    for _ in range(40):
+        made.machines[home].services.pop("web", None)
+        made.run(1500)
+    failures = [event for event in events(made, home % 3 + 1) if event["kind"] == "failure"]
+    assert len(failures) == 3 and sum(event["times"] for event in failures) >= 30
+    assert state(made, home).ledger.index - index <= 12
+    assert len(outside.messages) <= 2
+
+
+def test_a_node_that_is_left_out_is_not_called_crashed(outside: Outside):
+    made, _ = started()
+    made.network.deaf.add((2, 3))
+    made.until(lambda: any("was fenced" in text for text in texts(made, 1)), 60_000, 500)
+    fenced = next(text for text in texts(made, 1) if "was fenced" in text)
+    assert fenced.endswith("it runs, but is left out: n3 does not hear n2"), fenced
+    made.run(12_000)
+    advice = [each["text"] for each in problems(made, 1) if each["text"].startswith("Node")]
+    assert (
+        advice
+        == [  # after its reboot, no session comes about
+            f"Node {fenced[:2]} runs, but is left out: n2 does not hear n3, n3 does not hear n2. "
+            "Repair the network between them."
+        ]
+    )
+
+
+def test_a_node_without_quorum_reports_that_and_confirms_nothing(outside: Outside):
+    made, home = started()
+    others = sorted({1, 2, 3} - {home})
+    assert answer(made, home, NextChange(fresh=True))["fresh"]
+    for id in others:
+        made.power_off(id)
+    made.run(state(made, home).config.timers.down_ms)
+    assert answer(made, home, NextChange(fresh=True)) is None
+    made.run(25_000)
+    (message,) = outside.messages
+    assert message["severity"] == "critical" and "had no quorum" in message["title"]
+    assert f"stop web on n{home}" in lines(message, "What was done")
+    for id in others:
+        made.power_on(id)
+    made.until(lambda: len(made.members()) == 3 and made.at_rest(), 90_000)
+    made.run(3000)
+    assert any(text.startswith(f"n{home} had no quorum") for text in texts(made, others[0]))
+    assert events(made, 1) == events(made, 2) == events(made, 3)
+
+
+def test_commands_are_recorded_with_their_author(outside: Outside):
+    made, home = started()
+    other = home % 3 + 1
+    for _ in range(2):  # the second changes nothing
+        assert answer(made, other, QuorumUpdate((("profile", "vm"),)))
+    assert answer(made, home, Fence(f"n{other}"))
+    made.run(2000)
+    found = [(event["who"], event["text"]) for event in events(made, home)]
+    assert found.count((f"root@n{other}", "quorum update profile=vm")) == 1
+    assert any(text.endswith("asked for it") and "was fenced" in text for _, text in found)
+
+
+def test_a_lost_reserve_gives_a_message_unless_it_is_part_of_an_incident(outside: Outside):
+    made, home = started(action="off", kind=Planning)
+    made.until(lambda: "the reserve is whole" in texts(made, home), 30_000, 1000)
+    other = home % 3 + 1
+    made.power_off(other)
+    made.until(lambda: bool(outside.messages), 40_000)
+    made.power_on(other)
+    made.until(lambda: texts(made, home).count("the reserve is whole") == 2, 60_000, 1000)
+    (message,) = outside.messages
+    assert "the reserve is lost: no further node may fail" in lines(message, "What failed")
+    made.ask(other, NodeStop())
+    made.until(lambda: len(outside.messages) == 2, 40_000)
+    assert outside.messages[1]["title"] == "sim: the reserve is lost"
+
+
+def test_an_orderly_stop_is_no_failure(outside: Outside):
+    made, home = started()
+    made.ask(home, NodeStop())
+    other = home % 3 + 1
+    made.run(8000)
+    found = texts(made, other)
+    assert f"n{home} has left the cluster" in found, found
+    assert f"move web: n{home} -> {made.active('web')[0]}" in found
+    assert not any(f"n{home} is lost" in text or text.startswith("stop web") for text in found)
