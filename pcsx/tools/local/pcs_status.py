@@ -31,8 +31,9 @@ def main(argv: Sequence[str]) -> int | None:
 
 
 def _summary(run: Run) -> list[str]:
-    text = _crm_mon(run, "--include=none,summary,nodes")
-    return ["Cluster Status:", textwrap.indent(text, " ")]
+    """Return the summary without the time of day: Ansible compares it to detect changes."""
+    lines = textwrap.indent(_crm_mon(run, "--include=none,summary,nodes"), " ").split("\n")
+    return ["Cluster Status:", *(line for line in lines if "* Last updated:" not in line)]
 
 
 def _whole(run: Run) -> list[str]:
