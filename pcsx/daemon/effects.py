@@ -14,6 +14,7 @@ from pcsx.daemon.state.ledger import LedgerSnapshot
 from pcsx.daemon.state.messages import Errand, Forward
 from pcsx.group_wire import Arrived, Placed
 from pcsx.lean import dataclass
+from pcsx.pe.reserve.start_checks import Passed
 from pcsx.ring.port import (
     DiskReturned,
     FetchSnapshot,
@@ -139,7 +140,9 @@ class CheckStarts:
     read: Callable[[], Cib]
     wall: datetime
     host: Host
-    passed: frozenset[str] = frozenset()
+    passed: Passed
+    is_awaited: bool
+    """Whether a client waits, so that the child has normal priority."""
 
 
 @dataclass(frozen=True, slots=True)

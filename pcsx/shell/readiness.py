@@ -9,7 +9,7 @@ from typing import Any, Final
 from pcsx.cib.document import Cib
 from pcsx.client import Client
 from pcsx.errors import Finding, PcsxError
-from pcsx.pe.reserve.readiness import FAULTS, RISKS, absent_files, remarks_of
+from pcsx.pe.reserve.readiness import FAULTS, INVALID, RISKS, absent_files, remarks_of
 from pcsx.pe.reserve.verdict import reserve_of
 from pcsx.protocol import CheckReadiness, GetStatus
 
@@ -67,7 +67,7 @@ def _findings(reports: dict[str, dict[str, Any]], *, is_new: bool) -> Iterator[F
     for remark in remarks_of(reports):
         if remark.kind == FAULTS:
             yield Finding.error("cannot-start", remark.resource, remark.text, force="cannot-start")
-        elif remark.kind == RISKS:
+        elif remark.kind == RISKS or (is_new and remark.kind == INVALID):
             yield Finding.warning("start-risk", remark.resource, remark.text)
         else:
             yield Finding.info("not-checked", remark.resource, remark.text)

@@ -26,7 +26,8 @@ class Planning(Cluster):
             result = forecast(effect.read(), effect.wall, effect.unfit)
         elif isinstance(effect, effects.CheckStarts):
             faults = {"web": "bad syntax"} if machine.name in self.broken.split() else {}
-            result = {"faults": faults, "risks": {}, "unchecked": {}, "files": {}}, frozenset()
+            result = {"faults": faults, "risks": {}, "unchecked": {}, "files": {}}
+            result = result | {"invalid": {}, "validated": []}, effect.passed
         else:
             return super()._perform_one(machine, effect)
         return self._give(machine, 50, self._node, events.Evaluated(effect.job, result))

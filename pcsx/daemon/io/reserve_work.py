@@ -1,4 +1,4 @@
-"""Does the slow work for the reserve in forks of the brain, at the lowest priority."""
+"""Does the slow work for the reserve in forks of the brain, at low priority."""
 
 from __future__ import annotations
 
@@ -26,7 +26,8 @@ LIMIT_S: Final = 1800
 """Most time of one job by the clock, in seconds."""
 CHECKS_MAX: Final = 3
 """Most rounds of checks that run at the same time."""
-_NICE: Final = 19
+_NICE: Final = 10
+"""A tenth of a service's share. With less, agents would time out on a busy machine."""
 
 
 class ReserveWork:
@@ -44,7 +45,8 @@ class ReserveWork:
             if isinstance(order, Forecast):
                 return Evaluated(order.job, await self._plan(order))
             async with self._places:
-                return Evaluated(order.job, await _result(_start(partial(self._check, order))))
+                child = _start(partial(self._check, order), 0 if order.is_awaited else _NICE)
+                return Evaluated(order.job, await _result(child))
         except OSError as error:
             return Evaluated(order.job, Failed(f"no process can be started: {error.strerror}"))
         except PcsxError as error:
@@ -54,7 +56,7 @@ class ReserveWork:
         for pid in self._forecasts:
             with contextlib.suppress(ProcessLookupError):
                 os.kill(pid, signal.SIGKILL)
-        child = _start(lambda: forecast(order.read(), order.wall, order.unfit))
+        child = _start(lambda: forecast(order.read(), order.wall, order.unfit), _NICE)
         self._forecasts.add(child[0])
         try:
             return await _result(child)
@@ -75,13 +77,13 @@ async def _result(child: tuple[int, int]) -> Any:
     return result_of(data, status)
 
 
-def _start(work: Callable[[], Any]) -> tuple[int, int]:
+def _start(work: Callable[[], Any], nice: int) -> tuple[int, int]:
     brain = os.getpid()
 
     def limit() -> None:
         end_with(brain)
         signal.alarm(LIMIT_S)
-        os.nice(_NICE - os.nice(0))
+        os.nice(max(0, nice - os.nice(0)))
         for _ in range(3):  # the standard streams, whose numbers no pipe to an agent may get
             os.open(os.devnull, os.O_RDWR)
         gc.freeze()  # the brain's objects have files whose numbers are used again

@@ -30,12 +30,12 @@ from pcsx.agents import (
     parse_metadata,
 )
 from pcsx.agents.invoke import hidden_values
-from pcsx.agents.outcome import last_words
+from pcsx.agents.outcome import INSTALLED, last_words
 from pcsx.checksums import checksum_of
 from pcsx.daemon.io.children import with_secrets
 from pcsx.errors import Refused
-from pcsx.pe.reserve.readiness import FAULTS, KINDS, RISKS, UNCHECKED
-from pcsx.pe.reserve.start_checks import StartCheck
+from pcsx.pe.reserve.readiness import FAULTS, INVALID, KINDS, RISKS, UNCHECKED
+from pcsx.pe.reserve.start_checks import Passed, StartCheck
 from pcsx.plain_text import one_line
 from pcsx.redact import without_values
 from pcsx.tools.local.run_here import run_here
@@ -62,25 +62,28 @@ _Result = tuple[str, str]
 
 
 def check_all(
-    checks: Sequence[StartCheck], host: Host, ready_dir: str, passed: frozenset[str]
-) -> tuple[dict[str, Any], frozenset[str]]:
-    """Return this node's report (`pe.reserve.readiness`), and names of the checks that passed.
+    checks: Sequence[StartCheck], host: Host, ready_dir: str, passed: Passed
+) -> tuple[dict[str, Any], Passed]:
+    """Return this node's report (`pe.reserve.readiness`), and the checks that have *passed* now.
 
-    The programs of checks that have *passed* before are not run again.
+    The programs of checks that have passed lately are not run again.
     """
-    report: dict[str, dict[str, Any]] = {kind: {} for kind in (*KINDS, "files")}
-    sound = set()
+    parts: dict[str, dict[str, Any]] = {kind: {} for kind in (*KINDS, "files")}
+    sound, ever, validated = set(), set(), []
     for check in checks:
         checker, name = _Checker(check, host, ready_dir), checksum_of([repr(check).encode()])
-        results = [] if name in passed else [*checker.results()]
+        results = [] if name in passed.lately else [*checker.results()]
         if not results:
             sound.add(name)
+        if not results or name in passed.ever:
+            ever.add(name)
+            validated.append(check.resource)
         for kind, text in reversed(results):
-            report[kind][check.resource] = checker.shown(text)
+            parts[kind][check.resource] = checker.shown(text)
         if files := dict(checker.files()):
-            report["files"][check.resource] = files
-    cut = {kind: dict(sorted(part.items())[:RESULTS_MAX]) for kind, part in report.items()}
-    return cut, frozenset(sound)
+            parts["files"][check.resource] = files
+    report = {kind: dict(sorted(part.items())[:RESULTS_MAX]) for kind, part in parts.items()}
+    return report | {"validated": validated}, Passed(frozenset(sound), frozenset(ever))
 
 
 @cache
@@ -148,12 +151,20 @@ class _Checker:
             yield f"{name}={path}", _checksum(path, is_content=is_content and not check.is_clone)
 
     def _validation(self, made: Invocation) -> Iterator[_Result]:
-        if self._described is None:
+        if self._check.agent == ("ocf", "heartbeat", "nginx"):
+            # Its validation rejects the status URL that it makes itself, before it asks nginx.
+            params = dict(self._check.params)
+            program = params["httpd"] if os.access(params.get("httpd", ""), os.X_OK) else "nginx"
+            config = ("-c", params["configfile"]) if params.get("configfile") else ()
+            yield from self._nginx(made, [program, *params.get("options", "").split(), *config])
+        elif self._described is None:
             yield UNCHECKED, "its agent returns no metadata"
         elif self._described.has_action("validate-all"):
             exit = run_here(made)
-            if exit.code != _UNIMPLEMENTED:
-                yield from self._judged(exit, "validate-all")
+            for kind, why in (
+                self._judged(exit, "validate-all") if exit.code != _UNIMPLEMENTED else ()
+            ):
+                yield INVALID if kind == FAULTS and exit.code != INSTALLED else kind, why
 
     def _unit(self, unit: str, made: Invocation) -> Iterator[_Result]:
         if not os.path.isdir(dict(made.env).get("PCSX_UNIT_RUN_DIR", "/run/systemd/system")):
@@ -178,8 +189,12 @@ class _Checker:
             text = f"{unit} has no process of its own, so a failure is not noticed"
             yield RISKS, f"{text}. Use the unit that runs the service"
         elif os.path.basename(words[0]) == "nginx" and not any("$" in word for word in words):
-            places = [word for pair in pairwise(words) if pair[0] in ("-c", "-p") for word in pair]
-            yield from self._program(replace(made, argv=(words[0], "-t", "-q", *places)))
+            yield from self._nginx(made, words)
+
+    def _nginx(self, made: Invocation, words: list[str]) -> Iterator[_Result]:
+        """Have nginx test the configuration with which the command *words* starts it."""
+        places = [word for pair in pairwise(words) if pair[0] in ("-c", "-p") for word in pair]
+        yield from self._program(replace(made, argv=(words[0], "-t", "-q", *places)))
 
     def _program(self, made: Invocation, *, is_own: bool = False) -> Iterator[_Result]:
         yield from self._judged(run_here(made), shlex.join(made.argv), is_own=is_own)
@@ -200,8 +215,9 @@ class _Checker:
     def _excuse(self, output: str, is_own: bool) -> str:
         """Return what a failed program with *output* may have missed because it moves, or ""."""
         check = self._check
+        named = " ".join((output, *(value for _, value in check.params)))
         for address in check.addresses:
-            if re.search(rf"(?<![\w.]){re.escape(address)}(?!\w)", output, re.IGNORECASE):
+            if re.search(rf"(?<![\w.]){re.escape(address)}(?!\w)", named, re.IGNORECASE):
                 return f"the address {address} moves with it"
         paths = [path.rstrip(".") for path in _PATH.findall(output)]
         given = [path for _, value in check.params for path in _PATH.findall(value)]
@@ -209,6 +225,9 @@ class _Checker:
             return f"{path} is on a file system that moves with it"
         if is_own:
             return ""
+        for path in paths:
+            if path.startswith(("/run/", "/var/run/")) and not os.path.exists(path):
+                return f"{path} may be made at its start"
         is_local = paths and all(os.path.exists(p) and not p.startswith("/dev/") for p in paths)
         if check.providers and not is_local:
             return f"it needs {check.providers[0]}, which starts before it"

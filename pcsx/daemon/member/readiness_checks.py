@@ -13,9 +13,10 @@ from pcsx.daemon.owners import Take
 from pcsx.daemon.ports.member import Answerer
 from pcsx.daemon.ports.part import CibApplied, NewsHandler, Part, StatusStored
 from pcsx.daemon.state.cluster_state import ClusterState
-from pcsx.daemon.state.reserve_reports import READINESS, encoded, readiness_basis
+from pcsx.daemon.state.reserve_reports import READINESS, encoded, readiness_basis, readiness_of
 from pcsx.errors import PcsxError
-from pcsx.pe.reserve.readiness import FAULTS, RISKS
+from pcsx.pe.reserve.readiness import remarks_of
+from pcsx.pe.reserve.start_checks import Passed
 from pcsx.ring.port import Note, Priority
 from pcsx.values import Now
 
@@ -44,8 +45,7 @@ class ReadinessChecks(Part):
         self._due_ms: int | None = None
         self._all_ms = 0
         """When all checks are due again."""
-        self._passed: frozenset[str] = frozenset()
-        """The names of the checks that have passed since all were repeated."""
+        self._passed = Passed()
         self._basis: str | None = None
         """The basis of the round under way; None: there is none."""
         self._waiting: list[Answerer] = []
@@ -81,11 +81,12 @@ class ReadinessChecks(Part):
         """Begin a round."""
         state, self._due_ms = self._cluster_state, None
         if now.ms >= self._all_ms:
-            self._all_ms, self._passed = now.ms + AGAIN_MS, frozenset()
+            self._all_ms, self._passed = now.ms + AGAIN_MS, Passed(ever=self._passed.ever)
         self._basis = readiness_basis(state.ledger.replica.cib)
         self._served, self._waiting = self._waiting, []
         host = self._local.executor.host
-        return [CheckStarts(next(self._jobs), state.document, now.wall, host, self._passed)]
+        job, is_awaited = next(self._jobs), bool(self._served)
+        return [CheckStarts(job, state.document, now.wall, host, self._passed, is_awaited)]
 
     def _evaluated(self, event: Evaluated, now: Now) -> list[Effect]:
         result: Any = event.result
@@ -98,7 +99,11 @@ class ReadinessChecks(Part):
             effects = self._own_report.send(
                 {READINESS: encoded(result | {"basis": self._basis})}, now
             )
-            is_sound = not (result[FAULTS] or result[RISKS])
+            name = str(self._cluster_state.name)
+            reports = readiness_of(self._cluster_state) | {name: result}
+            is_sound = not any(
+                each.is_problem for each in remarks_of(reports) if name in each.nodes
+            )
         if self._due_ms is None:
             self._due_ms = min(self._all_ms, now.ms + (LOOK_MS if is_sound else RETRY_MS))
         served, self._served, self._basis = self._served, [], None

@@ -64,7 +64,8 @@ def without_details(facts: dict[str, Any], readable: set[str]) -> dict[str, Any]
         }
         why = "pcsx cluster check shows the reason to an administrator"
         return {kind: dict.fromkeys(map(name, report[kind]), why) for kind in KINDS} | {
-            "files": files
+            "files": files,
+            "validated": [*map(name, report["validated"])],
         }
 
     def down(each: dict[str, str]) -> dict[str, str]:

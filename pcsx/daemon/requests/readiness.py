@@ -10,6 +10,7 @@ from pcsx.daemon.events import Evaluated
 from pcsx.daemon.member.member import Member
 from pcsx.daemon.requests.context import RequestContext
 from pcsx.errors import PcsxError
+from pcsx.pe.reserve.start_checks import Passed
 from pcsx.protocol import CheckReadiness
 from pcsx.values import Now
 
@@ -26,6 +27,8 @@ def check(context: RequestContext, request: CheckReadiness, now: Now) -> list[Ef
             return member.readiness_checks.ask(context.answer, now)
         read = partial(Cib.from_bytes, request.cib.encode())
         job = context.life_cycle.owners.number(evaluated)
-        return [CheckStarts(job, read, now.wall, member.local.executor.host)]
+        return [
+            CheckStarts(job, read, now.wall, member.local.executor.host, Passed(), is_awaited=True)
+        ]
 
     return context.on_node(request.node, here, now)

@@ -37,7 +37,8 @@ _FORMS: Final[dict[str, Any]] = {
         "failed_devices": [str],
         "idle": {str: str},
     },
-    READINESS: {"basis": str, "files": {str: {str: str}}} | {kind: {str: str} for kind in KINDS},
+    READINESS: {"basis": str, "validated": [str], "files": {str: {str: str}}}
+    | {kind: {str: str} for kind in KINDS},
     OWN_FAULTS: {"links": [(str, int)], "narrow": [(str, int)], "witness": bool, "disk": str},
 }
 

@@ -1,7 +1,8 @@
 """Joins the nodes' answers to "could it run there?", and words them.
 
-A node's report has a mapping by resource for each of `KINDS`, with texts, and `files`: the checksum
-of each file that a parameter names, by resource and `PARAMETER=PATH`; empty if it does not exist.
+A node's report has a mapping by resource for each of `KINDS`, with texts. `validated` lists the
+resources whose agent's validation has passed. `files` has the checksum of each file that a
+parameter names, by resource and `PARAMETER=PATH`; empty if it does not exist.
 """
 
 from __future__ import annotations
@@ -17,7 +18,12 @@ RISKS: Final = "risks"
 """The resource can start, but something about it is wrong."""
 UNCHECKED: Final = "unchecked"
 """The node cannot find out whether the resource starts. This is never a fault."""
-KINDS: Final = (FAULTS, RISKS, UNCHECKED)
+INVALID: Final = "invalid"
+"""The agent's validation has never passed on the node. That is a fault if it passes on another.
+
+Some agents reject parameters with which they start well.
+"""
+KINDS: Final = (FAULTS, RISKS, UNCHECKED, INVALID)
 
 Reports = Mapping[str, Mapping[str, Any]]
 """The report of each node, by its name."""
@@ -32,16 +38,22 @@ class Remark(NamedTuple):
     why: str
 
     @property
+    def is_problem(self) -> bool:
+        """Return whether the status warns of this."""
+        return self.kind in (FAULTS, RISKS)
+
+    @property
     def text(self) -> str:
         """Return the remark as a sentence without its full stop."""
-        verb = {FAULTS: " cannot start", RISKS: "", UNCHECKED: " is not checkable"}[self.kind]
+        verb = {FAULTS: " cannot start", RISKS: ""}.get(self.kind, " is not checkable")
         return f"{self.resource}{verb} on {listed(self.nodes)}: {self.why}"
 
 
 def remarks_of(reports: Reports) -> list[Remark]:
     """Return all results in *reports* but the good ones; faults come first."""
+    validated = {resource for report in reports.values() for resource in report["validated"]}
     found = {
-        (kind, resource, node): why
+        (FAULTS if kind == INVALID and resource in validated else kind, resource, node): why
         for node, report in reports.items()
         for kind in KINDS
         for resource, why in report[kind].items()

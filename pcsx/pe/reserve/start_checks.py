@@ -6,7 +6,7 @@
 from __future__ import annotations
 
 from datetime import datetime
-from typing import Final
+from typing import Final, NamedTuple
 
 from pcsx.cib.document import Cib
 from pcsx.lean import dataclass
@@ -42,6 +42,13 @@ class StartCheck:
     """The other resources that start before it. They may provide anything."""
 
 
+class Passed(NamedTuple):
+    """The names of the checks that have passed on this node: *lately*, and *ever* in this boot."""
+
+    lately: frozenset[str] = frozenset()
+    ever: frozenset[str] = frozenset()
+
+
 def start_checks(cib: Cib, wall: datetime, name: str) -> list[StartCheck]:
     """Return a check for each resource of *cib* that should run, and may run on the node *name*.
 
@@ -54,7 +61,9 @@ def start_checks(cib: Cib, wall: datetime, name: str) -> list[StartCheck]:
     for location in reversed(work.locations):
         apply_location(location, location.rsc)
     before, beside = relations(work)
-    first = {one.base_id: one for top in work.resources for one in reversed([*top.primitives()])}
+    first: dict[str, Primitive] = {}
+    for one in (each for top in work.resources for each in top.primitives()):
+        first.setdefault(one.base_id, one)
     return [
         _check(work, one, node, reached(one, before))
         for one in first.values()

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
-from pcsx.pe.reserve.readiness import FAULTS, UNCHECKED, Remark, remarks_of
+from pcsx.pe.reserve.readiness import FAULTS, Remark, remarks_of
 from pcsx.pe.reserve.silent_faults import silent_problems
 from pcsx.pe.reserve.wording import listed, warning
 
@@ -55,7 +55,7 @@ def reserve_of(facts: Json | None) -> dict[str, Any]:
         "problems": [
             *silent_problems(facts["faults"]),
             *_loss_problems(obstacles),
-            *(warning(r.text, "pcsx cluster check") for r in remarks if r.kind != UNCHECKED),
+            *(warning(r.text, "pcsx cluster check") for r in remarks if r.is_problem),
         ],
     }
 
@@ -82,7 +82,7 @@ def _waits(facts: Json) -> Iterator[str]:
 
 
 def _unchecked(facts: Json, remarks: Sequence[Remark]) -> Iterator[str]:
-    yield from (remark.text for remark in remarks if remark.kind == UNCHECKED)
+    yield from (remark.text for remark in remarks if not remark.is_problem)
     if names := [node["name"] for node in facts["nodes"] if node["remote"]]:
         yield f"services are not checked on remote nodes: {listed(names)}"
 

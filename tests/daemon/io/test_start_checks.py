@@ -1,0 +1,158 @@
+"""A node finds what would keep a service from starting, and raises no false alarm."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from pcsx.agents import Host
+from pcsx.daemon.io.start_checks import check_all
+from pcsx.pe.reserve.readiness import absent_files, remarks_of
+from pcsx.pe.reserve.start_checks import Passed, StartCheck
+
+AGENT = """#!/bin/sh
+case $1 in
+    meta-data) echo '<resource-agent name="a"><actions>%s</actions></resource-agent>' ;;
+    validate-all) %s ;;
+    *) touch "$0.started" ;;
+esac
+"""
+VALIDATES = '<action name="validate-all"/>'
+
+
+class Machine:
+    def __init__(self, place: Path) -> None:
+        self.place = place
+        (place / "units").mkdir()
+        extra = (("PCSX_UNIT_RUN_DIR", str(place / "units")),)
+        self.host = Host("n1", ocf_root=str(place), path=f"{place}:/usr/bin:/bin", extra=extra)
+        self.passed = Passed()
+
+    def program(self, name: str, text: str) -> None:
+        file = self.place / name
+        file.parent.mkdir(parents=True, exist_ok=True)
+        file.write_text(text)
+        file.chmod(0o755)
+
+    def agent(self, validation: str, actions: str = VALIDATES) -> None:
+        self.program("resource.d/test/a", AGENT % (actions, validation))
+
+    def report(self, agent: tuple[str, str, str] = ("ocf", "test", "a"), **more) -> dict:
+        check = StartCheck("web", agent, **more)
+        report, self.passed = check_all([check], self.host, str(self.place / "ready"), self.passed)
+        assert not (self.place / "resource.d/test/a.started").exists()
+        return report
+
+    def results(self, *agent, **more) -> dict[str, str]:
+        return {each.kind: each.why for each in remarks_of({"n1": self.report(*agent, **more)})}
+
+
+@pytest.fixture
+def machine(tmp_path: Path) -> Machine:
+    return Machine(tmp_path)
+
+
+@pytest.mark.parametrize("agent", [("ocf", "test", "a"), ("lsb", "", "a-missing-script")])
+def test_a_missing_agent_is_a_fault(machine: Machine, agent):
+    assert machine.results(agent)["faults"].endswith("is not installed")
+
+
+@pytest.mark.parametrize(
+    ("validation", "actions"), [("exit 0", VALIDATES), ("exit 3", VALIDATES), ("exit 2", "")]
+)
+def test_an_agent_that_passes_or_has_no_validation_is_fine(machine: Machine, validation, actions):
+    machine.agent(validation, actions)
+    assert machine.results() == {}
+
+
+def test_a_failed_validation_has_the_agents_reason_without_secrets(machine: Machine):
+    machine.agent('echo "ocf-exit-reason:$OCF_RESKEY_password is refused" >&2; exit 6')
+    why = machine.results(params=(("password", "hunter2-x"),))["invalid"]
+    assert why.endswith("is refused") and "hunter2" not in why
+    assert machine.results(skipped=("agent",)) == {}
+
+
+def test_a_validation_counts_only_if_it_has_passed_somewhere(machine: Machine):
+    machine.agent("exit 2")
+    rejected = machine.report()
+    assert not any(each.is_problem for each in remarks_of({"a": rejected, "b": rejected}))
+    machine.agent("exit 0")
+    (remark,) = remarks_of({"a": machine.report(), "b": rejected})
+    assert remark.text == "web cannot start on b: validate-all ends with status 2"
+    machine.agent("exit 2")
+    machine.passed = Passed(ever=machine.passed.ever)
+    assert [*machine.results()] == ["faults"]
+
+
+def test_only_checks_that_have_not_passed_are_repeated(machine: Machine):
+    machine.agent("exit 1")
+    assert machine.results()
+    machine.agent("exit 0")
+    assert not machine.results()
+    machine.agent("exit 1")
+    assert not machine.results() and machine.results(params=(("port", "81"),))
+
+
+@pytest.mark.parametrize(
+    ("output", "needs", "kind"),
+    [
+        ("/srv/data/x.conf is missing", {"mounts": ("/srv/data/",)}, "unchecked"),
+        ("LINK/x.conf is missing", {"mounts": ("/srv/data",)}, "unchecked"),
+        ("no data", {"mounts": ("/srv/data",)}, "unchecked"),
+        ("/srv/database.conf is missing", {"mounts": ("/srv/data",)}, "faults"),
+        ("cannot bind 192.0.2.9:80", {"addresses": ("192.0.2.9",)}, "unchecked"),
+        ("cannot bind 192.0.2.99:80", {"addresses": ("192.0.2.9",)}, "faults"),
+        ("cannot open /run/no-such/web.pid", {}, "unchecked"),
+        ("no device /dev/vg/lv", {"providers": ("volumes",)}, "unchecked"),
+        ("bad syntax in /etc/passwd:3", {"providers": ("volumes",)}, "faults"),
+    ],
+)
+def test_what_moves_with_the_service_is_never_a_fault(machine: Machine, output, needs, kind):
+    (machine.place / "link").symlink_to("/srv/data")
+    machine.agent(f"echo '{output.replace('LINK', str(machine.place / 'link'))}' >&2; exit 5")
+    assert [*machine.results(**needs)] == [kind]
+
+
+def test_the_administrators_program_gets_the_parameters(machine: Machine):
+    machine.agent("exit 0")
+    machine.program("ready/web", '#!/bin/sh\necho "port $OCF_RESKEY_port is taken"; exit 1')
+    found = machine.results(params=(("port", "81"),), providers=("db",))
+    assert found == {"faults": "port 81 is taken"}
+    (machine.place / "ready/web").chmod(0o644)
+    assert "cannot be run" in machine.results()["faults"]
+
+
+@pytest.mark.parametrize(
+    ("properties", "kind", "words"),
+    [
+        ("LoadState=not-found", "faults", "web.service is not installed"),
+        ("LoadState=masked", "faults", "web.service is masked"),
+        ("LoadState=loaded\nUnitFileState=enabled", "risks", "systemctl disable web.service"),
+        ("LoadState=loaded\nExecStart={ argv[]=/bin/true ; ignore_errors=no }", "risks", "process"),
+        ("", "unchecked", "does not answer"),
+    ],
+)
+def test_a_unit_is_loaded_not_enabled_and_has_a_process(machine: Machine, properties, kind, words):
+    machine.program("systemctl", f"#!/bin/sh\necho '{properties}'")
+    assert words in machine.results(("systemd", "", "web"))[kind]
+
+
+def test_files_are_compared_but_not_those_that_the_service_makes(machine: Machine):
+    machine.agent("exit 0")
+    config, state = machine.place / "web.conf", machine.place / "web.pid"
+    params = (("config", str(config)), ("pidfile", str(state)), ("conf2", "/srv/data/x"))
+
+    def report(text: str) -> dict:
+        if text:
+            config.write_text(text)
+            state.write_text(text)
+        return machine.report(params=params, mounts=("/srv/data",))
+
+    none, one, two = report(""), report("one"), report("two")
+    assert remarks_of({"a": one, "b": one}) == remarks_of({"a": none, "b": none}) == []
+    assert absent_files({"a": none, "b": none}) == [("web", f"config={config}")]
+    assert [remark.text for remark in remarks_of({"a": one, "b": two, "c": none})] == [
+        f"web cannot start on c: the file config={config} does not exist",
+        f"web on a and b: the file config={config} is not the same on all of them",
+    ]
