@@ -6,6 +6,7 @@ import pytest
 
 from pcsx.daemon import effects, events
 from pcsx.daemon.member.reserve_facts import without_details
+from pcsx.daemon.requests.tools import facts_of
 from pcsx.daemon.state.reserve_reports import FORECAST, OWN_FAULTS, READINESS
 from pcsx.pe.reserve.forecast import forecast
 from pcsx.pe.reserve.verdict import reserve_of
@@ -132,6 +133,13 @@ def test_a_disk_that_hangs_or_is_full_has_no_vote():
     made.commit(sick % 3 + 1, lambda tree: set_property(tree, "turn", "1"))
     made.run(10_000)
     assert texts(reserve_of(made.facts(sick % 3 + 1))) == [line]
+
+
+def test_tools_do_not_show_the_reports():
+    made = started()
+    made.reserve()
+    nodes = facts_of(made.machines[1].node.member).nodes
+    assert not {"#forecast", "#readiness"} & {name for node in nodes for name in node.attributes}
 
 
 def test_a_report_of_another_form_counts_as_missing():

@@ -26,6 +26,7 @@ from pcsx.daemon.requests.context import RequestContext
 from pcsx.daemon.requests.newest import when_newest
 from pcsx.daemon.requests.tool_rights import require_attributes, visible
 from pcsx.daemon.state.remote_registry import RemoteEntry
+from pcsx.daemon.state.reserve_reports import OF_DAEMONS
 from pcsx.errors import NoCluster, PcsxError
 from pcsx.plain_text import command_line
 from pcsx.protocol import Commit, Request, Tool
@@ -170,6 +171,8 @@ def _node(member: Member, node: RingNode | RemoteEntry) -> NodeFacts:
     attributes: dict[str, str] = {}
     keys: dict[str, str] = {}
     for kept, value in merged(stored, member.attributes, node.id).items():
+        if kept.startswith(OF_DAEMONS):
+            continue
         name = placed(kept.removeprefix(PRIVATE))[1]
         attributes[name] = value
         if name != kept:

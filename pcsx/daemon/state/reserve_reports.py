@@ -19,14 +19,18 @@ from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.json_input import json_object
 from pcsx.pe.reserve.readiness import KINDS, unfit_of
 
-FORECAST: Final = f"{PRIVATE}#forecast"
+OF_DAEMONS: Final = f"{PRIVATE}#"
+"""The prefix of these attributes. Tools do not show them, because they name all resources."""
+FORECAST: Final = f"{OF_DAEMONS}forecast"
 """The DC's `pe.reserve.forecast`, with the `basis` for which it holds, or a `fault`."""
-READINESS: Final = f"{PRIVATE}#readiness"
+READINESS: Final = f"{OF_DAEMONS}readiness"
 """A member's report (`pe.reserve.readiness`), with the `basis` for which it holds."""
-OWN_FAULTS: Final = f"{PRIVATE}#own-faults"
+OWN_FAULTS: Final = f"{OF_DAEMONS}own-faults"
 """A member's faults (`pe.reserve.silent_faults`)."""
-NO_VOTE: Final = f"{PRIVATE}#no-vote"
+NO_VOTE: Final = f"{OF_DAEMONS}no-vote"
 """Set while a member's disk hangs or has failed, or its log is lost."""
+WAITS_FOR: Final = f"{OF_DAEMONS}waits-for"
+"""What the DC is waiting for, as text."""
 
 _DOWN: Final = {"service": str, "resource": str, "why": str}
 _FORMS: Final[dict[str, Any]] = {
