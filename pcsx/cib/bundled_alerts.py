@@ -23,7 +23,7 @@ OPTIONS: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
 }  # fmt: skip
 """The options of each agent, each with its values if there are only a few."""
 _CODE: Final = "bundled-alert"
-_URL_HINT: Final = "The URL is a secret. Give it as: options secret_url=URL"
+_URL_HINT: Final = "The URL is a secret. Give it as the option secret_url."
 
 
 def check_bundled_alerts(elements: Iterable[etree._Element]) -> Iterator[Finding]:

@@ -67,6 +67,25 @@ def time_of(at_ms: int) -> datetime:
     return datetime.fromtimestamp(at_ms / 1000, UTC)
 
 
+def _line(event: dict[str, Any]) -> str:
+    return f"{time_of(event['at_ms']).astimezone():%Y-%m-%d %H:%M:%S} {event['text']}."
+
+
+def move_lines(run: Run, resource: str) -> list[str]:
+    """Return the last move of *resource*, after the failure or loss that has caused it."""
+    events = read_story(run, about=resource).events
+    move = next((each for each in events if each["task"] in ("move", "migrate")), None)
+    if move is None:
+        return []
+    since_ms = move["at_ms"] - move["away_ms"]
+    causes = [
+        each
+        for each in reversed(events)
+        if each["kind"] in ("failure", "node") and since_ms <= each["at_ms"] <= move["at_ms"]
+    ]
+    return [*map(_line, (*causes, move)), "That decision is not stored here. The state now:"]
+
+
 def fencing_lines(run: Run, node: str) -> tuple[list[str], list[dict[str, Any]]]:
     """Return why *node* was last fenced and what came of it, as lines and as events."""
     events = [
@@ -76,11 +95,7 @@ def fencing_lines(run: Run, node: str) -> tuple[list[str], list[dict[str, Any]]]
     ]
     last = [each for each in events if each["id"] == events[0]["id"]][::-1]
     is_done = any(each["task"] == "done" for each in last)
-    lines = [
-        f"{time_of(each['at_ms']).astimezone():%Y-%m-%d %H:%M:%S} {each['text']}."
-        for each in last
-        if not (is_done and each["task"] == "fence")
-    ]
+    lines = [_line(each) for each in last if not (is_done and each["task"] == "fence")]
     if sum(each["task"] == "done" for each in events) > is_done:
         lines.append(f"Earlier fencings: pcsx history {node}")
     return lines, last

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from itertools import takewhile
+
 import pytest
 
 from pcsx.daemon.member.member import Member
@@ -145,7 +147,7 @@ def test_who_refuses_one_that_missed_the_step_tells_why() -> None:
     disk = made.machines[3].disk
     made.kill(3)
     # It has missed the step: the log on its disk ends before it.
-    disk.entries = [entry for entry in disk.entries if b'"level":' not in entry.payload]
+    disk.entries = [*takewhile(lambda entry: b'"level":' not in entry.payload, disk.entries)]
     made.machines[3].features = OLD
     made.boot(3)
     made.until(lambda: _is_told(made, 3), 20_000)

@@ -20,6 +20,7 @@ def revision_of(call):
 
 def test_nothing_is_told_while_nothing_changes():
     made = made_of()
+    made.run(1500)  # the story of the start is committed
     known = revision_of(asked(made))
     call = asked(made, known, 20_000)
     made.run(19_000)

@@ -13,6 +13,7 @@ import socket
 import ssl
 import subprocess
 import sys
+from base64 import b64encode
 from collections.abc import Callable, Mapping
 from email.message import EmailMessage
 from email.policy import SMTP
@@ -20,7 +21,7 @@ from email.utils import formatdate, getaddresses
 from http.client import HTTPException
 from typing import Any
 from urllib.error import HTTPError, URLError
-from urllib.parse import urlsplit
+from urllib.parse import unquote, urlsplit
 from urllib.request import HTTPRedirectHandler, HTTPSHandler, Request, build_opener
 
 Options = Mapping[str, str]
@@ -80,7 +81,7 @@ def send_mail(options: Options, recipient: str, message: Message) -> None:
     to = recipient or options.get("to", "")
     addresses = [address for _, address in getaddresses([to]) if address]
     if not addresses:
-        raise DeliveryError("it has no address: pcsx alert recipient add ID value=ADDRESS")
+        raise DeliveryError("it has no address; add a recipient, or set the option to")
     mail = EmailMessage(SMTP.clone(cte_type="7bit"))
     mail["From"] = options.get("from") or f"pcsx@{socket.gethostname()}"
     mail["To"] = to
@@ -153,9 +154,7 @@ def _log_in(smtp: smtplib.SMTP, user: str, password: str) -> None:
     if (user + password).isascii():
         smtp.login(user, password)
         return
-    from base64 import b64encode  # smtplib sends only ASCII; RFC 4616 has UTF-8
-
-    smtp.ehlo_or_helo_if_needed()
+    smtp.ehlo_or_helo_if_needed()  # smtplib sends only ASCII, but RFC 4616 has UTF-8
     words = b64encode(f"\0{user}\0{password}".encode()).decode()
     code, answer = smtp.docmd("AUTH", f"PLAIN {words}")
     if code != 235:
@@ -247,16 +246,13 @@ def post(options: Options, _recipient: str, message: Message) -> None:
     url = _secret(options, "secret_url", "url_file").strip()
     place = urlsplit(url)
     if place.scheme not in ("http", "https") or not place.hostname:
-        raise DeliveryError("it has no URL: pcsx alert update ID options secret_url=URL")
+        raise DeliveryError("it has no URL; set the option secret_url or url_file")
     host = place.netloc.rpartition("@")[2]
     form = options.get("format") or ("slack" if host == "hooks.slack.com" else "json")
     headers = {"Content-Type": "application/json", "User-Agent": "pcsx"}
     if "token" in options:
         headers["Authorization"] = f"Bearer {options['token']}"
     elif place.username is not None:
-        from base64 import b64encode
-        from urllib.parse import unquote
-
         account = f"{unquote(place.username)}:{unquote(place.password or '')}"
         headers["Authorization"] = f"Basic {b64encode(account.encode()).decode()}"
     body = json.dumps(FORMS[form](message)).encode()

@@ -13,6 +13,7 @@ from functools import partial
 from typing import Any, Final
 
 from pcsx.cib.alerts import Teller
+from pcsx.daemon.border import reading_input
 from pcsx.daemon.effects import Depict, Effect, Spawn
 from pcsx.daemon.events import ChildExited, Depicted
 from pcsx.daemon.executor.alerts import has_succeeded, message_invocation
@@ -24,9 +25,10 @@ from pcsx.daemon.owners import Take
 from pcsx.daemon.ports.part import Part
 from pcsx.daemon.ports.proposals import Proposals
 from pcsx.daemon.state.cluster_state import ClusterState
-from pcsx.daemon.state.incidents import IncidentComposed, IncidentDelivered, is_alarming
+from pcsx.daemon.state.incidents import IncidentComposed, IncidentDelivered
 from pcsx.daemon.state.node_states import SHUTDOWN
 from pcsx.daemon.state.story import REPEAT_MS, StoryEvent
+from pcsx.errors import PcsxError
 from pcsx.lean import dataclass
 from pcsx.ring.port import Proposed
 from pcsx.values import Now
@@ -36,6 +38,8 @@ QUIET_MS: Final = 3000
 """An incident is over when all runs again, and no event has come for this time."""
 PATIENCE_MS: Final = 60_000
 """An incident that is not over is reported after this time, and again when its services run."""
+NEWS_MS: Final = 15_000
+"""Shortest wait for the end of a new failure, in an incident that repetitions have kept open."""
 NO_QUORUM_MS: Final = 15_000
 """Time without quorum after which a partition reports it. A lone node is fenced before."""
 RETRY_MS: Final = (10_000, 30_000, 60_000, 300_000)
@@ -119,14 +123,16 @@ class IncidentAlerts(Part):
         if self._last[0] != last.number:
             self._last = (last.number, now.ms)
         age_ms, down = now.ms - self._first[1], self._cluster_state.ledger.story.down
+        if still_down(events, down):
+            down = self._story_writer.story.down  # the log is behind for a resource that flaps
         away_ms = [wall_ms(now) - down[name].since_ms for name in still_down(events, down)]
-        news = [each for each in events if is_alarming(each) and each.times == 1]
+        news = self._cluster_state.ledger.incidents.news
         if not news and not self._is_awaited(events):  # only repetitions of what was reported
             return age_ms >= REPEAT_MS or max(away_ms, default=0) >= PATIENCE_MS
         is_quiet = now.ms - self._last[1] >= QUIET_MS and self._story_writer.is_settled
         if is_quiet and not away_ms and self._is_calm():
             return True
-        return age_ms >= PATIENCE_MS and (not news or wall_ms(now) - news[0].at_ms >= QUIET_MS * 5)
+        return age_ms >= PATIENCE_MS and (not news or wall_ms(now) - news[0].at_ms >= NEWS_MS)
 
     @staticmethod
     def _is_awaited(events: Sequence[StoryEvent]) -> bool:
@@ -144,14 +150,18 @@ class IncidentAlerts(Part):
                 depicted.state["state"]["problems"] if depicted.state else [_UNKNOWN], later
             )
 
+        try:
+            with reading_input():
+                document, live = self._cluster_state.document(), self._live()
+        except PcsxError:  # a bug in reporting state must not end the leader
+            return then([_UNKNOWN], now)
         self._is_composing = True
-        job = next(self._numbers(take))
-        return [Depict(job, self._cluster_state.document(), self._live(), now.wall)]
+        return [Depict(next(self._numbers(take)), document, live, now.wall)]
 
     def _composed(
         self, id: str, events: Sequence[StoryEvent], problems: Sequence[Problem], now: Now
     ) -> IncidentComposed:
-        config, down = self._cluster_state.config, self._cluster_state.ledger.story.down
+        config, down = self._cluster_state.config, self._story_writer.story.down
         message = incident_message(
             f"{id}.{config.cluster}", config.name, events, down, problems, wall_ms(now)
         )

@@ -25,7 +25,7 @@ Problem = Mapping[str, str]
 def still_down(events: Sequence[StoryEvent], down: Mapping[str, Down]) -> list[str]:
     """Return the services that *events* have interrupted, and that do not run again yet."""
     names = [name for each in events for name in each.services]
-    names += [each.service for each in events if each.kind == "failure"]
+    names += [each.service for each in events if each.interrupts]
     return [name for name in dict.fromkeys(names) if name in down and down[name].is_outage]
 
 

@@ -5,10 +5,12 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any, Final
 
+from pcsx.daemon.border import reading_input
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.member.story_writer import StoryWriter
 from pcsx.daemon.ports.part import Part
 from pcsx.daemon.state.cluster_state import ClusterState
+from pcsx.errors import PcsxError
 from pcsx.pe.reserve.verdict import reserve_of
 from pcsx.ring.feature_levels import STORY
 from pcsx.values import Now
@@ -49,7 +51,11 @@ class ReserveEvents(Part):
 
     def _change(self) -> tuple[str, str]:
         """Return task and reason of the event that the story lacks; empty if it lacks none."""
-        reserve = reserve_of(self._facts())
+        try:
+            with reading_input():
+                reserve = reserve_of(self._facts())
+        except PcsxError:  # status reports this bug; it must not end the leader
+            return "", ""
         task = _TASKS.get(reserve["state"], "")
         if not task or task == self._story_writer.last_task(_TASKS.values(), "reserve-lost"):
             return "", ""

@@ -37,6 +37,8 @@ from pcsx.values import Now
 
 LOOK_MS: Final = 1000
 """Time between two entries. An event waits up to this long, so that no failover waits for it."""
+HURRY_MS: Final = 50
+"""The same while many events wait, or the leader is about to leave."""
 BATCH_MAX: Final = 200
 UNWRITTEN_MAX: Final = 4000
 FLAPS_MAX: Final = 12
@@ -62,8 +64,8 @@ class StoryWriter(Part):
         self._node_events = NodeEvents(cluster_state, self._operation_events.services_of)
         self._unwritten: dict[str, tuple[StoryEvent, int]] = {}
         """The events that the log lacks, by key, each with the time at which it is due."""
-        self._flaps: Counter[str] = Counter()
-        self._flaps_until_ms = self._look_ms = 0
+        self._flaps: Counter[tuple[str, str]] = Counter()
+        self._flaps_until_ms = self._look_ms = self._hurry_ms = 0
         self._is_writing = self._must_share = False
         self._had_quorum = False
         self.no_quorum: tuple[int, StoryEvent] | None = None
@@ -130,8 +132,8 @@ class StoryWriter(Part):
             return False
         if now.ms >= self._flaps_until_ms:
             self._flaps, self._flaps_until_ms = Counter(), now.ms + 10 * FLAPPING_MS
-        self._flaps[event.resource] += 1
-        is_flapping = bool(event.resource) and self._flaps[event.resource] > FLAPS_MAX
+        self._flaps[event.node, event.resource] += 1
+        is_flapping = bool(event.resource) and self._flaps[event.node, event.resource] > FLAPS_MAX
         if not self._unwritten:
             self._look_ms = now.ms + LOOK_MS
         self._unwritten[event.key] = (event, now.ms + FLAPPING_MS * is_flapping)
@@ -219,28 +221,27 @@ class StoryWriter(Part):
         state = self._cluster_state
         if state.config.level < STORY or not state.quorum.quorate:
             return None
-        if state.leading and self._unwritten and not self._is_writing and self._is_stopping():
-            return 0
+        if state.leading and self._is_in_a_hurry():
+            return self._hurry_ms
         has_work = state.leading or (self._must_share and self._unwritten)
         return self._look_ms if has_work else None
 
-    def _is_stopping(self) -> bool:
-        """Return whether the leader is about to leave, as when the whole cluster is stopped."""
+    def _is_in_a_hurry(self) -> bool:
+        """Return whether events would be lost soon, as when the whole cluster is stopped."""
         state = self._cluster_state
-        known = state.node_table.nodes.get(state.me)
-        return known is not None and SHUTDOWN in known.attributes and self._may_write
-
-    @property
-    def _may_write(self) -> bool:
-        return self._cluster_state.all_heard and not self._cluster_state.diverged
+        if not self._unwritten or (known := state.node_table.nodes.get(state.me)) is None:
+            return False
+        return SHUTDOWN in known.attributes or len(self._unwritten) > UNWRITTEN_MAX // 2
 
     def tick(self, now: Now) -> list[Effect]:
         """Commit the events that are due, or send them to the members that have joined."""
-        self._look_ms = now.ms + LOOK_MS
-        if not self._cluster_state.leading:
+        state = self._cluster_state
+        self._look_ms, self._hurry_ms = now.ms + LOOK_MS, now.ms + HURRY_MS
+        if not state.leading:
             self._must_share = False
             return self._share(self.unwritten, now)
-        return self._write(now) if self._may_write and not self._is_writing else []
+        may_write = state.all_heard and not state.diverged and not self._is_writing
+        return self._write(now) if may_write else []
 
     def _share(self, events: list[StoryEvent], now: Now) -> list[Effect]:
         effects: list[Effect] = []
@@ -252,12 +253,12 @@ class StoryWriter(Part):
     def _write(self, now: Now) -> list[Effect]:
         story, online = self._cluster_state.ledger.story, self._node_events.online()
         is_due = any(due_ms <= now.ms for _, due_ms in self._unwritten.values())
-        if online == story.online and not is_due and not (self._unwritten and self._is_stopping()):
+        if online == story.online and not (is_due or self._is_in_a_hurry()):
             return []
         batch = self.unwritten[:BATCH_MAX]
         events = sorted([*self._node_events.changes(story, online, now), *batch], key=_order)
         if len(self._unwritten) > BATCH_MAX:
-            self._look_ms = now.ms + LOOK_MS // 10
+            self._look_ms = self._hurry_ms
         self._is_writing = True
         fact = StoryWritten(tuple(events), tuple(sorted(online.items())), self._is_reported(now))
         return self._proposals.decide(fact, now, self._answered, awaited=False)

@@ -62,6 +62,11 @@ class Incidents:
         outbox = [(e.number, e.message, e.recipients, e.wall_s) for e in self.outbox.values()]
         return {"open": tuple(self.open), "outbox": outbox}
 
+    @property
+    def news(self) -> list[StoryEvent]:
+        """Return the alarming events of the open incident that are no mere repetitions."""
+        return [each for each in self.open if is_alarming(each) and each.times == 1]
+
     def add(self, events: Iterable[StoryEvent]) -> None:
         """Add new *events* of the story."""
         for event in events:

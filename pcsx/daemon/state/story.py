@@ -13,10 +13,11 @@ from copy import copy
 from dataclasses import fields, replace
 from typing import Any, Final
 
+from pcsx.agents.outcome import OK, RUNNING_PROMOTED
 from pcsx.lean import dataclass
 
 SHARE_BYTES: Final = 512 << 10
-"""Most bytes of moves, and most bytes of all other events: about 4,000 events each."""
+"""Most bytes of moves, and most bytes of all other events: some 3,000 events each."""
 REPEATS_MAX: Final = 3
 REPEAT_MS: Final = 3_600_000
 """An event that repeats more than `REPEATS_MAX` times within this time is only counted."""
@@ -87,12 +88,21 @@ class StoryEvent:
         return f"{self.resource} on {self.node}" if self.is_instance else self.resource
 
     def repeats(self, other: StoryEvent) -> bool:
-        """Return whether the same has happened again. Commands and fencings are always single."""
+        """Return whether the same has happened again. A resource may fail for another reason."""
         is_same = (self.kind, self.task, self.node) == (other.kind, other.task, other.node)
-        is_single = self.task in ("command", "stopped") or (
-            not self.resource and self.reason != other.reason
-        )
-        return is_same and self.resource == other.resource and not is_single
+        is_alike = bool(self.resource) or (self.reason, self.who) == (other.reason, other.who)
+        return is_same and is_alike and self.resource == other.resource and self.kind != "gap"
+
+    @property
+    def interrupts(self) -> bool:
+        """Return whether this is a failure of a resource that should serve on its node.
+
+        A probe may fail where the resource never ran, and a monitor may find it running.
+        """
+        if self.kind != "failure":
+            return False
+        rc, _, interval_ms = self.result
+        return self.task != "monitor" or (interval_ms > 0 and rc not in (OK, RUNNING_PROMOTED))
 
     def to_row(self) -> list[Any]:
         """Return the event for a snapshot."""
@@ -147,6 +157,8 @@ class Story:
         """The time of the newest event that was deleted for space: of the others, and of moves."""
         self._keys: dict[str, None] = {}
         self._bytes = [0, 0]
+        self._shares: list[dict[str, None]] = [{}, {}]
+        """The keys of the other events, and of moves."""
         self._about: dict[str, dict[str, None]] = {}
         """The keys of the events about each subject."""
 
@@ -166,6 +178,7 @@ class Story:
         story = copy(self)
         story.events, story.down, story._keys = {**self.events}, {**self.down}, {**self._keys}
         story.deleted_ms, story._bytes = [*self.deleted_ms], [*self._bytes]
+        story._shares = [{**keys} for keys in self._shares]
         story._about = {subject: {**keys} for subject, keys in self._about.items()}
         story.apply(StoryWritten(tuple(events), (), False))
         return story
@@ -185,7 +198,7 @@ class Story:
                 del table[next(iter(table))]
         share = _share(event)
         while self._bytes[share] > SHARE_BYTES:
-            oldest = next(each for each in self.events.values() if _share(each) == share)
+            oldest = self.events[next(iter(self._shares[share]))]
             self.deleted_ms[share] = max(self.deleted_ms[share], oldest.at_ms)
             self._delete(oldest.key)
         return event
@@ -200,6 +213,8 @@ class Story:
                     del self.down[name]  # it ran all the time
             return event if event.task == "lost" else replace(event, services=())
         if not event.resource or self._is_outdated(event):
+            return event
+        if event.kind == "failure" and not event.interrupts:
             return event
         if event.kind == "failure" or event.task in ("stop", "demote"):
             is_outage = event.kind == "failure"
@@ -224,6 +239,8 @@ class Story:
         known = self.down.get(name)
         if known is not None and known.is_outage:
             down = replace(known, stop=down.stop or known.stop)
+        elif known is not None and down.is_outage and down.since_ms - known.since_ms < MOVE_MS:
+            down = replace(known, is_outage=True)  # the start of a move has failed
         self.down[name] = down
 
     def _ran_again(self, event: StoryEvent, down: Down) -> StoryEvent:
@@ -257,10 +274,12 @@ class Story:
     def _store(self, event: StoryEvent) -> None:
         self.events[event.key] = event
         self._about.setdefault(event.subject, {})[event.key] = None
+        self._shares[_share(event)][event.key] = None
         self._bytes[_share(event)] += _size(event)
 
     def _delete(self, key: str) -> None:
         if (event := self.events.pop(key, None)) is not None:
+            del self._shares[_share(event)][key]
             self._bytes[_share(event)] -= _size(event)
             del self._about[event.subject][key]
             if not self._about[event.subject]:

@@ -32,7 +32,7 @@ def text_of(event: StoryEvent) -> str:
     if event.kind == "failure":
         return _failure_text(event)
     if event.kind == "gap":
-        return f"the whole cluster was down; nothing is recorded since {moment(event.began_ms)}"
+        return f"all nodes have started anew: nothing is recorded after {moment(event.began_ms)}"
     if event.task == "done":
         device = f" with {event.source}" if event.source else ""
         return f"{event.node} was fenced{device}: {event.reason}"

@@ -85,6 +85,24 @@ def test_programs_run_a_few_at_a_time_and_too_many_events_are_dropped_with_a_not
     assert [type(effect) for effect in told] == [Note]
 
 
+def test_a_program_that_hangs_holds_up_no_other():
+    alerts = made_alerts(Teller("slow", "/slow"), Teller("quick", "/quick"))
+    for _ in range(2 * PARALLEL):
+        *_, spawn = alerts.send(node_event("n", 1, "lost"), NOW)
+        assert isinstance(spawn, Spawn) and spawn.invocation.argv == ("/quick",)
+        assert alerts.step(ChildExited(spawn.child, Exit(code=0))) == []
+
+
+def test_a_missing_program_is_a_fault_until_a_call_succeeds():
+    alerts = made_alerts(Teller("a", "/x"))
+    for child, exit in enumerate((Exit(errno=2), Exit(code=0)), 1):
+        alerts.send(node_event("n", 1, "lost"), NOW)
+        alerts.step(ChildExited(child, exit))
+        assert [*alerts.faults.values()] == ["cannot run /x: No such file or directory"][
+            : 2 - child
+        ]
+
+
 def test_a_program_that_fails_is_noted():
     alerts = made_alerts(Teller("a", "/x"))
     alerts.send(node_event("n", 1, "lost"), NOW)

@@ -1,0 +1,156 @@
+"""The agents `mail` and `webhook` deliver a message as text, and show no secret."""
+
+from __future__ import annotations
+
+import ipaddress
+import json
+import ssl
+from dataclasses import replace
+from datetime import UTC, datetime, timedelta
+from email import message_from_bytes, policy
+from pathlib import Path
+
+import pytest
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes, serialization
+from cryptography.hazmat.primitives.asymmetric import ec
+
+from pcsx.agents.bundled.alert_agent import DeliveryError, post, send_mail
+from pcsx.daemon.member.incident_message import incident_message
+from pcsx.daemon.member.operation_events import recorded
+from pcsx.daemon.state.story import Down, StoryEvent
+from tests.rigs.receivers import Hook, Smtp, receiving
+
+REASON = "<!channel> [ä](http://x) *&*\r\nBcc: eve@example.com\n.\n{0}"
+
+
+def message(count: int = 1) -> dict:
+    failure = StoryEvent("", 1000, "failure", "start", "n1", reason=recorded(REASON * count))
+    events = [replace(failure, resource=f"web{n or ''}", result=(1, 0, 0)) for n in range(count)]
+    down = {each.resource: Down(1000, "n1", True) for each in events}
+    problem = {"severity": "critical", "text": "web does not run." * count, "next": "pcsx why web"}
+    return incident_message("7.c", "shop <&>", events, down, [problem] * count, 61_000)
+
+
+@pytest.fixture(autouse=True)
+def no_proxy(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("no_proxy", "*")
+
+
+def certificate(path: Path) -> ssl.SSLContext:
+    """Write a certificate for 127.0.0.1 to *path*; return the context of its server."""
+    key, now = ec.generate_private_key(ec.SECP256R1()), datetime.now(UTC)
+    name = x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, "test")])
+    address = x509.SubjectAlternativeName([x509.IPAddress(ipaddress.ip_address("127.0.0.1"))])
+    builder = x509.CertificateBuilder(
+        name, name, key.public_key(), 1, now.replace(tzinfo=None) - timedelta(days=1),
+        now.replace(tzinfo=None) + timedelta(days=1),
+    )  # fmt: skip
+    signed = builder.add_extension(address, critical=False).sign(key, hashes.SHA256())
+    pem, form = serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8
+    private = key.private_bytes(pem, form, serialization.NoEncryption())
+    path.write_bytes(signed.public_bytes(pem) + private)
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(path)
+    return context
+
+
+def test_a_mail_has_all_parts_and_an_agents_words_stay_text():
+    with receiving(Smtp) as server:
+        send_mail({"server": server.place}, "Ops <a@example.com>, b@example.com", message())
+    ((recipients, mail),) = server.received
+    assert recipients == ["a@example.com", "b@example.com"] and "Bcc" not in mail
+    assert mail["Subject"] == "[critical] shop <&>: start of web failed on n1; web does not run"
+    assert mail["Message-ID"] == "<7.c@pcsx.invalid>"
+    for words in (recorded(REASON), "web has not run for 60.0 s", "Run: pcsx why web"):
+        assert words in mail.get_content()
+
+
+@pytest.mark.parametrize("password", ["hush", "Grüße"])
+def test_a_password_goes_only_to_a_server_that_is_trusted(tmp_path: Path, password: str):
+    (tmp_path / "password").write_text(f"{password}\n")
+    with receiving(Smtp) as server:
+        options = {"server": server.place, "tls": "starttls", "user": "me", "to": "a@example.com"}
+        options["password_file"] = str(tmp_path / "password")
+        with pytest.raises(DeliveryError, match="does not offer STARTTLS"):
+            send_mail(options, "", message())
+        server.tls = certificate(tmp_path / "ca.pem")
+        with pytest.raises(DeliveryError, match="certificate is not trusted"):
+            send_mail(options, "", message())
+        options["ca_file"] = str(tmp_path / "ca.pem")
+        with pytest.raises(DeliveryError, match="535 wrong password"):
+            send_mail(options, "", message())
+        server.account = f"me:{password}"
+        send_mail(options, "", message())
+    assert len(server.received) == 1
+
+
+def test_a_refused_address_is_a_failure():
+    with receiving(Smtp) as server:
+        with pytest.raises(DeliveryError, match="550 no such user"):
+            send_mail({"server": server.place}, "nobody@example.com", message())
+        with pytest.raises(DeliveryError, match="has no address"):
+            send_mail({"server": server.place}, "", message())
+
+
+def test_sendmail_gets_addresses_that_are_no_options(tmp_path: Path):
+    program = tmp_path / "sendmail"
+    with pytest.raises(DeliveryError, match="install it, or set the option server"):
+        send_mail({"sendmail": str(program)}, "root", message())
+    program.write_text(f'#!/bin/sh\necho "$@" >{tmp_path}/words\ncat >{tmp_path}/mail\n')
+    program.chmod(0o755)
+    send_mail(
+        {"sendmail": str(program), "from": "HA <ha@example.com>"}, "-x@example.com", message()
+    )
+    assert (tmp_path / "words").read_text() == "-i -f ha@example.com -- -x@example.com\n"
+    mail = message_from_bytes((tmp_path / "mail").read_bytes(), policy=policy.default)
+    assert "What failed:" in mail.get_content()
+
+
+def posted(form: str, count: int) -> dict:
+    with receiving(Hook) as server:
+        options = {"secret_url": f"http://{server.place}/hush?sig=1", "format": form, "token": "t"}
+        post(options, "", message(count))
+    ((path, headers, body),) = server.received
+    assert (path, headers["Content-Type"]) == ("/hush?sig=1", "application/json")
+    assert headers["Authorization"] == "Bearer t"
+    return body
+
+
+def test_json_has_the_facts_and_the_text():
+    body = posted("json", 1)
+    assert body["away"] == [{"resource": "web", "node": "", "away_ms": 60_000, "runs": False}]
+    assert body["schema"] == "pcsx-incident/1" and recorded(REASON) in body["text"]
+
+
+@pytest.mark.parametrize("count", [1, 200])
+def test_slack_gets_plain_text_within_its_limits(count: int):
+    body = posted("slack", count)
+    assert body["text"].startswith("shop &lt;&amp;&gt;: ") and body["mrkdwn"] is False
+    assert [block["type"] for block in body["blocks"]] == ["header"] + ["section"] * 3
+    for block in body["blocks"]:
+        assert block["text"]["type"] == "plain_text"
+        assert 0 < len(block["text"]["text"]) <= (150 if block["type"] == "header" else 3000)
+
+
+@pytest.mark.parametrize("count", [1, 200])
+def test_teams_gets_a_card_without_markdown_within_its_limit(count: int):
+    body = posted("teams", count)
+    (attachment,) = body["attachments"]
+    assert body["type"] == "message" and len(json.dumps(body)) < 20_000
+    assert attachment["contentType"] == "application/vnd.microsoft.card.adaptive"
+    runs = [run for block in attachment["content"]["body"] for run in block["inlines"]]
+    assert {run["type"] for run in runs} == {"TextRun"}
+    assert "What is left to do" in [run["text"] for run in runs]
+
+
+@pytest.mark.parametrize(
+    ("status", "path", "words"),
+    [(302, "hush", "status 302"), (500, "hush", "status 500"), (200, "hush now", "invalid URL")],
+)
+def test_a_failure_names_the_host_and_not_the_url(status: int, path: str, words: str):
+    with receiving(Hook) as server, pytest.raises(DeliveryError, match=words) as caught:
+        server.status = status
+        post({"secret_url": f"http://me:hush@{server.place}/{path}"}, "", message())
+    assert server.place in str(caught.value) and "hush" not in str(caught.value)
+    assert len(server.received) <= 1

@@ -1,0 +1,92 @@
+"""A mail server and a web server on loopback, which keep what they receive."""
+
+from __future__ import annotations
+
+import base64
+import json
+import socketserver
+import ssl
+import threading
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from email import message_from_bytes, policy
+from http.server import BaseHTTPRequestHandler
+from typing import Any
+
+
+class Receiver(socketserver.ThreadingTCPServer):
+    """`received` has each mail, or each request's path, headers and JSON."""
+
+    daemon_threads = True
+    tls: ssl.SSLContext | None = None
+    account = ""
+    """The user and password that the mail server wants, with a colon between them."""
+    status = 200
+
+    def __init__(self, handler: type) -> None:
+        super().__init__(("127.0.0.1", 0), handler)
+        self.received: list[Any] = []
+        self.place = f"127.0.0.1:{self.server_address[1]}"
+
+
+class Smtp(socketserver.StreamRequestHandler):
+    """The server's side of RFC 5321, with STARTTLS and AUTH PLAIN."""
+
+    server: Receiver
+
+    def handle(self) -> None:
+        with suppress(OSError):
+            self._converse()
+
+    def _converse(self) -> None:
+        self._reply("220 test")
+        recipients = []
+        while line := self.rfile.readline().decode().strip():
+            verb = line.split()[0].upper()
+            if verb == "EHLO":
+                self._reply("250-test", *["250-STARTTLS"] * bool(self.server.tls), "250 AUTH PLAIN")
+            elif verb == "STARTTLS" and self.server.tls:
+                self._reply("220 go on")
+                self.request = self.server.tls.wrap_socket(self.request, server_side=True)
+                self.setup()
+            elif verb == "AUTH":
+                account = base64.b64decode(line.split()[2]).decode()[1:].replace("\0", ":")
+                self._reply("235 ok" if account == self.server.account else "535 wrong password")
+            elif verb == "RCPT":
+                recipients.append(line.partition("<")[2].rstrip(">"))
+                self._reply("550 no such user" if "nobody" in line else "250 ok")
+            elif verb == "DATA":
+                self._reply("354 go on")
+                lines = [each.removeprefix(b".") for each in iter(self.rfile.readline, b".\r\n")]
+                mail = message_from_bytes(b"".join(lines), policy=policy.default)
+                self.server.received.append((recipients, mail))
+                self._reply("250 taken")
+            else:
+                self._reply("221 bye" if verb == "QUIT" else "250 ok")
+
+    def _reply(self, *lines: str) -> None:
+        self.request.sendall("".join(f"{line}\r\n" for line in lines).encode())
+
+
+class Hook(BaseHTTPRequestHandler):
+    server: Receiver
+
+    def do_POST(self) -> None:
+        body = self.rfile.read(int(self.headers["Content-Length"]))
+        self.server.received.append((self.path, self.headers, json.loads(body)))
+        self.send_response(self.server.status)
+        self.send_header("Location", "/elsewhere")
+        self.end_headers()
+
+    def log_message(self, format: str, *args: Any) -> None:
+        pass
+
+
+@contextmanager
+def receiving(handler: type) -> Iterator[Receiver]:
+    with Receiver(handler) as server:
+        threading.Thread(target=server.serve_forever, args=(0.02,), daemon=True).start()
+        try:
+            yield server
+        finally:
+            server.shutdown()
