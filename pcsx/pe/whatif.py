@@ -84,6 +84,16 @@ def with_wishes(
     return changed
 
 
+def without_histories(cib: Cib) -> Cib:
+    """Return *cib* as if no operation had run on any node."""
+
+    def forget(tree: etree._Element) -> None:
+        for history in tree.findall("status/node_state/lrm"):
+            _drop(history)
+
+    return cib.edited(forget)
+
+
 def with_bans(cib: Cib, bans: Iterable[tuple[str, str]]) -> Cib:
     """Return *cib* with a ban for each (resource, node) in *bans*."""
 

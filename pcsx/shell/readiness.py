@@ -23,10 +23,10 @@ _LOOK_S: Final = 0.2
 def could_run(cib: Cib | None = None, resources: Collection[str] | None = None) -> list[Finding]:
     """Return whether each node could start the services that it may take over. Nothing is started.
 
-    A start that would fail is an error that `--force` overrides, a risk is a warning, and what
-    cannot be checked is a note. *cib* is a configuration that is not committed yet. Without it the
-    committed one is checked, and the results enter the reserve. *resources* limits the findings to
-    these primitives.
+    A start that would fail is an error, a risk is a warning, and what cannot be checked is a note.
+    *cib* is a configuration that is not committed yet; `--force` overrides its errors. Without it
+    the committed one is checked, and the results enter the reserve. *resources* limits the findings
+    to these primitives.
     """
     text = cib.to_bytes().decode() if cib is not None else ""
     reports: dict[str, dict[str, Any]] = {}
@@ -66,7 +66,8 @@ def reserve_findings(client: Client, known: Collection[Finding]) -> list[Finding
 def _findings(reports: dict[str, dict[str, Any]], *, is_new: bool) -> Iterator[Finding]:
     for remark in remarks_of(reports):
         if remark.kind == FAULTS:
-            yield Finding.error("cannot-start", remark.resource, remark.text, force="cannot-start")
+            force = "cannot-start" if is_new else ""
+            yield Finding.error("cannot-start", remark.resource, remark.text, force=force)
         elif remark.kind == RISKS or (is_new and remark.kind == INVALID):
             yield Finding.warning("start-risk", remark.resource, remark.text)
         else:

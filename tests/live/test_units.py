@@ -142,6 +142,22 @@ def test_a_unit_that_does_not_start_in_time_has_timed_out(node: Node):
     node.pcsx("resource delete slow")
 
 
+def test_a_check_finds_a_missing_unit_and_asks_nginx(node: Node):
+    node.run("systemctl enable --now nginx")
+    node.pcsx("resource create www systemd:nginx --wait=30")
+    node.pcsx("resource create none systemd:none --force")
+    node.run("cp /etc/nginx/nginx.conf /run/good.conf; echo 'evnts;' >>/etc/nginx/nginx.conf")
+    checked = node.run(f"{sys.executable} -m pcsx cluster check")
+    node.run("cp /run/good.conf /etc/nginx/nginx.conf; systemctl disable nginx")
+    assert checked.returncode == 1
+    assert "none cannot start on n1: the unit none.service is not installed" in checked.stderr
+    assert 'www cannot start on n1: [emerg] unknown directive "evnts"' in checked.stderr
+    assert "systemd also starts nginx.service at boot" in checked.stderr
+    node.pcsx("resource delete none")
+    node.pcsx("cluster check")
+    node.pcsx("resource delete www")
+
+
 def test_an_init_script_is_a_resource(node: Node):
     node.pcsx("resource create old lsb:old op monitor interval=1s --wait=30")
     assert node.run("test -e /run/old").returncode == 0

@@ -17,6 +17,7 @@ from pcsx.pe.model import Node, Primitive, Role, WorkingSet
 from pcsx.pe.read.parameters import params_of
 from pcsx.pe.read.working_set import read_constraints, working_set
 from pcsx.pe.reserve.forecast import needs_reserve
+from pcsx.pe.whatif import without_histories
 
 SKIP: Final = "pcsx-skip-checks"
 """The meta attribute with the checks to leave out: agent, unit, files."""
@@ -52,10 +53,10 @@ class Passed(NamedTuple):
 def start_checks(cib: Cib, wall: datetime, name: str) -> list[StartCheck]:
     """Return a check for each resource of *cib* that should run, and may run on the node *name*.
 
-    Standby and failures do not count, because they pass.
+    Standby and failures do not count, because they pass. In maintenance, no agent is called.
     """
-    work = working_set(cib, wall)
-    if (node := work.nodes_by_name.get(name.lower())) is None:
+    work = working_set(without_histories(cib), wall)
+    if (node := work.nodes_by_name.get(name.lower())) is None or node.in_maintenance:
         return []
     read_constraints(work)
     for location in reversed(work.locations):

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from pcsx.pe.reserve.start_checks import start_checks
-from tests.pe.small import NOON, clone, cluster, group, primitive
+from tests.pe.small import NOON, clone, cluster, group, history, operation, primitive
 
 BAN = '<rsc_location id="no" rsc="{}" node="b" score="-INFINITY"/>'
 BESIDE = '<rsc_colocation id="c" rsc="web" with-rsc="db" score="INFINITY"/>'
@@ -20,6 +20,12 @@ def checked(resources: str, **more) -> list[str]:
     ("resources", "more", "names"),
     [
         (TWO, {"fencing": True, "attributes": {"b": "standby=on"}}, ["db", "web"]),
+        (
+            TWO,
+            {"histories": {"b": history("db", operation("db", "start", 1, rc=5))}},
+            ["db", "web"],
+        ),
+        (TWO, {"attributes": {"b": "maintenance=true"}}, []),
         (TWO, {"constraints": BAN.format("db")}, ["web"]),
         (TWO, {"constraints": BAN.format("db") + BESIDE}, []),
         (TWO, {"options": "symmetric-cluster=false"}, []),
