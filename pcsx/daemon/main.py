@@ -268,6 +268,9 @@ def _host(settings: Settings) -> Host:
     from pcsx.tools.local.directory import place
 
     places = [os.path.join(path, "compat") for path in (settings.run_dir, settings.state_dir)]
+    if settings.state_dir == Settings().state_dir:
+        # Only root may enter the state directory, and booth calls the tools as hacluster.
+        places.insert(1, f"{settings.state_dir}-tools/compat")
     tools, fault = place(tuple(map(os.path.abspath, places)), node=settings.name)
     if fault:
         log("main", f"agents cannot call crm_attribute and other tools: {fault}")

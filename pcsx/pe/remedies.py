@@ -122,7 +122,9 @@ class RemedyFinder:
                 yield Remedy(f"To end the standby of ticket {ticket.id}", command, wish)
             elif not ticket.granted:
                 wish = Wishes(tickets_granted=(ticket.id,))
-                command = f"pcsx ticket grant {ticket.id}"
+                # A grant behind booth's back could leave two sites with the ticket.
+                has_booth = any(one.agent[2] == "booth-site" for one in work.by_id.values())
+                command = f"{'booth' if has_booth else 'pcsx ticket'} grant {ticket.id}"
                 yield Remedy(f"If this site may hold ticket {ticket.id}", command, wish)
         if rsc.blocked:
             yield _clean(rsc, None)

@@ -302,6 +302,14 @@ def test_a_lost_ticket_tells_on_every_node_why_what_ran_is_stopped() -> None:
     assert helps(cib, "web") == {"pcsx ticket grant T": True}
 
 
+def test_a_ticket_is_granted_through_booth_where_booth_runs() -> None:
+    cib = cluster(
+        primitive("web") + primitive("booth").replace("Dummy", "booth-site"),
+        constraints='<rsc_ticket id="t1" rsc="web" ticket="T" loss-policy="stop"/>',
+    )  # fmt: skip
+    assert helps(cib, "web") == {"booth grant T": True}
+
+
 def test_a_guest_that_is_down_leads_to_the_machine_that_it_lives_in() -> None:
     guest = primitive("vm", meta="remote-node=g target-role=Stopped")
     bans = "".join(

@@ -20,6 +20,7 @@ from collections.abc import Callable
 from typing import Any, Final
 
 from pcsx.daemon.events import Caller, ClientGone, Requested
+from pcsx.daemon.io.file_acl import allow_user
 from pcsx.daemon.io.journal import line
 from pcsx.errors import Failed
 from pcsx.group_wire import Arrived, Placed, is_json, pack_reply, read_send
@@ -49,6 +50,8 @@ USER_UNSENT_MAX: Final = 4 * MAX_UNSENT
 """Most bytes of unread answers of one user. Beyond, the client with the most is disconnected."""
 LOOK_UP_S: Final = 60
 """Longest time in seconds for which the requests of a client that has gone wait for its name."""
+ACCOUNT_LOOK_S: Final = 10
+"""Seconds between two searches for the account hacluster, which a package may create later."""
 _ID: Final = re.compile(rb'\{"id": ?([0-9]{1,18})')
 _HEAD: Final = 512
 """So many bytes at the beginning of a request have its id."""
@@ -76,6 +79,8 @@ class Listener:
         self._refuses = False
         """Whether a client was refused since the last one disconnected."""
         self._server: asyncio.Server | None = None
+        self._has_group = False
+        self._next_look: asyncio.TimerHandle | None = None
 
     async def start(self) -> None:
         """Listen at the path. Replace a stale socket; raise if another daemon uses it."""
@@ -97,6 +102,7 @@ class Listener:
             self._open_to(number)
         else:
             threading.Thread(target=self._look_for_group, name="group", daemon=True).start()
+        self._admit_hacluster()
 
     def _make_way(self) -> None:
         os.makedirs(os.path.dirname(self._path) or ".", mode=0o755, exist_ok=True)
@@ -120,9 +126,25 @@ class Listener:
         with contextlib.suppress(OSError):
             os.chown(self._path, -1, group)
             os.chmod(self._path, 0o660)
+            self._has_group = True
+
+    def _admit_hacluster(self) -> None:
+        """Allow hacluster to connect like the group; look again later while either is unknown.
+
+        booth runs as that user, with no further groups.
+        """
+        user = _number_of("hacluster", "/etc/passwd") if self._has_group else None
+        if user is None:
+            loop = asyncio.get_running_loop()
+            self._next_look = loop.call_later(ACCOUNT_LOOK_S, self._admit_hacluster)
+        elif os.geteuid() == 0:
+            with contextlib.suppress(OSError):
+                allow_user(self._path, user)
 
     async def stop(self) -> None:
         """Close the socket and all clients, once the written answers are sent."""
+        if self._next_look is not None:
+            self._next_look.cancel()
         self.flush()
         if self._server is not None:
             self._server.close()
@@ -443,12 +465,12 @@ def _allow_descriptors() -> None:
         resource.setrlimit(resource.RLIMIT_NOFILE, (wanted, hard))
 
 
-def _number_of(group: str, file: str = "/etc/group") -> int | None:
-    """Return the number of *group* in *file*, or None."""
+def _number_of(wanted: str, file: str = "/etc/group") -> int | None:
+    """Return the number of the group or user *wanted* in *file*, or None."""
     with contextlib.suppress(OSError, ValueError), open(file, encoding="utf-8") as lines:
         for entry in lines:
             name, *rest = entry.split(":")
-            if name == group and len(rest) > 1:
+            if name == wanted and len(rest) > 1:
                 return int(rest[1])
     return None
 
