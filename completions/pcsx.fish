@@ -94,7 +94,7 @@ function __pcsx_words
         case 'cluster token'
             printf '%s\n' 'list' 'revoke' 'all'
         case 'compat'
-            printf '%s\n' 'install	Link pcs, crm, crm_mon and the others to pcsx, in /usr/local/sbin or DIRECTORY.' 'remove	Remove the links that `pcsx compat install` made.'
+            printf '%s\n' 'install	Link pcs, crm, crm_mon and the others to pcsx, in /usr/sbin and /usr/local/sbin.' 'remove	Remove the links that `pcsx compat install` made, and put displaced programs back.'
         case 'completion'
             printf '%s\n' 'bash' 'zsh' 'fish'
         case 'config'

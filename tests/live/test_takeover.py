@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import sys
 import time
 from collections.abc import Iterator
+from pathlib import Path
 
 import pytest
 
@@ -40,7 +42,16 @@ RESOURCES = f"""<resources>
  <primitive id="inner" class="ocf" provider="pacemaker" type="Dummy"/></bundle>
 </resources>"""
 
+COMMAND = f"""#!{sys.executable}
+import sys
+sys.path.insert(0, {str(Path(__file__).parents[2])!r})
+from pcsx.__main__ import program
+program()
+"""
+HOOK = "env -i PATH=/sbin:/usr/sbin:/bin:/usr/bin crm_attribute -n hooked"
+
 REFUSES = b"[Unit]\nRefuseManualStop=yes\n"
+ADDS_A_RESOURCE = b"[Service]\nExecStopPost=/usr/local/bin/pcsx resource create a ocf:pcsx:dummy\n"
 PRIMARY = ("master", "promoted")
 """What the agent's file says where it is promoted, by its release."""
 
@@ -52,6 +63,7 @@ class Site:
         self.lab, self.ours, self.theirs = lab, Cluster(lab), Pacemaker(lab)
         for machine in lab.machines:
             machine.put("/etc/pcsx/nginx.conf", NGINX.encode())
+            machine.put("/usr/local/bin/pcsx", COMMAND.encode(), 0o755)
         lab.power_on()
         for machine in lab.machines:
             machine.run("mkdir -p /run/nginx /var/log/nginx")
@@ -108,6 +120,9 @@ def test_services_run_on_while_pcsx_takes_over(site: Site):
     status = site.ours.status()
     assert status["problems"] == []
     assert site.ours.where("vip") == site.holder()
+    for machine in site.lab.machines:
+        machine.run(f"{HOOK} -v {machine.name} && test -x /usr/sbin/crm_attribute.distrib")
+        assert machine.run(f"{HOOK} -Gq").out == f"{machine.name}\n"
 
 
 def test_each_step_is_taken_back(site: Site):
@@ -128,3 +143,14 @@ def test_each_step_is_taken_back(site: Site):
     site.ours.pcsx("cluster takeover back")
     assert {site.theirs.runs(machine) for machine in site.lab.machines} == serves
     assert (site.lives(), site.theirs.managed()) == (before, True)
+
+    # After the last step but one: a stopped resource makes pcsx refuse to end the maintenance.
+    site.lab["n3"].run("rm /run/systemd/system/corosync.service.d/*; systemctl daemon-reload")
+    site.lab["n1"].put("/run/systemd/system/corosync.service.d/50-test.conf", ADDS_A_RESOURCE)
+    site.lab["n1"].run("systemctl daemon-reload")
+    ran = site.ours.pcsx("cluster takeover --yes", check=False)
+    assert ran.status == 1 and "link Pacemaker's tools" in ran.err
+    site.ours.pcsx("cluster takeover back")
+    assert (site.lives(), site.theirs.managed()) == (before, True)
+    for machine in site.lab.machines:
+        assert machine.run("dpkg-divert --list pcsx; find /usr/sbin -lname '*pcsx'").out == ""

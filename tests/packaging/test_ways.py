@@ -81,7 +81,12 @@ def test_debian_package(machine: Callable[[str], str]):
         test -e /etc/pcsx/pcsx.toml
         mkdir -p /var/lib/pcsx/0
         touch /var/lib/pcsx/0/member.json
+        ls -l /usr/sbin >/tmp/before
+        pcsx --force compat install
+        test /usr/sbin/cibadmin -ef /usr/bin/pcsx
         dpkg --remove pcsx
+        ls -l /usr/sbin | diff -I ^total - /tmp/before
+        test -z "$(dpkg-divert --list pcsx; find /usr/local/sbin -lname '*pcsx')"
         test -e /var/lib/pcsx/0/member.json
         dpkg --purge pcsx
         ls -d /var/lib/pcsx /etc/pcsx /usr/lib/python3/dist-packages/pcsx || echo all gone
@@ -101,7 +106,12 @@ def test_make_install(machine: Callable[[str], str]):
         man --where pcsx pcsx-cluster pcsx-configure
         env PATH=/sbin:/bin:/usr/sbin:/usr/bin pcsx --version
         (pcsx web 2>&1 || true) | grep 'no pcsx daemon answers'
+        ls -l /usr/sbin >/tmp/before
+        pcsx --force compat install
+        test /usr/sbin/cibadmin -ef /opt/pcsx/bin/pcsx
         make -C /tmp/checkout uninstall
+        ls -l /usr/sbin | diff -I ^total - /tmp/before
+        test -z "$(dpkg-divert --list pcsx; find /usr/local/sbin -lname '*pcsx')"
         ls -d /opt/pcsx /usr/{,local/}bin/pcsx /etc/systemd/system/pcsx* | grep . || echo all gone
         """
     )

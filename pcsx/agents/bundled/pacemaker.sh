@@ -15,9 +15,9 @@ stops with it, and while sbd runs. Used by "pcsx cluster takeover"; do not creat
 <shortdesc lang="en">Pacemaker itself, while pcsx takes over</shortdesc>
 <parameters>
 <parameter name="service" required="1">
-<longdesc lang="en">The service: pacemaker or corosync.</longdesc>
+<longdesc lang="en">The service: pacemaker, corosync, or tools for their programs in /usr/sbin.</longdesc>
 <shortdesc lang="en">The service</shortdesc>
-<content type="select" default="pacemaker"><option value="pacemaker"/><option value="corosync"/></content>
+<content type="select" default="pacemaker"><option value="pacemaker"/><option value="corosync"/><option value="tools"/></content>
 </parameter>
 </parameters>
 <actions>
@@ -42,9 +42,24 @@ is_active() {
 # Both maintenance mode and the answer come from the copy of the CIB on this machine: other nodes
 # may have stopped already.
 is_in_maintenance() {
-    /usr/sbin/cibadmin --query --local \
+    cibadmin=/usr/sbin/cibadmin
+    if [ -L $cibadmin ] && [ -e $cibadmin.distrib ]; then cibadmin=$cibadmin.distrib; fi
+    $cibadmin --query --local \
         --xpath "//crm_config//nvpair[@name='maintenance-mode']" 2> /dev/null |
         grep -Eiq "value=\"(true|yes|on|y|1)\""
+}
+
+# Gives the names in /usr/sbin back to Pacemaker (start), or to pcsx (stop).
+switch_tools() {
+    pcsx=$(PATH=/usr/local/bin:/usr/bin command -v pcsx)
+    case $1 in
+        start) [ ! -L /usr/sbin/cibadmin ] || reason=$("$pcsx" compat remove /usr/sbin 2>&1) ;;
+        stop)
+            [ -n "$pcsx" ] || fail 5 "the command pcsx is not in /usr/bin or /usr/local/bin"
+            reason=$("$pcsx" --force compat install /usr/sbin 2>&1) && [ -L /usr/sbin/cibadmin ] ;;
+        monitor) [ ! -L /usr/sbin/cibadmin ] || exit 7 ;;
+        *) fail 3 "unknown action '$1'" ;;
+    esac || fail 1 "$reason"
 }
 
 PATH=/usr/sbin:/usr/bin:/sbin:/bin
@@ -54,7 +69,8 @@ enabled=${PCSX_TAKEOVER_DIR:-/var/lib/pcsx-takeover}/$service.enabled
 [ "$1" = meta-data ] && { describe; exit 0; }
 case $service in
     pacemaker | corosync) ;;
-    *) fail 6 "service must be pacemaker or corosync, not '$service'" ;;
+    tools) switch_tools "$1"; exit 0 ;;
+    *) fail 6 "service must be pacemaker, corosync or tools, not '$service'" ;;
 esac
 
 case $1 in

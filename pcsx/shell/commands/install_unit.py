@@ -14,6 +14,7 @@ import click
 from pcsx.corosync.lockspaces import holds_locks
 from pcsx.errors import Failed, NoCluster
 from pcsx.shell import installing, restarting
+from pcsx.shell.commands import compat
 from pcsx.shell.core.run import Run
 
 UNITS = (
@@ -32,7 +33,8 @@ def command(run: Run, remove: bool, root: str, restart: bool) -> None:
 
     Settings go to /etc/pcsx/pcsx.toml, unless that file exists, and the command is linked to
     /usr/local/bin and /usr/bin. The group pcsx and the account pcsx-metrics are created. A Debian
-    package has all of this already. With --remove, settings and the cluster's state stay.
+    package has all of this already. --remove also undoes `pcsx compat install`; settings and the
+    cluster's state stay.
 
     A running daemon is restarted with the installed version. Its resources keep running: the node
     is in maintenance for these seconds. A daemon that does not run is not started.
@@ -57,6 +59,8 @@ def command(run: Run, remove: bool, root: str, restart: bool) -> None:
         if remove:
             if here:
                 _systemctl("disable", "--now", *UNITS)
+                compat.remove(run, [])
+                shutil.rmtree("/var/lib/pcsx-tools", ignore_errors=True)
             paths = installing.remove(files, Path(root), program)
         else:
             paths = installing.install(files, Path(root), program)
@@ -66,7 +70,7 @@ def command(run: Run, remove: bool, root: str, restart: bool) -> None:
         raise Failed(f"{error.filename}: {error.strerror}") from error
     if here:
         _systemctl("daemon-reload")
-    run.changed = bool(paths)
+    run.changed = bool(paths or run.changed)
     run.give({"removed" if remove else "installed": [str(path) for path in paths]})
     for path in paths:
         if path.suffix not in (".5", ".7", ".8"):

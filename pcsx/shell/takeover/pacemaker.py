@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 import os
+import shutil
 import subprocess
 import time
 from collections.abc import Mapping
+from pathlib import Path
 from typing import Final
 
 from pcsx.cib.document import Cib
 from pcsx.errors import Failed
 from pcsx.protocol import SetupNode
 from pcsx.shell.core.files import read_text
+from pcsx.shell.displacing import original
 from pcsx.shell.foreign import corosync_conf
 from pcsx.shell.foreign.corosync_nodes import nodes_of
 from pcsx.shell.takeover.compare import MAINTENANCE, not_ready
@@ -102,10 +105,12 @@ def _run(program: str, *words: str, limit_s: float = _CALL_S) -> str:
     environment = {**os.environ, "PATH": _PATH, "LC_ALL": "C.UTF-8"}
     for name in ("CIB_file", "CIB_shadow"):
         environment.pop(name, None)
+    path = shutil.which(program, path=_PATH)
+    path = path and str(original(Path(path)))
     try:
         ran = subprocess.run(
-            [program, *words], capture_output=True, text=True, timeout=limit_s, check=False,
-            env=environment, stdin=subprocess.DEVNULL,
+            [program, *words], executable=path, capture_output=True, text=True, timeout=limit_s,
+            check=False, env=environment, stdin=subprocess.DEVNULL,
         )  # fmt: skip
     except FileNotFoundError as error:
         raise Failed(f"{program} is not installed here") from error

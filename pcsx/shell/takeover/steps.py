@@ -27,6 +27,8 @@ AGENT: Final = "ocf:pcsx:pacemaker"
 SERVICE_S: Final = 120.0
 """Longest time to start or stop Pacemaker or Corosync on one node, in seconds."""
 IDLE_S: Final = 120.0
+_UNKNOWN_SERVICE: Final = 6
+"""The answer of the agent of release 0.2.0 for `tools`, which it has not displaced."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -153,6 +155,23 @@ def _start_old(context: Context) -> None:
     pacemaker.wait_until_ready(SERVICE_S)
 
 
+# --- 5. Lead hooks to pcsx ------------------------------------------------------------------------
+
+
+def _link_tools(context: Context) -> None:
+    """Link the names in /usr/sbin to pcsx. A failure is no reason to leave services unmanaged."""
+    try:
+        _on_all(context, [node.name for node in context.nodes], "stop", "tools")
+    except Failed as error:
+        context.run.warn(
+            f"hooks still call Pacemaker's tools ({error}). Run there: pcsx --force compat install"
+        )
+
+
+def _restore_tools(context: Context) -> None:
+    _on_all(context, [node.name for node in context.nodes], "start", "tools")
+
+
 def _on_all(context: Context, nodes: Iterable[str], task: str, service: str) -> None:
     """Start or stop *service* on all *nodes* at the same time; raise if any of them fails."""
     wanted = [
@@ -164,6 +183,8 @@ def _on_all(context: Context, nodes: Iterable[str], task: str, service: str) -> 
         assert isinstance(asked, RunAgent)
         if isinstance(answer, PcsxError):
             faults.append(f"{asked.node}: {answer}")
+        elif (task, service, answer["rc"]) == ("start", "tools", _UNKNOWN_SERVICE):
+            continue
         elif answer["rc"] or answer["status"]:
             faults.append(f"{asked.node}: {answer['reason'] or answer['stderr']}")
     if faults:
@@ -191,6 +212,9 @@ STEPS: Final = (
         "stop Pacemaker and Corosync on all nodes; resources keep running",
         _stop_old,
         _start_old,
+    ),
+    TakeoverStep(
+        "tools", "link Pacemaker's tools in /usr/sbin to pcsx", _link_tools, _restore_tools
     ),
 )
 

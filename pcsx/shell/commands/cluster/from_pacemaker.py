@@ -35,8 +35,9 @@ def take_over(run: Run, words: list[str]) -> None:
     This command checks for settings that pcsx cannot take over, has Pacemaker leave all resources
     alone, creates a pcsx cluster of the same nodes beside it, imports the configuration and checks
     that pcsx finds every resource running. Then it asks you, ends Pacemaker and Corosync on all
-    nodes, and lets pcsx manage the resources. Until that last step `takeover back` returns
-    everything to Pacemaker. --dry-run only checks; --yes does not ask.
+    nodes, links their tools in /usr/sbin to pcsx, and lets pcsx manage the resources. Until that
+    last step `takeover back` returns everything to Pacemaker. --dry-run only checks; --yes does not
+    ask.
 
     \b
     Example: look first, then do it

@@ -1,0 +1,194 @@
+"""Links to pcsx in /usr/sbin, in place of Pacemaker's programs, and the way back.
+
+A displaced program stays beside its link as NAME.distrib. dpkg is informed by a diversion, so that
+it installs, upgrades and removes that file and leaves the link alone. Other package managers write
+over the link; there a path unit of systemd displaces the new program again.
+
+Each name leads to a program at every moment, and an interrupted change can be repeated or undone.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import re
+import shutil
+import subprocess
+from pathlib import Path
+from typing import Final
+
+from pcsx.errors import Failed
+from pcsx.shell import installing
+
+SBIN: Final = Path("/usr/sbin")
+"""Hooks and sudo rules name this directory, and the kernel's helpers search it."""
+SUFFIX: Final = ".distrib"
+_OWNER: Final = "pcsx"
+_MANAGERS: Final = ("pacemakerd", "pacemaker-remot", "corosync")
+"""Processes that need the original programs. The kernel cuts their names to 15 characters."""
+
+_UNITS: Final = Path("/etc/systemd/system")
+_WATCH: Final = "pcsx-compat.path"
+_RELINK: Final = "pcsx-compat.service"
+_UNIT_TEXTS: Final = {
+    _WATCH: f"""[Unit]
+Description=Notice upgrades of Pacemaker's tools
+[Path]
+PathChanged={SBIN}
+[Install]
+WantedBy=paths.target
+""",
+    _RELINK: f"""[Unit]
+Description=Link the names of Pacemaker's tools to pcsx again
+StartLimitIntervalSec=0
+[Service]
+Type=oneshot
+# Changes are not noticed while this runs, so the package manager should be done first.
+ExecStartPre=/bin/sleep 3
+ExecStart={installing.PACKAGED} --force compat install {SBIN}
+[Install]
+WantedBy=multi-user.target
+""",
+}
+
+
+def original(path: Path) -> Path:
+    """Return the program that a link at *path* has displaced, or else *path*."""
+    aside = _aside(path)
+    return aside if path.is_symlink() and aside.exists() else path
+
+
+def running_managers() -> list[str]:
+    """Return the processes of Pacemaker and Corosync in this network namespace."""
+    found, here = set(), os.readlink("/proc/self/ns/net")
+    for process in Path("/proc").glob("[0-9]*"):
+        with contextlib.suppress(OSError):
+            name = (process / "comm").read_text(errors="replace").strip()
+            if name in _MANAGERS and os.readlink(process / "ns/net") == here:
+                found.add(name)
+    return sorted(found)
+
+
+class Diversions:
+    """Keeps names in /usr/sbin from dpkg's packages."""
+
+    def __init__(self) -> None:
+        listed = _call("dpkg-divert", "--list")
+        rows = re.findall(r"diversion of (\S+) to \S+(?: by (\S+))?$", listed, re.MULTILINE)
+        self._owners = {Path(path): owner or "the administrator" for path, owner in rows}
+
+    def holds(self, path: Path) -> bool:
+        """Return whether pcsx has diverted *path*."""
+        return self._owners.get(path) == _OWNER
+
+    def obstacle(self, path: Path, *, is_foreign: bool) -> str:
+        """Return why *path* must not be touched, or nothing."""
+        if (owner := self._owners.get(path, _OWNER)) != _OWNER:
+            return f"is diverted by {owner}"
+        aside = _aside(path)
+        if not os.path.lexists(aside):
+            return ""
+        if self.holds(path) and not (is_foreign and path.lstat().st_ino != aside.lstat().st_ino):
+            return ""
+        return f"cannot change places with {aside}"
+
+    def keep(self, path: Path, *, is_foreign: bool) -> None:
+        """Have dpkg leave *path* alone, also if a package brings that name only later."""
+        if not self.holds(path):
+            self._divert("--add", path)
+
+    def needs_keeping(self, path: Path) -> bool:
+        """Return whether a link at *path* is not yet safe from packages."""
+        return not self.holds(path)
+
+    def give_back(self, paths: list[Path]) -> None:
+        """Put the displaced programs back at *paths*, and end the diversions."""
+        for path in filter(self.holds, paths):
+            _put_back(path)
+            self._divert("--remove", path)
+
+    def _divert(self, verb: str, path: Path) -> None:
+        words = ("--package", _OWNER, "--no-rename", "--divert", str(_aside(path)))
+        _call("dpkg-divert", *words, verb, str(path))
+
+
+class Relinking:
+    """Has systemd renew the links after another package manager has written over them.
+
+    Its units exist for as long as any program is displaced.
+    """
+
+    def __init__(self, program: str) -> None:
+        self._program = program
+
+    def holds(self, path: Path) -> bool:
+        """Return whether pcsx has displaced a program from *path*."""
+        return (_UNITS / _WATCH).exists() and os.path.lexists(_aside(path))
+
+    def obstacle(self, path: Path, *, is_foreign: bool) -> str:
+        """Return why *path* must not be touched, or nothing."""
+        is_taken = os.path.lexists(_aside(path)) and not self.holds(path)
+        return f"cannot change places with {_aside(path)}" if is_taken else ""
+
+    def keep(self, path: Path, *, is_foreign: bool) -> None:
+        """Start the units before the first program is displaced."""
+        if not is_foreign or (_UNITS / _WATCH).exists():
+            return
+        _UNITS.mkdir(parents=True, exist_ok=True)
+        for name, text in _UNIT_TEXTS.items():
+            (_UNITS / name).write_text(installing.unit_text(text, [self._program]))
+        _systemctl("enable", *_UNIT_TEXTS)
+        _systemctl("start", _WATCH)
+
+    def needs_keeping(self, path: Path) -> bool:
+        """Return False: the units are for all links."""
+        return False
+
+    def give_back(self, paths: list[Path]) -> None:
+        """Put the displaced programs back at *paths*, unless newer ones are there already."""
+        if not (_UNITS / _WATCH).exists():
+            return
+        _systemctl("disable", "--now", *_UNIT_TEXTS)
+        for path in filter(self.holds, paths):
+            if path.exists() and not path.is_symlink():
+                _aside(path).unlink()
+            _put_back(path)
+        for name in _UNIT_TEXTS:
+            (_UNITS / name).unlink(missing_ok=True)
+
+
+def keeper(program: str) -> Diversions | Relinking:
+    """Return this machine's way to keep the links to *program* through upgrades of packages."""
+    # Other systems may have dpkg as a tool. This essential program shows that it manages them.
+    has_dpkg = (SBIN / "update-rc.d").exists() and shutil.which("dpkg-divert")
+    return Diversions() if has_dpkg else Relinking(program)
+
+
+def set_aside(path: Path) -> None:
+    """Give the program at *path* its second name, in place of one from before an upgrade."""
+    _aside(path).unlink(missing_ok=True)
+    os.link(path, _aside(path), follow_symlinks=False)
+
+
+def _put_back(path: Path) -> None:
+    if os.path.lexists(_aside(path)):
+        _aside(path).replace(path)
+        _aside(path).unlink(missing_ok=True)  # it stays if both were names of one file
+
+
+def _aside(path: Path) -> Path:
+    return path.with_name(path.name + SUFFIX)
+
+
+def _systemctl(*words: str) -> None:
+    if os.path.isdir("/run/systemd/system"):
+        _call("systemctl", *words)
+
+
+def _call(*words: str) -> str:
+    ran = subprocess.run(
+        words, capture_output=True, text=True, check=False, env={**os.environ, "LC_ALL": "C"}
+    )
+    if ran.returncode:
+        raise Failed(f"{words[0]} failed: {ran.stderr.strip() or ran.returncode}")
+    return ran.stdout
