@@ -49,9 +49,11 @@ def _status(call: ToolCall, name: str) -> ToolResult:
     node = call.live.node(name)
     if node not in call.live.nodes or not node.online:
         raise ToolError(f"{_NO_REPLY}: {name} is not an online cluster node", TIMED_OUT)
-    request = WaitIdle(_REST_MS) if node.dc else Diary(node.name, "#none")
-    quiet = "quiet" in call.options
-    return ToolResult(then=request, after=partial(_state, node.name, is_dc=node.dc, quiet=quiet))
+    state = partial(_state, node.name, is_dc=node.dc, quiet="quiet" in call.options)
+    # A request to the DC alone would be answered by its successor.
+    at_rest = ToolResult(then=WaitIdle(_REST_MS), after=state)
+    after = (lambda _: at_rest) if node.dc else state
+    return ToolResult(then=Diary(node.name, "#none"), after=after)
 
 
 def _state(name: str, reply: Mapping[str, Any], *, is_dc: bool, quiet: bool) -> ToolResult:

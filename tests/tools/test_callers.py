@@ -88,7 +88,8 @@ def test_the_xml_passes_pacemakers_schema(line: str):
     schema().assertValid(etree.fromstring(result.stdout))
 
 
-def test_crmadmin_reports_ok_only_if_the_node_answers():
+@pytest.mark.parametrize("loses_dc", [False, True])
+def test_crmadmin_reports_ok_only_if_the_node_answers(loses_dc: bool):
     """DRBD's fence handler takes ": ok" as proof that its peer lives."""
     cluster = Cluster(1, 3)
     cluster.boot()
@@ -104,6 +105,8 @@ def test_crmadmin_reports_ok_only_if_the_node_answers():
     assert crmadmin(at, "-qS", dc)["stdout"] == "S_IDLE\n"
     line = f"Controller on n{other} in state S_NOT_DC: ok\n"
     assert crmadmin(at, "-t", "3600ms", "-S", f"n{other}")["stdout"] == line
-    cluster.power_off(other)
-    result = crmadmin(at, "-S", f"n{other}")  # before its loss is noticed
+    assert 'state="S_IDLE"' in crmadmin(at, "-S", dc, "--output-as=xml")["stdout"]
+    lost = int(dc[1]) if loses_dc else other
+    cluster.power_off(lost)
+    result = crmadmin(at, "-S", f"n{lost}")  # before its loss is noticed
     assert result["status"] != 0 and result["stdout"] == ""

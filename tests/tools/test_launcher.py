@@ -99,6 +99,13 @@ def test_an_error_of_the_daemon_is_a_failure_that_is_told(tmp_path: Path, daemon
     assert (done.returncode, done.stdout, done.stderr) == (1, "", "crm_master: nobody leads\n")
 
 
+def test_a_daemon_without_a_cluster_is_like_no_daemon(tmp_path: Path, daemon: Daemon):
+    daemon.reply = {"error": {"code": "no-cluster", "message": "in no cluster", "hint": ""}}
+    assert call(tmp_path, "crmadmin", "-t", "100ms", "--version").returncode == 0
+    done = call(tmp_path, "crm_ticket", "-t", "sales", "-q")
+    assert done.returncode == 102 and "in no cluster" in done.stderr
+
+
 def test_without_a_daemon_it_says_so(tmp_path: Path):
     done = call(tmp_path, "crm_node", "-l")
     assert done.returncode == 102 and "no daemon answers" in done.stderr

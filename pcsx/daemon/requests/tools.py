@@ -215,6 +215,8 @@ def _after(
             return []
         failure = f"{request.tool}: {reply.get('reason') or 'it was not done'}\n"
         final = followed(result, failure if reply.get("ok") is False else reply)
+        if final.then is not None:
+            return _after(context, request, final, final.then, context.life_cycle.now)
         return context.answer(_reply(final), True)
 
     return context.node.serve(wish, context.followed_by(wish, answer), now)

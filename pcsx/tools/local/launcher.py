@@ -36,7 +36,7 @@ PASSED_ON = ("OCF_RESOURCE_INSTANCE", "PCSX_NODE")
 
 
 class Unreached(OSError):
-    """The request was not sent, because the daemon's socket cannot be opened."""
+    """The request was not served: the socket cannot be opened, or the daemon has no cluster."""
 
 
 def unreached(tool: str, reason: str) -> str:
@@ -165,6 +165,8 @@ def call_daemon(tool: str, words: list[str]) -> tuple[int, str, str, bool]:
     timeout_s = None if tool == "stonith_admin" else TIMEOUT_S  # a fencing has its own limit
     reply = asked(path, message(tool, words, env), timeout_s)
     if '"error":' in reply[:40]:
+        if text_of(reply, "code") == "no-cluster":
+            raise Unreached(text_of(reply, "message"))
         return 1, "", f"{tool}: {text_of(reply, 'message')}\n", False
     return status_of(reply), text_of(reply, "stdout"), text_of(reply, "stderr"), '"local":' in reply
 
