@@ -39,11 +39,17 @@ printf '#!/bin/sh\\nexit 101\\n' >"$root/usr/sbin/policy-rc.d"
 chmod +x "$root/usr/sbin/policy-rc.d"
 chroot "$root" env DEBIAN_FRONTEND=noninteractive LANG=C.UTF-8 sh -ec '
     apt-get -qq update
-    apt-get -qqy --no-install-recommends install "$@"
+    apt-get -qqy --no-install-recommends install $(printf "%s\\n" "$@" | grep -v ^files:)
+    for name in $(printf "%s\\n" "$@" | sed -n s/^files://p); do
+        (cd /tmp && apt-get -qq download "$name" && dpkg-deb -x "$name"_*.deb / && rm "$name"_*.deb)
+    done
     apt-get clean
     rm -rf /var/lib/apt/lists/*_* /usr/sbin/policy-rc.d' - "$@"
 """
-"""Installs packages in the directory `$root`, and starts no service."""
+"""Installs packages in the directory `$root`, and starts no service.
+
+Of `files:NAME` only the files are unpacked, without dependencies that would bring Pacemaker.
+"""
 
 
 def image(release: int = RELEASE, packages: str = "") -> Path:

@@ -17,7 +17,8 @@ root, read-only: this checkout runs in them as it is (`.venv/bin/pcsx`), and the
 `containers.py`. What administrators do takes them a fifth of the time.
 
 The machines run Debian 13, or with PCSX_TEST_DEBIAN=12 or `release=12` Debian 12. They have no
-Pacemaker. `packages="postgresql"` adds packages, whose services are not enabled.
+Pacemaker. `packages="postgresql"` adds packages, whose services are not enabled. Of
+`files:NAME` only the files are unpacked.
 
 With PCSX_TEST_KEEP=1 the machines stay on at the end, and the next tests use them as they are.
 """
