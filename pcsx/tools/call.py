@@ -198,13 +198,16 @@ def finished(call: ToolCall, result: ToolResult) -> ToolResult:
 
 
 def followed(result: ToolResult, reply: Mapping[str, Any] | str) -> ToolResult:
-    """Return the result once its request `then` has a *reply*; a text reports its failure."""
+    """Return the result once its request `then` has a *reply*; a text reports its failure.
+
+    That result may have a further request.
+    """
     if isinstance(reply, str):
         new = ToolResult(ERROR, stderr=reply)
     elif result.after is not None:
         new = result.after(reply)
     else:
-        return result
+        return replace(result, then=None)
     return _as_xml(new, result.request) if result.request else new
 
 
