@@ -69,6 +69,26 @@ def test_a_ticket_outlives_the_loss_of_the_leader_and_a_restart_of_all_nodes():
     assert told is not None and 'last-granted="' in told["cib"]
 
 
+def test_a_ticket_of_booth_outlives_a_node_but_not_the_whole_site():
+    """booth may have given it to another site meanwhile."""
+    made = _made()
+    _asked(made, 1, TicketSet("sales", (*GRANT, ("expires", "1"))))
+    made.until(lambda: len(made.active("db")) == 1, 20_000)
+    made.power_off(1)
+    made.power_on(1)
+    made.run(5000)
+    made.until(lambda: made.at_rest() and len(made.active("db")) == 1, 120_000)
+    for id in made.machines:
+        made.power_off(id)
+    made.run(1000)
+    for id in made.machines:
+        made.power_on(id)
+    made.until(lambda: made.active("db") or made.at_rest(), 120_000)
+    assert made.active("db") == []
+    _asked(made, 1, TicketSet("sales", GRANT))
+    made.until(lambda: len(made.active("db")) == 1, 20_000)
+
+
 def test_a_ticket_manager_finds_crm_ticket_as_it_knows_it():
     made = _made()
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from pcsx.daemon.controller.leased_tickets import revocations
 from pcsx.daemon.ports.controller import CommitFact
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.ledger import LEFT, Admitted, BootEnded, TicketDecided
@@ -47,6 +48,7 @@ class Admissions:
                 self._admitting.pop(id, None)
             elif self._admitting.get(id) != boot:
                 self._admitting[id] = boot
+                effects += map(CommitFact, revocations(cluster_state, now))
                 effects.append(CommitFact(Admitted(id, boot)))
             is_lost = (
                 not cluster_state.fencing
