@@ -1,0 +1,1 @@
+"""Programs that call Pacemaker's tools, from Debian's packages, on machines without Pacemaker."""

@@ -1,0 +1,55 @@
+"""Three light machines with our package and the callers, and a new cluster for each test."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from tests.machines.callers.support import found, is_up
+from tests.machines.cluster import Cluster
+from tests.machines.rig import Machines, until
+from tests.machines.scenario import PATIENCE_S
+
+PACKAGES = (
+    "booth drbd-utils postgresql mariadb-server files:booth-pacemaker files:resource-agents-paf"
+)
+
+
+@pytest.fixture(scope="package")
+def machines(deb: Path) -> Iterator[Machines]:
+    """Debian 13: the boothd of Debian 12 is not usable on new kernels."""
+    with Machines(3, "callers", light=True, release=13, packages=PACKAGES) as made:
+        if not made.kept:
+            Cluster(made).install(deb)
+        yield made
+
+
+@pytest.fixture
+def lobbies(machines: Machines) -> Cluster:
+    """Daemons without a cluster, on machines without the tools in /usr/sbin."""
+    for node in machines.nodes:
+        machines.cut_power(node)
+        machines.power_on(node)
+    for node in machines.nodes:
+        until(lambda node=node: is_up(machines, node), PATIENCE_S, f"{node} is up")
+    machines.everywhere("pcsx compat remove && rm -rf /var/lib/pcsx/*")
+    made = Cluster(machines)
+    made.share_key()
+    machines.everywhere("systemctl start pcsx")  # not enabled: each test begins without a daemon
+    return made
+
+
+@pytest.fixture
+def cluster(lobbies: Cluster) -> Cluster:
+    """A cluster of all machines, with fencing, after `pcsx compat install`."""
+    machines = lobbies.machines
+    machines.everywhere("pcsx compat install")
+    found(lobbies, "callers", machines.nodes)
+    for node in machines.nodes:
+        lobbies.run(
+            f"pcsx stonith create power-{node} fence_pcsx_ipmi ip={machines.bmc(node)} "
+            f"username=admin password=secret pcmk_host_list={node}"
+        )
+    return lobbies
