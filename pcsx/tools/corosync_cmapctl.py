@@ -38,6 +38,8 @@ def _of_nodes(facts: ToolFacts) -> dict[str, str]:
     for node in facts.nodes:
         known[f"nodelist.node.{node.id}.name (str)"] = node.name
         known[f"nodelist.node.{node.id}.nodeid (u32)"] = str(node.id)
+        for link, host in enumerate(node.hosts):
+            known[f"nodelist.node.{node.id}.ring{link}_addr (str)"] = host
         known[f"runtime.members.{node.id}.status (str)"] = "joined" if node.online else "left"
     return known
 

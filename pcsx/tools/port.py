@@ -30,6 +30,8 @@ class NodeFacts:
     keys: Mapping[str, str] = field(default_factory=dict)
     """Stored names of the attributes that are private or in a set of their own."""
     dc: bool = False
+    hosts: tuple[str, ...] = ()
+    """The address of each link."""
 
     def kept(self, name: str, *, private: bool = False, block: str = "") -> str:
         """Return the stored name of an attribute. A known one stays private or in its set."""

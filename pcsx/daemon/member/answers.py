@@ -20,6 +20,7 @@ from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.ledger import Fencing
 from pcsx.daemon.state.node_states import ALERT_FAULTS, FENCE_FAULTS, LOG
 from pcsx.daemon.state.takeover_wait import watchdog_of
+from pcsx.pe.agent_health import lines_in
 from pcsx.ring.transport.frames import Reach
 
 SCHEMA = "pcsx-cluster/1"
@@ -229,6 +230,7 @@ def nodes_of(cluster_state: ClusterState) -> list[dict[str, Any]]:
                 if present and node_state is not None
                 else "",
                 "tools": node_state.attributes.get(TOOLS, "") if present and node_state else "",
+                "agent_health": lines_in(node_state.attributes) if present and node_state else {},
                 "watchdog_ms": watchdog_ms,
                 "watchdog_bites": bites,
                 "why": node_state.why.name.lower()

@@ -88,12 +88,16 @@ def _known(context: RequestContext, readable: Cib) -> dict[str, object]:
         cluster["me"] = context.subject.node.name
     cluster["rest"] = rest_of(cluster_state, member.controller, rested=member.controller.at_rest)
     facts = reserve_facts(cluster_state, member.fences.fencer.known.devices, member.takeover)
+    nodes = nodes_of(cluster_state)
     if is_limited(cluster_state.ledger.replica.cib, context.subject):
         ids = readable.tree.iterfind("configuration/resources//*[@id]")
         for fault in cluster["alert_faults"]:
             fault["reason"] = "an administrator can see why"
-        facts = without_details(facts, {each.get("id", "") for each in ids})
-    return {"cluster": cluster, "nodes": nodes_of(cluster_state), "reserve_facts": facts}
+        known = {each.get("id", "") for each in ids}
+        facts = without_details(facts, known)
+        for node in nodes:
+            node["agent_health"] = {id: x for id, x in node["agent_health"].items() if id in known}
+    return {"cluster": cluster, "nodes": nodes, "reserve_facts": facts}
 
 
 def cib(context: RequestContext, request: GetCib, now: Now) -> list[Effect]:

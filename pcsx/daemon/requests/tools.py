@@ -180,7 +180,9 @@ def _node(member: Member, node: RingNode | RemoteEntry) -> NodeFacts:
     online = node.id in cluster_state.members
     if isinstance(node, RemoteEntry):
         online = node_state is not None and node_state.present
-    return NodeFacts(node.id, str(node.name), online, attributes, keys, node.id == cluster_state.dc)
+    hosts = tuple(each.host for each in node.addresses) if isinstance(node, RingNode) else ()
+    is_dc = node.id == cluster_state.dc
+    return NodeFacts(node.id, str(node.name), online, attributes, keys, is_dc, hosts)
 
 
 def _devices(member: Member, target: str) -> tuple[str, ...]:

@@ -22,6 +22,8 @@ if TYPE_CHECKING:
 Json = Mapping[str, "Any"]
 PROBLEMS_MAX: Final = 10
 """Most problems on the screen; `--full` shows all."""
+HEALTH_MAX: Final = 6
+"""Most lines of agents' health on the screen."""
 
 
 def is_brief() -> bool:
@@ -44,7 +46,18 @@ def screen(value: Json, *, signs: Mapping[str, str], width: int = 0) -> list[str
     lines += [
         f"{name:<{size}}  {_fitted(items, width - size - 2)}".rstrip() for name, items in rows
     ]
+    if health := [*_health_lines(value)]:
+        lines += ["", *(line[:width] for line in health[:HEALTH_MAX])]
+        if len(health) > HEALTH_MAX:
+            lines.append(f"and {len(health) - HEALTH_MAX} more: pcsx status --full")
     return lines
+
+
+def _health_lines(value: Json) -> Iterator[str]:
+    """Yield what agents report about their resources, except problems, which are shown above."""
+    well = (one for one in _leaves(value["resources"]) if "health_severity" not in one)
+    found = [(one["name"], one["nodes"][0], one["health"]) for one in well if one.get("health")]
+    return (f"{name} on {node}: {health}" for name, node, health in sorted(found))
 
 
 def _terminal_width() -> int:
@@ -201,6 +214,8 @@ def status_lines(
             lines += [f"    {line}" for line in problem["next"].splitlines()]
     lines += ["", "Nodes:", *_node_lines(value, full=full)]
     lines += ["", "Resources:", *(running or ["  none"])]
+    if health := [*_health_lines(value)]:
+        lines += ["", "Health:", *(f"  {line}" for line in health)]
     if value.get("tickets"):
         lines += ["", "Tickets:", *(f"  {ticket_line(one)}" for one in value["tickets"])]
     return lines
