@@ -83,7 +83,7 @@ def move_lines(run: Run, resource: str) -> list[str]:
         for each in reversed(events)
         if each["kind"] in ("failure", "node") and since_ms <= each["at_ms"] <= move["at_ms"]
     ]
-    return [*map(_line, (*causes, move)), "That decision is not stored here. The state now:"]
+    return [*map(_line, (*causes, move))]
 
 
 def fencing_lines(run: Run, node: str) -> tuple[list[str], list[dict[str, Any]]]:

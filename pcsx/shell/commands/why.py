@@ -91,11 +91,11 @@ def command(
     number = transition or 0
     if not number and run.is_live and (fenced or moved):
         number = _latest(run, fenced=fenced or "", moved=moved or "")
-    if moved and not number and run.is_live:
+    if moved and not transition and run.is_live:
         from pcsx.shell.story import move_lines
 
-        for line in move_lines(run, moved):
-            run.print(line)
+        if lines := move_lines(run, moved):
+            run.print("\n".join(lines if number else [*lines, "The state now:"]))
     cib, wall = past(run, number) if number else (run.cib(), moment_of_file(run, at))
     alone = not number and run.is_live and _is_frozen(run, cib)
     if alone:
