@@ -451,7 +451,7 @@ META: Final = _table((
     ),
     Option(
         "pcsx-skip-checks", Kind.STRING, "",
-        "Checks of pcsx cluster check to leave out, separated by spaces: agent, unit, files",
+        "Checks that nodes leave out before a takeover, with commas between: agent, unit, files",
         own=True,
     ),
     _number("clone-max", "", "Maximum number of instances in the cluster", 0),

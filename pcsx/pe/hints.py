@@ -9,6 +9,7 @@ from __future__ import annotations
 from datetime import datetime
 from typing import Final
 
+from pcsx.cib.cluster_options import cluster_options
 from pcsx.cib.document import Cib
 from pcsx.pe.dependencies import reached, relations
 from pcsx.pe.model import Primitive, Role, WorkingSet
@@ -47,8 +48,12 @@ def reasons_of_idle(work: WorkingSet, most: int) -> dict[str, str]:
 
 
 def without_ticket(cib: Cib, wall: datetime) -> set[str]:
-    """Return the configured ids of the primitives that depend on a ticket of another site."""
-    if cib.tree.find("configuration/constraints/rsc_ticket") is None:
+    """Return the configured ids of the primitives that are not meant to run here now.
+
+    They depend on a ticket of another site, or `stop-all-resources` is set.
+    """
+    stops_all = cluster_options(cib).stop_all
+    if not stops_all and cib.tree.find("configuration/constraints/rsc_ticket") is None:
         return set()
     work = working_set(cib, wall)
     read_constraints(work)
@@ -56,7 +61,7 @@ def without_ticket(cib: Cib, wall: datetime) -> set[str]:
         one.base_id
         for top in work.resources
         for rsc in top.walk()
-        if any(not each.ticket.granted or each.ticket.standby for each in rsc.tickets)
+        if stops_all or any(not each.ticket.granted or each.ticket.standby for each in rsc.tickets)
         for one in rsc.primitives()
     }
     before, _ = relations(work)

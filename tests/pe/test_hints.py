@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from pcsx.cib.document import Cib
 from pcsx.pe.state import leaves, status_object
 from tests.pe.small import NOON, clone, cluster, order, primitive, started, stopped
@@ -62,3 +64,45 @@ def test_what_is_meant_to_rest_or_about_to_start_needs_no_hint() -> None:
         histories={"a": stopped("web"), "b": started("web")},
     )  # fmt: skip
     assert told(spare) == ({}, [])
+
+
+TICKET = '<rsc_ticket id="t" rsc="db" ticket="site"/>'
+
+
+def severities(cib: Cib, words: str) -> set[str]:
+    problems = status_object(cib, None, NOON)[0]["problems"]
+    return {each["severity"] for each in problems if words in each["text"]}
+
+
+@pytest.mark.parametrize(
+    ("more", "severity"),
+    [
+        ({"options": "symmetric-cluster=false"}, "critical"),
+        ({"options": "stop-all-resources=true"}, "warning"),
+        ({"constraints": TICKET + order("db", "web")}, "warning"),
+    ],
+)
+def test_a_service_that_does_not_run_is_critical_unless_that_is_meant(more, severity) -> None:
+    assert severities(cluster(primitive("db") + primitive("web"), **more), "not run") == {severity}
+
+
+@pytest.mark.parametrize(
+    ("meta", "found"),
+    [("", {"critical"}), ("target-role=Unpromoted", set()), ("promoted-max=0", set())],
+)
+def test_a_database_without_a_primary_is_critical(meta: str, found: set[str]) -> None:
+    database = clone("all", primitive("db"), f"promotable=true {meta}")
+    cib = cluster(database, histories=dict.fromkeys("ab", started("db")))
+    assert severities(cib, "no instance is promoted") == found
+
+
+def test_a_large_cluster_gets_its_reasons_from_the_forecast(monkeypatch) -> None:
+    monkeypatch.setattr("pcsx.pe.hints._SIZE_MAX", 0)
+    forecast = {"idle": {"db": "no node", "web": "no node"}}
+    facts = {"nodes": [], "faults": {}, "readiness": {}, "checked": [], "forecast": forecast}
+    live = {"cluster": {"quorate": True}, "reserve_facts": facts}
+    cib = cluster(primitive("db") + primitive("web"), histories={"a": started("db")})
+    worst = [
+        p for p in status_object(cib, live, NOON)[0]["problems"] if p["severity"] == "critical"
+    ]
+    assert [each["text"] for each in worst] == ["web does not run: no node."]

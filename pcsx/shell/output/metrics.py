@@ -10,6 +10,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from math import isinf
 from typing import Any, Final
 
+from pcsx.pe.reserve.verdict import reserve_of
 from pcsx.pe.state import leaves
 
 Json = Mapping[str, Any]
@@ -86,7 +87,7 @@ def _lines(
             for severity in ("warning", "critical")
         ),
     )
-    yield from _of_reserve(value["reserve"])
+    yield from _of_reserve(value.get("reserve") or reserve_of(None))
     yield from _of_fencing(value["nodes"], fencings)
     yield from _of_failovers(failovers)
 
