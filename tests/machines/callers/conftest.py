@@ -42,7 +42,7 @@ def lobbies(machines: Machines) -> Cluster:
 
 
 @pytest.fixture
-def cluster(lobbies: Cluster) -> Cluster:
+def cluster(lobbies: Cluster) -> Iterator[Cluster]:
     """A cluster of all machines, with fencing, after `pcsx compat install`."""
     machines = lobbies.machines
     machines.everywhere("pcsx compat install")
@@ -52,4 +52,6 @@ def cluster(lobbies: Cluster) -> Cluster:
             f"pcsx stonith create power-{node} fence_pcsx_ipmi ip={machines.bmc(node)} "
             f"username=admin password=secret pcmk_host_list={node}"
         )
-    return lobbies
+    yield lobbies
+    for node in machines.nodes:  # a BMC may still be switching a fenced machine on
+        until(lambda node=node: is_up(machines, node), PATIENCE_S, f"{node} is up")
