@@ -91,6 +91,7 @@ def _targets(call: ToolCall, device: str) -> ToolResult:
 def _history(call: ToolCall, name: str) -> ToolResult:
     """Return the recorded fencings; without --verbose one of each kind."""
     target, whole = "" if name == "*" else name, "verbose" in call.options
+    call.require_cluster()
     if "cleanup" in call.options:
         about = f" for node {target}" if target else ""
         return ToolResult(stdout=f"cleaning up fencing-history{about}\n", then=ForgetFences(target))

@@ -223,3 +223,14 @@ def test_an_xpath_on_a_file_ends_in_time(shell: Shell, monkeypatch: pytest.Monke
     monkeypatch.setattr(limits, "PROCESSOR_S", 0.1)
     assert main("cibadmin", ["-D", "-A", f"{'//*[' * 30}//x{']' * 30}"]) == 1
     assert "was ended after" in capsys.readouterr().err and shell.path.read_bytes() == EMPTY
+
+
+@pytest.mark.parametrize(
+    "line",
+    ["stonith_admin -H n1 -c", "stonith_admin -F n1", "stonith_admin -C n1", "crm_resource -C",
+     "crm_resource -F -r a -N n1", "crmadmin -S n1", "attrd_updater -R"],
+)  # fmt: skip
+def test_each_request_to_a_daemon_refuses_a_file(shell: Shell, monkeypatch, capsys, line: str):
+    monkeypatch.setenv("CIB_file", str(shell.path))
+    name, *words = line.split()
+    assert main(name, words) == 102 and "needs the running cluster" in capsys.readouterr().err
