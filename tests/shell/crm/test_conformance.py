@@ -113,5 +113,5 @@ def test_a_document_of_a_case_has_no_error(name: str) -> None:
     base = Cib.from_bytes((CASES / "base.xml").read_bytes())
     wanted = unseal(Cib.from_bytes((CASES / f"{name}.xml").read_bytes()))
     errors = [f.code for f in check(seal(base, wanted)) if f.severity is Severity.ERROR]
-    # This session orders two members against their group, which crm's language only warns of.
+    # This one orders two members against their group, which crm's language only warns of.
     assert errors == (["against-group"] if name == "session-04" else [])
