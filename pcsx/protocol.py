@@ -189,10 +189,11 @@ class Cleanup(Request):
 
 @dataclass(frozen=True, slots=True)
 class FailResource(Request):
-    """Treat *resource* as failed on *node*, so that it is recovered."""
+    """Treat *resource* as failed on *node*, so that it is recovered; *reason* is recorded."""
 
     resource: str
     node: str
+    reason: str = ""
     do: ClassVar[str] = "fail-resource"
 
 

@@ -49,7 +49,7 @@ def plain(rc: int) -> int:
 
 
 _MARK: Final = b"ocf-exit-reason:"
-_REASON_MAX: Final = 500
+REASON_MAX: Final = 500
 _ABSENT: Final = frozenset(
     (errno.ENOENT, errno.EISDIR, errno.ENOTDIR, errno.EINVAL, errno.ENOEXEC, errno.ELIBBAD)
 )
@@ -122,7 +122,7 @@ def _hung(exit: Exit) -> str:
     if not seen:
         return text
     command, state = seen[-1]  # the youngest process: the others wait for it
-    return f"{text}, last seen: {command} ({state})"[:_REASON_MAX]
+    return f"{text}, last seen: {command} ({state})"[:REASON_MAX]
 
 
 _PROCESS: Final = re.compile(r"^ *\d+ (.+): ([^:\n]+)$", re.MULTILINE)
@@ -148,7 +148,7 @@ def last_words(exit: Exit) -> str:
 
 def _printable(line: bytes) -> str:
     text = line.decode("utf-8", "replace").strip()
-    return "".join(char if char.isprintable() else "?" for char in text)[:_REASON_MAX]
+    return "".join(char if char.isprintable() else "?" for char in text)[:REASON_MAX]
 
 
 def signal_name(number: int | None) -> str:

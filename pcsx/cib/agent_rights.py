@@ -13,10 +13,12 @@ from typing import Final
 
 from lxml import etree
 
+from pcsx.cib.checks import PREFIX
 from pcsx.cib.document import Cib
 from pcsx.cib.elements import RESOURCES
 from pcsx.cib.options import CLUSTER
 from pcsx.cib.subject import AskingNode
+from pcsx.redact import secrets_in
 
 COMMAND_LINE: Final = frozenset(("options", "run-command"))
 """Attributes of a bundle's engine that agents do not see, because they may have passwords."""
@@ -45,7 +47,9 @@ class AgentRights:
         section = _section_of(path)
         if section != "resources":
             return section not in _HIDDEN_SECTIONS
-        if all(each.tag != "instance_attributes" for each in path):
+        is_check = element.get("name", "").startswith(PREFIX)
+        has_secret = is_check and secrets_in("", element.get("value", ""))
+        if not has_secret and all(each.tag != "instance_attributes" for each in path):
             return True
         return any(each.tag == "primitive" and each.get("id") in self.own for each in path)
 

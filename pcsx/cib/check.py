@@ -18,6 +18,7 @@ from lxml import etree
 
 from pcsx.cib.acl_checks import check_permissions
 from pcsx.cib.bundled_alerts import check_bundled_alerts
+from pcsx.cib.checks import check_pairs
 from pcsx.cib.cluster_options import options_from
 from pcsx.cib.document import SECTIONS, Cib, canonical
 from pcsx.cib.elements import CONSTRAINTS, ELEMENTS, REFERENCES, RESOURCES
@@ -869,6 +870,7 @@ INSIDE: Final[tuple[Callable[[_Section], Iterator[Finding]], ...]] = (
     _check_together,
     _check_agents,
     lambda section: check_permissions(section.elements),
+    lambda section: check_pairs(section.elements),
     lambda section: check_bundled_alerts(section.elements),
 )
 """Checks of a single section."""

@@ -40,6 +40,8 @@ class Why(StrEnum):
     KEPT_OFF = "kept-off"
     NOT_INSTALLED = "not-installed"
     UNHEALTHY = "unhealthy"
+    CHECK_FAILS = "check-fails"
+    CHECK_WAIVED = "check-waived"
     TICKET = "ticket"
     LOCKED = "locked"
     NOT_DISCOVERED = "not-discovered"
@@ -96,6 +98,8 @@ _SENTENCES: Final[dict[Why, str]] = {
     ),
     Why.NOT_INSTALLED: "The agent of {rsc} cannot run on {node}: {0}.",
     Why.UNHEALTHY: "The health of {node} adds {0} to the score of {rsc}.",
+    Why.CHECK_FAILS: "The check {0} of {rsc} does not hold on {node}, but on another node.",
+    Why.CHECK_WAIVED: "{rsc} stays on {node}: its check {0} holds on no node that could take it.",
     Why.TICKET: "{rsc} depends on the ticket {0} (constraint {1}), which is {2}.",
     Why.LOCKED: "{rsc} is reserved for {node}, which was shut down normally (shutdown-lock).",
     Why.NOT_DISCOVERED: "{rsc} can only run where a location has resource-discovery=exclusive.",

@@ -12,6 +12,7 @@ from pcsx.pe.actions import changes, fencing_orders, probes, remote
 from pcsx.pe.actions.collective import create_actions
 from pcsx.pe.assign import bundle, clone, group, primitive
 from pcsx.pe.assign.initial_scores import prepare_scores
+from pcsx.pe.assign.network_checks import apply_network_checks
 from pcsx.pe.assign.order import assign_all
 from pcsx.pe.components import held_back
 from pcsx.pe.constraints import apply, colocation, internal, location
@@ -47,6 +48,7 @@ def _decide(work: WorkingSet, busy: Collection[tuple[str, str]]) -> Transition:
     location.read_health(work)
     read_constraints(work)
     prepare_scores(work)
+    apply_network_checks(work)
     for rsc in work.resources:
         colocation.imply(work, rsc)
         internal.order_internally(work, rsc)

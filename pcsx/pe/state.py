@@ -11,8 +11,10 @@ from collections.abc import Iterator, Mapping, Sequence
 from datetime import UTC, datetime
 from typing import Any, Final
 
+from pcsx.cib.checks import configured
 from pcsx.cib.document import Cib
 from pcsx.cib.tickets import plain_values
+from pcsx.pe.checks import check_objects, check_problems, is_checker
 from pcsx.pe.fence_limits import limit_problems, limits_object
 from pcsx.pe.hints import is_small, without_ticket
 from pcsx.pe.model import Bundle, Clone, Collective, Node, Primitive, Resource, Role, WorkingSet
@@ -28,6 +30,7 @@ from pcsx.pe.report import (
 )
 from pcsx.pe.reserve.verdict import reserve_of
 from pcsx.pe.status_reading import read_for_status
+from pcsx.pe.transition import REPORTED
 
 SCHEMA: Final = "pcsx-status/1"
 _OF_THE_DAEMON: Final = (
@@ -45,6 +48,8 @@ TWO_WAYS_OUT: Final = (
 _NOT_RUNNING: Final = 7
 """The exit code of a monitor operation that finds its resource stopped."""
 
+_CHECKS: Final = ("monitor", REPORTED)
+
 Json = Mapping[str, Any]
 
 
@@ -61,7 +66,7 @@ def running_lines(work: WorkingSet, *, hide_inactive: bool) -> list[str]:
     chosen = [
         one for one in work.resources if not (hide_inactive and not is_active(one, partly=True))
     ]
-    return resource_lines(work, chosen)
+    return resource_lines(work, [one for one in chosen if not is_checker(one)])
 
 
 def resource_lines(work: WorkingSet, chosen: Sequence[Resource], *, depth: int = 1) -> list[str]:
@@ -84,7 +89,8 @@ def status_object(cib: Cib, live: Json | None, wall: datetime) -> tuple[dict[str
     if not why and facts and facts["forecast"] and not is_small(work):
         why = {id: text for id, text in facts["forecast"]["idle"].items() if _is_stopped(work, id)}
     unpromoted = [*_unpromoted(work)]
-    total, disabled, blocked = instance_counts(work)
+    shown = [one for one in work.resources if not is_checker(one)]
+    total, disabled, blocked = instance_counts(work, shown)
     nodes = [_node_object(work, node, live) for node in work.nodes]
     value: dict[str, Any] = {
         "schema": SCHEMA,
@@ -95,9 +101,10 @@ def status_object(cib: Cib, live: Json | None, wall: datetime) -> tuple[dict[str
         "nodes": nodes,
         "resources": [
             resource_object(one, why)
-            for one in work.resources
+            for one in shown
             if not (one.removed and not is_active(one, partly=True))
         ],
+        "checks": check_objects(work, configured(cib)),
         "tickets": plain_values(cib),
         "counts": {
             "nodes": len(nodes),
@@ -184,7 +191,7 @@ def _node_object(work: WorkingSet, node: Node, live: Json | None) -> dict[str, A
         "maintenance": node.in_maintenance and not node.is_lost,
         "dc": node.is_dc,
         "health": health_of(work, node).lower(),
-        "running": len({primitive.id for primitive in node.running}),
+        "running": len({primitive.id for primitive in node.running if not is_checker(primitive)}),
         **{name: known[name] for name in _OF_THE_DAEMON if name in known},
         **(live or {}).get("cluster", {}).get("recovery", {}).get(node.name, {}),
     }
@@ -281,6 +288,8 @@ def problems(value: Json) -> Iterator[dict[str, str]]:
         yield from _idle_problems(value)
         yield from _unpromoted_problems(value)
     yield from _failure_problems(value)
+    for problem in check_problems(value.get("checks", ())):
+        yield _problem(*problem)
     yield from _alert_problems(cluster.get("alert_faults", ()))
     yield from value["reserve"]["problems"]
 
@@ -526,13 +535,13 @@ def _what_failed(id: str, failed: Sequence[Json]) -> str:
     reason = f" ({last['reason']})" if last["reason"] else ""
     if last["task"] == "monitor" and last["exit_code"] == _NOT_RUNNING:
         return f"{id} had stopped on {nodes}{at}{reason}"
-    what = "its check" if last["task"] == "monitor" else f"its {last['task']}"
+    what = "its check" if last["task"] in _CHECKS else f"its {last['task']}"
     return f"{id}: {what} failed on {nodes}{at}{reason}"
 
 
 def _what_followed(failed: Sequence[Json], where: Sequence[str]) -> str:
     if {one["node"] for one in failed} <= {*where}:
-        return "was restarted there." if failed[-1]["task"] == "monitor" else "runs there now."
+        return "was restarted there." if failed[-1]["task"] in _CHECKS else "runs there now."
     return f"runs on {', '.join(where)} now."
 
 

@@ -18,6 +18,9 @@ if TYPE_CHECKING:
 MOVES: Final = frozenset(("migrate_to", "migrate_from"))
 """The two tasks of a live migration: on the node that the resource leaves, and on the other."""
 
+REPORTED: Final = "asyncmon"
+"""The task of a failure that a check or another client reported, and no operation has seen."""
+
 UNPROBED: Final = "it may run, and was not probed yet"
 """The exit reason of a pending probe in a history that means just this (`unknown.py`)."""
 MAY_BE_PROMOTED: Final = "it may still be promoted"

@@ -409,6 +409,10 @@ class Explainer:
                 case Why.UNHEALTHY if there:
                     seen = ", ".join(f"{name} is {node.attrs[name]}" for name in health_of(node))
                     yield f"its health adds {facts[0]} to the score ({seen})", _sign(str(facts[0]))
+                case Why.CHECK_FAILS if there:
+                    yield f"the check {facts[0]} of {reason.resource} does not hold there", -1
+                case Why.CHECK_WAIVED if there:
+                    yield f"the check {facts[0]} holds on no node that could take it", 1
                 case Why.NO_CAPACITY if there:
                     yield f"not enough capacity is left{_shortage(rsc, node)}", -1
                 case Why.NOT_INSTALLED if there:

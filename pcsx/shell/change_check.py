@@ -42,6 +42,7 @@ def checked(run: CommandContext, base: Cib, new: Cib, *, shape: bool) -> Cib:
     learn_private_words(run, new)
     if starred := starred_names(new):
         new = with_secrets(new, base, private_in(run, new, starred))
+    new = _with_check_helpers(run, base, new)
     is_checked_there = run.is_live and not run.flag("dry-run")
     reported = {(finding.code, finding.text) for finding in run.findings}
     run.judge(
@@ -58,6 +59,19 @@ def checked(run: CommandContext, base: Cib, new: Cib, *, shape: bool) -> Cib:
     _warn_of_utilization(run, base, new)
     _warn_of_seconds(run)
     return new
+
+
+def _with_check_helpers(run: CommandContext, base: Cib, new: Cib) -> Cib:
+    """Return *new* with the clone and the locations that its checks need, and no others."""
+    from pcsx.cib.edit import checks
+
+    if not checks.is_touched(base, new):
+        return new
+    whole = checks.with_helpers(new, base)
+    deleted = set(checks.helper_ids(base)) - set(checks.helper_ids(new))
+    if kept := sorted(deleted.intersection(checks.helper_ids(whole))):
+        run.note(f"Kept, because checks need it: {', '.join(kept)}. See pcsx resource check list.")
+    return whole
 
 
 def _warn_of_seconds(run: CommandContext) -> None:

@@ -123,6 +123,7 @@ def test_the_directory_holds_the_tools_and_is_left_alone_when_it_is_right(tmp_pa
         *(TOOLS.keys() - {"crm", "pcsd", "corosync-cfgtool", "corosync-quorumtool"}),
         "dlm_controld",
         "dlm_stonith",
+        "pcsx-checker",
     }
     before = {path.name: path.stat().st_ino for path in tools.iterdir()}
     install(str(tools))

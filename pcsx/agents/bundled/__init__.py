@@ -12,7 +12,7 @@ from typing import Final
 RESOURCE_AGENTS: Final = {"dummy": "dummy.sh", "http": "http.py", "stateful": "stateful.sh"}
 """The file of each agent `ocf:pcsx:TYPE`, by type."""
 
-INTERNAL_AGENTS: Final = {"pacemaker": "pacemaker.sh"}
+INTERNAL_AGENTS: Final = {"checker": "checker.sh", "pacemaker": "pacemaker.sh"}
 """The same for agents that only pcsx itself uses; they are not listed."""
 
 OCF_AGENTS: Final = RESOURCE_AGENTS | INTERNAL_AGENTS

@@ -39,12 +39,10 @@ from pcsx.daemon.state.node_states import DONE, PENDING, NodeHistory, failed
 from pcsx.daemon.state.records import ActionOrder, OpRecord
 from pcsx.daemon.state.under_way import UNDER_WAY, encoded
 from pcsx.lean import dataclass
+from pcsx.pe.transition import REPORTED
 from pcsx.ring.port import Note
 from pcsx.ring.transport.frames import Boot
 from pcsx.values import Now
-
-REPORTED: Final = "asyncmon"
-"""The task of a failure that a client reported and no operation has seen."""
 
 TOOLS: Final = "#tools"
 """Name of the attribute that says why agents cannot call Pacemaker's tools on a node."""
@@ -147,7 +145,7 @@ class LocalNode:
             effects.append(Note("executor", _journal_line(record)))
         return effects
 
-    def fail(self, resource: str, now: Now) -> list[LocalEffect]:
+    def fail(self, resource: str, now: Now, reason: str = "") -> list[LocalEffect]:
         """Record that *resource* was reported as failed; do nothing if it does not run here.
 
         Pacemaker calls this task `asyncmon`: a failed monitor that was not ordered.
@@ -163,9 +161,10 @@ class LocalNode:
             failure = replace(
                 newest, key=f"{id}_{REPORTED}_0", task=REPORTED, interval_ms=0,
                 call=self.executor.number(), rc=1, status=DONE, target_rc=0,
-                reason="reported as failed", changed_s=int(now.wall.timestamp()), exec_ms=0,
-                queue_ms=0,
+                reason=reason or "reported as failed", changed_s=int(now.wall.timestamp()),
+                exec_ms=0, queue_ms=0,
             )  # fmt: skip
+            self.operation_log.take_reported(failure)
             effects += self._take(failure)
         return effects
 

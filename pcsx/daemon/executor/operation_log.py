@@ -13,7 +13,7 @@ from typing import Any, Final
 
 from pcsx.agents import Exit, OperationStatus, Outcome
 from pcsx.agents.outcome import NOT_RUNNING, OK, RUNNING_PROMOTED, plain
-from pcsx.daemon.state.records import ActionOrder
+from pcsx.daemon.state.records import ActionOrder, OpRecord
 from pcsx.lean import dataclass
 from pcsx.values import Now
 
@@ -79,13 +79,26 @@ class OperationLog:
             times.took.append(exit.took_ms)
         if not _has_failed(order, outcome) and not traced:
             return
-        self._stories.pop(key, None)
         most = TRACE_MAX if traced else OUTPUT_MAX
-        self._stories[key] = OperationStory(
+        story = OperationStory(
             *key, int(now.wall.timestamp()), outcome.rc, int(outcome.status), outcome.reason,
             exit.took_ms, order.timeout_ms, _end(exit.stdout, OUTPUT_MAX), _end(exit.stderr, most),
             exit.evidence, traced,
         )  # fmt: skip
+        self._keep(story)
+
+    def take_reported(self, failure: OpRecord) -> None:
+        """Record a failure that a client reported: no agent ran, so it has only a reason."""
+        story = OperationStory(
+            failure.resource, failure.task, 0, failure.changed_s, failure.rc, failure.status,
+            failure.reason, took_ms=0, timeout_ms=0, stdout="", stderr="", evidence="",
+        )  # fmt: skip
+        self._keep(story)
+
+    def _keep(self, story: OperationStory) -> None:
+        key = (story.resource, story.task, story.interval_ms)
+        self._stories.pop(key, None)
+        self._stories[key] = story
         while len(self._stories) > STORIES_MAX:
             del self._stories[next(iter(self._stories))]
 

@@ -693,9 +693,9 @@ class Member:
             effects += self.step_ring(port.Multicast(payload, safe), now)
         return effects
 
-    def fail_resource(self, resource: str, now: Now) -> list[Effect]:
+    def fail_resource(self, resource: str, now: Now, reason: str) -> list[Effect]:
         """Mark *resource* as failed here, if it runs."""
-        return self.of_local(self.local.fail(resource, now), now)
+        return self.of_local(self.local.fail(resource, now, reason), now)
 
     def set_attributes(self, event: attrs.AttributeEvent, now: Now) -> list[Effect]:
         """Apply a change of transient attributes, and send those that need no dampening."""

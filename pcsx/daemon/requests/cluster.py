@@ -8,6 +8,7 @@ from dataclasses import asdict
 from functools import partial
 from typing import Any, Final
 
+from pcsx.agents.outcome import REASON_MAX
 from pcsx.agents.types import Invocation
 from pcsx.cib import Cib
 from pcsx.cib.history_names import histories_of
@@ -26,6 +27,7 @@ from pcsx.daemon.requests.reading import node_named
 from pcsx.daemon.state import messages
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.errors import Failed, Finding, NoCluster, NotAuthorised, PcsxError, Refused
+from pcsx.plain_text import one_line
 from pcsx.protocol import (
     Accept,
     AcceptAnswer,
@@ -284,7 +286,7 @@ def fail_resource(context: RequestContext, request: FailResource, now: Now) -> l
     """Mark a resource as failed on the node where it runs."""
 
     def here(member: Member) -> list[Effect]:
-        effects = member.fail_resource(request.resource, now)
+        effects = member.fail_resource(request.resource, now, one_line(request.reason)[:REASON_MAX])
         if not effects:
             raise Failed(f"{request.resource} does not run on {member.cluster_state.name}")
         return [*effects, *context.ok({"node": member.cluster_state.name})]

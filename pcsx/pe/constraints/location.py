@@ -8,6 +8,7 @@ from __future__ import annotations
 from typing import Final
 
 from pcsx.cib import objects
+from pcsx.cib.checks import PREFIX, RESULT_PREFIX
 from pcsx.cib.evaluate import Circumstances, passes, substituted
 from pcsx.patterns import BadPattern, compiled
 from pcsx.pe.constraints.names import all_named, listed
@@ -28,6 +29,8 @@ _DISCOVERY: Final = {
 
 def read(work: WorkingSet, constraint: objects.LocationConstraint) -> None:
     """Create the locations that *constraint* defines."""
+    if check_attribute(constraint):
+        return  # it depends on all other scores: `assign/network_checks.py`
     if constraint.rsc_pattern is not None:
         for rsc, matches in _matching(work, constraint.rsc_pattern):
             _locate(work, constraint, rsc, matches=matches)
@@ -35,6 +38,15 @@ def read(work: WorkingSet, constraint: objects.LocationConstraint) -> None:
         _locate(work, constraint, rsc)
     for one, rsc in listed(work, constraint.id, constraint.sets):
         _locate(work, constraint, rsc, role=one.role, score=one.score)
+
+
+def check_attribute(constraint: objects.LocationConstraint) -> str:
+    """Return the attribute with the result of a check if *constraint* is its location, or ""."""
+    if not (constraint.id or "").startswith(PREFIX) or not constraint.rules:
+        return ""
+    conditions = constraint.rules[0].conditions
+    names = (each.attribute_ or "" for each in conditions if isinstance(each, objects.Expression))
+    return next((name for name in names if name.startswith(RESULT_PREFIX)), "")
 
 
 def _matching(work: WorkingSet, pattern: str) -> list[tuple[Resource, tuple[str, ...]]]:

@@ -118,6 +118,8 @@ def install(directory: str, *, python: str = "") -> None:
     for name in _OF_LOCKS:
         call = shlex.join([sys.executable, "-m", f"pcsx.corosync.{name}"])
         files[name] = f'#!/bin/sh\nexec {call} "$0" "$@"\n'.encode()
+    checker = shlex.join([sys.executable, "-m", "pcsx.checker"])
+    files["pcsx-checker"] = f'#!/bin/sh\nexec {checker} "$@"\n'.encode()
     files[_COMPILED] = _compiled(_LAUNCHER)
     if _holds(Path(directory), files):
         return

@@ -7,6 +7,7 @@ from typing import Any, Final
 
 from pcsx.cib.agents import ALL, TRACE
 from pcsx.cib.edit import read, resources
+from pcsx.pe.transition import REPORTED
 from pcsx.shell.commands.resource.history import diaries
 from pcsx.shell.core import args
 from pcsx.shell.core.run import Run
@@ -169,6 +170,8 @@ def story_lines(story: dict[str, Any]) -> list[str]:
     from pcsx.agents.types import OperationStatus
 
     when = datetime.fromtimestamp(int(story["wall_s"])).astimezone().strftime("%Y-%m-%d %H:%M:%S")
+    if story["task"] == REPORTED:
+        return [f"{when} {story['node']}: {story['resource']} check failed: {story['reason']}"]
     every = f" every {story['interval_ms'] // 1000}s" if story["interval_ms"] else ""
     end = f"{RC_TEXT.get(story['rc'], 'error')} ({story['rc']})"
     if story["status"] == OperationStatus.TIMEOUT:

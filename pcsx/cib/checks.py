@@ -1,0 +1,273 @@
+"""Checks of resources: their text, and where the configuration has them.
+
+A check is a meta attribute `pcsx-check-N` of a primitive. So it follows its resource into groups,
+clones and exports, and a change of it restarts nothing. The clone `pcsx-checks` runs all checks of
+a node (`pcsx.checker`). A check of the network also has a location, whose rule reads the node
+attribute with the check's result.
+"""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
+from typing import Any, Final
+from urllib.parse import urlsplit
+
+from lxml import etree
+
+from pcsx.cib.document import Cib
+from pcsx.cib.elements import RESOURCES
+from pcsx.errors import Finding, Refused, did_you_mean
+from pcsx.lean import dataclass
+from pcsx.redact import masked, redacted_words
+from pcsx.values import parse_bool, parse_count, parse_duration_ms
+
+PREFIX: Final = "pcsx-check-"
+"""The beginning of the name of each check, and of the id of each check's location."""
+CHECKER: Final = "pcsx-checker"
+CHECKER_CLONE: Final = "pcsx-checks"
+CHECKER_AGENT: Final = ("ocf", "pcsx", "checker")
+
+RESULT_PREFIX: Final = "#check-"
+"""The beginning of the node attributes that have the results of network checks."""
+HOLDS: Final = "holds"
+UNSURE: Final = "unsure"
+"""The result between the other two: the check has begun to fail, or to hold again."""
+FAILS: Final = "fails"
+
+FORMS: Final = "http://HOST/PATH, https://…, tcp://HOST:PORT, link:DEVICE, ping:HOST or -- COMMAND"
+_OF_ALL: Final = ("interval", "timeout", "misses")
+_OF_SERVICES: Final = (*_OF_ALL, "start", "role")
+_OPTIONS: Final = {
+    "http": (*_OF_SERVICES, "status", "contains"),
+    "https": (*_OF_SERVICES, "status", "contains", "verify"),
+    "tcp": _OF_SERVICES,
+    "command": _OF_SERVICES,
+    "link": ("interval", "misses"),
+    "ping": _OF_ALL,
+}
+_SHORTEST_MS: Final = 100
+_LONGEST_MS: Final = 86_400_000
+_STATUS: Final = r"[1-5]\d\d(-[1-5]\d\d)?"
+_DEVICE: Final = r"[^\s/:]{1,15}"
+_HOST: Final = r"[\w:][\w.:%-]{0,252}"
+
+
+@dataclass(frozen=True, slots=True)
+class Check:
+    """A valid check: of a *target* such as `link:eth1`, or else by a *command*."""
+
+    target: str
+    command: tuple[str, ...] = ()
+    options: tuple[tuple[str, str], ...] = ()
+
+    @property
+    def kind(self) -> str:
+        """Return http, https, tcp, link, ping or command."""
+        return "command" if self.command else self.target.partition(":")[0].lower()
+
+    @property
+    def is_of_network(self) -> bool:
+        """Return whether the check runs on every node, and a failure is the node's."""
+        return self.kind in ("link", "ping")
+
+    @property
+    def text(self) -> str:
+        """Return the check as the configuration stores it, with its secrets."""
+        words = [f"{name}={shlex.quote(value)}" for name, value in self.options]
+        if self.command:
+            return " ".join((*words, "--", shlex.join(self.command)))
+        return " ".join((self.target, *words))
+
+    @property
+    def label(self) -> str:
+        """Return the target or the command, without secrets."""
+        return shlex.join(redacted_words(self.command)) or masked("", self.target)
+
+    @property
+    def attribute(self) -> str:
+        """Return the node attribute with the result of this network check."""
+        return RESULT_PREFIX + re.sub(r"[^\w.]", "-", self.text, flags=re.ASCII)
+
+    def option(self, name: str, default: str = "") -> str:
+        """Return the option *name* as it was written."""
+        return dict(self.options).get(name, default)
+
+    @property
+    def interval_ms(self) -> int:
+        """Return the time from the beginning of one attempt to that of the next."""
+        return self._ms("interval", 500 if self.is_of_network else 1000)
+
+    @property
+    def timeout_ms(self) -> int:
+        """Return the longest time of one attempt."""
+        return self._ms("timeout", 500 if self.is_of_network else 1000)
+
+    @property
+    def start_ms(self) -> int:
+        """Return how long a service that has just started may take to pass for the first time."""
+        return self._ms("start", 0 if self.is_of_network else 60_000)
+
+    @property
+    def misses(self) -> int:
+        """Return how many attempts in a row must fail."""
+        return int(self.option("misses", "3"))
+
+    def accepts_status(self, status: int) -> bool:
+        """Return whether an answer with this HTTP *status* passes."""
+        ranges = (each.split("-") for each in self.option("status", "200-399").split(","))
+        return any(int(ends[0]) <= status <= int(ends[-1]) for ends in ranges)
+
+    def _ms(self, name: str, default: int) -> int:
+        return parse_duration_ms(self.option(name, f"{default}ms")) or 0
+
+
+@dataclass(frozen=True, slots=True)
+class ConfiguredCheck:
+    """The *check* in the meta attribute *name* of the primitive *resource*."""
+
+    resource: str
+    name: str
+    check: Check
+
+
+# --- the text of a check
+
+
+def parse(text: str) -> Check:
+    """Return the check that `Check.text` wrote as *text*; raise `Refused` if it is invalid."""
+    first = next(iter(text.split()), "")
+    # A URL is not quoted, so that `redact` finds its password whatever characters that has.
+    target = [first] if re.match(r"\w+:", first) else []
+    try:
+        words = shlex.split(text.lstrip().removeprefix(first) if target else text)
+    except ValueError:
+        raise Refused([_invalid("the check has a quotation mark without an end")]) from None
+    return from_words([*target, *words])
+
+
+def from_words(words: Sequence[str]) -> Check:
+    """Return the check `TARGET [NAME=VALUE]...` or `[NAME=VALUE]... -- COMMAND...`."""
+    at = words.index("--") if "--" in words else len(words)
+    pairs = [word.partition("=")[::2] for word in words[:at] if re.match(r"[\w-]+=", word)]
+    targets = [word for word in words[:at] if not re.match(r"[\w-]+=", word)]
+    command = tuple(words[at + 1 :])
+    if len(targets) + bool(command) != 1 or not (targets or command)[0].strip():
+        raise Refused([_invalid(f"expected one check: {FORMS}")])
+    options = {name: value.capitalize() if name == "role" else value for name, value in pairs}
+    check = Check("".join(targets), command, tuple(sorted(options.items())))
+    if faults := [_invalid(text) for text in _faults(check, options)]:
+        raise Refused(faults)
+    return check
+
+
+def _invalid(text: str) -> Finding:
+    return Finding.error("check-invalid", "check", text, hint="pcsx resource check add --help")
+
+
+def _faults(check: Check, options: Mapping[str, str]) -> Iterator[str]:
+    known = _OPTIONS.get(check.kind)
+    if known is None or (check.kind == "command" and not check.command):
+        yield f"'{check.label}' is not a check: expected {FORMS}"
+        return
+    if not check.command and (expected := _expected_target(check)):
+        yield f"'{check.label}' is not a valid check: expected {expected}"
+    for name, value in options.items():
+        if name not in known:
+            hint = did_you_mean([name], known) or f"Options: {', '.join(known)}"
+            yield f"a check by {check.kind} has no option {name}. {hint}"
+        elif expected := _expected_value(name, value):
+            yield f"{name}={value}: expected {expected}"
+
+
+def _expected_target(check: Check) -> str:
+    """Return the right form of the target if it has another, or ""."""
+    rest = check.target.partition(":")[2]
+    if check.kind == "link":
+        return "" if re.fullmatch(_DEVICE, rest) and len(rest.encode()) < 16 else "link:DEVICE"
+    if check.kind == "ping":
+        return "" if _is_host(rest) and rest.count(":") != 1 else "ping:HOST"
+    if re.search(r"""[\s"<>]""", rest) or not rest.isprintable():
+        return 'a URL with %20, %22, %3C and %3E in place of blanks, ", < and >'
+    with suppress(ValueError):
+        url = urlsplit(check.target)
+        is_bare = url.port and url.path in ("", "/") and not url.query and "@" not in url.netloc
+        if url.port != 0 and _is_host(url.hostname or "") and (check.kind != "tcp" or is_bare):
+            return ""
+    if check.kind == "tcp":
+        return "tcp://HOST:PORT"
+    return f"{check.kind}://HOST[:PORT][/PATH], with %2F, %3F and %23 for /, ? and # in a password"
+
+
+def _is_host(text: str) -> bool:
+    try:
+        return bool(re.fullmatch(_HOST, text) and text.encode("idna"))
+    except UnicodeError:
+        return False
+
+
+def _expected_value(name: str, value: str) -> str:
+    """Return the right values of the option *name* if *value* is not among them, or ""."""
+    match name:
+        case "interval" | "timeout" | "start":
+            least, ms = 0 if name == "start" else _SHORTEST_MS, parse_duration_ms(value)
+            is_valid = ms is not None and least <= ms <= _LONGEST_MS
+            return "" if is_valid else f"a time from {least}ms to 24h, such as 2s"
+        case "misses":
+            return "" if parse_count(value) else "a whole number from 1"
+        case "role":
+            return "" if value in ("Promoted", "Unpromoted") else "Promoted or Unpromoted"
+        case "status":
+            is_valid = all(
+                re.fullmatch(_STATUS, each, re.ASCII) and each[:3] <= each[-3:]
+                for each in value.split(",")
+            )
+            return "" if is_valid else "HTTP codes, such as 200 or 200-299,401"
+        case "verify":
+            return "" if parse_bool(value) is not None else "true or false"
+    return "" if value else "a text"
+
+
+# --- checks in the configuration
+
+
+def configured(cib: Cib, id: str = "") -> list[ConfiguredCheck]:
+    """Return the valid checks of the resource *id* and of all in it; without *id*, all checks."""
+    pairs: Any = cib.tree.xpath(
+        "configuration/resources//primitive/meta_attributes/nvpair[starts-with(@name, $prefix)]",
+        prefix=PREFIX,
+    )
+    found = []
+    for pair in pairs:
+        owners = [each.get("id") for each in pair.iterancestors(*RESOURCES)]
+        if not id or id in owners:
+            with suppress(Refused):  # `check_pairs` reports it
+                check = parse(pair.get("value", ""))
+                found.append(ConfiguredCheck(owners[0], pair.get("name"), check))
+    return found
+
+
+def check_pairs(elements: Iterable[etree._Element]) -> Iterator[Finding]:
+    """Yield an error for each check among *elements* that is invalid, or would never run."""
+    for pair in elements:
+        if pair.tag != "nvpair" or not (name := pair.get("name", "")).startswith(PREFIX):
+            continue
+        pairs, owner, *around = (*pair.iterancestors(), pair, pair)
+        if pairs.tag != "meta_attributes":
+            continue
+        texts = []
+        if owner.tag != "primitive" or owner.get("class") == "stonith":
+            texts = ["only a primitive that is not a fence device can have a check"]
+        elif any(each.tag == "bundle" for each in around):
+            texts = ["a resource in a bundle cannot have a check: it runs in a container"]
+        elif pairs.find("rule") is not None:
+            texts = ["a check cannot be in a set with a rule"]
+        else:
+            try:
+                parse(pair.get("value", ""))
+            except Refused as error:
+                texts = [finding.text for finding in error.findings]
+        id = owner.get("id") or str(owner.tag)
+        yield from (Finding.error("check-invalid", id, f"{id}: {name}: {each}") for each in texts)

@@ -1,0 +1,252 @@
+"""Add and remove checks, and keep the clone and the locations that they need."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from copy import deepcopy
+from itertools import count
+from typing import Final, NamedTuple
+
+from lxml import etree
+
+from pcsx.cib.checks import (
+    CHECKER,
+    CHECKER_AGENT,
+    CHECKER_CLONE,
+    FAILS,
+    PREFIX,
+    RESULT_PREFIX,
+    Check,
+    ConfiguredCheck,
+    configured,
+)
+from pcsx.cib.document import Cib
+from pcsx.cib.edit import clones, references, resources, tree
+from pcsx.cib.edit.missing import no_such
+from pcsx.cib.edit.tree import CLONES, Element
+from pcsx.values import parse_bool
+
+_CHECKER: Final = resources.PrimitiveDraft(
+    CHECKER,
+    CHECKER_AGENT,
+    operations=(
+        {"name": "monitor", "interval": "5s", "timeout": "20s", "on-fail": "restart"},
+        {"name": "start", "interval": "0s", "timeout": "60s", "on-fail": "restart"},
+        {"name": "stop", "interval": "0s", "timeout": "20s", "on-fail": "ignore"},
+    ),
+)
+"""Its failures never have a node fenced, whatever the defaults of operations are."""
+_CHECKER_META: Final = {
+    "requires": "nothing",
+    "priority": "0",
+    "migration-threshold": "0",
+    "failure-timeout": "60s",
+    "allow-unhealthy-nodes": "true",
+}
+_EVERYWHERE: Final = f"{CHECKER_CLONE}-everywhere"
+"""The location that allows the checker on all nodes if `symmetric-cluster` is false."""
+
+
+class _Location(NamedTuple):
+    """A location that keeps *resource* in *role* off nodes whose *attribute* reports a failure."""
+
+    resource: str
+    role: str
+    attribute: str
+
+
+def holder_of(cib: Cib, id: str, check: Check) -> str:
+    """Return the primitive that gets a *check* of the resource *id*.
+
+    In a group, that is the last member for a check of the service, and the first for the network.
+    """
+    conf = tree.configuration(cib.tree)
+    found = tree.resource(conf, id)
+    if found is None:
+        raise no_such(conf, "resource", id)
+    if found.tag == "bundle" or not (inside := tree.primitives(found)):
+        text = f"{id} cannot have a check: only primitives, groups and clones can"
+        raise tree.refuse("check-invalid", id, text)
+    return str(inside[0 if check.is_of_network else -1].get("id"))
+
+
+def twin_of(cib: Cib, id: str, check: Check) -> ConfiguredCheck | None:
+    """Return the check of *id* that has the target and the role of *check*, if there is one."""
+    key = (check.label, check.option("role"))
+    same = (
+        one for one in configured(cib, id) if (one.check.label, one.check.option("role")) == key
+    )
+    return next(same, None)
+
+
+def add(cib: Cib, id: str, check: Check) -> Cib:
+    """Return *cib* with *check* on the resource *id*, in place of its twin if it has one."""
+    twin = twin_of(cib, id, check)
+    holder = twin.resource if twin else holder_of(cib, id, check)
+
+    def change(conf: Element) -> None:
+        primitive = tree.resource(conf, holder)
+        assert primitive is not None
+        if (role := check.option("role")) and not _is_promotable(_outermost_clone(primitive)):
+            text = f"role={role}: {id} is not a promotable clone"
+            raise tree.refuse("check-invalid", id, text)
+        pairs = {pair.get("name"): pair for pair in primitive.iterfind("meta_attributes/nvpair")}
+        if twin is not None:
+            pairs[twin.name].set("value", check.text)
+            return
+        name = next(name for n in count(1) if (name := f"{PREFIX}{n}") not in pairs)
+        sets = primitive.iterfind("meta_attributes")
+        plain = [one for one in sets if one.find("rule") is None and not one.get("id-ref")]
+        own = plain[0] if plain else tree.make_set(conf, primitive, "meta_attributes")
+        tree.put_pairs(conf, own, {name: check.text})
+
+    return with_helpers(tree.edited(cib, change), cib)
+
+
+def remove(cib: Cib, checks: Sequence[ConfiguredCheck]) -> Cib:
+    """Return *cib* without *checks*."""
+
+    def change(conf: Element) -> None:
+        for one in checks:
+            primitive = tree.resource(conf, one.resource)
+            for pairs in primitive.findall("meta_attributes") if primitive is not None else ():
+                found = [pair for pair in pairs if pair.get("name") == one.name]
+                for pair in found:
+                    pairs.remove(pair)
+                if found and not len(pairs):
+                    tree.remove(pairs)
+
+    return with_helpers(tree.edited(cib, change), cib)
+
+
+# --- the clone and the locations
+
+
+def is_touched(base: Cib, new: Cib) -> bool:
+    """Return whether a change concerns checks, their clone or their locations."""
+
+    def outline(cib: Cib) -> tuple[object, ...]:
+        conf = tree.configuration(cib.tree)
+        return configured(cib), _wanted(cib), helper_ids(cib), [*map(_meaning, _locations(conf))]
+
+    return outline(base) != outline(new)
+
+
+def helper_ids(cib: Cib) -> list[str]:
+    """Return the ids of the clone and of the locations that exist for the sake of checks."""
+    conf = tree.configuration(cib.tree)
+    own = (_checker(conf), conf.find(f"constraints/*[@id='{_EVERYWHERE}']"), *_locations(conf))
+    return [str(each.get("id")) for each in own if each is not None]
+
+
+def with_helpers(cib: Cib, former: Cib) -> Cib:
+    """Return *cib* with exactly the clone and the locations that its checks need.
+
+    Those that *former* has are taken from there, so that a file without them changes nothing.
+    """
+    wanted, before = _wanted(cib), tree.configuration(former.tree)
+
+    def change(conf: Element) -> None:
+        if configured(cib):
+            _add_checker(conf, before)
+        elif (clone := _checker(conf)) is not None:
+            references.drop(conf, CHECKER_CLONE)
+            references.drop(conf, CHECKER)
+            tree.remove(clone)
+        for location in list(_locations(conf)):
+            if _meaning(location) not in wanted:
+                tree.remove(location)
+        known = {_meaning(location): location for location in _locations(before)}
+        present = {_meaning(location) for location in _locations(conf)}
+        for each in wanted:
+            if each not in present and not _restore(conf, known.get(each)):
+                _add_location(conf, each)
+
+    return tree.edited(cib, change)
+
+
+def _checker(conf: Element) -> Element | None:
+    inner = conf.find(f"resources/clone[@id='{CHECKER_CLONE}']/primitive[@id='{CHECKER}']")
+    return None if inner is None else inner.getparent()
+
+
+def _add_checker(conf: Element, before: Element) -> None:
+    if _checker(conf) is None and not _restore(conf, _checker(before)):
+        for id in (CHECKER, CHECKER_CLONE):
+            if tree.by_id(conf, id) is not None:
+                text = f"checks need the name {id} for the clone that runs them"
+                raise tree.refuse("check-invalid", id, text)
+        inner = resources.append_primitive(conf, _CHECKER, {})
+        clone = clones.wrap(conf, inner, CHECKER_CLONE, {})
+        tree.update_set(conf, clone, "meta_attributes", _CHECKER_META, at=0)
+    if tree.by_id(conf, _EVERYWHERE) is None and not _restore(
+        conf, tree.by_id(before, _EVERYWHERE)
+    ):
+        condition = {"attribute": "#kind", "operation": "ne", "value": "container"}
+        _add_rule(conf, _EVERYWHERE, CHECKER_CLONE, {"score": "0"}, condition)
+
+
+def _restore(conf: Element, former: Element | None) -> bool:
+    """Put a copy of *former* at its old place in its section; return whether that was possible."""
+    section = None if former is None else former.getparent()
+    if former is None or section is None:
+        return False
+    if not tree.all_ids(conf).isdisjoint(tree.all_ids(former)):
+        return False
+    tree.section(conf, str(section.tag)).insert(section.index(former), deepcopy(former))
+    return True
+
+
+def _wanted(cib: Cib) -> list[_Location]:
+    """Return the locations that the network checks need. That of a clone is on the whole clone."""
+    conf, found = tree.configuration(cib.tree), []
+    for one in configured(cib):
+        primitive = tree.resource(conf, one.resource) if one.check.is_of_network else None
+        if primitive is not None:
+            placed = _outermost_clone(primitive)
+            role = "Promoted" if _is_promotable(placed) else ""
+            found.append(_Location(str(placed.get("id")), role, one.check.attribute))
+    return list(dict.fromkeys(found))
+
+
+def _outermost_clone(primitive: Element) -> Element:
+    """Return the clone that contains *primitive*, or else the primitive."""
+    return next(primitive.iterancestors(*CLONES), primitive)
+
+
+def _is_promotable(resource: Element) -> bool:
+    promotable = tree.value_of(resource, "meta_attributes", "promotable") or ""
+    return resource.tag == "master" or (resource.tag == "clone" and bool(parse_bool(promotable)))
+
+
+def _locations(conf: Element) -> Iterator[Element]:
+    for location in conf.iterfind("constraints/rsc_location"):
+        if location.get("id", "").startswith(PREFIX):
+            yield location
+
+
+def _meaning(location: Element) -> _Location:
+    rule, expression = location.find("rule"), location.find("rule/expression")
+    if rule is None or expression is None:
+        return _Location("", "", "")
+    role = rule.get("role", "").replace("Master", "Promoted")
+    return _Location(location.get("rsc", ""), role, expression.get("attribute", ""))
+
+
+def _add_location(conf: Element, wanted: _Location) -> None:
+    id = tree.free_id(
+        conf, f"{PREFIX}{wanted.resource}-{wanted.attribute.removeprefix(RESULT_PREFIX)}"
+    )
+    options = {"score": "-INFINITY"} | ({"role": wanted.role} if wanted.role else {})
+    condition = {"attribute": wanted.attribute, "operation": "eq", "value": FAILS}
+    _add_rule(conf, id, wanted.resource, options, condition)
+
+
+def _add_rule(
+    conf: Element, id: str, resource: str, options: dict[str, str], condition: dict[str, str]
+) -> None:
+    location = etree.SubElement(
+        tree.section(conf, "constraints"), "rsc_location", id=id, rsc=resource
+    )
+    rule = etree.SubElement(location, "rule", options, id=tree.free_id(conf, f"{id}-rule"))
+    etree.SubElement(rule, "expression", condition, id=tree.free_id(conf, f"{id}-rule-expression"))

@@ -1,0 +1,91 @@
+"""The checks in a cluster's state: which of them run on a node, and their part of the status."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any
+
+from pcsx.cib.checks import CHECKER, CHECKER_CLONE, FAILS, ConfiguredCheck
+from pcsx.pe.model import Node, Primitive, Resource, Role, WorkingSet
+
+
+def is_checker(rsc: Resource) -> bool:
+    """Return whether *rsc* is the clone that runs the checks, or an instance of it."""
+    return rsc.base_id in (CHECKER, CHECKER_CLONE)
+
+
+def instances_on(work: WorkingSet, one: ConfiguredCheck, node: Node) -> list[Primitive]:
+    """Return the instances on *node* that the check *one* is about: those in its role."""
+    role = one.check.option("role")
+    return [
+        rsc
+        for rsc in work.by_base_id.get(one.resource, ())
+        if isinstance(rsc, Primitive) and node in rsc.active
+        if not role or (rsc.role == Role.PROMOTED) == (role == "Promoted")
+    ]
+
+
+def steady_since(work: WorkingSet, one: ConfiguredCheck, node: Node) -> int | None:
+    """Return the number of the last call that changed the checked service on *node*.
+
+    Return None if the service must not be checked there now: it does not run, is being changed,
+    has failed already, or is left to the administrator.
+    """
+    instances = instances_on(work, one, node)
+    if work.history is None or not instances or node.in_maintenance:
+        return None
+    if any(rsc.pending_task or rsc.failed or not rsc.managed for rsc in instances):
+        return None
+    entries = (entry for rsc in instances for entry in work.history.operations(node, rsc))
+    return max((entry.call_id for entry in entries if not entry.interval_ms), default=0)
+
+
+def check_objects(work: WorkingSet, checks: Sequence[ConfiguredCheck]) -> list[dict[str, Any]]:
+    """Return *checks* for the status, with the nodes where each `fails` or is `unchecked`."""
+    online = [node for node in work.nodes if node.online and not node.unclean]
+    checked = {node for rsc in work.by_base_id.get(CHECKER, ()) for node in rsc.active}
+    objects = []
+    for one in checks:
+        check = one.check
+        running = [node for node in online if instances_on(work, one, node)]
+        expected = [
+            node for node in running if node.available and not work.options.maintenance_mode
+        ]
+        watched = online if check.is_of_network else ()
+        objects.append(
+            {
+                "resource": one.resource,
+                "check": check.label,
+                "kind": check.kind,
+                "nodes": [node.name for node in running],
+                "fails": [
+                    node.name for node in watched if node.attrs.get(check.attribute) == FAILS
+                ],
+                "unchecked": [node.name for node in expected if node not in checked],
+            }
+        )
+    return objects
+
+
+def check_problems(objects: Sequence[Mapping[str, Any]]) -> Iterator[tuple[str, str, str]]:
+    """Yield severity, text and next command for each problem in the `check_objects`."""
+    failing: dict[tuple[str, str], list[Mapping[str, Any]]] = {}
+    for one in objects:
+        if one["fails"]:
+            failing.setdefault((one["check"], ", ".join(one["fails"])), []).append(one)
+    for (check, nodes), same in failing.items():
+        cut_off = [one for one in same if one["nodes"] and {*one["nodes"]} <= {*one["fails"]}]
+        names = [one["resource"] for one in cut_off or same]
+        listed = ", ".join(names[:3]) + (f" and {len(names) - 3} more" if len(names) > 3 else "")
+        command = f"pcsx resource check run {names[0]}"
+        if cut_off:
+            text = f"The check {check} fails on {nodes}: clients may not reach {listed}."
+            yield "critical", text, command
+        else:
+            yield "warning", f"The check {check} of {listed} fails on {nodes}.", command
+    if unchecked := sorted({node for one in objects for node in one["unchecked"]}):
+        text = (
+            f"No checks run on {', '.join(unchecked)}: they need pcsx 0.3 there, and the clone "
+            f"{CHECKER_CLONE}."
+        )
+        yield "warning", text, f"pcsx why {CHECKER_CLONE}"
