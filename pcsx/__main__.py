@@ -61,6 +61,10 @@ def chosen() -> int:
 
         if (offered := params(sys.argv[3:])) is not None:
             return offered
+    if sys.argv[1:] == ["sbd-reader"]:  # the program of pcsx-sbd.service
+        from pcsx.sbd.reader import main as reader
+
+        return reader()
     word = next((word for word in sys.argv[1:] if word[:1] != "-"), "")
     if name == "pcs" and "status" in sys.argv:
         from pcsx.tools.local.pcs_status import main as pcs_status

@@ -13,9 +13,10 @@ from pathlib import Path
 from typing import Final
 
 from pcsx.agents.bundled import FENCE_AGENTS, OCF_AGENTS, RESOURCE_AGENTS, SUBSTITUTES
-from pcsx.agents.invoke import Host
+from pcsx.agents.invoke import GLUE_PROGRAM, Host
 from pcsx.agents.metadata import AdvisedAction, AgentDescription
 from pcsx.agents.names import AgentName, parse_agent
+from pcsx.fence_kinds import PLUGIN_PREFIX, is_plugin
 
 DEFAULT_OCF_ROOT: Final = "/usr/lib/ocf"
 
@@ -65,7 +66,7 @@ class InstalledAgents:
             case "stonith":
                 found = _programs(Path(self.host.fence_dir))
                 fence = {name for name in found if name.startswith("fence_")}
-                return sorted(fence - {"fence_ack_manual"} | set(FENCE_AGENTS))
+                return sorted(fence - {"fence_ack_manual"} | {*FENCE_AGENTS, *self._plugins()})
             case "lsb":
                 found = _programs(Path(self.host.init_dir))
                 return sorted(name for name in found if name not in _NOT_SERVICES)
@@ -82,6 +83,14 @@ class InstalledAgents:
             return set(RESOURCE_AGENTS)
         found = set(_programs(Path(self.host.ocf_root) / "resource.d" / provider))
         return found | set(SUBSTITUTES) if provider == "pacemaker" else found
+
+    def _plugins(self) -> dict[str, Path]:
+        """Return the file of each plugin of cluster-glue, by type."""
+        programs = Path(self.host.fence_dir)
+        if _program(programs / GLUE_PROGRAM) is None:
+            return {}
+        places = (programs.parent / lib / "stonith/plugins/external" for lib in ("lib", "lib64"))
+        return {PLUGIN_PREFIX + name: place / name for place in places for name in _programs(place)}
 
     def _units(self) -> Iterator[str]:
         for directory in self._unit_dirs:
@@ -133,6 +142,8 @@ class InstalledAgents:
             case AgentName("stonith", _, type_):
                 if type_ in FENCE_AGENTS:
                     return bundled / FENCE_AGENTS[type_]
+                if is_plugin(type_):
+                    return self._plugins().get(type_)
                 return _program(Path(self.host.fence_dir) / type_)
             case AgentName("lsb", _, type_):
                 return _program(Path(self.host.init_dir) / type_)

@@ -19,6 +19,7 @@ from pcsx.agents.metadata import AgentDescription
 from pcsx.agents.names import AgentName, parse_agent
 from pcsx.agents.outcome import INSTALLED
 from pcsx.agents.types import Invocation, Kept, OperationStatus, Outcome, Secret, Started, UnitTask
+from pcsx.fence_kinds import is_plugin, is_sbd
 from pcsx.lean import dataclass
 from pcsx.redact import secrets_in
 
@@ -323,10 +324,16 @@ def _whole_meta(call: Call, host: Host) -> dict[str, str]:
 # --- fence agents ---------------------------------------------------------------------------------
 
 
+GLUE_PROGRAM: Final = "stonith"
+"""The program of cluster-glue that runs its plugins."""
+
+
 def fence_argv(type_: str, host: Host) -> tuple[str, ...]:
     """Return the command line for the fence agent *type_*: a bundled or an installed one."""
     if type_ in FENCE_AGENTS:
         return host.bundled(FENCE_AGENTS[type_])
+    if is_plugin(type_):
+        return (*host.bundled("fence_glue.py"), f"{host.fence_dir}/{GLUE_PROGRAM}", type_)
     return (f"{host.fence_dir}/{type_}",)
 
 
@@ -360,7 +367,7 @@ def fence_invocation(
     given["action"] = action
     if target:
         given["nodename"] = target
-        for argument in _plug_arguments(params, metadata):
+        for argument in ("plug",) if is_plugin(type_) else _plug_arguments(params, metadata):
             if given.get(argument, "dynamic") == "dynamic":
                 given[argument] = plug or target
     if host.compat_dir and type_ == "fence_scsi":
@@ -370,7 +377,8 @@ def fence_invocation(
     env = _pairs({**base_environment(host), **_FENCER}, host)
     # The list of a device is compared with node names, so nothing is hidden in it. It is not shown.
     hidden = () if action in ("list", "list-status") else hidden_values(given, host, metadata)
-    return Invocation(fence_argv(type_, host), env, stdin, timeout_ms, hidden=hidden)
+    argv = host.bundled("sbd.py") if is_sbd(type_, params) else fence_argv(type_, host)
+    return Invocation(argv, env, stdin, timeout_ms, hidden=hidden)
 
 
 _NODES_BY: Final = "corosync_cmap_path"

@@ -8,6 +8,7 @@ from __future__ import annotations
 import re
 from typing import Final
 
+from pcsx.fence_kinds import PLUGIN_PREFIX
 from pcsx.lean import dataclass
 
 STANDARDS: Final = ("lsb", "ocf", "service", "stonith", "systemd")
@@ -48,5 +49,7 @@ def parse_agent(text: str) -> AgentName | None:
         if colon and _PART.fullmatch(provider) and _PART.fullmatch(type_):
             return AgentName("ocf", provider, type_)
         return None
+    if standard == "stonith" and _PART.fullmatch(rest.removeprefix(PLUGIN_PREFIX)):
+        return AgentName(standard, "", rest)
     shape = _UNIT if standard in ("systemd", "service") else _PART
     return AgentName(standard, "", rest) if shape.fullmatch(rest) else None

@@ -18,6 +18,7 @@ from pcsx.cib.cluster_options import cluster_options
 from pcsx.cib.document import Cib
 from pcsx.cib.evaluate import Circumstances, fill
 from pcsx.cib.objects import Document, InstanceAttributes, MetaAttributes, NvBlock
+from pcsx.fence_kinds import is_plugin, is_sbd
 from pcsx.lean import dataclass
 from pcsx.patterns import BadPattern, compiled
 from pcsx.values import (
@@ -68,6 +69,11 @@ class Device:
     def param(self, name: str, default: str = "") -> str:
         """Return the parameter *name*, or *default*."""
         return dict(self.params).get(name, default)
+
+    @property
+    def is_sbd(self) -> bool:
+        """Return whether the device fences by a message on sbd's disks."""
+        return is_sbd(self.agent, dict(self.params))
 
 
 @dataclass(frozen=True, slots=True)
@@ -157,7 +163,7 @@ def devices_of(cib: Cib, wall: datetime | None = None) -> Devices:
     """Return the fencing configuration in *cib*.
 
     Parameters with a rule count if the rule is true at *wall*; without *wall*, they are ignored.
-    Disabled devices are left out, and agents that are not called `fence_*`.
+    Disabled devices are left out, and agents that are not called `fence_*` or `external/*`.
     """
     reader = _Reader(cib, wall)
     options = cluster_options(cib)
@@ -206,7 +212,7 @@ class _Reader:
             agent = primitive.get("type") or described.get("type") or ""
             id = primitive.get("id") or ""
             kind = primitive.get("class") or described.get("class")
-            if kind != "stonith" or not id or not agent.startswith("fence_"):
+            if kind != "stonith" or not id or not (agent.startswith("fence_") or is_plugin(agent)):
                 continue
             sources = [primitive] if template is None else [primitive, template]
             params = self._pairs(sources, InstanceAttributes)

@@ -19,7 +19,7 @@ from pcsx.cib.document import SECTIONS, Cib
 from pcsx.cib.options import CLUSTER
 from pcsx.cib.patch import diff
 from pcsx.cib.scsi_keys import use_names, with_numbered_keys
-from pcsx.cib.unsupported_agents import missing_for
+from pcsx.cib.unsupported_agents import is_sbd_device, missing_for
 from pcsx.cib.upgrade import upgraded
 from pcsx.errors import Severity
 from pcsx.lean import dataclass
@@ -36,7 +36,7 @@ _OF_THE_CLUSTER: Final = {
     "cluster-infrastructure": "this cluster runs pcsx",
     "dc-version": "shown by pcsx --version",
     "cluster-name": "this cluster has its own name",
-    "have-watchdog": "pcsx feeds watchdogs itself, if pcsx.toml names one; sbd does not run",
+    "have-watchdog": "pcsx feeds the watchdogs: by its reader of sbd's disks, or as pcsx.toml says",
     "last-lrm-refresh": "marks cleanups; not needed",
 }
 
@@ -120,6 +120,9 @@ def _unsupported(cib: Cib) -> Iterator[TakeoverRow]:
             )  # fmt: skip
         elif missing := missing_for(element):
             yield TakeoverRow(f"{element.tag} {element.get('id')}", UNSUPPORTED, missing)
+        elif is_sbd_device(element):
+            why = "each node needs pcsx's reader of the disks in place of sbd"
+            yield TakeoverRow(f"{element.tag} {element.get('id')}", CHANGED, why)
     for bundle in cib.tree.iter("bundle"):
         if bundle.find("rkt") is not None:
             yield TakeoverRow(f"bundle {bundle.get('id')}", UNSUPPORTED, "unsupported: use podman")

@@ -2,14 +2,19 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping
+from dataclasses import replace
 from typing import Final
 
 from lxml import etree
 
+from pcsx.cib.attributes import transient_attributes
 from pcsx.cib.document import Cib
 from pcsx.errors import Finding
+from pcsx.fence_kinds import is_plugin, is_sbd
 from pcsx.lean import dataclass
+from pcsx.sbd_report import ReaderReport, report_in
 
 _CLVMD: Final = "it cannot run: LVM no longer has clvmd; use lvmlockd and LVM-activate instead"
 _O2CB: Final = "it cannot run: OCFS2 no longer has ocfs2_controld; use only ocf:pacemaker:controld"
@@ -30,61 +35,95 @@ _AGENTS: Final = {
 
 @dataclass(frozen=True, slots=True)
 class UnusableDevice:
-    """The reason why a fence device can fence no node here, and a sentence with the remedy."""
+    """The reason why a fence device cannot fence, and a sentence with the remedy."""
 
     why: str
     advice: str
+    nodes: tuple[str, ...] = ()
+    """The nodes that it cannot fence; empty: all."""
+
+    def sentence(self, id: str) -> str:
+        """Return what is wrong with the device *id*."""
+        what = f"cannot fence {', '.join(self.nodes)}" if self.nodes else "can fence no node"
+        return f"{id} {what}: {self.why}"
 
 
-SBD: Final = UnusableDevice(
-    "it only writes a message that sbd reads on the target, and sbd does not run without Corosync",
-    "Replace it by a device that cuts power, or by fence_scsi; or fence by watchdogs, with three "
-    "nodes or a witness: pcsx stonith sbd enable tells how.",
+NO_READER: Final = UnusableDevice(
+    "it only writes a message that sbd reads on the target, and pcsx's reader does not run there",
+    "Start the readers: pcsx stonith sbd enable device=DISK",
 )
 _PLUGINS: Final = {
     "apcmaster": "fence_apc", "apcmastersnmp": "fence_apc_snmp", "apcsmart": "", "baytech": "",
     "bladehpi": "fence_bladecenter", "cyclades": "", "drac3": "fence_drac", "ibmhmc": "fence_lpar",
     "ipmilan": "fence_ipmilan", "meatware": "", "null": "", "nw_rpc100s": "",
     "rcd_serial": "fence_rcd_serial", "rps10": "", "ssh": "", "suicide": "", "wti_mpc": "fence_wti",
-    "wti_nps": "fence_wti", "external/drac5": "fence_drac5", "external/ec2": "fence_aws",
-    "external/ipmi": "fence_ipmilan", "external/libvirt": "fence_virsh",
-    "external/rackpdu": "fence_apc_snmp", "external/riloe": "fence_ilo",
-    "external/vcenter": "fence_vmware_rest", "external/vmware": "fence_vmware_rest",
+    "wti_nps": "fence_wti",
 }  # fmt: skip
-"""Plugins of cluster-glue, each with the fence agent for the same device, if there is one.
+"""Compiled plugins of cluster-glue, each with the fence agent for the same device, if there is one.
 
-All other types with a slash are plugins too.
+Types with a slash are plugins too. Of all plugins, pcsx runs `external/*`.
 """
 
 
-def cannot_fence(type_: str, params: Mapping[str, str]) -> UnusableDevice | None:
-    """Return why a fence device of *type_* with *params* can fence no node; None if it can."""
-    if type_ == "fence_sbd" or "external/sbd" in (type_, params.get("plugin")):
-        return SBD
-    if "/" not in type_ and type_ not in _PLUGINS:
+def cannot_fence(type_: str) -> UnusableDevice | None:
+    """Return why no fence device of *type_* can fence a node; None if one can."""
+    if is_plugin(type_) or ("/" not in type_ and type_ not in _PLUGINS):
         return None
     agent = _PLUGINS.get(type_) or "one of the agents that pcsx stonith list shows"
     return UnusableDevice(
-        f"{type_} is a plugin of cluster-glue, which pcsx does not run",
+        f"{type_} is a plugin of cluster-glue, of which pcsx runs only external/*",
         f"Replace it by a device with {agent}.",
     )
 
 
+def is_sbd_device(resource: etree._Element) -> bool:
+    """Return whether a primitive or template fences by sbd's disks."""
+    type_ = resource.get("type", "")
+    return resource.get("class") == "stonith" and is_sbd(type_, _params_of(resource))
+
+
+def sbd_devices(cib: Cib) -> list[str]:
+    """Return the ids of the fence devices and templates that fence by sbd's disks."""
+    every = cib.tree.iter("primitive", "template")
+    return [element.get("id", "") for element in every if is_sbd_device(element)]
+
+
+def reader_reports(cib: Cib) -> dict[str, ReaderReport | None]:
+    """Return the report of each online member's reader of sbd's disks; None: it has no reader."""
+    states = cib.tree.iterfind("status/node_state[@crmd='online']")
+    names = (state.get("uname", "") for state in states if state.get("remote_node") != "true")
+    return {name: report_in(transient_attributes(cib, name)) for name in names}
+
+
 def unusable_devices(cib: Cib) -> dict[str, UnusableDevice]:
-    """Return the fence devices and their templates that can fence no node, by id."""
-    return {
-        element.get("id", ""): unusable
-        for element in cib.tree.iter("primitive", "template")
-        if element.get("class") == "stonith"
-        and (unusable := cannot_fence(element.get("type", ""), _params_of(element)))
-    }
+    """Return the fence devices and their templates that cannot fence all their nodes, by id."""
+    found = {}
+    for element in cib.tree.iter("primitive", "template"):
+        if element.get("class") == "stonith":
+            unusable = cannot_fence(element.get("type", ""))
+            if is_sbd_device(element):
+                unusable = _without_readers(element, reader_reports(cib))
+            if unusable is not None:
+                found[element.get("id", "")] = unusable
+    return found
+
+
+def _without_readers(
+    device: etree._Element, reports: Mapping[str, ReaderReport | None]
+) -> UnusableDevice | None:
+    listed = re.findall(r"[^\s,;]+", _params_of(device).get("pcmk_host_list", ""))
+    nodes = [name for name in sorted(reports) if not listed or name in listed]
+    missing = tuple(name for name in nodes if reports[name] is None)
+    if not missing:
+        return None
+    return NO_READER if len(missing) == len(reports) else replace(NO_READER, nodes=missing)
 
 
 def unusable_findings(cib: Cib) -> list[Finding]:
-    """Return an error for each fence device that can fence no node."""
+    """Return an error for each fence device that cannot fence all its nodes."""
     code = "fence-device-unusable"
     return [
-        Finding.error(code, id, f"{id} can fence no node: {each.why}", hint=each.advice)
+        Finding.error(code, id, each.sentence(id), hint=each.advice)
         for id, each in unusable_devices(cib).items()
     ]
 
@@ -93,7 +132,7 @@ def limit_of(standard: str, type_: str, params: Mapping[str, str]) -> str:
     """Return what does not work with this agent and these parameters, or ""."""
     if (standard, type_, params.get("vg_access_mode")) == ("ocf", "LVM-activate", "clvmd"):
         return _CLVMD
-    if standard == "stonith" and (unusable := cannot_fence(type_, params)):
+    if standard == "stonith" and (unusable := cannot_fence(type_)):
         return f"it can fence no node: {unusable.why}"
     return _AGENTS.get((standard, type_), "")
 

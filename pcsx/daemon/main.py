@@ -180,7 +180,6 @@ def run_brain(
     """Run the brain, in the cluster on this disk or in the lobby. Return its exit status."""
     # The supervisor and the heart stay small: modules that only the brain needs are imported here.
     from pcsx.daemon.io import stored_node
-    from pcsx.daemon.io.watchdog import allow_reset
     from pcsx.daemon.io.worker import WorkerProcess
     from pcsx.daemon.io.world import World, log
     from pcsx.daemon.node import Brain
@@ -189,6 +188,7 @@ def run_brain(
     from pcsx.daemon.remote.seat import RemoteSeat
     from pcsx.pe.state import state_of
     from pcsx.priority import be_prompt
+    from pcsx.watchdog import allow_reset
 
     gc.collect()
     gc.freeze()

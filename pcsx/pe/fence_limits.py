@@ -7,11 +7,10 @@ the resource is kept off because it has had nodes fenced twice. The resource is 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Mapping
-from dataclasses import asdict
 
 from pcsx.cib.document import Cib
 from pcsx.cib.status import HOLDS_QUORUM, KEPT_OFF
-from pcsx.cib.unsupported_agents import cannot_fence, unusable_devices
+from pcsx.cib.unsupported_agents import reader_reports, sbd_devices, unusable_devices
 from pcsx.pe.model import Node, OnFail, Primitive, WorkingSet
 from pcsx.pe.notes import note
 from pcsx.pe.read.operations import on_fail
@@ -82,7 +81,9 @@ def limits_object(work: WorkingSet, cib: Cib) -> dict[str, list[dict[str, str]]]
     """Return the resources that are kept off, postponed fencings, and unusable fence devices."""
     unusable = unusable_devices(cib) if work.options.fencing_enabled else {}
     devices = (rsc for top in work.resources for rsc in top.primitives() if rsc.is_fence_device)
-    has_others = bool(unusable) and any(not cannot_fence(rsc.agent[2], {}) for rsc in devices)
+    has_others = bool(unusable) and any(
+        rsc.base_id not in unusable and not _is_of_template(cib, rsc, unusable) for rsc in devices
+    )
     has_others |= work.options.watchdog_timeout_ms != 0
     kept_off = {id: cause for node in work.nodes for id, cause in _kept_off(node).items()}
     return {
@@ -93,10 +94,25 @@ def limits_object(work: WorkingSet, cib: Cib) -> dict[str, list[dict[str, str]]]
             if rsc.base_id not in kept_off and spared(rsc, node)
         ],
         "unusable": [
-            {"device": id, **asdict(each), "severity": "warning" if has_others else "critical"}
+            {
+                "device": id, "why": each.why, "advice": each.advice, "text": each.sentence(id),
+                "severity": "warning" if has_others else "critical",
+            }
             for id, each in unusable.items()
         ],
-    }
+        "disk_faults": [
+            {"node": name, "fault": report.fault}
+            for name, report in (reader_reports(cib) if sbd_devices(cib) else {}).items()
+            if report is not None and report.fault
+        ],
+    }  # fmt: skip
+
+
+def _is_of_template(cib: Cib, rsc: Primitive, templates: Collection[str]) -> bool:
+    users = cib.tree.iterfind("configuration/resources//primitive[@template]")
+    return any(
+        each.get("id") == rsc.base_id and each.get("template") in templates for each in users
+    )
 
 
 def limit_problems(
@@ -116,5 +132,8 @@ def limit_problems(
         )
         yield "critical", text, "pcsx quorum status"
     for each in limits.get("unusable", ()):
-        text = f"Fence device {each['device']} can fence no node: {each['why']}. {each['advice']}"
-        yield each["severity"], text, "pcsx stonith list"
+        text = f"Fence device {each['text']}. {each['advice']}"
+        yield each["severity"], text, "pcsx stonith test"
+    for each in limits.get("disk_faults", ()):
+        text = f"Node {each['node']} does not read all disks of sbd: {each['fault']}."
+        yield "warning", text, "pcsx stonith sbd status"

@@ -29,6 +29,7 @@ _SHARE: Final = PurePosixPath("usr/local/share")
 _PLACES: Final = {
     "pcsx.service": PurePosixPath("etc/systemd/system/pcsx.service"),
     "pcsx-corosync.service": PurePosixPath("etc/systemd/system/pcsx-corosync.service"),
+    "pcsx-sbd.service": PurePosixPath("etc/systemd/system/pcsx-sbd.service"),
     "pcsx-witness.service": PurePosixPath("etc/systemd/system/pcsx-witness.service"),
     "pcsx-exporter.service": PurePosixPath("etc/systemd/system/pcsx-exporter.service"),
     "pcsx-metrics.service": PurePosixPath("etc/systemd/system/pcsx-metrics.service"),

@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 from pcsx.cib.document import Cib
+from pcsx.shell.commands.cluster import takeover
 from pcsx.shell.takeover import pacemaker
 from tests.shell.demo_cluster import DemoCluster, demo
 from tests.shell.support import Shell, shell
@@ -37,11 +38,11 @@ def old(resources: str = "", options: str = "") -> str:
 
 
 LOST = {
-    "fence_sbd": (old(device("fence_sbd")), "", "Replace it by a device that cuts power"),
-    "external/sbd": (old(device("external/sbd")), "", "sbd does not run without Corosync"),
+    "fence_sbd": (old(device("fence_sbd")), "", "can fence no node"),
+    "external/sbd": (old(device("external/sbd")), "", "can fence no node"),
     "fence_legacy": (old(device("fence_legacy", f"{PLUGIN}</instance_attributes>")), "", "sbd"),
-    "external/ipmi": (old(device("external/ipmi")), "", "a device with fence_ipmilan"),
-    "template": (old(device("external/nut", tag="template")), "", "pcsx stonith list"),
+    "ipmilan": (old(device("ipmilan")), "", "a device with fence_ipmilan"),
+    "template": (old(device("rhcs/nut", tag="template")), "", "pcsx stonith list"),
     "meatware": (old(device("meatware")), "", "plugin of cluster-glue"),
     "sbd": (old(options=option("have-watchdog", "true")), "", "pcsx.toml"),
     "diskless": (old(options=option("stonith-watchdog-timeout", "10s")), "", "pcsx.toml"),
@@ -86,7 +87,16 @@ def test_takeover_cannot_be_forced_while_sbd_runs(take_over):
     assert ran.status == 1 and "pcs stonith sbd disable" in ran.err
 
 
+def test_sbd_with_a_disk_is_taken_over_if_it_runs(take_over, monkeypatch):
+    monkeypatch.setattr(takeover, "installed_agents", lambda run: {"stonith:fence_sbd"})
+    text = old(device("fence_sbd"), option("have-watchdog", "true"))
+    ran = take_over(text, runs_sbd=True)
+    assert ran.status == 0 and "reader of the disks in place of sbd" in ran.out
+    assert "sbd does not run on this node" in take_over(text).err
+
+
 def test_takeover_refuses_a_fence_agent_that_is_not_installed(take_over):
+    assert "external/other is not installed" in take_over(old(device("external/other"))).err
     assert "fence_other is not installed" in take_over(old(device("fence_other"))).err
     ran = take_over(old(device("fence_test")), "quorum {\n wait_for_all: 1\n}\nlogging {\n}\n")
     assert ran.status == 0 and "pcsx quorum update wait_for_all=1" in ran.out
@@ -98,9 +108,22 @@ def test_a_configuration_of_pcsx_with_watchdogs_is_imported(shell: Shell, tmp_pa
     shell.must(f"cluster import {tmp_path / 'old.xml'}")
 
 
-def test_no_advice_leads_to_sbd(shell: Shell):
-    ran = shell("stonith sbd device setup")
-    assert ran.status != 0 and "never believed" in ran.err and "sbd -d" not in ran.err
+@pytest.mark.parametrize(
+    ("words", "text"),
+    [
+        ("enable", "without a disk"),
+        ("enable device=/dev/x", "not the machine's own"),
+        ("enable device=x", "absolute path"),
+        ("enable device=/dev/x@nobody", "nobody"),
+        ("enable device=/dev/x SBD_OPTS=-Z", "invalid SBD option"),
+        ("device setup device=/dev/null --yes", "not a block device"),
+        ("device setup device=/dev/null msgwait-timeout=5", "must exceed"),
+    ],
+)
+@pytest.mark.slow
+def test_sbd_is_not_set_up_with_wrong_input(demo: DemoCluster, words: str, text: str):
+    ran = demo("stonith", "sbd", *words.split())
+    assert ran.returncode == 1 and text in ran.stderr, ran.stderr
 
 
 def test_a_running_cluster_reports_a_device_that_needs_sbd(demo: DemoCluster):

@@ -10,7 +10,7 @@ describe() {
 <longdesc lang="en">
 Starts or stops Pacemaker or Corosync on a machine that pcsx takes over, and does the same to their
 start at boot. A stop is refused unless that cluster is in maintenance mode, so that no resource
-stops with it, and while sbd runs. Used by "pcsx cluster takeover"; do not create a resource of it.
+stops with it, and where sbd would reset the node. Used by "pcsx cluster takeover"; do not create a resource of it.
 </longdesc>
 <shortdesc lang="en">Pacemaker itself, while pcsx takes over</shortdesc>
 <parameters>
@@ -80,8 +80,12 @@ case $1 in
         fi
         systemctl start "$service.service" || fail 1 "$service did not start: journalctl -u $service" ;;
     stop)
-        if systemctl is-active --quiet sbd.service; then
+        if [ "$service" = corosync ] && systemctl is-active --quiet sbd.service; then
             fail 1 "sbd runs here, and would end with Corosync: its watchdog could reset this node"
+        fi
+        # Without disks, sbd resets a node whose Pacemaker ends with resources running.
+        if systemctl is-active --quiet sbd.service && [ "$OCF_RESKEY_sbd" != disks ]; then
+            fail 1 "sbd runs here without disks: its watchdog could reset this node"
         fi
         if [ "$service" = pacemaker ] && is_active; then
             is_in_maintenance ||

@@ -19,6 +19,7 @@ from pcsx.daemon.ports.controller import CommitFact, MulticastOrder, Stir
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.ledger import FenceClosed, FenceIntent, Fencing
 from pcsx.daemon.state.messages import CEDED, AttributesChanged, FenceOrder, FenceResult
+from pcsx.daemon.state.sbd_readers import SbdReaders
 from pcsx.daemon.state.takeover_wait import watchdog_wait_ms
 from pcsx.lean import dataclass
 from pcsx.pe import GraphAction
@@ -117,7 +118,7 @@ class FencingActions:
             self._postponed += (each.id for each in self._waiting.pop(target))
             return []
         node_state, boot = state.node_table.nodes.get(target), state.newest_boot(target)
-        limit = run.transition.fencing_timeout_ms * 12 // 10
+        limit = (run.transition.fencing_timeout_ms + SbdReaders(state).limit_ms) * 12 // 10
         lost = node_state is None or not node_state.present
         why, wall_s = f"the cluster, from {state.name}", int(now.wall.timestamp())
         delay_ms = parse_duration_ms(action.meta_value("priority-fencing-delay", "")) or 0

@@ -25,7 +25,6 @@ from pcsx.agents import (
     outcome_of,
 )  # fmt: skip
 from pcsx.cib.fencing import Device
-from pcsx.cib.unsupported_agents import cannot_fence
 from pcsx.daemon.effects import Kill, LoadAgent, Spawn
 from pcsx.daemon.events import ChildExited
 from pcsx.daemon.fencing.device_params import (
@@ -268,7 +267,7 @@ class Fencer:
         return self.power.level_without_power(self.known.levels(target, now), target, boot, now)
 
     def _power_question(self, device: Device, target: str) -> Invocation | None:
-        asked = self.known.inquiry(device.id, target)
+        asked = None if device.is_sbd else self.known.inquiry(device.id, target)
         return None if asked is None else asked[1]
 
     def _off_calls(self, target: str, now: Now) -> Iterator[tuple[Device, Invocation]]:
@@ -561,7 +560,7 @@ class Fencer:
         device, target = self.known.devices.get(step.device), case.fence.target
         if device is None:
             return self._give_up(case, f"fence device {step.device} does not exist")
-        if unusable := cannot_fence(device.agent, dict(device.params)):
+        if unusable := self.known.unusable_for(device, target):
             return self._give_up(case, f"{device.id}: {unusable.why}")
         able = self.known.reaches(device, target, now)
         if able is None:

@@ -15,9 +15,11 @@ from pcsx.agents.outcome import INSTALLED
 from pcsx.agents.types import OperationStatus
 from pcsx.cib.evaluate import duration_ms_of
 from pcsx.cib.fencing import Device, Devices
-from pcsx.cib.unsupported_agents import cannot_fence
+from pcsx.cib.unsupported_agents import NO_READER, UnusableDevice, cannot_fence
 from pcsx.daemon.effects import Spawn
 from pcsx.daemon.fencing.device_params import names_in, plug_of, static_names
+from pcsx.daemon.state.sbd_readers import SbdReaders
+from pcsx.fence_kinds import is_plugin
 from pcsx.lean import dataclass
 from pcsx.values import Now
 
@@ -32,6 +34,8 @@ LEAST_MS: Final = 1000
 
 _OF_REBOOT: Final = ("pcmk_reboot_action", "pcmk_reboot_timeout", "pcmk_reboot_retries")
 """Parameters by which a user sets how a device reboots a node."""
+
+_ENDING: Final = ("off", "reboot")
 
 
 Metadata = Mapping[tuple[str, str, str], AgentDescription]
@@ -80,6 +84,7 @@ class KnownDevices:
         self._questions: dict[int, _Question] = {}
         self._lists: dict[str, _Known] = {}
         self._statuses: dict[tuple[str, str], _Known] = {}
+        self.sbd_readers: SbdReaders | None = None
 
     # --- the configuration ---
 
@@ -149,7 +154,11 @@ class KnownDevices:
         """Return whether all devices for *target* are known to switch power, not storage."""
         devices = self.candidates(target)
         known = all(self.metadata_of(id) is not None for id in devices)
-        return bool(devices) and known and not any(map(self.cuts_storage, devices))
+        switch = known and not any(self.cuts_storage(id) or self._is_sbd(id) for id in devices)
+        return bool(devices) and switch
+
+    def _is_sbd(self, id: str) -> bool:
+        return (device := self.devices.get(id)) is not None and device.is_sbd
 
     def inquiry(self, id: str, target: str) -> tuple[str, Invocation] | None:
         """Return the call that asks device *id* for the power of *target*, and the call's action.
@@ -247,6 +256,8 @@ class KnownDevices:
             return configured
         if device.param("pcmk_host_list") or device.param("pcmk_host_map"):
             return "static-list"
+        if device.is_sbd:
+            return "none"  # its agent looks for the target's slot
         metadata = self.metadata_of(device.id)
         if metadata is None:
             return "dynamic-list"
@@ -317,7 +328,7 @@ class KnownDevices:
         read the new state. Agents that cut off storage would only read what they have written.
         """
         metadata, device = self.metadata_of(id), self.devices.get(id)
-        if metadata is None or device is None or device.agent in FENCE_AGENTS:
+        if metadata is None or device is None or device.agent in FENCE_AGENTS or device.is_sbd:
             return False
         if metadata.parameter("power_timeout") is not None and not self.cuts_storage(id):
             return False
@@ -328,12 +339,16 @@ class KnownDevices:
         device = self.devices.get(id)
         if device is None or any(device.param(name) for name in _OF_REBOOT):
             return True
+        if device.is_sbd or is_plugin(device.agent):
+            return True
         metadata = self.metadata_of(id)
         both = metadata is not None and metadata.has_action("off") and metadata.has_action("on")
         return self.knows(id, "reboot") and (not both or self.cuts_storage(id))
 
     def knows(self, id: str, action: str) -> bool:
         """Return whether the device's agent has *action*; True if its metadata is unknown."""
+        if self._is_sbd(id):
+            return action != "on"
         metadata = self.metadata_of(id)
         return metadata is None or metadata.has_action(action)
 
@@ -353,24 +368,45 @@ class KnownDevices:
 
     def call_limit_ms(self, device: Device, action: str) -> int:
         text = device.param(f"pcmk_{action}_timeout")
-        return duration_ms_of(text) or self.devices.timeout_ms
+        limit_ms = duration_ms_of(text) or self.devices.timeout_ms
+        if device.is_sbd and action in _ENDING and self.sbd_readers is not None:
+            return max(limit_ms, self.sbd_readers.limit_ms)
+        return limit_ms
+
+    def unusable_for(self, device: Device, target: str) -> UnusableDevice | None:
+        """Return why *device* must not be called to fence *target*; None if it may be."""
+        if device.is_sbd and self._sbd_options(target) is None:
+            return NO_READER
+        return cannot_fence(device.agent)
+
+    def _sbd_options(self, target: str) -> dict[str, str] | None:
+        return None if self.sbd_readers is None else self.sbd_readers.options_for(target)
 
     def invocation(
         self, device: Device, action: str, limit_ms: int, target: str
     ) -> Invocation | Outcome:
         """Return the call of *action*, or why there is none. An unusable device is never called."""
-        if unusable := cannot_fence(device.agent, dict(device.params)):
+        if unusable := cannot_fence(device.agent):
             return Outcome(INSTALLED, OperationStatus.NOT_INSTALLED, unusable.why)
+        params = dict(device.params)
+        if device.is_sbd:
+            params |= {**(self._sbd_options(target) or {}), "limit_ms": str(limit_ms)}
         return fence_invocation(
             device.agent,
-            device.param(f"pcmk_{action}_action", action),
-            dict(device.params),
+            _action_of(device, action),
+            params,
             self.host,
             timeout_ms=limit_ms,
             target=target,
             plug=plug_of(device, target),
             metadata=self.metadata_of(device.id),
         )
+
+
+def _action_of(device: Device, action: str) -> str:
+    """Return the action that the agent gets. With sbd, only a message counts as fencing."""
+    replaced = device.param(f"pcmk_{action}_action", action)
+    return action if device.is_sbd and not {action, replaced} <= {*_ENDING} else replaced
 
 
 def _fresh(known: _Known | None, now: Now) -> _Known | None:

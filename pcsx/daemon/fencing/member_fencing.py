@@ -34,6 +34,7 @@ from pcsx.daemon.state import messages
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.ledger import FenceClosed, FencedAlone
 from pcsx.daemon.state.messages import FenceResult
+from pcsx.daemon.state.sbd_readers import SbdReaders
 from pcsx.ring import port
 from pcsx.ring.ring import Ring
 from pcsx.ring.transport.frames import Reach
@@ -55,6 +56,7 @@ class Fences(Part):
         self._cluster_state, self._ring, self._member_port = cluster_state, ring, member_port
         self._proposals = proposals
         self.fencer, self.pair = fencer, pair
+        fencer.known.sbd_readers = SbdReaders(cluster_state)
         self._results: dict[int, FenceResult] = {}
         """Results of the cases that this node carried out, until the log has closed the cases."""
         self._waits: dict[int, list[Answerer]] = {}

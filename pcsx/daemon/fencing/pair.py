@@ -30,6 +30,8 @@ HANDICAP_MS: Final = 1000
 
 A `priority-fencing-delay` replaces it.
 """
+SBD_HANDICAP_MS: Final = 5000
+"""The same with sbd, whose agent does not write once it finds the other node's message."""
 
 
 class Pair:
@@ -165,7 +167,10 @@ class Pair:
         if wanted_ms and mine != theirs:
             return wanted_ms if mine < theirs else 0
         first = self._last_leader or min(self._cluster_state.me, partner)
-        return 0 if first == self._cluster_state.me else HANDICAP_MS
+        if first == self._cluster_state.me:
+            return 0
+        has_sbd = any(device.is_sbd for device in self._fencer.known.devices.devices)
+        return SBD_HANDICAP_MS if has_sbd else HANDICAP_MS
 
     def _weight(self, node: int, priorities: dict[str, int]) -> int:
         node_state = self._cluster_state.node_table.nodes.get(node)

@@ -21,10 +21,10 @@ import time
 from datetime import UTC, datetime
 from typing import Final
 
-from pcsx.daemon.io import faults, journal, realtime
+from pcsx import realtime
+from pcsx.daemon.io import faults, journal
 from pcsx.daemon.io.frame_socket import FrameSocket
 from pcsx.daemon.io.link import DATAGRAM_MAX, BoundLink
-from pcsx.daemon.io.watchdog import Watchdog
 from pcsx.lean import dataclass
 from pcsx.ring.config import Address
 from pcsx.ring.port import Note, Priority
@@ -47,6 +47,7 @@ from pcsx.ring.transport.heart_port import (
     WatchdogArmed,
 )
 from pcsx.values import Now, Tick
+from pcsx.watchdog import Watchdog
 
 EXIT_BUG: Final = faults.EXIT_BUG
 """An unexpected exception ended the heart."""

@@ -29,10 +29,10 @@ from typing import Final, NoReturn
 from pcsx.daemon.io import faults, frame_socket, journal, panic
 from pcsx.daemon.io.datagrams import Sender
 from pcsx.daemon.io.process_groups import GroupRecords, end_groups, end_recorded, start_of
-from pcsx.daemon.io.realtime import die_with_parent
 from pcsx.daemon.state import crash_records
 from pcsx.daemon.state.crash_records import Crash
 from pcsx.lean import dataclass
+from pcsx.realtime import die_with_parent
 from pcsx.ring.codec import Malformed
 from pcsx.ring.port import Priority
 from pcsx.ring.transport.death_notice import DEATH_NOTICES, sealed_death_notice

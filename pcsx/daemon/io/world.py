@@ -42,7 +42,6 @@ from pcsx.daemon.io.state import StateDirectory, read_bootstrap_key
 from pcsx.daemon.io.streams import Streams
 from pcsx.daemon.io.threads import in_a_thread
 from pcsx.daemon.io.units import Units
-from pcsx.daemon.io.watchdog import reset_machine
 from pcsx.daemon.io.worker import WorkerProcess
 from pcsx.daemon.life_cycle import EXIT_REFUSED
 from pcsx.daemon.node import Brain
@@ -61,6 +60,7 @@ from pcsx.ring.transport.frames import (
     Transmit,
 )
 from pcsx.values import Now, Tick
+from pcsx.watchdog import reset_machine
 
 PULSE_MS: Final = 400
 """Longest sleep of the loop in ms, because its clock stops during a suspend.

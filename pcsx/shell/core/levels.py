@@ -113,7 +113,7 @@ Rare
   op            Add and delete operations
   defaults      Set default values of all resources
   verify        Check that all devices and nodes of levels exist
-  sbd           Show the watchdogs of the nodes
+  sbd           Fence by shared disks and watchdogs
   update-scsi-devices  Change the disks of a fence device
 """
 LEVELS: Final[Mapping[str, str]] = {

@@ -1,7 +1,7 @@
 """Parts of a Pacemaker cluster that protect its data, and would stop working under pcsx.
 
-These are fence devices that pcsx cannot use, sbd, and a quorum device. `cluster takeover` and
-`cluster import` refuse each of them, and say what to do.
+These are fence devices that pcsx cannot use, sbd where no reader replaces it, and a quorum device.
+`cluster takeover` and `cluster import` refuse each of them, and say what to do.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from pcsx.cib.attributes import property_of
 from pcsx.cib.cluster_options import cluster_options
 from pcsx.cib.document import Cib
 from pcsx.cib.takeover import TakeoverRow
-from pcsx.cib.unsupported_agents import unusable_findings
+from pcsx.cib.unsupported_agents import NO_READER, reader_reports, sbd_devices, unusable_findings
 from pcsx.errors import Finding
 
 QUORUM_DEVICE: Final = "quorum.device"
@@ -56,20 +56,36 @@ def uses_sbd(cib: Cib) -> bool:
 
 
 def running_sbd(cib: Cib, *, runs_here: bool) -> Iterator[Finding]:
-    """Yield an error if the running cluster has sbd. It cannot be forced if sbd *runs_here*."""
-    if runs_here or uses_sbd(cib):
+    """Yield an error unless a reader can replace sbd. It cannot be forced if sbd *runs_here*."""
+    if devices := sbd_devices(cib):
+        if not runs_here:
+            text = f"{devices[0]} can fence no node: sbd does not run on this node"
+            hint = "Start sbd on all nodes, so that pcsx can take its place, or delete the device."
+            yield _error("fence-device-unusable", devices[0], text, hint)
+    elif runs_here or uses_sbd(cib):
         text = (
-            "sbd ends together with Corosync: it would fence no node any more, and its watchdogs "
+            "sbd has no fence device with disks: it ends together with Corosync, and its watchdogs "
             "may reset the nodes during the takeover"
         )
         force = "" if runs_here else "sbd-lost"
         yield Finding.error("sbd-lost", "sbd", text, hint=_END_SBD, force=force)
 
 
+def missing_readers(cib: Cib, running: Cib | None) -> Iterator[Finding]:
+    """Yield an error for each sbd device of *cib*, unless the *running* cluster has all readers."""
+    reports = reader_reports(running) if running is not None else {}
+    if not reports or None in reports.values():
+        hint = f"{NO_READER.advice}; then import again. For a file, use --force."
+        for id in sbd_devices(cib):
+            yield _error("fence-device-unusable", id, NO_READER.sentence(id), hint)
+
+
 def imported_sbd(cib: Cib) -> Iterator[Finding]:
-    """Yield an error if *cib* relies on sbd. Call this unless pcsx has watchdogs in its place."""
-    if uses_sbd(cib):
-        text = "this configuration relies on sbd, which does not run without Corosync"
+    """Yield an error if *cib* relies on sbd without disks. Call this unless watchdogs are armed."""
+    if uses_sbd(cib) and not sbd_devices(cib):
+        text = (
+            "this configuration relies on the watchdogs of sbd, which does not run without Corosync"
+        )
         hint = (
             f"pcsx feeds watchdogs itself: {_ARM}, restart the daemons, and import again. Two "
             "nodes also need a witness or a fence device. For a file, use --force."

@@ -21,6 +21,8 @@ class TakeoverProgress:
     maintenance: str = ""
     """The value of maintenance-mode in Pacemaker before the takeover; empty: not set."""
     done: list[str] = field(default_factory=list)
+    has_sbd: bool = False
+    """Whether Pacemaker fences by sbd's disks, so that readers must replace sbd."""
 
     @classmethod
     def read(cls) -> TakeoverProgress:

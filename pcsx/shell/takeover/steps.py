@@ -16,6 +16,7 @@ from pcsx.client import Client
 from pcsx.errors import Failed, Finding, NoCluster, PcsxError
 from pcsx.lean import dataclass
 from pcsx.protocol import Destroy, GetStatus, LobbyInfo, RunAgent, SetupNode, Tool, WaitIdle
+from pcsx.shell import sbd_nodes
 from pcsx.shell.takeover import compare, pacemaker
 
 if TYPE_CHECKING:
@@ -142,13 +143,26 @@ def _nothing(context: Context) -> None:
 
 
 def _stop_old(context: Context) -> None:
-    """Stop Pacemaker on all nodes, then Corosync: a node that stays behind may lose quorum."""
+    """Stop Pacemaker on all nodes, then Corosync: a node that stays behind may lose quorum.
+
+    The readers replace sbd in between: Pacemaker's stop waits for sbd, and Corosync's would end it.
+    """
     names = [node.name for node in context.nodes]
+    _on_readers(context, "check-takeover")
     _on_all(context, names, "stop", "pacemaker")
+    _on_readers(context, "take-over")
+    if context.progress.has_sbd:
+        sbd_nodes.await_readers(context.run, names)
     _on_all(context, names, "stop", "corosync")
 
 
+def _on_readers(context: Context, task: str) -> None:
+    if context.progress.has_sbd:
+        sbd_nodes.on_nodes(task, {node.name: {} for node in context.nodes})
+
+
 def _start_old(context: Context) -> None:
+    _on_readers(context, "give-back")
     names = [node.name for node in context.nodes]
     _on_all(context, names, "start", "corosync")
     _on_all(context, names, "start", "pacemaker")
@@ -174,9 +188,9 @@ def _restore_tools(context: Context) -> None:
 
 def _on_all(context: Context, nodes: Iterable[str], task: str, service: str) -> None:
     """Start or stop *service* on all *nodes* at the same time; raise if any of them fails."""
+    params = (("service", service), ("sbd", "disks" if context.progress.has_sbd else ""))
     wanted = [
-        RunAgent(AGENT, task, "takeover", (("service", service),), (), int(SERVICE_S * 1000), node)
-        for node in nodes
+        RunAgent(AGENT, task, "takeover", params, (), int(SERVICE_S * 1000), node) for node in nodes
     ]
     faults = []
     for asked, answer in context.client.calls(wanted):

@@ -8,7 +8,7 @@ import resource
 
 import pytest
 
-from pcsx.daemon.io.realtime import granted, take_real_time
+from pcsx.realtime import granted, take_real_time
 
 _NOBODY = 65534
 

@@ -10,8 +10,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from pcsx.daemon.io import watchdog
-from pcsx.daemon.io.watchdog import Watchdog
+from pcsx import watchdog
+from pcsx.watchdog import Watchdog
 
 
 def test_it_is_petted_by_bytes_and_disarmed_by_the_magic_letter(tmp_path: Path):

@@ -81,6 +81,7 @@ def _begun(run: Run, progress: TakeoverProgress) -> Context:
     """Check the running Pacemaker, and return what the steps need."""
     from pcsx.cib import takeover
     from pcsx.cib.members import members_of
+    from pcsx.cib.unsupported_agents import sbd_devices
     from pcsx.shell.commands.cluster.takeover import (
         installed_agents,
         missing_agents,
@@ -98,12 +99,14 @@ def _begun(run: Run, progress: TakeoverProgress) -> Context:
     ring, _ = ring_rows(_corosync_conf(run), dict(members_of(cib)))
     installed = installed_agents(run)
     show_rows(run, [*rows, *ring, *missing_agents(taken, installed)])
+    runs_sbd = pacemaker.runs_sbd()
     lost = [
         *fencing.lost_devices(taken, installed),
-        *fencing.running_sbd(taken, runs_here=pacemaker.runs_sbd()),
+        *fencing.running_sbd(taken, runs_here=runs_sbd),
         *fencing.lost_quorum_device(ring, is_running=True),
     ]
     steps.ready(cib, rows, lost, run)
+    progress.has_sbd = runs_sbd and bool(sbd_devices(taken))
     progress.maintenance = compare.maintenance_of(cib)
     if not run.flag("dry-run"):
         path = progress.keep_configuration(cib.to_bytes())

@@ -122,6 +122,7 @@ def _lost_protection(
     from pcsx.shell.takeover import fencing
 
     lost = list(fencing.lost_devices(taken, installed if run.is_live else None))
+    lost += fencing.missing_readers(taken, run.cib() if run.is_live else None)
     sbd = list(fencing.imported_sbd(taken))
     if sbd and run.is_live:
         status = run.source.call(GetStatus())

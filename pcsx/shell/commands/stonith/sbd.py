@@ -1,39 +1,37 @@
-"""`stonith sbd`: pcs's commands for watchdogs and shared disks.
+"""`stonith sbd`: pcs's commands for shared disks and watchdogs.
 
-The daemon feeds the node's watchdog itself. Poison pills on a shared disk are not supported.
+With disks, a reader on each node feeds the watchdog (`pcsx/sbd`). Without, the daemon does.
 """
 
 from __future__ import annotations
 
+import json
 from pathlib import Path
 from typing import Any, Final
 
-from pcsx.errors import NotSupported
+from pcsx.errors import Failed, Finding, NotSupported, unknown
+from pcsx.shell.commands.stonith import sbd_disks
+from pcsx.shell.core import args
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import IGNORED, CommandGroup
 from pcsx.shell.foreign import unsupported
 
 DEVICES: Final = Path("/sys/class/watchdog")
-_DISK: Final = (
-    "pcsx does not fence by messages on a shared disk: sbd, which reads them, does not run without "
-    "Corosync, so fence_sbd is never believed",
-    "Use a device that cuts power (pcsx stonith list), fence_scsi for the shared disk, or "
-    "watchdogs: pcsx stonith sbd enable tells how.",
-)
+_OF_NODES: Final = {"device": "SBD_DEVICE", "watchdog": "SBD_WATCHDOG_DEV"}
+_VARIABLES: Final = (
+    "SBD_DELAY_START", "SBD_STARTMODE", "SBD_TIMEOUT_ACTION", "SBD_WATCHDOG_TIMEOUT",
+)  # fmt: skip
 
 
 def register(level: CommandGroup) -> None:
     """Add the level of this file to *level*."""
-    sbd = CommandGroup("sbd", "Show the nodes' watchdogs, which the daemon feeds itself.")
-    sbd.verb("enable", usage="[NAME=VALUE]...")(enable)
+    sbd = CommandGroup("sbd", "Fence by shared disks and watchdogs.")
+    usage = "[device=PATH[@NODE]]... [watchdog=PATH[@NODE]]... [SBD_OPTION=VALUE]..."
+    sbd.verb("enable", usage=usage, options={"no-watchdog-validation": IGNORED})(enable)
     sbd.verb("disable", usage="")(disable)
-    sbd.verb("status", options={"full": IGNORED})(status)
+    sbd.verb("status", options={"full": "Show the headers of the disks too."})(status)
     sbd.verb("config")(config)
-    sbd.commands["enable"].hidden = sbd.commands["disable"].hidden = True
-    device = CommandGroup("device", "Explain what replaces fencing by a shared disk.")
-    unsupported.register(device, {"setup": _DISK, "message": _DISK, "add": _DISK, "remove": _DISK})
-    device.hidden = True
-    sbd.add_command(device)
+    sbd_disks.register(sbd)
     watchdog = CommandGroup("watchdog", "Show the watchdogs of this machine.", default="list")
     watchdog.verb("list")(watchdogs)
     unsupported.register(
@@ -50,24 +48,102 @@ def register(level: CommandGroup) -> None:
 
 
 def enable(run: Run, words: list[str]) -> None:
-    """Explain how to arm a watchdog: by the settings of each node.
+    """Have each node read its slot on one to three shared disks, from now on and at each boot.
+
+    The settings are stored in each node's /etc/default/sbd or /etc/sysconfig/sbd; those that are
+    not given stay as they are there. The options are SBD_STARTMODE, SBD_DELAY_START,
+    SBD_TIMEOUT_ACTION and SBD_WATCHDOG_TIMEOUT, which the timeout on the disks overrides. Nothing
+    changes unless all nodes find their disks and their watchdog. No service is restarted.
 
     \b
-    Example:
-        pcsx stonith sbd enable
+    Example: then create a device with the agent fence_sbd
+        pcsx stonith sbd enable device=/dev/disk/by-id/scsi-sbd1 watchdog=/dev/watchdog
     """
-    if any(word.startswith("device=") for word in words):
-        raise NotSupported(*_DISK)
-    raise NotSupported(
-        "the daemon feeds the watchdog itself, without sbd",
-        "This needs three nodes, or two and a witness. "
-        'On each node, in pcsx.toml: watchdog = "/dev/watchdog"; then restart the daemon, and: '
+    from pcsx.shell import sbd_nodes
+
+    if not run.is_live and not any(word.startswith("device=") for word in words):
+        raise _without_disks()
+    nodes = _all_nodes(run)
+    changed = _variables_by_node(words, nodes)
+    if not any("SBD_DEVICE" in each for each in changed.values()):
+        stored = _stored(nodes)
+        if not any(each.get("SBD_DEVICE") for each in stored.values()):
+            raise _without_disks()
+    sbd_nodes.on_nodes("check-enable", changed)
+    if run.acts(f"start the reader of sbd's disks on {', '.join(nodes)}"):
+        run.changed = True
+        sbd_nodes.on_nodes("enable", changed)
+        sbd_nodes.await_readers(run, nodes)
+        run.print(f"The readers run on {', '.join(nodes)}.")
+        run.note("To prove that the nodes can fence each other: pcsx stonith test")
+
+
+def _without_disks() -> NotSupported:
+    return NotSupported(
+        "without a disk, the daemon feeds the watchdog itself, without sbd",
+        "Name a disk by device=PATH. Or else, with three nodes, or two and a witness: "
+        'on each node, in pcsx.toml: watchdog = "/dev/watchdog"; then restart the daemon, and: '
         "pcsx property set stonith-watchdog-timeout=-1",
     )
 
 
+def _all_nodes(run: Run) -> list[str]:
+    """Return the online members; raise if others are offline, unless that is forced."""
+    from pcsx.protocol import GetStatus
+
+    run.live_only("it changes the nodes")
+    nodes = run.source.call(GetStatus())["nodes"]
+    hint = "Start it first, or run this command again when it is back."
+    run.judge(
+        Finding.error("not-asked", name, f"{name} is offline", hint=hint, force="not-asked")
+        for name in (node["name"] for node in nodes if not node["online"])
+    )
+    return [node["name"] for node in nodes if node["online"]]
+
+
+def _variables_by_node(words: list[str], nodes: list[str]) -> dict[str, dict[str, str]]:
+    """Return the variables that *words* set on each node. A node's own paths replace the others."""
+    paths: dict[tuple[str, str], list[str]] = {}
+    others = []
+    for word in words:
+        name, _, value = word.partition("=")
+        if name not in _OF_NODES:
+            others.append(word)
+            continue
+        path, _, node = value.rpartition("@") if "@" in value else (value, "", "")
+        if node and node not in nodes:
+            raise Failed(*unknown("online node", node, nodes, "pcsx status"))
+        if not path.startswith("/") or set(path) & set(",;\n"):
+            raise args.wrong_words(f"{name} needs one absolute path, not '{path}'")
+        paths.setdefault((_OF_NODES[name], node), []).append(path)
+    options = args.filled(others)
+    for name, value in options.items():
+        if name not in _VARIABLES or not value.isprintable():
+            allowed = ", ".join((*_OF_NODES, *_VARIABLES))
+            raise args.wrong_words(f"invalid SBD option '{name}', allowed options are: {allowed}")
+    return {
+        node: options
+        | {
+            name: ";".join(each)
+            for at in ("", node)
+            for (name, of), each in paths.items()
+            if of == at
+        }
+        for node in nodes
+    }
+
+
+def _stored(nodes: list[str]) -> dict[str, dict[str, str]]:
+    from pcsx.shell import sbd_nodes
+
+    found = sbd_nodes.on_nodes("variables", {node: {} for node in nodes})
+    return {node: json.loads(found[node]) for node in nodes}
+
+
 def disable(run: Run, words: list[str]) -> None:
-    """Report that sbd is not used. The exit status is 1 if fencing relies on watchdogs.
+    """Stop the readers of the shared disks. Their settings stay, and no service is restarted.
+
+    This is refused while a fence device needs them, or while fencing relies on watchdogs alone.
 
     \b
     Example:
@@ -75,7 +151,24 @@ def disable(run: Run, words: list[str]) -> None:
     """
     from pcsx.cib.attributes import property_of
     from pcsx.cib.cluster_options import cluster_options
+    from pcsx.cib.unsupported_agents import reader_reports, sbd_devices
+    from pcsx.shell import sbd_nodes
 
+    if run.is_live and any(reader_reports(run.cib()).values()):
+        code = "fence-device-unusable"
+        run.judge(
+            Finding.error(
+                code, id, f"{id} would fence no node any more",
+                hint=f"Delete it first: pcsx stonith delete {id}", force=code,
+            )
+            for id in sbd_devices(run.cib())
+        )  # fmt: skip
+        nodes = _all_nodes(run)
+        if run.acts(f"stop the reader of sbd's disks on {', '.join(nodes)}"):
+            run.changed = True
+            sbd_nodes.on_nodes("disable", {node: {} for node in nodes})
+            run.print(f"The readers have stopped on {', '.join(nodes)}.")
+        return
     if cluster_options(run.cib()).watchdog_timeout_ms:
         value = property_of(run.cib(), "stonith-watchdog-timeout")
         raise NotSupported(
@@ -87,36 +180,55 @@ def disable(run: Run, words: list[str]) -> None:
 
 
 def status(run: Run, words: list[str]) -> None:
-    """Show for each node whether its watchdog is armed, and its timeout.
+    """Show each node's reader or armed watchdog, and the messages on this node's disks.
 
     \b
     Example:
         pcsx stonith sbd status
     """
+    from pcsx.cib.unsupported_agents import reader_reports, sbd_devices
     from pcsx.protocol import GetStatus
 
     run.live_only("it asks the nodes")
-    nodes: list[dict[str, Any]] = run.source.call(GetStatus())["nodes"]
-    run.give([{"name": one["name"], "watchdog_ms": one.get("watchdog_ms", 0)} for one in nodes])
-    for one in nodes:
-        timeout_ms = one.get("watchdog_ms", 0)
+    answer = run.source.call(GetStatus())
+    reports, rows = reader_reports(run.cib()), list[dict[str, Any]]()
+    uses_disks = any(reports.values()) or bool(sbd_devices(run.cib()))
+    for node in answer["nodes"]:
+        name, timeout_ms = node["name"], node.get("watchdog_ms", 0)
+        rows.append({"name": name, "watchdog_ms": timeout_ms})
         text = f"resets it after {timeout_ms / 1000:g} s" if timeout_ms else "no watchdog is armed"
-        run.print(f"{one['name']}: {text}")
+        if report := reports.get(name):
+            rows[-1]["reader"] = {"wait_s": report.wait_s, "fault": report.fault}
+            text = f"its reader runs; {report.fault or 'all disks are read'}"
+        elif uses_disks:
+            text = "no reader runs" if node["online"] else "offline"
+        run.print(f"{name}: {text}")
+    run.give(rows)
+    if reports.get(answer["cluster"]["me"]):
+        sbd_disks.show(run)
 
 
 def config(run: Run, words: list[str]) -> None:
-    """Show whether fencing relies on watchdogs, and how long it waits for them.
+    """Show whether fencing relies on watchdogs alone, and the settings of the nodes' readers.
 
     \b
     Example:
         pcsx stonith sbd config
     """
     from pcsx.cib.attributes import property_of
+    from pcsx.cib.unsupported_agents import reader_reports
 
     value = property_of(run.cib(), "stonith-watchdog-timeout") or "0"
-    run.give({"stonith-watchdog-timeout": value})
     run.print(f"stonith-watchdog-timeout={value}")
-    run.note("The watchdog of each node is set in its pcsx.toml: watchdog")
+    nodes = [name for name, report in reader_reports(run.cib()).items() if report and run.is_live]
+    stored = _stored(nodes) if nodes else {}
+    run.give({"stonith-watchdog-timeout": value} | ({"nodes": stored} if stored else {}))
+    for node, variables in stored.items():
+        run.print(f"{node}:")
+        for name, text in sorted(variables.items()):
+            run.print(f"  {name}={text}")
+    if not stored:
+        run.note("The watchdog of each node is set in its pcsx.toml: watchdog")
 
 
 def watchdogs(run: Run, words: list[str]) -> None:

@@ -30,6 +30,8 @@ def reading(machine: str) -> int:
 _GET_SUPPORT: Final = reading(os.uname().machine) | 0x285700
 _SET_TIMEOUT: Final = 0xC0045706
 _GET_TIMEOUT: Final = reading(os.uname().machine) | 0x045707
+_SET_OPTIONS: Final = reading(os.uname().machine) | 0x045704
+_DISABLE_CARD: Final = 1
 _INFO: Final = struct.Struct("II32s")
 _MAGIC_CLOSE: Final = 0x0100
 # linux/reboot.h
@@ -42,6 +44,7 @@ _FIRST_PROCESSES: Final = "pid:[4026531836]"
 KEEPER: Final = "pcsx-watchdog"
 """The name of the process that pets a device which cannot be disarmed."""
 _PETTING: Final = "while printf . >&3; do sleep 0.5 3>&-; done"
+_OFFERING: Final = 'while printf . >"$1"; do sleep 1; done'
 _KEEPER_ENDS_S: Final = 0.5
 """Longest wait in seconds for that process's end."""
 
@@ -109,7 +112,7 @@ class Watchdog:
         if self._fd >= 0:
             with contextlib.suppress(OSError):
                 if is_endless(self._fd):
-                    _begin_keeper(self._fd, self._path)
+                    _begin_keeper(_PETTING, self._path, self._fd)
                 else:
                     os.write(self._fd, b"V")
             os.close(self._fd)
@@ -117,7 +120,10 @@ class Watchdog:
 
 
 def is_endless(fd: int) -> bool:
-    """Return whether the driver never stops the device (`nowayout`)."""
+    """Return whether the driver never stops the device (`nowayout`).
+
+    A kernel may be built without these files. Then the device is asked to stop.
+    """
     device = os.fstat(fd).st_rdev
     places = [f"/sys/dev/char/{os.major(device)}:{os.minor(device)}/nowayout"]
     if os.major(device) == 10:  # /dev/watchdog is an alias of the first device
@@ -125,18 +131,28 @@ def is_endless(fd: int) -> bool:
     for place in places:
         with contextlib.suppress(OSError):
             return Path(place).read_text().strip() == "1"
+    try:
+        fcntl.ioctl(fd, _SET_OPTIONS, struct.pack("i", _DISABLE_CARD))
+    except OSError as error:
+        return error.errno == errno.EBUSY
     return False
 
 
-def _begin_keeper(fd: int, path: str) -> None:
-    """Start a separate process that pets the device open as *fd*."""
+def offer(path: str) -> None:
+    """Let another program open the device at *path*; if it cannot be disarmed, pet it till then."""
+    if _end_keepers(path):
+        _begin_keeper(_OFFERING, path)
+
+
+def _begin_keeper(script: str, path: str, fd: int | None = None) -> None:
+    """Start a separate process that pets the device by *script*, which gets *fd* as number 3."""
     null = os.open(os.devnull, os.O_RDWR | os.O_CLOEXEC)
     spawn = partial(
         os.posix_spawn,
         "/bin/sh",
-        (KEEPER, "-c", _PETTING, KEEPER, path),
+        (KEEPER, "-c", script, KEEPER, path),
         {"PATH": "/usr/bin:/bin"},
-        file_actions=[(os.POSIX_SPAWN_DUP2, fd, 3)]
+        file_actions=[(os.POSIX_SPAWN_DUP2, null if fd is None else fd, 3)]
         + [(os.POSIX_SPAWN_DUP2, null, number) for number in range(3)],
         setsigmask=(),
         setsigdef=(signal.SIGTERM, signal.SIGINT, signal.SIGPIPE),
@@ -149,19 +165,22 @@ def _begin_keeper(fd: int, path: str) -> None:
         os.close(null)
 
 
-def _end_keepers(path: str) -> None:
-    """End the process that pets the device at *path*, if any, because only one can hold it."""
+def _end_keepers(path: str) -> bool:
+    """End the process that pets the device at *path*; return whether there was one."""
+    found = False
     for file in Path("/proc").glob("[0-9]*/cmdline"):
         with contextlib.suppress(OSError):
             words = file.read_bytes().split(b"\0")
             if words[0] != KEEPER.encode() or path.encode() not in words:
                 continue
             os.kill(int(file.parent.name), signal.SIGTERM)
+            found = True
             until = time.monotonic() + _KEEPER_ENDS_S
             while (
                 file.read_bytes() and time.monotonic() < until
             ):  # a zombie has an empty command line
                 time.sleep(0.005)
+    return found
 
 
 def is_machines_own(run_dir: str) -> bool:
@@ -197,10 +216,10 @@ def reset_machine() -> str:
     return os.strerror(ctypes.get_errno())
 
 
-def press_reset(trigger: str) -> None:
-    """Have the kernel reset the machine without notifying drivers (SysRq `b`)."""
+def press_reset(trigger: str, key: bytes = b"b") -> None:
+    """Have the kernel reset the machine without notifying drivers, or obey another SysRq key."""
     fd = os.open(trigger, os.O_WRONLY | os.O_CLOEXEC)
     try:
-        os.write(fd, b"b")
+        os.write(fd, key)
     finally:
         os.close(fd)

@@ -1,0 +1,55 @@
+"""The program behind `agents/bundled/sbd.py`: a fence agent, or with a task `ocf:pcsx:sbd`."""
+
+from __future__ import annotations
+
+import json
+import os
+import sys
+
+from pcsx.errors import Failed
+
+
+def main(arguments: list[str]) -> int:
+    """Carry out the task in *arguments*, or else the action on standard input."""
+    try:
+        sys.stdout.write(_manage(arguments[0]) if arguments else _fence())
+    except (Failed, OSError) as error:
+        prefix = os.environ.get("OCF_EXIT_REASON_PREFIX", "")
+        print(f"{prefix}{error}", file=sys.stderr)
+        return 1
+    return 0
+
+
+def _fence() -> str:
+    from pcsx.sbd.fence import SbdAgent
+
+    lines = (line.rstrip("\n").partition("=") for line in sys.stdin)
+    return SbdAgent({name: value for name, _, value in lines}).run()
+
+
+def _manage(task: str) -> str:
+    from pcsx.sbd import service
+    from pcsx.sbd.settings import read_variables
+    from pcsx.watchdog import is_machines_own
+
+    if task == "variables":
+        return json.dumps(read_variables())
+    if not is_machines_own(os.environ.get("PCSX_RUN_DIR", "/")):
+        raise Failed("this daemon is not the machine's own, as its run directory is not below /run")
+    changed = {
+        name.removeprefix("OCF_RESKEY_"): value
+        for name, value in os.environ.items()
+        if name.startswith("OCF_RESKEY_SBD_")
+    }
+    tasks = {
+        "check-enable": lambda: service.check_enable(changed),
+        "enable": lambda: service.enable(changed, os.environ["PCSX_NODE"]),
+        "disable": service.disable,
+        "check-takeover": service.check_takeover,
+        "take-over": service.take_over,
+        "give-back": service.give_back,
+    }
+    if task not in tasks:
+        raise Failed(f"unknown action '{task}'")
+    tasks[task]()
+    return ""

@@ -1,0 +1,140 @@
+"""`stonith sbd device`: set up sbd's disks and write to them, from this machine and by sbd."""
+
+from __future__ import annotations
+
+import os
+import sys
+from pathlib import Path
+from typing import Final
+
+from pcsx.errors import Failed, Finding
+from pcsx.shell.core import args
+from pcsx.shell.core.asking import yes
+from pcsx.shell.core.run import Run
+from pcsx.shell.core.words import CommandGroup
+from pcsx.shell.foreign import unsupported
+from pcsx.values import parse_count
+
+_TIMEOUTS: Final = {
+    "watchdog-timeout": "-1", "allocate-timeout": "-2", "loop-timeout": "-3",
+    "msgwait-timeout": "-4",
+}  # fmt: skip
+_WATCHDOG_S: Final = 5
+_MESSAGES: Final = ("test", "reset", "off", "crashdump", "exit", "clear")
+_LISTED: Final = (
+    "the disks of the nodes are changed all together",
+    "Name all disks: pcsx stonith sbd enable device=PATH...; then update the fence device.",
+)
+
+
+def register(level: CommandGroup) -> None:
+    """Add the level of this file to *level*."""
+    device = CommandGroup("device", "Set up shared disks, and write messages to them.")
+    options = {**unsupported.ANY, "yes": "Do not ask for confirmation."}
+    device.verb("setup", usage="device=PATH... [NAME=SECONDS]...", options=options)(setup)
+    device.verb("message", usage="PATH NODE MESSAGE", options=unsupported.ANY)(message)
+    unsupported.register(device, {"add": _LISTED, "remove": _LISTED})
+    level.add_command(device)
+
+
+def setup(run: Run, words: list[str]) -> None:
+    """Set shared disks up for sbd. This overwrites their first megabytes.
+
+    The timeouts are watchdog-timeout (5 s), msgwait-timeout (twice that), allocate-timeout and
+    loop-timeout. Without a terminal, --yes or --force is needed.
+
+    \b
+    Example:
+        pcsx stonith sbd device setup device=/dev/disk/by-id/scsi-sbd1 watchdog-timeout=15
+    """
+    from pcsx.sbd.program import run_sbd
+
+    run.live_only("it writes to disks")
+    disks = [word.removeprefix("device=") for word in words if word.startswith("device=")]
+    if not disks:
+        raise args.misused(run.usage)
+    timeouts = _timeouts([word for word in words if not word.startswith("device=")])
+    for disk in disks:
+        _require_unused(run, disk)
+    if not run.acts(f"overwrite {', '.join(disks)}"):
+        return
+    question = f"Overwrite {', '.join(disks)}? [y/N] "
+    if not (run.force or run.flag("yes") or (sys.stdin.isatty() and yes(question))):
+        raise Failed(f"this would overwrite {', '.join(disks)}", "To do it, add --yes.")
+    run.changed = True
+    run_sbd(disks, *timeouts, "create")
+    run.print(f"Set up for sbd: {', '.join(disks)}")
+
+
+def _timeouts(words: list[str]) -> list[str]:
+    """Return sbd's options for the timeouts in *words*."""
+    seconds = {}
+    for name, text in args.filled(words).items():
+        if name not in _TIMEOUTS:
+            allowed = ", ".join(("device", *_TIMEOUTS))
+            raise args.wrong_words(f"invalid option '{name}', allowed options are: {allowed}")
+        if not (number := parse_count(text)) or number > 3600:
+            raise args.wrong_words(f"{name} must be 1 to 3600 seconds, not '{text}'")
+        seconds[name] = number
+    watchdog_s = seconds.setdefault("watchdog-timeout", _WATCHDOG_S)
+    if seconds.setdefault("msgwait-timeout", 2 * watchdog_s) <= watchdog_s:
+        raise args.wrong_words(f"msgwait-timeout must exceed watchdog-timeout ({watchdog_s})")
+    return [word for name, value in seconds.items() for word in (_TIMEOUTS[name], str(value))]
+
+
+def _require_unused(run: Run, path: str) -> None:
+    """Raise if the disk is mounted or otherwise held, or if a reader may depend on it."""
+    from pcsx.sbd.disk import SbdDisk
+
+    if not Path(path).is_block_device():
+        raise Failed(f"{path} is not a block device", "To list the disks: lsblk")
+    try:
+        os.close(os.open(path, os.O_RDONLY | os.O_EXCL))
+    except OSError as error:
+        raise Failed(f"cannot use {path}: {error.strerror}") from error
+    try:
+        with SbdDisk(path) as disk:
+            readers = [name for name, slot in disk.slots().items() if disk.mark(slot)]
+    except OSError:
+        return
+    if readers:
+        text = f"{path} is in use by the readers on {', '.join(readers)}"
+        hint = "Stop them first: pcsx stonith sbd disable"
+        run.judge([Finding.error("sbd-lost", path, text, hint=hint, force="sbd-lost")])
+
+
+def message(run: Run, words: list[str]) -> None:
+    """Write a message into a node's slot: test, reset, off, crashdump, exit or clear.
+
+    A reader clears test and exit, and goes on. The cluster does not learn of a reset by this
+    command; to fence a node, use stonith fence.
+
+    \b
+    Example: let a fenced node start again, with SBD_STARTMODE=clean
+        pcsx stonith sbd device message /dev/disk/by-id/scsi-sbd1 node1 clear
+    """
+    from pcsx.sbd.program import run_sbd
+
+    run.live_only("it writes to a disk")
+    path, node, text = words
+    if text not in _MESSAGES:
+        raise args.wrong_words(f"'{text}' is not a message; use one of: {', '.join(_MESSAGES)}")
+    if not Path(path).is_block_device():
+        raise Failed(f"{path} is not a block device", "To list the disks: lsblk")
+    if run.acts(f"write {text} for {node} to {path}"):
+        run.changed = True
+        run_sbd([path], "--", "message", node, text)
+
+
+def show(run: Run) -> None:
+    """Print the slots of this node's disks; with --full, their headers too."""
+    from pcsx.sbd.program import run_sbd
+    from pcsx.sbd.settings import read_variables, settings_of
+
+    try:
+        for disk in settings_of(read_variables()).disks:
+            run.print(f"\nMessages list on device '{disk}':")
+            for task in ("list", "dump") if run.flag("full") else ("list",):
+                run.print(run_sbd([disk], task).rstrip())
+    except Failed as error:
+        run.warn(str(error))
