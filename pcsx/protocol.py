@@ -506,8 +506,7 @@ class CheckReadiness(Request):
     """Check whether *node* (empty: this one) could start the services that it may take over.
 
     *cib* is a configuration as XML. If it is empty, the committed one is checked, and the result
-    enters the reserve. Answers `faults`, `risks` and `unchecked`, each with a reason by resource,
-    and `files`, with checksums.
+    enters the reserve. Answers a report as `pcsx.pe.reserve.readiness` describes it.
     """
 
     node: str = ""

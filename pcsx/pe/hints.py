@@ -47,7 +47,7 @@ def reasons_of_idle(work: WorkingSet, most: int) -> dict[str, str]:
     return {one.id: text for one in stuck if (text := first_reason(explainer, one))}
 
 
-def without_ticket(cib: Cib, wall: datetime) -> set[str]:
+def not_meant_to_run(cib: Cib, wall: datetime) -> set[str]:
     """Return the configured ids of the primitives that are not meant to run here now.
 
     They depend on a ticket of another site, or `stop-all-resources` is set.

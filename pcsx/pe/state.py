@@ -16,7 +16,7 @@ from pcsx.cib.document import Cib
 from pcsx.cib.tickets import plain_values
 from pcsx.pe.checks import check_objects, check_problems, is_checker
 from pcsx.pe.fence_limits import limit_problems, limits_object
-from pcsx.pe.hints import is_small, without_ticket
+from pcsx.pe.hints import is_small, not_meant_to_run
 from pcsx.pe.model import Bundle, Clone, Collective, Node, Primitive, Resource, Role, WorkingSet
 from pcsx.pe.report import (
     StatusReport,
@@ -116,7 +116,7 @@ def status_object(cib: Cib, live: Json | None, wall: datetime) -> tuple[dict[str
         "fence_limits": limits_object(work, cib),
         "failures": [_failure_object(failure) for failure in work.failures],
         "unpromoted": unpromoted,
-        "without_ticket": sorted(without_ticket(cib, wall))
+        "not_meant_to_run": sorted(not_meant_to_run(cib, wall))
         if (why or unpromoted) and not fault
         else [],
         "reserve": reserve_of(facts),
@@ -518,9 +518,9 @@ def _failure_problems(value: Json) -> Iterator[dict[str, str]]:
 def _severity(resource: Json, value: Json) -> str:
     """Return how bad it is that *resource* does not run: critical for a service that should."""
     is_wanted = resource["managed"] and not (resource["disabled"] or resource["orphan"])
-    is_here = resource["id"].partition(":")[0] not in value["without_ticket"]
+    is_meant = resource["id"].partition(":")[0] not in value["not_meant_to_run"]
     is_service = not resource["agent"].startswith("stonith:")
-    return "critical" if is_wanted and is_here and is_service else "warning"
+    return "critical" if is_wanted and is_meant and is_service else "warning"
 
 
 def _instances(value: Json, id: str) -> list[Json]:
@@ -570,7 +570,7 @@ def _idle_problems(value: Json) -> Iterator[dict[str, str]]:
 
 def _unpromoted_problems(value: Json) -> Iterator[dict[str, str]]:
     for id in value["unpromoted"]:
-        severity = "warning" if id in value["without_ticket"] else "critical"
+        severity = "warning" if id in value["not_meant_to_run"] else "critical"
         yield _problem(severity, f"{id} runs, but no instance is promoted.", f"pcsx why {id}")
 
 

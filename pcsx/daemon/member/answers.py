@@ -19,6 +19,7 @@ from pcsx.daemon.fencing.device_params import static_names
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.ledger import Fencing
 from pcsx.daemon.state.node_states import ALERT_FAULTS, FENCE_FAULTS, LOG
+from pcsx.daemon.state.reserve_reports import WAITS_FOR
 from pcsx.daemon.state.takeover_wait import watchdog_of
 from pcsx.pe.agent_health import lines_in
 from pcsx.ring.transport.frames import Reach
@@ -51,17 +52,7 @@ def cluster_of(
         if cluster_state.view
         else None,
         "log_index": cluster_state.ledger.index,
-        "waits_for": "; ".join(
-            text
-            for text in (
-                controller.waits_for,
-                *_absent_remotes(cluster_state),
-                *_waiting_bundles(cluster_state),
-            )
-            if text
-        )
-        if cluster_state.in_charge
-        else "",
+        "waits_for": waits_for(cluster_state, controller) or _shared_wait(cluster_state),
         "scheduler_fault": scheduler_fault_of(cluster_state),
         "alert_faults": [*_alert_faults(cluster_state)],
         "recovery": recovery_of(cluster_state, controller, devices),
@@ -77,6 +68,19 @@ def _alert_faults(cluster_state: ClusterState) -> Iterator[dict[str, str]]:
         report = node.attributes.get(ALERT_FAULTS) if node is not None else None
         for alert, reason in json.loads(report).items() if report else ():
             yield {"alert": alert, "node": cluster_state.name_of(id), "reason": reason}
+
+
+def waits_for(cluster_state: ClusterState, controller: Controller) -> str:
+    """Return what this node is waiting for as the DC, as text; empty on other nodes."""
+    if not cluster_state.in_charge:
+        return ""
+    texts = controller.waits_for, *_absent_remotes(cluster_state), *_waiting_bundles(cluster_state)
+    return "; ".join(filter(None, texts))
+
+
+def _shared_wait(cluster_state: ClusterState) -> str:
+    dc = cluster_state.node_table.nodes.get(cluster_state.dc)
+    return "" if dc is None or cluster_state.in_charge else dc.attributes.get(WAITS_FOR, "")
 
 
 def _absent_remotes(cluster_state: ClusterState) -> Iterator[str]:

@@ -46,7 +46,7 @@ from pcsx.daemon.keys.cluster_key import Rotation
 from pcsx.daemon.keys.member_keys import Keys
 from pcsx.daemon.keys.node_key import Rekeying
 from pcsx.daemon.member.alert_events import AlertEvents
-from pcsx.daemon.member.answers import cluster_of, nodes_of, quorum_of
+from pcsx.daemon.member.answers import cluster_of, nodes_of, quorum_of, waits_for
 from pcsx.daemon.member.cib_members import CibMembers
 from pcsx.daemon.member.crash_news import CrashNews
 from pcsx.daemon.member.decided_facts import DecidedFacts
@@ -66,6 +66,7 @@ from pcsx.daemon.member.remote_reports import RemoteReports
 from pcsx.daemon.member.reserve_events import ReserveEvents
 from pcsx.daemon.member.reserve_facts import reserve_facts
 from pcsx.daemon.member.rest_waiters import RestWaiters
+from pcsx.daemon.member.shared_waits import SharedWaits
 from pcsx.daemon.member.shutdown import Shutdown
 from pcsx.daemon.member.state_bytes import States
 from pcsx.daemon.member.state_repair import StateRepair
@@ -239,6 +240,7 @@ class Member:
         add(NodeReports(writer, takeover, self.alert_events, member_port, self._in_transition))
         add(Forecasts(state, own_report, numbers, lambda: controller.at_rest))
         self.readiness_checks = add(ReadinessChecks(state, local, own_report, numbers))
+        self.shared_waits = add(SharedWaits(own_report, partial(waits_for, state, controller)))
         self.own_faults = OwnFaults(state, ring, own_report)
         add(Unblocking(proposals, member_port))
         remote_reports = add(RemoteReports(writer, local, takeover, member_port))
@@ -372,7 +374,11 @@ class Member:
                     load=percent,
                     threshold=self.cluster_state.options.load_threshold,
                 )
-                return [*self.crash_news.look(now), *self.own_faults.look(now)]
+                return [
+                    *self.crash_news.look(now),
+                    *self.own_faults.look(now),
+                    *self.shared_waits.tick(now),
+                ]
             case events.Crashed():
                 return self.crash_news.happened(event, now)
             case events.UnitChanged():

@@ -363,7 +363,7 @@ links: The nodes have different numbers of addresses.
 loopback: The name resolves to a loopback address such as 127.0.0.1, which other machines cannot \
 reach. Correct /etc/hosts or give an address.
 cannot-start: A node could not start a resource that it may have to take over. Repair the cause \
-there; pcsx cluster check asks again.
+there, and ask again: pcsx cluster check
 start-risk: A resource can start on the node, but a file differs between nodes, or its unit is \
 not fit for a cluster. The meta attribute pcsx-skip-checks leaves such a check out.
 not-checked: A node cannot find out whether a resource would start there. This is not a fault.
