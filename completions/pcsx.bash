@@ -175,7 +175,10 @@ _pcsx_words() {
         'stonith op defaults set create') printf '%s\n' 'id=' 'score=' 'meta' 'rule' ;;
         'stonith op defaults set update') printf '%s\n' 'meta' ;;
         'stonith refresh') printf '%s\n' 'node=' ;;
-        'stonith sbd') printf '%s\n' 'config' 'status' 'watchdog' ;;
+        'stonith sbd') printf '%s\n' 'config' 'device' 'disable' 'enable' 'status' 'watchdog' ;;
+        'stonith sbd device') printf '%s\n' 'message' 'setup' ;;
+        'stonith sbd device setup') printf '%s\n' 'device=' ;;
+        'stonith sbd enable') printf '%s\n' 'device=' 'watchdog=' 'SBD_OPTION=' ;;
         'stonith sbd watchdog') printf '%s\n' 'list' ;;
         'stonith status') printf '%s\n' 'node=' ;;
         'stonith test') printf '%s\n' 'node=' ;;
@@ -338,6 +341,8 @@ _pcsx_options() {
         'stonith op defaults') printf '%s\n' '--all' '--full' '--no-expire-check' '--output-format=' ;;
         'stonith op defaults config') printf '%s\n' '--all' '--full' '--no-expire-check' '--output-format=' ;;
         'stonith refresh') printf '%s\n' '--node=' '--strict' ;;
+        'stonith sbd device setup') printf '%s\n' '--yes' ;;
+        'stonith sbd enable') printf '%s\n' '--no-watchdog-validation' ;;
         'stonith sbd status') printf '%s\n' '--full' ;;
         'stonith status') printf '%s\n' '--hide-inactive' '--full' ;;
         'stonith update') printf '%s\n' '--agent-validation' ;;
@@ -565,6 +570,7 @@ _pcsx_kinds() {
         'stonith op defaults update') printf '%s\n' 'reply' ;;
         'stonith op delete') printf '%s\n' 'device' 'operation' ;;
         'stonith refresh') printf '%s\n' 'device' ;;
+        'stonith sbd device message') printf '%s\n' 'node' ;;
         'stonith status') printf '%s\n' 'device' ;;
         'stonith test') printf '%s\n' 'device' ;;
         'stonith update') printf '%s\n' 'device' 'reply' ;;
@@ -1013,6 +1019,11 @@ _pcsx_is() {
         'stonith refresh') printf '%s\n' open ;;
         'stonith sbd') printf '%s\n' closed ;;
         'stonith sbd config') printf '%s\n' open ;;
+        'stonith sbd device') printf '%s\n' closed ;;
+        'stonith sbd device message') printf '%s\n' open ;;
+        'stonith sbd device setup') printf '%s\n' open ;;
+        'stonith sbd disable') printf '%s\n' open ;;
+        'stonith sbd enable') printf '%s\n' open ;;
         'stonith sbd status') printf '%s\n' open ;;
         'stonith sbd watchdog') printf '%s\n' open ;;
         'stonith sbd watchdog list') printf '%s\n' open ;;

@@ -308,7 +308,7 @@ function __pcsx_words
         case 'status resources'
             printf '%s\n' 'node='
         case 'stonith'
-            printf '%s\n' 'cleanup	Clear failures, so that the cluster tries again after it had given up.' 'config	Show how fence devices are configured, as text, as commands or as JSON.' 'confirm	Confirm that a lost node is powered off, so that its resources start elsewhere.' 'create	Create a fence device.' 'defaults	Show and set default values of all resources.' 'delete	Delete resources as one change, with their members and the constraints that name them.' 'describe	Show the parameters of a fence agent.' 'description	Show or set the description of an element; an empty text removes it.' 'disable	Stop resources and keep them stopped.' 'enable	Let the cluster start resources.' 'failcount	Show and clear the failure counts of resources.' 'fence	Fence a node now: reboot it, or switch it off.' 'history	Show which nodes were fenced.' 'level	Configure the order in which devices fence a node.' 'list	List the installed fence agents with their descriptions.' 'meta	Set meta attributes of a resource, group or clone; an empty value removes an attribute.' 'op	Add and delete operations of resources; set defaults for all.' 'refresh	Delete all operation records of a resource, and probe it again.' 'sbd	Show the nodes\' watchdogs, which the daemon feeds itself.' 'status	Show which fence devices run, and on which nodes.' 'test	Ask every device for the power state of every node, from every node.' 'update	Change parameters, operations and meta attributes of a fence device.' 'update-scsi-devices	Change the disks that a fence device guards by reservations.' 'verify	Check that all devices and nodes of all levels exist.'
+            printf '%s\n' 'cleanup	Clear failures, so that the cluster tries again after it had given up.' 'config	Show how fence devices are configured, as text, as commands or as JSON.' 'confirm	Confirm that a lost node is powered off, so that its resources start elsewhere.' 'create	Create a fence device.' 'defaults	Show and set default values of all resources.' 'delete	Delete resources as one change, with their members and the constraints that name them.' 'describe	Show the parameters of a fence agent.' 'description	Show or set the description of an element; an empty text removes it.' 'disable	Stop resources and keep them stopped.' 'enable	Let the cluster start resources.' 'failcount	Show and clear the failure counts of resources.' 'fence	Fence a node now: reboot it, or switch it off.' 'history	Show which nodes were fenced.' 'level	Configure the order in which devices fence a node.' 'list	List the installed fence agents with their descriptions.' 'meta	Set meta attributes of a resource, group or clone; an empty value removes an attribute.' 'op	Add and delete operations of resources; set defaults for all.' 'refresh	Delete all operation records of a resource, and probe it again.' 'sbd	Fence by shared disks and watchdogs.' 'status	Show which fence devices run, and on which nodes.' 'test	Ask every device for the power state of every node, from every node.' 'update	Change parameters, operations and meta attributes of a fence device.' 'update-scsi-devices	Change the disks that a fence device guards by reservations.' 'verify	Check that all devices and nodes of all levels exist.'
         case 'stonith cleanup'
             printf '%s\n' 'node=' 'operation=' 'interval='
         case 'stonith create'
@@ -350,7 +350,13 @@ function __pcsx_words
         case 'stonith refresh'
             printf '%s\n' 'node='
         case 'stonith sbd'
-            printf '%s\n' 'config	Show whether fencing relies on watchdogs, and how long it waits for them.' 'status	Show for each node whether its watchdog is armed, and its timeout.' 'watchdog	Show the watchdogs of this machine.'
+            printf '%s\n' 'config	Show whether fencing relies on watchdogs alone, and the settings of the nodes\' readers.' 'device	Set up shared disks, and write messages to them.' 'disable	Stop the readers of the shared disks.' 'enable	Have each node read its slot on one to three shared disks, from now on and at each boot.' 'status	Show each node\'s reader or armed watchdog, and the messages on this node\'s disks.' 'watchdog	Show the watchdogs of this machine.'
+        case 'stonith sbd device'
+            printf '%s\n' 'message	Write a message into a node\'s slot: test, reset, off, crashdump, exit or clear.' 'setup	Set shared disks up for sbd.'
+        case 'stonith sbd device setup'
+            printf '%s\n' 'device='
+        case 'stonith sbd enable'
+            printf '%s\n' 'device=' 'watchdog=' 'SBD_OPTION='
         case 'stonith sbd watchdog'
             printf '%s\n' 'list	List the watchdogs of this machine that the kernel reports, without opening them.'
         case 'stonith status'
@@ -670,8 +676,12 @@ function __pcsx_options
             printf '%s\n' '--all	Include sets whose rules have expired.' '--full	Show ids too.' '--no-expire-check	Do not check whether rules have expired.' '--output-format=	Print as text, cmd or json.'
         case 'stonith refresh'
             printf '%s\n' '--node=	Clear failures on this node only.' '--strict	Leave the other members of its group or clone alone.'
+        case 'stonith sbd device setup'
+            printf '%s\n' '--yes	Do not ask for confirmation.'
+        case 'stonith sbd enable'
+            printf '%s\n' '--no-watchdog-validation	Accepted for older scripts; has no effect.'
         case 'stonith sbd status'
-            printf '%s\n' '--full	Accepted for older scripts; has no effect.'
+            printf '%s\n' '--full	Show the headers of the disks too.'
         case 'stonith status'
             printf '%s\n' '--hide-inactive	Leave out resources that do not run.' '--full	Accepted for older scripts; has no effect.'
         case 'stonith update'
@@ -1119,6 +1129,8 @@ function __pcsx_kinds
             printf '%s\n' 'device' 'operation'
         case 'stonith refresh'
             printf '%s\n' 'device'
+        case 'stonith sbd device message'
+            printf '%s\n' 'node'
         case 'stonith status'
             printf '%s\n' 'device'
         case 'stonith test'
@@ -2009,6 +2021,16 @@ function __pcsx_is
         case 'stonith sbd'
             printf '%s\n' closed
         case 'stonith sbd config'
+            printf '%s\n' open
+        case 'stonith sbd device'
+            printf '%s\n' closed
+        case 'stonith sbd device message'
+            printf '%s\n' open
+        case 'stonith sbd device setup'
+            printf '%s\n' open
+        case 'stonith sbd disable'
+            printf '%s\n' open
+        case 'stonith sbd enable'
             printf '%s\n' open
         case 'stonith sbd status'
             printf '%s\n' open

@@ -103,7 +103,8 @@ def start_pacemaker(machines: Machines) -> None:
     machines.everywhere(
         f"set -e; {copies}; systemctl enable --now softdog; "
         f"printf 'SBD_DEVICE=\"{DISK}\"\\nSBD_WATCHDOG_DEV={WATCHDOG}\\n' >>/etc/default/sbd; "
-        "systemctl start pacemaker"
+        # Pacemaker cannot store its CIB in the machines' root, whose new files belong to root.
+        "mount -t tmpfs tmpfs /var/lib/pacemaker/cib; systemctl start pacemaker"
     )
     replace = "cibadmin --replace --scope resources --xml-file /resources.xml"
     until(lambda: machines.run("n1", replace, check=False).status == 0, 300, "Pacemaker is up", 3)

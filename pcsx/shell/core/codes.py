@@ -403,12 +403,12 @@ quorum-lost: The change would leave too few votes for quorum, and all resources 
 --force if that is intended.
 takeover-failed: A resource has failed in Pacemaker. Clean it up there before the takeover, or use \
 --force to take it over as it is.
-fence-device-unusable: A fence device can fence no node: it needs sbd or cluster-glue, or its \
-agent is not installed. Replace it by a device that cuts power.
+fence-device-unusable: A fence device cannot fence: a node has no reader of sbd's disks, or the \
+agent is not installed or not supported. Start the readers, or replace the device.
 quorum-device-lost: A quorum device votes only for Corosync. Remove it before a takeover, and add \
 a witness in its place with pcsx quorum witness add.
-sbd-lost: The cluster relies on sbd, which ends with Corosync. Disable sbd before a takeover, and \
-use a fence device, or have pcsx feed the watchdogs.
+sbd-lost: Fencing by sbd would stop working: its disks are in use, or it has none and ends with \
+Corosync. Disable sbd first.
 takeover-keys: By default fence_scsi makes a node's key from its number, which is not the same in \
 pcsx as in Corosync, so the wrong node could be fenced. Set key_value=hash in Pacemaker first.
 takeover-locks: The lock manager cannot be taken over while it runs: each node with a mounted GFS2 \

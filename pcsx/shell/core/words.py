@@ -97,6 +97,8 @@ option's value ends, and which abbreviations are unique.
 
 IGNORED: Final = "Accepted for older scripts; has no effect."
 """The help of an option that a command accepts and ignores."""
+UNLISTED: Final = "-"
+"""The help of an option that an earlier release accepted. It is ignored, and not shown."""
 
 TABLE: Final[Mapping[str, CommandOption]] = {
     **{option.name: option for option in GLOBAL},
@@ -278,7 +280,7 @@ class Command(WordsCommand):
                 metavar=option.metavar or None,
             )
             for option, text in ((TABLE[name], text) for name, text in self.accepts.items())
-            if len(option.name) > 1
+            if len(option.name) > 1 and text != UNLISTED
         ]
 
     def invoke(self, ctx: click.Context) -> None:

@@ -11,7 +11,7 @@ from pcsx.errors import Failed, Finding
 from pcsx.shell.core import args
 from pcsx.shell.core.asking import yes
 from pcsx.shell.core.run import Run
-from pcsx.shell.core.words import CommandGroup
+from pcsx.shell.core.words import UNLISTED, CommandGroup
 from pcsx.shell.foreign import unsupported
 from pcsx.values import parse_count
 
@@ -30,9 +30,10 @@ _LISTED: Final = (
 def register(level: CommandGroup) -> None:
     """Add the level of this file to *level*."""
     device = CommandGroup("device", "Set up shared disks, and write messages to them.")
-    options = {**unsupported.ANY, "yes": "Do not ask for confirmation."}
+    former = dict.fromkeys(unsupported.ANY, UNLISTED)
+    options = {**former, "yes": "Do not ask for confirmation."}
     device.verb("setup", usage="device=PATH... [NAME=SECONDS]...", options=options)(setup)
-    device.verb("message", usage="PATH NODE MESSAGE", options=unsupported.ANY)(message)
+    device.verb("message", usage="PATH NODE MESSAGE", options=former)(message)
     unsupported.register(device, {"add": _LISTED, "remove": _LISTED})
     level.add_command(device)
 
