@@ -43,6 +43,7 @@ LAYERS = {
     "pcsx.daemon": 4,
     "pcsx.corosync": 5,
     "pcsx.sam": 5,
+    "pcsx.checker": 5,
     "pcsx.sbd": 5,
     "pcsx.shell": 5,
     "pcsx.web": 5,

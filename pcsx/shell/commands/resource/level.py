@@ -29,6 +29,7 @@ ROOMS: Final = {
     "groups": "group ungroup clone promotable unclone",
     "bundles": "bundle",
     "operations": "op",
+    "check": "check",
     "defaults": "defaults",
     "show": "config show relations status",
     "history": "failcount timing",

@@ -1,0 +1,38 @@
+"""The result of a check after a series of attempts."""
+
+from __future__ import annotations
+
+from pcsx.cib.checks import FAILS, HOLDS, UNSURE, Check
+
+
+class CheckVerdict:
+    """Counts the attempts of *check*, which began at *began_ms*.
+
+    A check that has failed holds again only after as many passes in a row as it may have misses.
+    """
+
+    def __init__(self, check: Check, began_ms: int) -> None:
+        self._misses_max = check.misses
+        self._starts_until_ms = began_ms + check.start_ms
+        self._misses = 0
+        self._passes_needed = 0
+        self._has_passed = False
+        self.result = ""
+        """HOLDS, UNSURE or FAILS; empty before the first attempt."""
+        self.reason = ""
+        """The reason of the last miss."""
+
+    def take(self, reason: str, now_ms: int) -> None:
+        """Count an attempt that missed for this *reason*, or passed if it is empty."""
+        if not reason:
+            self._has_passed, self._misses = True, 0
+            self._passes_needed = max(0, self._passes_needed - 1)
+            self.result = UNSURE if self._passes_needed else HOLDS
+            return
+        self._misses += 1
+        self.reason = reason if self._has_passed else f"{reason}; it has not passed since the start"
+        is_starting = not self._has_passed and now_ms < self._starts_until_ms
+        if self._passes_needed or (self._misses >= self._misses_max and not is_starting):
+            self.result, self._passes_needed = FAILS, self._misses_max
+        else:
+            self.result = UNSURE

@@ -1,0 +1,211 @@
+"""`resource check`: checks of a service by HTTP, TCP or a command, and of the network."""
+
+from __future__ import annotations
+
+from dataclasses import asdict
+from datetime import UTC, datetime
+
+from pcsx.cib.checks import PREFIX, Check, ConfiguredCheck, configured, from_words
+from pcsx.cib.edit import checks, read
+from pcsx.errors import Failed, Finding, Refused
+from pcsx.redact import masked
+from pcsx.shell.core import args
+from pcsx.shell.core.run import Run
+from pcsx.shell.core.words import CommandGroup
+
+
+def register(level: CommandGroup) -> None:
+    """Add the commands of this file to *level*."""
+    check = CommandGroup(
+        "check",
+        """Check that a service answers, and that its node reaches the network.
+
+        A service whose check fails is recovered like any other that has failed. A check of the
+        network moves the service to a node where it holds.
+
+        \b
+        Example:
+            pcsx resource check add web http://127.0.0.1/health
+            pcsx resource check add vip link:eth1
+        """,
+        default="list",
+    )
+    check.verb("add", usage="ID CHECK...")(add)
+    check.verb("remove", "delete", usage="ID [CHECK]...", options={"all": "Remove all checks."})(
+        remove
+    )
+    check.verb("list", "config", usage="[ID]")(show)
+    check.verb("run", usage="ID [node=NODE]")(run_once)
+    level.add_command(check)
+
+
+def add(run: Run, words: list[str]) -> None:
+    """Add a check to a resource. The resource is not restarted.
+
+    \b
+    Checks of a service run where it runs:
+        http://HOST[:PORT][/PATH], https://…   the status is from 200 to 399
+        tcp://HOST:PORT                        the port accepts a connection
+        -- COMMAND                             the command exits with 0
+    Checks of the network run on every node:
+        link:DEVICE                            the device is up and has a carrier
+        ping:HOST                              the host answers
+
+    \b
+    Options follow the check, or stand before the -- of a command:
+        interval=1s timeout=1s   for the network, both are 500ms
+        misses=3                 attempts in a row that must fail
+        start=60s                time to pass for the first time after a start
+        role=Promoted            only in this role (or Unpromoted)
+        status=200-399 contains=TEXT verify=false   for HTTP and HTTPS
+
+    \b
+    Example: a page that must have a text
+        pcsx resource check add web http://127.0.0.1/health contains=ok
+    Example: a command
+        pcsx resource check add web timeout=5s -- test -e /srv/www/index.html
+    Example: the address leaves a node that does not reach the gateway
+        pcsx resource check add vip ping:192.0.2.1
+    """
+    id, check = words[0], _check_in(run, words)
+    base = run.cib()
+    new = checks.add(base, id, check)
+    twin = checks.twin_of(base, id, check)
+    if twin is not None and not run.flag("idempotent") and new == base:
+        text = f"{twin.resource} has the check {check.label} already"
+        raise Refused([Finding.error("check-exists", twin.resource, text)])
+    if twin is not None and twin.check != check:
+        _require_update(run, twin, check)
+    is_new = run.change(lambda cib: checks.add(cib, id, check))
+    added = checks.twin_of(run.cib(), id, check)
+    assert added is not None
+    if is_new and added.resource != id:
+        run.note(f"The check belongs to {added.resource}, which is in {id}.")
+    if is_new and run.is_live and not run.flag("dry-run"):
+        _warn_of_misses(run, added)
+
+
+def _check_in(run: Run, words: list[str]) -> Check:
+    """Return the check in the arguments, from which the parser has removed a `--`."""
+    after = len(run.argv) - run.argv.index("--") - 1 if "--" in run.argv else 0
+    at = len(words) - after
+    return from_words([*words[1:at], "--", *words[at:]] if after and at > 0 else words[1:])
+
+
+def _require_update(run: Run, twin: ConfiguredCheck, check: Check) -> None:
+    """Raise unless the user has asked to change the options of the check *twin*."""
+    from pcsx.shell.core.idempotence import require_update
+
+    if not run.flag("idempotent"):
+        text = f"{twin.resource} has the check {check.label} already, with other options"
+        hint = "To change it, add --idempotent --update."
+        raise Refused([Finding.error("check-exists", twin.resource, text, hint=hint)])
+    require_update(run, twin.resource, run.cib(), checks.add(run.cib(), twin.resource, check))
+
+
+def _warn_of_misses(run: Run, added: ConfiguredCheck) -> None:
+    """Try a new check, because a slip in it would have a sound service restarted."""
+    from pcsx.shell.checks import try_each
+
+    id, check = added.resource, added.check
+    for result in try_each(run, [added]):
+        if result.holds is None:
+            text = f"The check cannot be tried on {result.node}: {result.answer}"
+            run.warn(text, code="check-untried", subject=id)
+        elif not result.holds:
+            text = f"The check fails on {result.node} now: {result.answer}."
+            if not check.is_of_network:
+                text += f" {id} is restarted unless it passes within {check.start_ms / 1000:g} s."
+            run.warn(f"{text} To take it back: pcsx undo", code="check-fails", subject=id)
+
+
+def remove(run: Run, words: list[str]) -> None:
+    """Remove a check, named as it was added or by its number in the list; or --all checks.
+
+    \b
+    Example:
+        pcsx resource check remove web http://127.0.0.1/health
+    """
+    id = words[0]
+    if run.flag("all") == (len(words) > 1):
+        raise args.wrong_words(f"name one check, or use --all: pcsx resource check list {id}")
+    read.require_resource(run.cib(), id)
+    found = configured(run.cib(), id)
+    if words[1:]:
+        numbered = [one for one in found if [one.name.removeprefix(PREFIX)] == words[1:]]
+        is_number = len(words) == 2 and words[1].isdecimal()
+        found = numbered if is_number or numbered else _like(found, _check_in(run, words))
+    if not found:
+        text = f"{id} has no such check" if words[1:] else f"{id} has no checks"
+        hint = f"pcsx resource check list {id}"
+        raise Refused([Finding.error("no-such-check", id, text, hint=hint)])
+    if words[1:] and len(owners := dict.fromkeys(one.resource for one in found)) > 1:
+        raise Failed(f"{' and '.join(owners)} have this check: name one of them in place of {id}")
+    run.change(lambda cib: checks.remove(cib, found))
+
+
+def _like(candidates: list[ConfiguredCheck], check: Check) -> list[ConfiguredCheck]:
+    """Return the *candidates* with the target of *check*, and with the options that it has."""
+    return [
+        one
+        for one in candidates
+        if one.check.label == check.label and {*check.options} <= {*one.check.options}
+    ]
+
+
+def show(run: Run, words: list[str]) -> None:
+    """List the checks of a resource, or of all, and the nodes where a check of the network fails.
+
+    \b
+    Example:
+        pcsx resource check list web
+    """
+    from pcsx.pe.checks import check_objects
+    from pcsx.pe.read.working_set import working_set
+
+    if words:
+        read.require_resource(run.cib(), words[0])
+    found = configured(run.cib(), *words)
+    objects = check_objects(working_set(run.cib(), datetime.now(UTC)), found)
+    for one, value in zip(found, objects, strict=True):
+        options = {name: masked(name, text) for name, text in one.check.options}
+        value |= {"number": one.name.removeprefix(PREFIX), "options": options}
+        parts = [one.resource, value["number"], one.check.label]
+        parts += [f"{name}={text}" for name, text in options.items()]
+        for key, lead in (("fails", "fails on"), ("unchecked", "does not run on")):
+            parts += [f"({lead} {', '.join(value[key])})"] if value[key] else []
+        run.print("  ".join(parts))
+    run.give(objects)
+    if not found:
+        run.note("No checks are configured. To add one: pcsx resource check add --help")
+
+
+def run_once(run: Run, words: list[str]) -> None:
+    """Try the checks of a resource once, and show the answers. A miss restarts nothing.
+
+    The exit status is 1 unless all of them hold.
+
+    \b
+    Example:
+        pcsx resource check run web
+    """
+    from pcsx.shell.checks import try_checks
+
+    run.live_only("it asks the nodes")
+    id, options = words[0], args.pairs(words[1:])
+    if set(options) - {"node"}:
+        raise args.misused(run.usage)
+    read.require_resource(run.cib(), id)
+    if not configured(run.cib(), id):
+        raise Failed(f"{id} has no checks", "pcsx resource check add --help")
+    if not run.acts(f"try the checks of {id}"):
+        return
+    results = try_checks(run, id, options.get("node", ""))
+    if not results:
+        raise Failed(f"{id} does not run, so its checks cannot be tried", f"pcsx why {id}")
+    run.give([asdict(result) for result in results])
+    for result in results:
+        word = {True: "holds", False: "fails: ", None: "cannot be tried: "}[result.holds]
+        answer = "" if result.holds else result.answer
+        run.print(f"{result.resource} on {result.node}: {result.check} {word}{answer}")
+    run.exit_status = 0 if all(result.holds for result in results) else 1

@@ -1,0 +1,152 @@
+"""One attempt of each kind of check, against servers that the test starts on loopback."""
+
+from __future__ import annotations
+
+import os
+import socket
+import ssl
+import threading
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
+
+import pytest
+
+from pcsx.checker.attempts import attempt_of
+from pcsx.checker.verdict import CheckVerdict
+from pcsx.cib.checks import parse
+from tests.waiting import until
+
+
+def tried(text: str) -> str:
+    return attempt_of(parse(text))()
+
+
+@contextmanager
+def serving(answer: bytes, context: ssl.SSLContext | None = None) -> Iterator[tuple[int, list]]:
+    """Answer each request with *answer*; yield the port and the requests."""
+    requests = []
+
+    def serve():
+        while True:
+            try:
+                link, _ = server.accept()
+            except OSError:
+                return
+            with link, suppress(OSError):  # noqa: SIM117
+                with context.wrap_socket(link, server_side=True) if context else link as own:
+                    requests.append(own.recv(4096))
+                    own.sendall(answer)
+
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        threading.Thread(target=serve, daemon=True).start()
+        yield server.getsockname()[1], requests
+        server.shutdown(socket.SHUT_RDWR)
+
+
+CHUNKED = b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nre\r\n3\r\nady\r\n0\r\n\r\n"
+
+
+@pytest.mark.parametrize(
+    ("answer", "options", "reason"),
+    [
+        (b"HTTP/1.1 200 OK\r\n\r\n", "", ""),
+        (b"HTTP/1.0 302 Found\r\n\r\n", "", ""),
+        (b"HTTP/1.1 103 Hints\r\nLink: x\r\n\r\n" + CHUNKED, "contains=ready", ""),
+        (CHUNKED, "contains=chunked", "the answer lacks 'chunked'"),
+        (b"HTTP/1.1 503 Busy\r\n\r\n<b>no\ndisk</b>\x1b", "", "HTTP 503 Busy: no disk ?"),
+        (b"HTTP/1.1 401 Who\r\n\r\n", "status=200,401", ""),
+        (b"HTTP/1.1 302 Found\r\n\r\n", "status=200-299", "HTTP 302 Found"),
+        (b"SSH-2.0\r\n", "", r"the answer is not HTTP: b'SSH-2.0\r\n'"),
+        (b"", "", "the answer is empty"),
+    ],
+)
+def test_an_answer_passes_by_its_status_and_text(answer: bytes, options: str, reason: str):
+    with serving(answer) as (port, _):
+        assert tried(f"http://127.0.0.1:{port}/ timeout=60s {options}") == reason
+
+
+def test_a_password_is_sent_and_never_shown():
+    with serving(b"HTTP/1.1 403 No\r\n\r\nwrong: s3c/ret") as (port, requests):
+        reason = tried(f"http://me:s3c%2Fret@localhost:{port}/ä?a=1 timeout=60s")
+    assert reason == "HTTP 403 No: wrong: ********"
+    assert requests[0].startswith(b"GET /%%C3%%A4?a=1 HTTP/1.1\r\nHost: localhost:%d\r\n" % port)
+    assert b"Authorization: Basic bWU6czNjL3JldA==" in requests[0]
+
+
+def test_a_frozen_server_passes_tcp_but_not_http():
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        address = f"127.0.0.1:{server.getsockname()[1]}"
+        assert tried(f"tcp://{address} timeout=60s") == ""
+        assert tried(f"http://{address} timeout=100ms") == "no answer within 0.1 s"
+        server.shutdown(socket.SHUT_RD)
+        assert tried(f"tcp://{address} timeout=60s") == "Connection refused"
+
+
+def test_a_certificate_counts_only_with_verify(tmp_path: Path):
+    with serving(b"HTTP/1.1 200 OK\r\n\r\n", server_context(tmp_path)) as (port, _):
+        assert tried(f"https://127.0.0.1:{port} timeout=60s") == ""
+        assert "CERTIFICATE_VERIFY" in tried(f"https://127.0.0.1:{port} timeout=60s verify=yes")
+
+
+def server_context(place: Path) -> ssl.SSLContext:
+    from datetime import UTC, datetime
+
+    from cryptography import x509
+    from cryptography.hazmat.primitives import hashes, serialization
+    from cryptography.hazmat.primitives.asymmetric import ec
+
+    key, name = ec.generate_private_key(ec.SECP256R1()), x509.Name.from_rfc4514_string("CN=test")
+    times = datetime(2020, 1, 1, tzinfo=UTC), datetime(2021, 1, 1, tzinfo=UTC)
+    made = x509.CertificateBuilder(name, name, key.public_key(), 1, *times)
+    pem, plain = serialization.Encoding.PEM, serialization.NoEncryption()
+    private = key.private_bytes(pem, serialization.PrivateFormat.PKCS8, plain)
+    (place / "both.pem").write_bytes(private + made.sign(key, hashes.SHA256()).public_bytes(pem))
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(place / "both.pem")
+    return context
+
+
+def test_a_command_passes_by_its_exit_status():
+    assert tried("timeout=60s -- test 'a b' = 'a b'") == ""
+    assert tried("timeout=60s -- 'echo one; echo two >&2; exit 3'") == "exit status 3: two"
+    assert tried("timeout=60s -- /nowhere/program now") == "No such file or directory"
+    assert tried("timeout=100ms -- yes on") == "no answer within 0.1 s"
+
+
+def test_a_command_leaves_no_process(tmp_path: Path):
+    assert tried(f"timeout=60s -- 'sleep 600 & echo $! >{tmp_path}/pid'") == ""
+    process = Path(f"/proc/{int((tmp_path / 'pid').read_text())}/cwd")
+    until(lambda: not process.exists(), 30, "the process has ended")
+
+
+def test_a_link_must_exist():
+    assert tried("link:lo") == ""
+    assert tried("link:pcsx-none") == "the device pcsx-none does not exist"
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="needs root: ICMP")
+def test_loopback_answers_ping():
+    assert tried("ping:127.0.0.1 timeout=60s") == ""
+
+
+def results(text: str, attempts: str) -> str:
+    """Return the first letters of the results after *attempts*, a second apart: + passes."""
+    verdict, letters = CheckVerdict(parse(text), 0), ""
+    for second, sign in enumerate(attempts, 1):
+        verdict.take("" if sign == "+" else "missed", second * 1000)
+        letters += verdict.result[0]
+    return letters
+
+
+def test_only_misses_in_a_row_fail_a_check():
+    assert results("link:lo", "+--+---") == "huuhuuf"
+
+
+def test_a_failed_check_must_pass_as_often_to_hold_again():
+    assert results("link:lo", "---++-+++") == "uufuufuuh"
+
+
+def test_a_slow_start_is_not_a_failure_until_the_first_pass():
+    assert results("start=6s -- true", "------") == "uuuuuf"
+    assert results("start=60s -- true", "----+---") == "uuuuhuuf"

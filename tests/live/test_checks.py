@@ -1,0 +1,97 @@
+"""Checks with real nginx: a frozen server, a pulled cable, a dead gateway, an older node."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from tests.live import checked
+from tests.live.checked import GATEWAY, PAGE, answers, cable, holder, results
+from tests.live.cluster import Cluster
+from tests.live.lab import Lab, until
+from tests.live.test_two_releases import Mixed
+from tests.released.tree import unpack_released
+
+pytestmark = pytest.mark.live
+
+
+@pytest.fixture(scope="module")
+def cluster() -> Iterator[Cluster]:
+    with Lab(3) as lab:
+        made = Cluster(lab)
+        made.form()
+        checked.serve(made)
+        made.pcsx(f"resource check add web {PAGE} --wait=120")
+        yield made
+        assert lab.power_log == [], "no check has a node fenced"
+
+
+def test_a_frozen_nginx_answers_again(cluster: Cluster, figure):
+    assert cluster.status()["failures"] == []
+    away_s, stop_s = checked.freeze(cluster)
+    figure("nginx is frozen", "it answers again, without its stop", away_s - stop_s)
+    figure("nginx is frozen", "its stop", stop_s)
+    assert f"{PAGE}: no answer within 1 s" in cluster.pcsx("why --failed web").out
+    cluster.pcsx("resource cleanup web --wait=120")
+
+
+@pytest.mark.parametrize("check", ["link:eth1", f"ping:{GATEWAY}"])
+def test_the_address_leaves_a_pulled_cable(cluster: Cluster, figure, check: str):
+    cluster.pcsx(f"resource check add vip {check} --wait=120")
+    first, moved_s = checked.pull(cluster)
+    figure(f"the client cable is pulled, {check}", "the address is elsewhere", moved_s)
+    until(lambda: answers(cluster), 120, "clients get the page", 0.1)
+    assert holder(cluster) is not first
+    assert f"The check {check} of vip fails on {first.name}." in cluster.pcsx("status").out
+    assert "does not hold there" in cluster.pcsx(f"why vip --on {first.name}").out
+    cable(cluster, first.number, "up")
+    cluster.pcsx(f"resource check remove vip {check} --wait=120")
+    until(lambda: not results(cluster), 60, "the results are deleted", 0.2)
+
+
+def test_the_address_stays_when_the_gateway_is_dead(cluster: Cluster):
+    cluster.pcsx(f"resource check add vip ping:{GATEWAY} misses=6 --wait=120")
+    until(lambda: results(cluster) == ["holds"] * 3, 60, "the check holds on all nodes", 0.2)
+    machine = holder(cluster)
+    nginx = machine.path("/run/nginx/nginx.pid").read_text()
+    for state, result in (("down", "fails"), ("up", "holds")):
+        cable(cluster, 250, state)
+        until(lambda: results(cluster) == [result] * 3, 60, f"it {result} on all", 0.2)  # noqa: B023
+        cluster.settle()
+        assert holder(cluster) is machine
+        assert ("clients may not reach vip" in cluster.pcsx("status").out) == (state == "down")
+    assert machine.path("/run/nginx/nginx.pid").read_text() == nginx
+    cluster.pcsx("resource check remove vip --all --wait=120")
+
+
+def test_checks_go_on_after_a_restart_of_the_daemon(cluster: Cluster):
+    machine = holder(cluster)
+
+    def checkers() -> set[int]:
+        return {pid for pid, line in machine.processes().items() if "pcsx.checker run" in line}
+
+    before = checkers()
+    cluster.pcsx("cluster restart --wait=120", machine)
+    until(lambda: checkers() - before, 120, "a new checker runs", 0.2)
+    cluster.settle()
+    assert len(checkers()) == 1 and cluster.status()["failures"] == []
+    checked.freeze(cluster)
+
+
+def test_a_node_of_the_last_release_runs_the_service_unchecked(tmp_path: Path):
+    unpack_released(tmp_path)
+    with Lab(3) as lab:
+        mixed = Mixed(lab, 3, tmp_path)
+        mixed.form()
+        checked.serve(mixed)
+        mixed.pcsx(f"resource check add web {PAGE}")
+        assert "cannot be tried on n3" in mixed.pcsx("resource check add vip link:eth1").err
+        mixed.pcsx("resource move service n3 --wait=120")
+        assert holder(mixed).name == "n3" and answers(mixed)
+        assert "No checks run on n3" in mixed.pcsx("status").out
+        mixed.pcsx("resource move service n1 --wait=120")
+        cable(mixed, 1, "down")
+        until(lambda: not lab["n1"].holds(checked.ADDRESS) and answers(mixed), 120, "moved", 0.2)
+        assert lab.power_log == []
