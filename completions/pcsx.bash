@@ -107,7 +107,7 @@ _pcsx_words() {
         'ra') printf '%s\n' 'classes' 'info' 'list' 'providers' 'validate' ;;
         'ra validate') printf '%s\n' 'node=' ;;
         'recipe') printf '%s\n' 'list' 'run' 'show' ;;
-        'resource') printf '%s\n' 'agent' 'agents' 'ban' 'bundle' 'cleanup' 'clear' 'clone' 'config' 'create' 'debug-demote' 'debug-monitor' 'debug-promote' 'debug-start' 'debug-stop' 'defaults' 'delete' 'demote' 'describe' 'description' 'disable' 'enable' 'failcount' 'group' 'list' 'manage' 'meta' 'move' 'move-with-constraint' 'op' 'promotable' 'promote' 'providers' 'refresh' 'relations' 'relocate' 'restart' 'safe-disable' 'standards' 'status' 'timing' 'trace' 'unclone' 'ungroup' 'unmanage' 'untrace' 'update' 'utilization' 'validate' ;;
+        'resource') printf '%s\n' 'agent' 'agents' 'ban' 'bundle' 'check' 'cleanup' 'clear' 'clone' 'config' 'create' 'debug-demote' 'debug-monitor' 'debug-promote' 'debug-start' 'debug-stop' 'defaults' 'delete' 'demote' 'describe' 'description' 'disable' 'enable' 'failcount' 'group' 'list' 'manage' 'meta' 'move' 'move-with-constraint' 'op' 'promotable' 'promote' 'providers' 'refresh' 'relations' 'relocate' 'restart' 'safe-disable' 'standards' 'status' 'timing' 'trace' 'unclone' 'ungroup' 'unmanage' 'untrace' 'update' 'utilization' 'validate' ;;
         'resource agent') printf '%s\n' 'validate' ;;
         'resource agent validate') printf '%s\n' 'node=' ;;
         'resource ban') printf '%s\n' 'lifetime=' ;;
@@ -115,6 +115,8 @@ _pcsx_words() {
         'resource bundle create') printf '%s\n' 'container' 'network' 'port-map' 'storage-map' 'meta' ;;
         'resource bundle reset') printf '%s\n' 'container' 'network' 'port-map' 'storage-map' 'meta' ;;
         'resource bundle update') printf '%s\n' 'container' 'network' 'port-map' 'add' 'delete' 'remove' 'storage-map' 'meta' ;;
+        'resource check') printf '%s\n' 'add' 'list' 'remove' 'run' ;;
+        'resource check run') printf '%s\n' 'node=' ;;
         'resource cleanup') printf '%s\n' 'node=' 'operation=' 'interval=' ;;
         'resource clone') printf '%s\n' 'meta' ;;
         'resource create') printf '%s\n' 'op' 'meta' 'clone' 'promotable' 'bundle' ;;
@@ -282,6 +284,7 @@ _pcsx_options() {
         'resource ban') printf '%s\n' '--promoted' '--master' ;;
         'resource bundle create') printf '%s\n' '--disabled' ;;
         'resource bundle reset') printf '%s\n' '--disabled' ;;
+        'resource check remove') printf '%s\n' '--all' ;;
         'resource cleanup') printf '%s\n' '--node=' '--strict' ;;
         'resource clear') printf '%s\n' '--promoted' '--master' '--expired' ;;
         'resource config') printf '%s\n' '--output-format=' '--full' '--show-secrets' ;;
@@ -470,6 +473,11 @@ _pcsx_kinds() {
         'resource ban') printf '%s\n' 'bundle' 'clone' 'device' 'group' 'node' 'primitive' ;;
         'resource bundle reset') printf '%s\n' 'bundle' 'clone' 'device' 'group' 'primitive' ;;
         'resource bundle update') printf '%s\n' 'bundle' 'clone' 'device' 'group' 'primitive' ;;
+        'resource check') printf '%s\n' 'bundle' 'clone' 'device' 'group' 'primitive' ;;
+        'resource check add') printf '%s\n' 'bundle' 'clone' 'device' 'group' 'primitive' ;;
+        'resource check list') printf '%s\n' 'bundle' 'clone' 'device' 'group' 'primitive' ;;
+        'resource check remove') printf '%s\n' 'bundle' 'clone' 'device' 'group' 'primitive' ;;
+        'resource check run') printf '%s\n' 'bundle' 'clone' 'device' 'group' 'primitive' ;;
         'resource cleanup') printf '%s\n' 'bundle' 'clone' 'device' 'group' 'primitive' ;;
         'resource clear') printf '%s\n' 'bundle' 'clone' 'device' 'group' 'node' 'primitive' ;;
         'resource clone') printf '%s\n' 'bundle' 'clone' 'device' 'group' 'primitive' ;;
@@ -868,6 +876,11 @@ _pcsx_is() {
         'resource bundle create') printf '%s\n' open ;;
         'resource bundle reset') printf '%s\n' open ;;
         'resource bundle update') printf '%s\n' open ;;
+        'resource check') printf '%s\n' open ;;
+        'resource check add') printf '%s\n' open ;;
+        'resource check list') printf '%s\n' open ;;
+        'resource check remove') printf '%s\n' open ;;
+        'resource check run') printf '%s\n' open ;;
         'resource cleanup') printf '%s\n' open ;;
         'resource clear') printf '%s\n' open ;;
         'resource clone') printf '%s\n' open ;;

@@ -214,7 +214,7 @@ function __pcsx_words
         case 'recipe'
             printf '%s\n' 'list	List the recipes.' 'run	Create the resources of a recipe, as one change; with --plan it is only shown.' 'show	Show the values that a recipe takes, or the configuration that it makes of given values.'
         case 'resource'
-            printf '%s\n' 'agent	Let agents validate parameters.' 'agents	List the types of agents, or only those of one standard or provider.' 'ban	Keep a resource away from the named node, or from the node where it runs now.' 'bundle	Run containers that the cluster starts, and resources inside them.' 'cleanup	Clear failures, so that the cluster tries again after it had given up.' 'clear	Remove the constraints that move and ban created.' 'clone	Run a resource or a group on many nodes at once.' 'config	Show how resources are configured, as text, as commands or as JSON.' 'create	Create a resource of an agent.' 'debug-demote	Run the agent\'s demote by hand, on this or another node, and show its output.' 'debug-monitor	Run the agent\'s monitor by hand, on this or another node, and show its output.' 'debug-promote	Run the agent\'s promote by hand, on this or another node, and show its output.' 'debug-start	Run the agent\'s start by hand, on this or another node, and show its output.' 'debug-stop	Run the agent\'s stop by hand, on this or another node, and show its output.' 'defaults	Show and set default values of all resources.' 'delete	Delete resources as one change, with their members and the constraints that name them.' 'demote	Demote all instances of a promotable clone, until promote.' 'describe	Show the description of an agent, its parameters and the operations that it recommends.' 'description	Show or set the description of an element; an empty text removes it.' 'disable	Stop resources and keep them stopped.' 'enable	Let the cluster start resources.' 'failcount	Show and clear the failure counts of resources.' 'group	List groups, add resources to them and remove resources.' 'list	List agents by their full names, with short descriptions.' 'manage	Let the cluster manage resources again; with --monitor, also enable their monitors.' 'meta	Set meta attributes of a resource, group or clone; an empty value removes an attribute.' 'move	Move a resource to another node, without a constraint that keeps it there.' 'move-with-constraint	Move a resource by a constraint that stays until `pcsx resource clear`, or for its lifetime.' 'op	Add and delete operations of resources; set defaults for all.' 'promotable	Run a resource or a group on many nodes, and promote some of the instances.' 'promote	Let the cluster promote instances of a promotable clone again, after demote.' 'providers	List the providers of the OCF agents that are installed here, or of one type of agent.' 'refresh	Delete all operation records of a resource, and probe it again.' 'relations	Show the relations of a resource: its parents, members and constraints.' 'relocate	Move resources to the nodes where they would run without stickiness.' 'restart	Stop a resource and start it again.' 'safe-disable	Stop resources and keep them stopped, unless this would affect other resources.' 'standards	List the standards of the agents installed here.' 'status	Show which resources run, and on which nodes.' 'timing	Show how long operations take, their timeouts, and the recommended timeouts.' 'trace	Record each step of a resource\'s agent, and show the records.' 'unclone	Run the resource or group of a clone only once.' 'ungroup	Take the named resources, or all, out of a group.' 'unmanage	Have the cluster leave resources alone; with --monitor, also disable their monitors.' 'untrace	Stop tracing a resource.' 'update	Change parameters, operations and meta attributes of a resource.' 'utilization	Show or set how much of a node\'s capacity a resource needs, as whole numbers.' 'validate	Let the agent of a resource validate its parameters, on this node or another.'
+            printf '%s\n' 'agent	Let agents validate parameters.' 'agents	List the types of agents, or only those of one standard or provider.' 'ban	Keep a resource away from the named node, or from the node where it runs now.' 'bundle	Run containers that the cluster starts, and resources inside them.' 'check	Check that a service answers, and that its node reaches the network.' 'cleanup	Clear failures, so that the cluster tries again after it had given up.' 'clear	Remove the constraints that move and ban created.' 'clone	Run a resource or a group on many nodes at once.' 'config	Show how resources are configured, as text, as commands or as JSON.' 'create	Create a resource of an agent.' 'debug-demote	Run the agent\'s demote by hand, on this or another node, and show its output.' 'debug-monitor	Run the agent\'s monitor by hand, on this or another node, and show its output.' 'debug-promote	Run the agent\'s promote by hand, on this or another node, and show its output.' 'debug-start	Run the agent\'s start by hand, on this or another node, and show its output.' 'debug-stop	Run the agent\'s stop by hand, on this or another node, and show its output.' 'defaults	Show and set default values of all resources.' 'delete	Delete resources as one change, with their members and the constraints that name them.' 'demote	Demote all instances of a promotable clone, until promote.' 'describe	Show the description of an agent, its parameters and the operations that it recommends.' 'description	Show or set the description of an element; an empty text removes it.' 'disable	Stop resources and keep them stopped.' 'enable	Let the cluster start resources.' 'failcount	Show and clear the failure counts of resources.' 'group	List groups, add resources to them and remove resources.' 'list	List agents by their full names, with short descriptions.' 'manage	Let the cluster manage resources again; with --monitor, also enable their monitors.' 'meta	Set meta attributes of a resource, group or clone; an empty value removes an attribute.' 'move	Move a resource to another node, without a constraint that keeps it there.' 'move-with-constraint	Move a resource by a constraint that stays until `pcsx resource clear`, or for its lifetime.' 'op	Add and delete operations of resources; set defaults for all.' 'promotable	Run a resource or a group on many nodes, and promote some of the instances.' 'promote	Let the cluster promote instances of a promotable clone again, after demote.' 'providers	List the providers of the OCF agents that are installed here, or of one type of agent.' 'refresh	Delete all operation records of a resource, and probe it again.' 'relations	Show the relations of a resource: its parents, members and constraints.' 'relocate	Move resources to the nodes where they would run without stickiness.' 'restart	Stop a resource and start it again.' 'safe-disable	Stop resources and keep them stopped, unless this would affect other resources.' 'standards	List the standards of the agents installed here.' 'status	Show which resources run, and on which nodes.' 'timing	Show how long operations take, their timeouts, and the recommended timeouts.' 'trace	Record each step of a resource\'s agent, and show the records.' 'unclone	Run the resource or group of a clone only once.' 'ungroup	Take the named resources, or all, out of a group.' 'unmanage	Have the cluster leave resources alone; with --monitor, also disable their monitors.' 'untrace	Stop tracing a resource.' 'update	Change parameters, operations and meta attributes of a resource.' 'utilization	Show or set how much of a node\'s capacity a resource needs, as whole numbers.' 'validate	Let the agent of a resource validate its parameters, on this node or another.'
         case 'resource agent'
             printf '%s\n' 'validate	Let an agent validate parameters before a resource is created.'
         case 'resource agent validate'
@@ -229,6 +229,10 @@ function __pcsx_words
             printf '%s\n' 'container' 'network' 'port-map' 'storage-map' 'meta'
         case 'resource bundle update'
             printf '%s\n' 'container' 'network' 'port-map' 'add' 'delete' 'remove' 'storage-map' 'meta'
+        case 'resource check'
+            printf '%s\n' 'add	Add a check to a resource.' 'list	List the checks of a resource, or of all, and the nodes where a check of the network fails.' 'remove	Remove a check, named as it was added or by its number in the list; or --all checks.' 'run	Try the checks of a resource once, and show the answers.'
+        case 'resource check run'
+            printf '%s\n' 'node='
         case 'resource cleanup'
             printf '%s\n' 'node=' 'operation=' 'interval='
         case 'resource clone'
@@ -558,6 +562,8 @@ function __pcsx_options
             printf '%s\n' '--disabled	Create the bundle stopped.'
         case 'resource bundle reset'
             printf '%s\n' '--disabled	Create the bundle stopped.'
+        case 'resource check remove'
+            printf '%s\n' '--all	Remove all checks.'
         case 'resource cleanup'
             printf '%s\n' '--node=	Clear failures on this node only.' '--strict	Leave the other members of its group or clone alone.'
         case 'resource clear'
@@ -928,6 +934,16 @@ function __pcsx_kinds
         case 'resource bundle reset'
             printf '%s\n' 'bundle' 'clone' 'device' 'group' 'primitive'
         case 'resource bundle update'
+            printf '%s\n' 'bundle' 'clone' 'device' 'group' 'primitive'
+        case 'resource check'
+            printf '%s\n' 'bundle' 'clone' 'device' 'group' 'primitive'
+        case 'resource check add'
+            printf '%s\n' 'bundle' 'clone' 'device' 'group' 'primitive'
+        case 'resource check list'
+            printf '%s\n' 'bundle' 'clone' 'device' 'group' 'primitive'
+        case 'resource check remove'
+            printf '%s\n' 'bundle' 'clone' 'device' 'group' 'primitive'
+        case 'resource check run'
             printf '%s\n' 'bundle' 'clone' 'device' 'group' 'primitive'
         case 'resource cleanup'
             printf '%s\n' 'bundle' 'clone' 'device' 'group' 'primitive'
@@ -1719,6 +1735,16 @@ function __pcsx_is
         case 'resource bundle reset'
             printf '%s\n' open
         case 'resource bundle update'
+            printf '%s\n' open
+        case 'resource check'
+            printf '%s\n' open
+        case 'resource check add'
+            printf '%s\n' open
+        case 'resource check list'
+            printf '%s\n' open
+        case 'resource check remove'
+            printf '%s\n' open
+        case 'resource check run'
             printf '%s\n' open
         case 'resource cleanup'
             printf '%s\n' open
