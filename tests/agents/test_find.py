@@ -55,6 +55,7 @@ def test_providers_and_types_are_those_that_are_programs(installed: InstalledAge
         "dummy",
         "http",
         "ping",
+        "postgresql",
         "stateful",
     ]
     assert installed.types("lsb") == ["web"]
@@ -74,7 +75,8 @@ def test_without_anything_installed_ours_are_all(tmp_path: Path):
     found = [str(name) for name in InstalledAgents(host, ()).agents()]
     assert found == [
         "ocf:pacemaker:controld", "ocf:pacemaker:ping",
-        "ocf:pcsx:dummy", "ocf:pcsx:http", "ocf:pcsx:stateful", "stonith:fence_pcsx_demo",
+        "ocf:pcsx:dummy", "ocf:pcsx:http", "ocf:pcsx:postgresql", "ocf:pcsx:stateful",
+        "stonith:fence_pcsx_demo",
         "stonith:fence_pcsx_ipmi", "stonith:fence_pcsx_redfish",
     ]  # fmt: skip
 

@@ -9,10 +9,15 @@ from __future__ import annotations
 
 from typing import Final
 
-RESOURCE_AGENTS: Final = {"dummy": "dummy.sh", "http": "http.py", "stateful": "stateful.sh"}
+RESOURCE_AGENTS: Final = {
+    "dummy": "dummy.sh",
+    "http": "http.py",
+    "postgresql": "postgresql/__main__.py",
+    "stateful": "stateful.sh",
+}
 """The file of each agent `ocf:pcsx:TYPE`, by type."""
 
-INTERNAL_AGENTS: Final = {"checker": "checker.sh", "pacemaker": "pacemaker.sh"}
+INTERNAL_AGENTS: Final = {"checker": "checker.sh", "pacemaker": "pacemaker.sh", "sbd": "sbd.py"}
 """The same for agents that only pcsx itself uses; they are not listed."""
 
 OCF_AGENTS: Final = RESOURCE_AGENTS | INTERNAL_AGENTS

@@ -89,12 +89,16 @@ def run_recipe(run: Run, words: list[str]) -> None:
         pcsx recipe run web id=shop ip=192.0.2.80
     """
     from pcsx.shell.crm.session import Session
+    from pcsx.shell.readiness import could_run
 
     if run.flag("plan"):
         run.take({"dry-run": True})
     recipe = recipe_named(words[0])
-    text = recipe.made(args.pairs(words[1:]))
+    given = args.pairs(words[1:])
+    recipe.completed(given)  # wrong values are reported without a cluster, too
     session = Session(run)
+    values = recipe.completed(given, session.base)
+    text = recipe.text_of(values)
     there = [name for name in _names(text) if session.workspace.find(name)]
     if there and not run.flag("idempotent"):
         raise Failed(
@@ -110,8 +114,12 @@ def run_recipe(run: Run, words: list[str]) -> None:
         run.wanted.names.add(owner)
     if there:
         session.workspace = Workspace(unseal(_repeated(run, session.document(), there)))
+    if recipe.is_checked and not there and run.is_live:
+        run.judge(could_run(session.document(), _names(text)))
     session.commit()
     run.changed = bool(run.changed)
+    if recipe.advice is not None and run.changed and not there and not run.flag("dry-run"):
+        run.print(recipe.advice(values))
 
 
 def _repeated(run: Run, wished: Cib, there: list[str]) -> Cib:

@@ -10,9 +10,10 @@ import re
 from collections.abc import Callable, Iterator, Mapping
 from typing import Final
 
+from pcsx.cib.document import Cib
 from pcsx.errors import Finding, Refused, did_you_mean
 from pcsx.lean import dataclass
-from pcsx.shell.crm import shapes
+from pcsx.shell.crm import postgresql_recipe, shapes
 
 
 @dataclass(frozen=True, slots=True)
@@ -33,12 +34,26 @@ class Recipe:
     values: tuple[Value, ...]
     text: str
     lines: Callable[[Mapping[str, str]], Iterator[str]] | None = None
+    chosen: Callable[[Mapping[str, str], Cib], Mapping[str, str]] | None = None
+    """Returns the values that depend on the cluster's configuration."""
+    advice: Callable[[Mapping[str, str]], str] | None = None
+    """Returns how to use the new service."""
+    is_checked: bool = False
+    """Whether each node is asked first if it could start the resources."""
 
-    def made(self, given: Mapping[str, str]) -> str:
-        """Return the text with all values filled in; raises `Refused` with all errors."""
+    def completed(self, given: Mapping[str, str], cib: Cib | None = None) -> dict[str, str]:
+        """Return all values, for a cluster if *cib* is given; raises `Refused` with all errors."""
         if found := list(self._faults(given)):
             raise Refused(found)
         values = {value.name: value.default or "" for value in self.values} | dict(given)
+        return values | dict(self.chosen(values, cib)) if self.chosen and cib else values
+
+    def made(self, given: Mapping[str, str]) -> str:
+        """Return the text with all values filled in; raises `Refused` with all errors."""
+        return self.text_of(self.completed(given))
+
+    def text_of(self, values: Mapping[str, str]) -> str:
+        """Return the text for the *values* that `completed` has returned."""
         if self.lines is not None:
             return "".join(f"{line}\n" for line in self.lines(values))
         lines = []
@@ -204,6 +219,16 @@ group $id ${id}-fs ${id}-db ${id}-ip
 colocation ${id}-with-disk inf: $id ${id}-disk:Promoted
 order ${id}-after-disk Mandatory: ${id}-disk:promote $id:start
 """,
+        ),
+        Recipe(
+            "postgresql",
+            "PostgreSQL that copies, rewinds and rejoins by itself, and an address of the primary",
+            (_ID, *_values(postgresql_recipe.VALUES)),
+            "",
+            postgresql_recipe.lines,
+            chosen=postgresql_recipe.chosen,
+            advice=postgresql_recipe.advice,
+            is_checked=True,
         ),
         _recipe(
             "pgsql",

@@ -35,6 +35,8 @@ from pcsx.agents.bundled import (
 from tests.agents.running import run
 
 AGENTS = sorted(RESOURCE_AGENTS)
+ALONE = [type_ for type_ in AGENTS if type_ != "postgresql"]
+"""The agents that need no cluster; tests/machines runs the other one."""
 
 
 @pytest.fixture
@@ -83,7 +85,7 @@ def test_an_agent_describes_itself_whole(type_: str, host: Host):
     assert all(action.timeout_ms for action in metadata.actions)
 
 
-@pytest.mark.parametrize("type_", AGENTS)
+@pytest.mark.parametrize("type_", ALONE)
 def test_start_stop_and_monitor_are_idempotent(type_: str, host: Host, http: dict[str, str]):
     params = http if type_ == "http" else {}
     rcs = [
@@ -99,7 +101,7 @@ def test_an_action_that_is_none_is_unimplemented(type_: str, host: Host):
     assert outcome.rc == 3 and "sing" in outcome.reason
 
 
-@pytest.mark.parametrize("type_", AGENTS)
+@pytest.mark.parametrize("type_", ALONE)
 def test_nodes_on_one_machine_do_not_disturb_each_other(
     type_: str, host: Host, tmp_path: Path, http: dict[str, str]
 ):
@@ -312,8 +314,10 @@ def test_every_bundled_file_is_one_of_those_that_are_named():
     named = {"__init__.py", "fence_protocol.py", "systemd_unit.sh", "system_service.sh"}
     named |= set(RESOURCE_AGENTS.values()) | set(FENCE_AGENTS.values())
     named |= set(INTERNAL_AGENTS.values()) | set(CONTAINER_SCRIPTS.values())
+    named |= {"alert_agent.py", "fence_glue.py"}
     named |= {CONTAINER_TOOL, CONTAINER_ENGINE, *SUBSTITUTES.values()}
-    assert {path.name for path in folder.iterdir() if path.is_file()} == named
+    found = {path.name for path in folder.iterdir()} - {"__pycache__"}
+    assert found == {name.partition("/")[0] for name in named}
 
 
 def _state(pid: int) -> str:

@@ -1,0 +1,225 @@
+"""The actions of the agent."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import sys
+from collections.abc import Callable
+from typing import Final
+
+from .cluster import Cluster
+from .parameters import (
+    FAILED,
+    FAILED_PROMOTED,
+    NOT_INSTALLED,
+    NOT_RUNNING,
+    OK,
+    PROMOTED,
+    UNKNOWN_ACTION,
+    ActionFailed,
+    Parameters,
+    given,
+    read,
+)
+from .peers import PeerServers
+from .primary import PrimaryRole
+from .rebuild import Rebuild
+from .replica import SCORE, ReplicaRole
+from .server import LocalServer, wait
+
+OPEN_S: Final = 10
+"""Longest wait for a server to open. A longer recovery goes on, and health shows it."""
+
+_DROP_SLOTS: Final = """
+SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots
+WHERE slot_name LIKE 'pcsx\\_%' AND NOT active"""
+
+
+class Agent:
+    """One call of the agent. Each action returns its exit code, or raises `ActionFailed`."""
+
+    def __init__(self, parameters: Parameters) -> None:
+        self.parameters, self.server = parameters, LocalServer(parameters)
+        self.cluster = Cluster(parameters)
+        peers = PeerServers(self.server, self.cluster)
+        self.rebuild = Rebuild(self.server, peers)
+        self.replica = ReplicaRole(self.server, self.cluster, peers, self.rebuild)
+        self.primary = PrimaryRole(self.server, self.cluster, peers, self.replica)
+
+    def _is_primary(self) -> bool:
+        return bool(self.server.postmaster()) and not self.server.is_replica()
+
+    def validate(self) -> int:
+        """Check the parameters, and that the server could start on this node."""
+        from .founding import check_node
+
+        self.parameters.check()
+        try:
+            record = self.cluster.record()
+        except (ActionFailed, OSError):  # there is no cluster, as for a check of a file
+            return OK
+        check_node(self.server, record)
+        return OK
+
+    def start(self) -> int:
+        """Start as a replica. An empty directory gets the first database, or waits for one."""
+        from .founding import check_node, found
+
+        server, parameters = self.server, self.parameters
+        parameters.check()
+        if self._is_primary():
+            raise ActionFailed("a primary already runs here")
+        if not server.postmaster() and not self.rebuild.is_running():
+            record = self.cluster.record()
+            check_node(server, record)
+            server.prepare()
+            self.rebuild.end()
+            server.stop(OPEN_S)
+            if record is None and parameters.node == parameters.first:
+                found(server, self.cluster)
+            if server.has_data():
+                self._start_replica()
+        self.cluster.report(*self.replica.look(), anew=True)
+        return OK
+
+    def _start_replica(self) -> None:
+        server = self.server
+        server.configure()
+        server.start(OPEN_S)
+        if server.is_open():
+            server.sql(_DROP_SLOTS)  # on a replica they would keep the log for nobody
+            wait(lambda: server.sql("SELECT pg_last_wal_receive_lsn()") != [[""]], 2)
+
+    def stop(self) -> int:
+        """End the server and a rebuild. This succeeds whenever no process runs."""
+        self.rebuild.end()
+        self.server.stop(self.parameters.timeout_s)
+        self.cluster.report_stop()
+        return OK
+
+    def monitor(self) -> int:
+        """Return the role, report score and health, and do the role's work unless it is a probe."""
+        server, is_probe = self.server, given("CRM_meta_interval", "0") == "0"
+        if not server.postmaster() and not self.rebuild.is_running():
+            if server.processes():
+                raise ActionFailed("PostgreSQL's first process has ended, and others still run")
+            is_waiting = not server.has_data() or self.rebuild.progress()
+            if not (is_waiting and self.cluster.is_started()):
+                # A rebuild that has just ended has started the server.
+                return OK if server.postmaster() else NOT_RUNNING
+        if self.rebuild.is_running() or not self._is_primary():
+            report = self._patiently(lambda: self.replica.look(may_act=not is_probe), FAILED)
+            self.cluster.report(*report, anew=is_probe)
+            return OK
+        report = self._patiently(lambda: self.primary.look(may_act=not is_probe), FAILED_PROMOTED)
+        self.cluster.report(*report, anew=is_probe)
+        return PROMOTED
+
+    def _patiently(
+        self, look: Callable[[], tuple[int | None, str]], code: int
+    ) -> tuple[int | None, str]:
+        """Return what *look* finds. After the crash of one session, the server restarts itself."""
+        try:
+            return look()
+        except ActionFailed:
+            wait(self._answers, self.parameters.timeout_s / 2)
+        try:
+            return look()
+        except ActionFailed as trouble:
+            raise ActionFailed(str(trouble), code) from None
+
+    def _answers(self) -> bool:
+        with contextlib.suppress(ActionFailed):
+            return not self.server.postmaster() or bool(self.server.sql("SELECT 1"))
+        return False
+
+    def promote(self) -> int:
+        """Become the primary, if no acknowledged commit is lost by that."""
+        if self._is_primary():
+            return OK
+        if self.rebuild.is_running() or not self.server.is_open():
+            self.cluster.report(None, self.rebuild.progress() or "replays its log")
+            raise ActionFailed("this replica is not ready")
+        self.cluster.report(*self.primary.promote())
+        return OK
+
+    def demote(self) -> int:
+        """Stop in order, which sends the replicas the last record, and start as a replica."""
+        if not self.server.postmaster():
+            return NOT_RUNNING
+        if self._is_primary():
+            self.server.stop(self.parameters.timeout_s - OPEN_S)
+            self._start_replica()
+            self.cluster.report(SCORE, "replica, demoted")
+        return OK
+
+    def before_demote(self) -> int:
+        """Write a checkpoint while clients still work, so that the stop has little to write."""
+        if self._is_primary():
+            self.server.sql(
+                f"SET statement_timeout = {self.parameters.timeout_s * 800:.0f}; CHECKPOINT"
+            )
+        return OK
+
+    def after_promote(self) -> int:
+        """Follow the new primary at once."""
+        promoted = given("CRM_meta_notify_promote_uname").split()
+        is_idle = self.cluster.is_started() and not self.rebuild.is_running()
+        is_follower = promoted and is_idle and not self._is_primary()
+        if is_follower and (report := self.replica.follow(promoted[0])):
+            self.cluster.report(*report)
+        return OK
+
+    def after_stop(self) -> int:
+        """Stop waiting for replicas that were stopped or fenced."""
+        if self._is_primary():
+            self.primary.drop_senders(given("CRM_meta_notify_stop_uname").split())
+            self.cluster.report(*self.primary.look())
+        return OK
+
+    def reload(self) -> int:
+        """Use a new password. The next monitor uses a new mode."""
+        self.parameters.check()
+        self.server.prepare()
+        if self._is_primary():
+            self.primary.set_password()
+        return OK
+
+
+_ACTIONS: Final[dict[str, Callable[[Agent], int]]] = {
+    "validate-all": Agent.validate, "start": Agent.start, "stop": Agent.stop,
+    "monitor": Agent.monitor, "promote": Agent.promote, "demote": Agent.demote,
+    "reload-agent": Agent.reload, "pre-demote": Agent.before_demote,
+    "post-promote": Agent.after_promote, "post-stop": Agent.after_stop,
+}  # fmt: skip
+
+
+def main(action: str) -> int:
+    """Run an action, or the notification `TYPE-OPERATION`; return the exit code."""
+    if action == "meta-data":
+        print(read(f"{os.path.dirname(__file__)}/metadata.xml"), end="")
+        return OK
+    try:
+        if action not in _ACTIONS:
+            raise ActionFailed(f"no such action: '{action}'", UNKNOWN_ACTION)
+        parameters = Parameters()
+        parameters.drop_rights()
+        return _ACTIONS[action](Agent(parameters))
+    except (ActionFailed, OSError) as error:
+        code = error.code if isinstance(error, ActionFailed) else FAILED
+        if code == NOT_INSTALLED and action in ("stop", "monitor") and not _may_run():
+            return OK if action == "stop" else NOT_RUNNING
+        print(
+            f"{os.environ.get('OCF_EXIT_REASON_PREFIX', 'ocf-exit-reason:')}{error}",
+            file=sys.stderr,
+        )
+        return code
+
+
+def _may_run() -> bool:
+    """Return whether a server may run although a part of its package is missing."""
+    try:
+        return bool(LocalServer(Parameters()).processes())
+    except ActionFailed:
+        return False

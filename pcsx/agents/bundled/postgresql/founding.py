@@ -1,0 +1,123 @@
+"""The checks before a start, and the first database of a cluster."""
+
+from __future__ import annotations
+
+import os
+import re
+import shutil
+import socket
+from typing import Final
+
+from .cluster import Cluster
+from .parameters import NOT_INSTALLED, ROLE, VERSION_MIN, ActionFailed, given, read
+from .rules import NOBODY, DatabaseRecord
+from .server import LocalServer, literal, sync
+
+ACCESS: Final = (
+    f"host replication {ROLE} all scram-sha-256",
+    f"host postgres {ROLE} all scram-sha-256",
+)
+"""The lines of pg_hba.conf that the servers need."""
+_CLIENTS: Final = "host all all samenet scram-sha-256"
+
+_READS_FILES: Final = (
+    "pg_ls_dir(text, boolean, boolean)", "pg_stat_file(text, boolean)",
+    "pg_read_binary_file(text)", "pg_read_binary_file(text, bigint, bigint, boolean)",
+)  # fmt: skip
+"""The functions that pg_rewind calls."""
+_ROLE: Final = (
+    "SET log_statement = none",
+    "SET log_min_error_statement = panic",
+    f"DO $$BEGIN CREATE ROLE {ROLE}; EXCEPTION WHEN duplicate_object THEN END$$",
+    f"ALTER ROLE {ROLE} LOGIN REPLICATION PASSWORD {{password}}",
+    f"GRANT pg_monitor, pg_checkpoint TO {ROLE}",
+    f"GRANT EXECUTE ON FUNCTION {', '.join(_READS_FILES)} TO {ROLE}",
+)
+
+
+def check_node(server: LocalServer, record: DatabaseRecord | None) -> None:
+    """Raise `ActionFailed` with the cure if the server cannot start on this node."""
+    parameters, data = server.parameters, server.data
+    version = re.search(r"\d+", server.run("postgres", "--version"))
+    if version is None or int(version[0]) < VERSION_MIN:
+        raise ActionFailed(f"PostgreSQL {VERSION_MIN} or later is needed", NOT_INSTALLED)
+    beside = os.path.dirname(data)
+    if not os.access(beside, os.W_OK) or os.path.ismount(data):
+        raise ActionFailed(
+            f"{data} must lie in a directory that {parameters.account.pw_name} may write, and must "
+            "not be a mount point, because a new copy is made beside it",
+            NOT_INSTALLED,
+        )
+    if not server.postmaster() and _is_taken(int(parameters.port)):
+        raise ActionFailed(
+            f"another server has port {parameters.port}. If it is the one that the package has "
+            "made, run: systemctl disable --now postgresql",
+            NOT_INSTALLED,
+        )
+    if given("config") and not os.path.exists(parameters.config):
+        raise ActionFailed(f"{parameters.config} does not exist", NOT_INSTALLED)
+    if not server.is_blank() and not server.is_marked("rewinding"):
+        _check_data(server, record)
+    if given("config") or server.has_data():
+        access = f"{os.path.dirname(parameters.config)}/pg_hba.conf"
+        if not re.search(rf"^\s*(include|host.*\b{ROLE}\b)", read(access), re.M):
+            raise ActionFailed(f"add these lines to {access}: {'; '.join(ACCESS)}", NOT_INSTALLED)
+
+
+def _check_data(server: LocalServer, record: DatabaseRecord | None) -> None:
+    parameters, data = server.parameters, server.data
+    if not server.has_data():
+        fault = "is not empty, and has no database"
+    elif record is not None:
+        fault = "has another database" if server.system() != record.system else ""
+    else:
+        # A replica of an earlier cluster is kept: an administrator chooses the primary then.
+        is_kept = parameters.node == parameters.first or server.is_marked("postgresql.conf")
+        fault = (
+            "" if is_kept else f"has a database, but the first one is that on {parameters.first}"
+        )
+    if fault:
+        cure = f"It is never overwritten. To copy the cluster's, run: mv {data} {data}.old"
+        raise ActionFailed(f"{data} {fault}. {cure}", NOT_INSTALLED)
+
+
+def _is_taken(port: int) -> bool:
+    with socket.socket() as test:
+        test.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        try:
+            test.bind(("", port))
+        except OSError:
+            return True
+    return False
+
+
+def found(server: LocalServer, cluster: Cluster) -> None:
+    """Make or adopt the first database, unless the cluster has one, and record it."""
+    parameters = server.parameters
+    if server.is_replica() or cluster.newest_record() is not None:
+        return
+    if server.is_blank():
+        _initialise(server)
+    server.configure()
+    commands = "\n".join(_ROLE).format(password=literal(parameters.password))
+    options = ("-D", server.data, f"--config-file={server.settings}", "--exit-on-error=on")
+    server.run("postgres", "--single", *options, "postgres", text=f"{commands}\n")
+    cluster.store(
+        DatabaseRecord(server.system(), parameters.node, NOBODY, parameters.mode == "async")
+    )
+
+
+def _initialise(server: LocalServer) -> None:
+    new = f"{server.data}.copy"
+    shutil.rmtree(new, ignore_errors=True)
+    server.run(
+        "initdb", f"--pgdata={new}", "--data-checksums", "--encoding=UTF8", "--locale=C.UTF-8",
+        "--auth-local=peer", "--auth-host=scram-sha-256",
+    )  # fmt: skip
+    with open(f"{new}/pg_hba.conf", "a") as file:
+        file.write(
+            "\n".join(["", "# Added by pcsx when it made the database.", *ACCESS, _CLIENTS, ""])
+        )
+    sync(f"{new}/pg_hba.conf")
+    os.rename(new, server.data)
+    sync(os.path.dirname(server.data))

@@ -1,0 +1,139 @@
+"""The agent's parameters, its account, and its exit codes."""
+
+from __future__ import annotations
+
+import contextlib
+import glob
+import os
+import pwd
+import re
+from collections.abc import Iterator
+from typing import Final
+
+OK, FAILED, UNKNOWN_ACTION, NOT_INSTALLED, NOT_CONFIGURED = 0, 1, 3, 5, 6
+NOT_RUNNING, PROMOTED, FAILED_PROMOTED = 7, 8, 9
+
+MODES: Final = ("sync", "strict", "async")
+ROLE: Final = "pcsx_replication"
+"""The database role by which the servers reach each other."""
+VERSION_MIN: Final = 15
+_PROGRAM_DIRS: Final = (
+    "/usr/lib/postgresql/{}/bin", "/usr/pgsql-{}/bin", "/usr/lib/postgresql{}/bin",
+)  # fmt: skip
+
+
+class ActionFailed(Exception):
+    """An action cannot be done. The text is the reason for the administrator."""
+
+    def __init__(self, text: str, code: int = FAILED) -> None:
+        super().__init__(text)
+        self.code = code
+
+
+def given(name: str, default: str = "") -> str:
+    """Return the parameter *name*; meta attributes begin with `CRM_meta_`."""
+    return os.environ.get(f"OCF_RESKEY_{name}") or default
+
+
+def read(path: str) -> str:
+    """Return the text of a file; empty if it does not exist."""
+    try:
+        with open(path, errors="replace") as file:
+            return file.read()
+    except (FileNotFoundError, NotADirectoryError):
+        return ""
+
+
+def write(path: str, text: str) -> None:
+    """Replace a file whole, readable by its owner alone."""
+    with open(os.open(f"{path}.new", os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "w") as file:
+        file.write(text)
+    os.replace(f"{path}.new", path)
+
+
+def remove(path: str) -> None:
+    """Remove a file if it exists."""
+    with contextlib.suppress(FileNotFoundError):
+        os.unlink(path)
+
+
+class Parameters:
+    """The parameters of one call, with their defaults."""
+
+    def __init__(self) -> None:
+        self.resource = os.environ.get("OCF_RESOURCE_INSTANCE", "postgresql").partition(":")[0]
+        self.node = os.environ.get("PCSX_NODE") or given("CRM_meta_on_node")
+        self.mode, self.first, self.password = (
+            given("mode", "sync"),
+            given("first"),
+            given("password"),
+        )
+        self.port, self.log_max = given("port", "5432"), given("log_max", "10GB")
+        timeout_ms = given("CRM_meta_timeout", "20000")
+        self.timeout_s = int(timeout_ms) / 1000 if timeout_ms.isdigit() else 20.0
+        user = given("user", "postgres")
+        try:
+            self.account = pwd.getpwnam(user)
+        except KeyError:
+            text = f"the account {user} does not exist: install the package postgresql"
+            raise ActionFailed(text, NOT_INSTALLED) from None
+        data = given("data", f"~/{self.resource}")
+        self.data = os.path.realpath(re.sub("^~(?=/)", lambda _: self.account.pw_dir, data))
+        self.config = given("config", f"{self.data}/postgresql.conf")
+        self.own = f"{self.data}.pcsx"
+        """The directory of the agent's files and the server's log. No copy replaces it."""
+
+    def check(self) -> None:
+        """Raise `ActionFailed` if a parameter is invalid on every node."""
+        promoted_max = given("CRM_meta_promoted_max", "1" if given("CRM_meta_promotable") else "")
+        is_single = promoted_max == "1" == given("CRM_meta_clone_node_max", "1")
+        is_notified = given("CRM_meta_notify").lower() in ("true", "yes", "on", "y", "1")
+        is_clone = bool(given("CRM_meta_clone_max"))
+        faults = {
+            f"mode is not one of {', '.join(MODES)}": self.mode not in MODES,
+            "port is not a number up to 65535": not (
+                re.fullmatch("[0-9]{1,5}", self.port) and 0 < int(self.port) < 65536
+            ),
+            "log_max is not a size, such as 10GB": not re.fullmatch("[0-9]+[MGT]B", self.log_max),
+            "password is empty, or has a line break": not re.fullmatch("[^\r\n]+", self.password),
+            "first does not name a node": not self.first,
+            "data does not begin with / or ~/": not given("data", "/").startswith(("/", "~/")),
+            "the clone needs promotable=true, promoted-max=1 and notify=true": is_clone
+            and not (is_single and is_notified),
+        }
+        for text, is_wrong in faults.items():
+            if is_wrong:
+                raise ActionFailed(text, NOT_CONFIGURED)
+
+    def program(self, name: str) -> str:
+        """Return the path of a program: of the version of the data, or else of the newest one."""
+        version = read(f"{self.data}/PG_VERSION").strip() or "[0-9][0-9]"
+        places = [given("bindir")]
+        if not places[0]:
+            found = (each for form in _PROGRAM_DIRS for each in glob.glob(form.format(version)))
+            places = [*sorted(found, reverse=True), "/usr/bin"]
+        for place in places:
+            if os.access(f"{place}/postgres", os.X_OK):
+                return f"{place}/{name}"
+        raise ActionFailed(
+            "PostgreSQL's server is not installed: apt install postgresql", NOT_INSTALLED
+        )
+
+    def drop_rights(self) -> None:
+        """Act as the database's account, so that its files and ids cannot mislead root."""
+        if os.getuid() == 0:
+            os.initgroups(self.account.pw_name, self.account.pw_gid)
+            os.setresgid(*[self.account.pw_gid] * 3)
+            # Only the saved id stays root's, and programs do not inherit it.
+            os.setresuid(self.account.pw_uid, self.account.pw_uid, 0)
+
+
+@contextlib.contextmanager
+def as_caller() -> Iterator[None]:
+    """Act with the rights with which the agent was called."""
+    real, effective, saved = os.getresuid()
+    os.setresuid(saved, saved, saved)
+    try:
+        yield
+    finally:
+        os.setresuid(real, effective, saved)

@@ -1,0 +1,262 @@
+"""The local server: its directory, its settings and its processes."""
+
+from __future__ import annotations
+
+import contextlib
+import glob
+import os
+import re
+import signal
+import subprocess
+import time
+from collections.abc import Callable, Sequence
+from typing import Final
+
+from .parameters import NOT_INSTALLED, ROLE, ActionFailed, Parameters, read, remove, write
+from .rules import NOBODY, Nodes, setting_text, slot_of
+
+NO_SOURCE: Final = "host=/no-primary"
+"""A replica without a source still tries to connect, which shows that it has read its own log."""
+
+_SETTINGS: Final = """\
+# Written by pcsx at each start. Make your settings in the file that is included below.
+listen_addresses = '*'
+hba_file = {hba}
+ident_file = {ident}
+logging_collector = on
+log_directory = {log}
+log_filename = '%a.log'
+log_truncate_on_rotation = on
+log_rotation_size = 0
+wal_keep_size = '256MB'
+wal_sender_timeout = '10s'
+wal_receiver_timeout = '10s'
+wal_retrieve_retry_interval = '1s'
+
+include {config}
+
+data_directory = {data}
+port = {port}
+hot_standby = on
+wal_log_hints = on
+max_slot_wal_keep_size = {log_max}
+recovery_target_timeline = 'latest'
+primary_conninfo = {source}
+primary_slot_name = {slot}
+synchronous_standby_names = {replicas}
+"""
+
+
+def quoted(text: str) -> str:
+    """Return *text* as a value of a settings file or of a connection string."""
+    return "'" + text.replace("\\", "\\\\").replace("'", "\\'") + "'"
+
+
+def literal(text: str) -> str:
+    """Return *text* as a string of SQL."""
+    return "E" + quoted(text).replace("\\'", "''")
+
+
+def wait(holds: Callable[[], object], seconds: float) -> bool:
+    """Wait until something holds; return whether it does."""
+    until_s, delay_s = time.monotonic() + seconds, 0.005
+    while not holds():
+        if time.monotonic() > until_s:
+            return False
+        time.sleep(delay_s)
+        delay_s = min(delay_s * 1.2, 0.2)
+    return True
+
+
+class LocalServer:
+    """The server of this node."""
+
+    def __init__(self, parameters: Parameters) -> None:
+        self.parameters, self.data, self.own = parameters, parameters.data, parameters.own
+        self.settings = f"{self.own}/postgresql.conf"
+        self.environment = {
+            "PATH": os.environ.get("PATH", os.defpath), "HOME": parameters.account.pw_dir,
+            "LC_MESSAGES": "C", "PGAPPNAME": "pcsx", "PGPASSFILE": f"{self.own}/password",
+        }  # fmt: skip
+
+    # --- programs ---------------------------------------------------------------------------------
+
+    def begin(self, name: str, *words: str) -> subprocess.Popen[str]:
+        """Start one of PostgreSQL's programs, with pipes."""
+        return subprocess.Popen(
+            [self.parameters.program(name), *words], env=self.environment, cwd="/",
+            errors="replace", stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE,
+        )  # fmt: skip
+
+    def run(self, name: str, *words: str, text: str = "") -> str:
+        """Run a program with the input *text*; return its output, or raise `ActionFailed`."""
+        return output_of(self.begin(name, *words), text)
+
+    def begin_sql(self, connection: str, commands: Sequence[str] = ()) -> subprocess.Popen[str]:
+        """Start psql with *commands*; without them it reads its input."""
+        options = ("-XAtqw", "--field-separator=\t", "--set=ON_ERROR_STOP=1")
+        return self.begin("psql", *options, *(f"--command={each}" for each in commands), connection)
+
+    def connection(self) -> str:
+        """Return the connection string of the local server."""
+        lines = read(f"{self.data}/postmaster.pid").split("\n")
+        if len(lines) < 5 or not lines[4]:
+            raise ActionFailed("the server does not listen at a local socket")
+        return f"host={quoted(lines[4])} port={quoted(lines[3])} dbname=postgres"
+
+    def sql(self, text: str) -> list[list[str]]:
+        """Run SQL as the superuser; return the rows."""
+        return rows_of(output_of(self.begin_sql(self.connection()), text))
+
+    # --- the directory ----------------------------------------------------------------------------
+
+    def has_data(self) -> bool:
+        """Return whether the directory has a database that may be started."""
+        return bool(read(f"{self.data}/PG_VERSION")) and not self.is_marked("rewinding")
+
+    def is_blank(self) -> bool:
+        """Return whether the directory is empty, or does not exist."""
+        return not os.path.exists(self.data) or not os.listdir(self.data)
+
+    def is_replica(self) -> bool:
+        """Return whether the server runs, or would start, as a replica."""
+        return os.path.exists(f"{self.data}/standby.signal")
+
+    def system(self) -> str:
+        """Return the system identifier of the directory."""
+        found = re.search(r"system identifier: +(\d+)", self.run("pg_controldata", self.data))
+        if found is None:
+            raise ActionFailed(f"pg_controldata cannot read {self.data}", NOT_INSTALLED)
+        return found[1]
+
+    def is_marked(self, name: str) -> bool:
+        """Return whether the agent has left the mark *name*."""
+        return os.path.exists(f"{self.own}/{name}")
+
+    def mark(self, name: str, text: str = "") -> None:
+        """Leave a mark that outlives a loss of power."""
+        write(f"{self.own}/{name}", text)
+        sync(f"{self.own}/{name}", self.own)
+
+    def prepare(self) -> None:
+        """Make the agent's directory, and write the password of the replication there."""
+        os.makedirs(self.own, mode=0o700, exist_ok=True)
+        password = re.sub(r"([\\:])", r"\\\1", self.parameters.password)
+        write(f"{self.own}/password", f"*:*:*:{ROLE}:{password}\n")
+
+    def configure(
+        self, *, source: str = NO_SOURCE, has_slot: bool = False, replicas: Nodes = NOBODY
+    ) -> None:
+        """Write the server's settings; have it read them if they have changed."""
+        given, beside = self.parameters, os.path.dirname(self.parameters.config)
+        if source != NO_SOURCE:
+            source += (
+                f" application_name={quoted(given.node)} passfile={quoted(f'{self.own}/password')}"
+            )
+        values = {
+            "hba": f"{beside}/pg_hba.conf", "ident": f"{beside}/pg_ident.conf",
+            "log": f"{self.own}/log", "config": given.config, "data": self.data,
+            "port": given.port, "log_max": given.log_max, "source": source,
+            "slot": slot_of(given.node) if has_slot else "", "replicas": setting_text(replicas),
+        }  # fmt: skip
+        text = _SETTINGS.format_map({name: quoted(value) for name, value in values.items()})
+        if text != read(self.settings):
+            write(self.settings, text)
+            if pid := self.postmaster():
+                os.kill(pid, signal.SIGHUP)
+
+    # --- processes --------------------------------------------------------------------------------
+
+    def postmaster(self) -> int:
+        """Return the id of the server's first process, or 0."""
+        pid = read(f"{self.data}/postmaster.pid").partition("\n")[0]
+        return int(pid) if pid.isdigit() and self._is_ours(pid) else 0
+
+    def processes(self) -> list[int]:
+        """Return the ids of all processes of the server, also if the first one has ended."""
+        return [int(pid) for pid in os.listdir("/proc") if pid.isdigit() and self._is_ours(pid)]
+
+    def _is_ours(self, pid: str) -> bool:
+        try:
+            is_here = os.readlink(f"/proc/{pid}/cwd").removesuffix(" (deleted)") == self.data
+            return is_here and read(f"/proc/{pid}/comm").strip() in ("postgres", "postmaster")
+        except OSError:
+            return False
+
+    def is_open(self) -> bool:
+        """Return whether the server runs and accepts connections."""
+        lines = read(f"{self.data}/postmaster.pid").split("\n")
+        return len(lines) > 7 and lines[7].strip() == "ready" and bool(self.postmaster())
+
+    def start(self, seconds: float) -> None:
+        """Start the server as a replica; wait so long for it to open. Raise if it ends."""
+        write(f"{self.data}/standby.signal", "")
+        sync(f"{self.data}/standby.signal", self.data)
+        if not self.processes():  # another process may have the id from before a reboot
+            remove(f"{self.data}/postmaster.pid")
+        words = ("-D", self.data, f"--config-file={self.settings}")
+        with open(f"{self.own}/start.log", "w") as log:
+            child = subprocess.Popen(
+                [self.parameters.program("postgres"), *words],
+                env=self.environment, cwd=self.data, start_new_session=True,
+                stdin=subprocess.DEVNULL, stdout=log, stderr=log,
+            )  # fmt: skip
+        wait(lambda: child.poll() is not None or self.is_open(), seconds)
+        if child.poll() is not None:
+            raise ActionFailed(f"PostgreSQL did not start: {self.last_error()}")
+
+    def stop(self, seconds: float) -> None:
+        """End all processes within *seconds*: in order, then at once, then by force."""
+        for sign, share in ((signal.SIGINT, 0.6), (signal.SIGQUIT, 0.15), (signal.SIGKILL, 0.15)):
+            first = self.postmaster() if sign != signal.SIGKILL else 0
+            for pid in [first] if first else self.processes():
+                with contextlib.suppress(ProcessLookupError):
+                    os.kill(pid, sign if first else signal.SIGKILL)
+            if wait(lambda: not self.postmaster() and not self.processes(), seconds * share):
+                return
+        raise ActionFailed("processes of PostgreSQL do not end; a disk may hang")
+
+    def last_error(self) -> str:
+        """Return the last fatal error in the server's log."""
+        files = [f"{self.own}/start.log", *glob.glob(f"{glob.escape(self.own)}/log/*.log")]
+        newest = max(filter(os.path.exists, files), key=os.path.getmtime, default="")
+        lines = []
+        with contextlib.suppress(OSError), open(newest, "rb") as file:
+            file.seek(max(0, os.path.getsize(newest) - 8192))
+            lines = file.read().decode(errors="replace").splitlines()
+        for index in reversed(range(len(lines))):
+            if found := re.search(r"(?:FATAL|PANIC): +(.+)", lines[index]):
+                if "/no-primary" in found[1] or "database system is" in found[1]:
+                    continue
+                before = re.search(r"LOG: +(.+ line \d+.*|could not .+)", lines[index - 1])
+                return f"{before[1]}; {found[1]}" if before else found[1]
+        return f"see its log in {self.own}"
+
+
+def output_of(process: subprocess.Popen[str], text: str = "") -> str:
+    """Give a program its input, and return its output; raise `ActionFailed` if it fails."""
+    out, errors = process.communicate(text)
+    if process.returncode:
+        raise ActionFailed(reason_in(errors))
+    return out
+
+
+def reason_in(errors: str) -> str:
+    """Return the line of a program's error output that has the cause."""
+    lines = [line.strip() for line in errors.splitlines() if line.strip()] or ["no reason is known"]
+    return next((line for line in lines if re.search("error|ERROR|FATAL", line)), lines[-1])
+
+
+def rows_of(output: str) -> list[list[str]]:
+    """Return psql's output as rows."""
+    return [line.split("\t") for line in output.splitlines()]
+
+
+def sync(*paths: str) -> None:
+    """Have files and directories written to the disk."""
+    for path in paths:
+        descriptor = os.open(path, os.O_RDONLY)
+        try:
+            os.fsync(descriptor)
+        finally:
+            os.close(descriptor)

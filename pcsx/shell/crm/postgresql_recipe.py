@@ -1,0 +1,91 @@
+"""The recipe `postgresql`: a primary with replicas by the bundled agent, and its address."""
+
+from __future__ import annotations
+
+import secrets
+from collections.abc import Iterator, Mapping
+from typing import Final
+
+from pcsx.cib.document import Cib
+from pcsx.errors import Finding, Refused
+
+VALUES: Final = """ip: the address of the primary
+    nodes=: the nodes that may run it, with a comma between; by default all
+    first=: the node that makes the first database, or has it; by default the first node
+    mode=sync: sync, strict (writes wait while no replica runs) or async (commits may be lost)
+    data=: the data directory; by default the id, in the home directory of postgres
+    config=: your postgresql.conf, if it is not in the data directory
+    port=5432: the port
+    prefix=: the length of the network's prefix, as 24
+    nic=: the interface of the address"""
+
+
+def chosen(values: Mapping[str, str], cib: Cib) -> dict[str, str]:
+    """Return the values that come from the cluster; a second run keeps those of the first."""
+    known = [node.get("uname", "") for node in cib.tree.iterfind("configuration/nodes/node")]
+    nodes = values["nodes"].split(",") if values["nodes"] else known
+    wrong = [(name, known) for name in nodes if name not in known]
+    wrong += [(values["first"], nodes)] if values["first"] not in ("", *nodes) else []
+    if wrong:
+        raise Refused(
+            [Finding.no_such("no-such-node", "node", name, among) for name, among in wrong]
+        )
+    pairs = cib.tree.xpath(
+        "configuration/resources//primitive[@id=$id]/instance_attributes/nvpair",
+        id=f"{values['id']}-server",
+    )
+    assert isinstance(pairs, list)
+    present = {pair.get("name"): pair.get("value", "") for pair in pairs}  # type: ignore[union-attr]
+    return {
+        "first": values["first"] or present.get("first") or (nodes[0] if nodes else ""),
+        "password": present.get("password") or secrets.token_hex(24),
+    }
+
+
+def lines(values: Mapping[str, str]) -> Iterator[str]:
+    """Yield the lines of the recipe."""
+    id = values["id"]
+    server = {"first": "FIRST-NODE", "password": "RANDOM"} | {
+        name: values[name]
+        for name in ("first", "password", "mode", "port", "data", "config")
+        if values.get(name)
+    }
+    server.setdefault("data", f"~/{id}")
+    address = {"ip": values["ip"], "cidr_netmask": values["prefix"], "nic": values["nic"]}
+    yield (
+        f"primitive {id}-server ocf:pcsx:postgresql params {_words(server)} "
+        "meta failure-timeout=10min op start timeout=120s op stop timeout=120s "
+        "op promote timeout=300s op demote timeout=120s op notify timeout=60s "
+        "op monitor interval=2s role=Promoted timeout=30s "
+        "op monitor interval=3s role=Unpromoted timeout=30s"
+    )
+    yield f"clone {id} {id}-server meta promotable=true notify=true"
+    yield (
+        f"primitive {id}-ip ocf:heartbeat:IPaddr2 params {_words(address)} "
+        "op monitor interval=10s timeout=20s"
+    )
+    yield f"colocation {id}-ip-with-primary inf: {id}-ip {id}:Promoted"
+    yield f"order {id}-ip-after-promote Mandatory: {id}:promote {id}-ip:start"
+    if values["nodes"]:
+        elsewhere = " and ".join(f"#uname ne {name}" for name in values["nodes"].split(","))
+        yield f"location {id}-nodes {id} resource-discovery=never rule -inf: {elsewhere}"
+
+
+def advice(values: Mapping[str, str]) -> str:
+    """Return how to use the new database."""
+    port = "" if values["port"] == "5432" else f" -p {values['port']}"
+    return (
+        f"The primary answers at {values['ip']}; pcsx status shows its node, at first "
+        f"{values['first']}. There, make a user and a database:\n"
+        f"    sudo -u postgres createuser{port} --pwprompt app\n"
+        f"    sudo -u postgres createdb{port} --owner=app app\n"
+        f"Then connect: psql -h {values['ip']}{port} -U app app"
+    )
+
+
+def _words(values: Mapping[str, str]) -> str:
+    return " ".join(f"{name}={_quoted(value)}" for name, value in values.items() if value)
+
+
+def _quoted(value: str) -> str:
+    return '"' + value.replace("\\", "\\\\").replace('"', '\\"') + '"'

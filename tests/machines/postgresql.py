@@ -1,0 +1,150 @@
+"""PostgreSQL by its page of the manual, and a client that knows which rows were acknowledged."""
+
+from __future__ import annotations
+
+import contextlib
+import shutil
+import subprocess
+import threading
+import time
+from collections.abc import Iterator
+from itertools import count, pairwise
+from pathlib import Path
+from typing import Final
+
+from tests.machines import readme
+from tests.machines.cluster import Cluster
+from tests.machines.rig import NET, Machines, until
+
+ADDRESS: Final = f"{NET}.81"
+PATIENCE_S: Final = 180
+PSQL: Final = shutil.which("psql") or "psql"
+
+
+class Database:
+    """The recipe's database `db` on a cluster of machines."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        self.cluster, self.machines = cluster, cluster.machines
+
+    def sql(self, node: str, text: str, database: str = "app") -> str:
+        """Run SQL on one server as the superuser; return the output, or nothing if it fails."""
+        line = f'cd /; runuser -u postgres -- psql -XAtq -d {database} -c "{text}"'
+        ran = self.machines.run(node, line, check=False, timeout_s=60)
+        return ran.out.strip() if ran.status == 0 else ""
+
+    def health(self) -> dict[str, str]:
+        """Return the line of health of each node, as status has it."""
+        clones = [one for one in self.cluster.status()["resources"] if one["id"] == "db"]
+        instances = [one for clone in clones for one in clone["children"] if one["nodes"]]
+        return {one["nodes"][0]: one.get("health", "") for one in instances}
+
+    def primary(self) -> str:
+        """Return the node that is promoted, or nothing."""
+        return self.cluster.place("db-server", "Promoted")
+
+    def wait_until_whole(self, nodes: int = 3) -> str:
+        """Wait for a primary whose commits wait for all other nodes; return its node."""
+
+        def is_whole() -> bool:
+            lines = sorted(self.health().values())
+            is_primary = len(lines) == nodes and "synchronous to" in lines[0]
+            streaming = all(line.startswith("replica, timeline") for line in lines[1:])
+            return is_primary and streaming and lines[0].count(",") == nodes
+
+        try:
+            until(lambda: is_whole() and self.cluster.place("db-ip"), PATIENCE_S, "all replicate")
+        except BaseException as error:
+            error.add_note(self.cluster.run("pcsx status --full || :"))
+            raise
+        return self.primary()
+
+    def make_table(self) -> None:
+        """Make the user, the database and the table of the client."""
+        primary = self.primary()
+        self.sql(primary, "CREATE USER app PASSWORD 'app'", "postgres")
+        self.sql(primary, "CREATE DATABASE app OWNER app", "postgres")
+        assert self.sql(primary, "SET ROLE app; CREATE TABLE seen (id bigint); SELECT 1") == "1"
+
+    def rows(self, node: str) -> set[int]:
+        """Return the ids in the table on one server."""
+        return set(map(int, self.sql(node, "SELECT id FROM seen").split()))
+
+
+class Writer:
+    """Inserts numbered rows at the address, from outside of the machines, without end."""
+
+    def __init__(self, machines: Machines, address: str = ADDRESS) -> None:
+        self.acknowledged: dict[int, float] = {}
+        """When each row was acknowledged."""
+        self._ids, self._ends = count(time.time_ns() // 1000), threading.Event()
+        connection = (
+            f"host={address} user=app password=app dbname=app connect_timeout=2 "
+            "sslmode=disable tcp_user_timeout=2000"
+        )
+        self._argv = ["nsenter", f"--net=/run/netns/{machines.space}", PSQL, "-XAtq", connection]
+        self._threads: list[threading.Thread] = []
+        self._starter = threading.Thread(target=self._keep_writing)
+
+    def __enter__(self) -> Writer:
+        self._starter.start()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self._ends.set()
+        for thread in (self._starter, *self._threads):
+            thread.join()
+
+    def _keep_writing(self) -> None:
+        """Open another connection whenever no row is acknowledged, as a pool of clients does."""
+        seen = -1
+        while not self._ends.wait(0.15):
+            self._threads = [each for each in self._threads if each.is_alive()]
+            if len(self.acknowledged) == seen and len(self._threads) < 20:
+                self._threads.append(threading.Thread(target=self._session))
+                self._threads[-1].start()
+            seen = len(self.acknowledged)
+
+    def _session(self) -> None:
+        pipe = subprocess.PIPE
+        words = [*self._argv, "--set=ON_ERROR_STOP=1"]
+        with subprocess.Popen(words, stdin=pipe, stdout=pipe, stderr=pipe, text=True) as psql:
+            limit = threading.Timer(3, psql.kill)
+            limit.start()
+            with contextlib.suppress(BrokenPipeError):
+                while not self._ends.wait(0.02) and limit.is_alive():
+                    id = next(self._ids)
+                    psql.stdin.write(f"INSERT INTO seen VALUES ({id}) RETURNING id;\n")
+                    psql.stdin.flush()
+                    if psql.stdout.readline().strip() != str(id):
+                        break
+                    self.acknowledged[id] = time.monotonic()
+            limit.cancel()
+            psql.kill()
+            with contextlib.suppress(BrokenPipeError):
+                psql.stdin.close()
+
+    def wait_for_a_row(self) -> None:
+        """Wait until a row that is written from now on is acknowledged."""
+        first = next(self._ids)
+        until(lambda: max([0, *self.acknowledged]) > first, PATIENCE_S, "a write succeeds", 0.05)
+
+    def longest_gap_s(self, since: float) -> float:
+        """Return the longest time without an acknowledged row that ended after *since*."""
+        times = sorted(self.acknowledged.values())
+        return max(later - earlier for earlier, later in pairwise(times) if later > since)
+
+
+@contextlib.contextmanager
+def cluster_for_postgresql(package: Path, name: str) -> Iterator[Cluster]:
+    """Yield the README's cluster without its web service, on machines with Debian's PostgreSQL."""
+    with Machines(3, name, light=True, packages="postgresql") as machines:
+        cluster = Cluster(machines)
+        if not machines.kept:
+            cluster.install(package)
+            cluster.share_key()
+            cluster.start()
+            for command in readme.cluster_commands():
+                if command.startswith(("pcsx cluster setup", "pcsx stonith")):
+                    cluster.run(command)
+        yield cluster

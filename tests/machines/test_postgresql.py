@@ -1,0 +1,214 @@
+"""The page on PostgreSQL, with a client that writes, through moves, power cuts and lost disks."""
+
+from __future__ import annotations
+
+import re
+import time
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from tests.machines import readme
+from tests.machines.postgresql import PATIENCE_S, Database, Writer, cluster_for_postgresql
+from tests.machines.rig import until
+from tests.machines.scenario import Took
+
+pytestmark = pytest.mark.live
+
+DATA = "/var/lib/postgresql/db"
+
+
+@pytest.fixture(scope="module")
+def database(deb: Path, took: Took) -> Iterator[Database]:
+    """Three machines that only had Debian's package, after the page's commands."""
+    with cluster_for_postgresql(deb, "postgresql") as cluster:
+        made = Database(cluster)
+        if "db-server" not in cluster.run("pcsx status --full"):
+            commands = readme.page("24-postgresql")
+            recipe = next(line for _, line in commands if "recipe run" in line)
+            cluster.machines.everywhere("systemctl enable --now postgresql")
+            refused = cluster.machines.run("n1", recipe, check=False)
+            assert refused.status == 1 and "systemctl disable --now postgresql" in refused.out
+            cluster.machines.everywhere(next(line for _, line in commands if "disable" in line))
+            began = time.monotonic()
+            assert "psql -h 10.77.0.81" in cluster.run(recipe)
+            made.wait_until_whole()
+            took("PostgreSQL", "from the recipe to two replicas", time.monotonic() - began)
+        if not made.sql(made.wait_until_whole(), "SELECT 1"):
+            made.make_table()
+        yield made
+
+
+@pytest.fixture
+def writer(database: Database) -> Iterator[Writer]:
+    """A client that writes. Afterwards all servers have the same rows, and none is lost."""
+    database.wait_until_whole()
+    with Writer(database.machines) as client:
+        client.wait_for_a_row()
+        yield client
+        primary = database.wait_until_whole()
+        client.wait_for_a_row()
+    rows = database.rows(primary)
+    assert not set(client.acknowledged) - rows, "acknowledged rows are lost"
+    for node in database.machines.nodes:
+        until(lambda n=node: database.rows(n) == database.rows(primary), 60, f"{node} has the same")
+
+
+def others(database: Database, node: str) -> list[str]:
+    return [each for each in database.machines.nodes if each != node]
+
+
+def test_the_recipe_is_repeated_without_a_change_and_shows_no_password(database: Database):
+    cluster = database.cluster
+    recipe = next(line for _, line in readme.page("24-postgresql") if "recipe run" in line)
+    assert '"changed": false' in cluster.run(f"{recipe} --idempotent --json")
+    password = cluster.run(f"cut -d: -f5 {DATA}.pcsx/password").strip()
+    shown = f"pcsx status --full; pcsx history; journalctl --no-pager; ps ax; cat {DATA}.pcsx/log/*"
+    assert len(password) > 20 and password not in cluster.run(shown)
+
+
+def test_a_switchover_keeps_the_former_primary_as_a_replica(
+    database: Database, writer: Writer, took: Took
+):
+    before, began = database.primary(), time.monotonic()
+    target = others(database, before)[0]
+    database.cluster.run(f"pcsx resource move db {target} --promoted --wait")
+    writer.wait_for_a_row()
+    took("PostgreSQL", "no write in a switchover", writer.longest_gap_s(began))
+    assert database.wait_until_whole() == target
+    database.cluster.run("pcsx resource clear db")
+    assert database.cluster.machines.run(before, f"ls -d {DATA}.old*", check=False).status
+
+
+def test_a_primary_that_lost_power_is_replaced_and_rejoins(
+    database: Database, writer: Writer, took: Took
+):
+    lost, began = database.primary(), time.monotonic()
+    with database.machines.unplugged(lost):
+        writer.wait_for_a_row()
+        took("PostgreSQL", "no write after a power cut", writer.longest_gap_s(began))
+    assert database.wait_until_whole() != lost
+
+
+def test_a_primary_with_rows_of_its_own_is_rewound(database: Database, writer: Writer):
+    lost, machines = database.primary(), database.machines
+    for node in others(database, lost):
+        machines.run(node, "kill -STOP $(pgrep -f '[w]alreceiver')")
+    machines.run(lost, "kill -STOP $(pgrep -f '[w]alsender')")
+    database.sql(lost, "SET synchronous_commit = local; INSERT INTO seen VALUES (-1); CHECKPOINT")
+    with machines.unplugged(lost):
+        for node in others(database, lost):
+            machines.run(node, "kill -CONT $(pgrep -f '[w]alreceiver')")
+        writer.wait_for_a_row()
+    database.wait_until_whole()
+    assert -1 not in database.rows(lost)
+    machines.run(lost, f"test -e {DATA}.pcsx/rewound && ! ls -d {DATA}.old*")
+
+
+def test_a_replica_that_is_behind_fetches_the_rest_before_its_promotion(
+    database: Database, writer: Writer
+):
+    lost, machines = database.primary(), database.machines
+    behind, ahead = others(database, lost)
+    database.cluster.run(
+        f"pcsx constraint location db rule constraint-id=second role=Promoted score=500 "
+        f"'#uname' eq {behind} --wait"
+    )
+    pid = database.sql(
+        lost, f"SELECT pid FROM pg_stat_replication WHERE application_name='{behind}'"
+    )
+    machines.run(lost, f"kill -STOP {pid}")
+    writer.wait_for_a_row()
+    writer.wait_for_a_row()
+    assert database.rows(ahead) - database.rows(behind)
+    with machines.unplugged(lost):
+        writer.wait_for_a_row()
+        assert database.primary() == behind
+    database.cluster.run("pcsx constraint delete second", behind)
+
+
+def test_nobody_is_promoted_while_the_only_node_with_all_commits_is_away(
+    database: Database, writer: Writer
+):
+    alone, cluster = database.primary(), database.cluster
+    replicas = others(database, alone)
+    cluster.run(f"pcsx node standby {' '.join(replicas)} --wait")
+    until(lambda: "only this node" in database.health()[alone], PATIENCE_S, "status warns")
+    writer.wait_for_a_row()
+    with database.machines.unplugged(alone):
+        until(lambda: cluster.online() == replicas, PATIENCE_S, "it is lost")
+        until(lambda: cluster.fenced()[:1] == [alone], PATIENCE_S, "it is fenced")
+        cluster.run(f"pcsx node unstandby {' '.join(replicas)}", replicas[0])
+        waits = f"waits for {alone}"
+        until(lambda: sum(waits in x for x in database.health().values()) == 2, PATIENCE_S, waits)
+        assert not database.primary()
+    database.wait_until_whole()
+
+
+def test_a_replica_without_its_directory_is_copied_and_a_foreign_one_is_kept(
+    database: Database, writer: Writer
+):
+    node, cluster = others(database, database.primary())[0], database.cluster
+    cluster.run(f"pcsx node standby {node} --wait")
+    cluster.run(f"rm -r {DATA} && cp -a /var/lib/postgresql/*/main {DATA}", node)
+    cluster.run(f"pcsx node unstandby {node}")
+    until(lambda: "has another database" in cluster.run("pcsx status || :"), PATIENCE_S, "refused")
+    cluster.run(f"mv {DATA} {DATA}.foreign && pcsx resource cleanup db", node)
+
+
+def test_a_killed_primary_and_a_loss_of_all_power_need_no_hand(database: Database, writer: Writer):
+    machines, fenced = database.machines, database.cluster.fenced()
+    machines.run(database.primary(), f"kill -KILL $(head -1 {DATA}/postmaster.pid)")
+    until(lambda: database.cluster.status()["failures"], PATIENCE_S, "the crash is seen")
+    database.wait_until_whole()
+    assert database.cluster.fenced() == fenced
+    writer.wait_for_a_row()
+    for node in machines.nodes:
+        machines.cut_power(node)
+    for node in machines.nodes:
+        machines.power_on(node)
+
+
+def test_strict_writes_wait_for_a_replica_and_force_promotes_one_that_is_behind(database: Database):
+    cluster, alone = database.cluster, database.wait_until_whole()
+    replicas = others(database, alone)
+    cluster.run("pcsx resource update db-server mode=strict --wait")
+    cluster.run(f"pcsx node standby {' '.join(replicas)} --wait")
+    until(lambda: "writes wait" in database.health()[alone], PATIENCE_S, "status is critical")
+    insert = "cd /; timeout 2 runuser -u postgres -- psql app -c 'INSERT INTO seen VALUES (-2)'"
+    assert database.machines.run(alone, insert, check=False).status == 124
+    cluster.run("pcsx resource update db-server mode=sync --wait")
+    assert database.sql(alone, "INSERT INTO seen VALUES (-3) RETURNING id") == "-3"
+    with database.machines.unplugged(alone):
+        until(lambda: cluster.online() == replicas, PATIENCE_S, "it is lost")
+        cluster.run(f"pcsx node unstandby {' '.join(replicas)}", replicas[0])
+        until(lambda: "waits for" in database.health().get(replicas[1], ""), PATIENCE_S, "it waits")
+        cluster.run(f"pcsx node attribute {replicas[1]} db-server-force=yes", replicas[0])
+        until(lambda: database.primary() == replicas[1], PATIENCE_S, "it is promoted")
+    database.wait_until_whole()
+    assert -3 not in database.rows(alone)
+    assert "force" not in cluster.run("pcsx node attribute")
+
+
+def test_an_existing_database_is_adopted(database: Database):
+    cluster, machines = database.cluster, database.machines
+    cluster.run("pcsx resource delete db-ip db --wait")
+    version = cluster.run("ls /etc/postgresql").strip()
+    cluster.run(f"systemctl start postgresql@{version}-main")
+    until(lambda: database.sql("n1", "SELECT 1", "postgres"), 60, "the package's server runs")
+    database.sql("n1", "CREATE TABLE old AS SELECT 42", "postgres")
+    cluster.run("systemctl stop postgresql")
+    recipe = next(line for _, line in readme.page("24-postgresql") if "first=" in line)
+    recipe = recipe.replace("/17/", f"/{version}/")
+    for _ in range(2):
+        refused = machines.run("n1", recipe, check=False).out
+        for node in others(database, "n1"):
+            for cure in re.findall(r"mv \S+ \S+\.old", refused)[:1]:
+                cluster.run(cure, node)
+        for lines in re.findall(r"add these lines to (\S+): (.*?sha-256; .*?sha-256)", refused)[:1]:
+            text = lines[1].replace("; ", "\n")
+            machines.everywhere(f"grep -q pcsx_ {lines[0]} || echo '{text}' >>{lines[0]}")
+    cluster.run(f"{recipe} --idempotent")
+    database.wait_until_whole()
+    assert database.sql("n3", "SELECT * FROM old", "postgres") == "42"
