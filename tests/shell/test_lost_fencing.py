@@ -103,7 +103,7 @@ def test_takeover_refuses_a_fence_agent_that_is_not_installed(take_over):
 
 
 def test_a_configuration_of_pcsx_with_watchdogs_is_imported(shell: Shell, tmp_path: Path):
-    ours = option("cluster-infrastructure", "pcsx") + option("stonith-watchdog-timeout", "-1")
+    ours = option("cluster-uuid", "0" * 32) + option("stonith-watchdog-timeout", "-1")
     (tmp_path / "old.xml").write_text(old(options=ours))
     shell.must(f"cluster import {tmp_path / 'old.xml'}")
 

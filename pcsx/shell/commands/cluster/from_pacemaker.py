@@ -105,7 +105,8 @@ def _begun(run: Run, progress: TakeoverProgress) -> Context:
         *fencing.running_sbd(taken, runs_here=runs_sbd),
         *fencing.lost_quorum_device(ring, is_running=True),
     ]
-    steps.ready(cib, rows, lost, run)
+    one_each = {each.subject: each for each in lost}
+    steps.ready(cib, rows, [*one_each.values()], run)
     progress.has_sbd = runs_sbd and bool(sbd_devices(taken))
     progress.maintenance = compare.maintenance_of(cib)
     if not run.flag("dry-run"):

@@ -143,8 +143,9 @@ def installed_agents(run: Run) -> set[str]:
 
 def missing_agents(taken: Cib, installed: set[str]) -> list[TakeoverRow]:
     """Return a row for each agent that could run here, but is not *installed*."""
-    from pcsx.cib.takeover import TakeoverRow
-    from pcsx.cib.unsupported_agents import unusable_devices
+    from pcsx.cib.takeover import KEPT, UNSUPPORTED, TakeoverRow
+    from pcsx.cib.unsupported_agents import is_sbd_device, unusable_devices
+    from pcsx.fence_kinds import is_plugin
 
     rows, unusable = [], unusable_devices(taken)
     for element in taken.tree.iter("primitive", "template"):
@@ -152,7 +153,9 @@ def missing_agents(taken: Cib, installed: set[str]) -> list[TakeoverRow]:
         name, id = ":".join(part for part in parts if part), element.get("id")
         if parts[0] in ("ocf", "stonith") and name not in installed and id not in unusable:
             why = f"{name} is not installed on this node"
-            rows.append(TakeoverRow(f"{element.tag} {id}", "kept", why))
+            needs_more = is_sbd_device(element) or is_plugin(parts[2] or "")
+            verdict = UNSUPPORTED if needs_more else KEPT
+            rows.append(TakeoverRow(f"{element.tag} {id}", verdict, why))
     return rows
 
 
