@@ -22,7 +22,6 @@ OPTIONS: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
     },
 }  # fmt: skip
 """The options of each agent, each with its values if there are only a few."""
-_CODE: Final = "bundled-alert"
 _URL_HINT: Final = "The URL is a secret. Give it as the option secret_url."
 
 
@@ -32,7 +31,7 @@ def check_bundled_alerts(elements: Iterable[etree._Element]) -> Iterator[Finding
         if alert.tag == "alert" and alert.get("path", "").startswith(PREFIX):
             id = alert.get("id", "")
             for text, hint in _faults(alert):
-                yield Finding.error(_CODE, id, f"Alert {id}: {text}", hint=hint)
+                yield Finding.error("bundled-alert", id, f"Alert {id}: {text}", hint=hint)
 
 
 def _faults(alert: etree._Element) -> Iterator[tuple[str, str]]:

@@ -35,7 +35,7 @@ from pcsx.pe.transition import REPORTED
 SCHEMA: Final = "pcsx-status/1"
 _OF_THE_DAEMON: Final = (
     "reach", "held_out", "log", "why", "since_s", "unseen", "watchdog_ms", "watchdog_bites",
-    "tools",
+    "tools", "broken_paths",
 )  # fmt: skip
 NO_DEVICE: Final = "fencing is required, but no fence device exists"
 TWO_WAYS_OUT: Final = (
@@ -161,6 +161,7 @@ def _cluster_object(work: WorkingSet, live: Json | None) -> dict[str, Any]:
                 "version",
                 "waits_for",
                 "alert_faults",
+                "left_out",
             )
             if name in known
         },
@@ -262,6 +263,8 @@ def problems(value: Json) -> Iterator[dict[str, str]]:
     if value["source"] == "cluster" and not cluster["quorate"]:
         reason = cluster.get("quorum_reason") or "too few nodes are online"
         yield _problem("critical", f"No quorum: {reason}.", "pcsx quorum status")
+        if left_out := cluster.get("left_out"):
+            yield _problem("critical", f"This node is left out: {left_out}.", "pcsx ring links")
     if fault := cluster.get("scheduler_fault"):
         yield _problem("critical", f"{fault}.", "pcsx cluster verify\npcsx undo")
     yield from _fencing_problems(value)
@@ -448,8 +451,10 @@ def _node_problems(node: Json, fencing: Json, at: str) -> Iterator[dict[str, str
         yield _problem("warning", f"Node {name} is {node['held_out']}.", "pcsx ring status")
         if not node["unclean"]:
             return
-    if node.get("held_out", "").startswith("left out") and not node["online"]:
-        text = f"Node {name} runs, but is {node['held_out']}. Repair the network between them."
+    if node.get("broken_paths"):
+        text = (
+            f"Node {name} runs, but is left out: {node['broken_paths']}. Repair that network path."
+        )
         yield _problem("warning", text, "pcsx ring links")
         if not node["unclean"] and not node["lost"]:
             return

@@ -191,21 +191,30 @@ def test_a_flapping_resource_is_counted_and_floods_neither_log_nor_mail(outside:
     assert len(outside.messages) <= 2
 
 
-def test_a_node_that_is_left_out_is_not_called_crashed(outside: Outside):
-    made, _ = started()
-    made.network.deaf.add((2, 3))
-    made.until(lambda: any("was fenced" in text for text in texts(made, 1)), 60_000, 500)
-    fenced = next(text for text in texts(made, 1) if "was fenced" in text)
-    assert fenced.endswith("it runs, but is left out: n3 does not hear n2"), fenced
-    made.run(12_000)
-    advice = [each["text"] for each in problems(made, 1) if each["text"].startswith("Node")]
-    assert (
-        advice
-        == [  # after its reboot, no session comes about
-            f"Node {fenced[:2]} runs, but is left out: n2 does not hear n3, n3 does not hear n2. "
-            "Repair the network between them."
-        ]
-    )
+@pytest.mark.parametrize(("sender", "deaf"), [(2, 3), (2, 1), (1, 2)])
+def test_a_node_that_is_left_out_is_not_called_crashed(outside: Outside, sender: int, deaf: int):
+    made, _ = started(action="off")
+    made.network.deaf.add((sender, deaf))
+    made.until(lambda: len(made.members()) == 2, 60_000)
+    made.run(2000)
+    inside = [machine.id for machine in made.members()]
+    (out,) = {1, 2, 3} - {*inside}
+    reason = f"it runs, but is left out: n{deaf} does not hear n{sender}"
+    assert {f"n{out} is lost: {reason}", f"n{out} was fenced with power: {reason}"} <= {
+        *texts(made, inside[0])
+    }
+    made.power_on(out)
+    made.run(8000)
+    for id in inside:
+        (advice,) = [each["text"] for each in problems(made, id) if each["text"].startswith("Node")]
+        assert advice.startswith(f"Node n{out} runs, but is left out: ")
+        assert f"n{deaf} does not hear n{sender}" in advice
+    own = f"This node is left out: n{out} does not hear n{sender + deaf - out}."
+    assert own in [each["text"] for each in problems(made, out)]
+    made.network.heal()
+    made.until(made.at_rest, 60_000)
+    made.run(1500)
+    assert not any("left out" in each["text"] for id in (1, 2, 3) for each in problems(made, id))
 
 
 def test_a_node_without_quorum_reports_that_and_confirms_nothing(outside: Outside):

@@ -44,6 +44,7 @@ def cluster_of(
         "expected_votes": quorum.expected,
         "needed_votes": quorum.needed,
         "quorum_reason": quorum.reason,
+        "left_out": cluster_state.left_out,
         "freezes_alone": cluster_state.freezes_alone,
         "dc": cluster_state.name_of(cluster_state.dc) if cluster_state.dc else "",
         "leader": cluster_state.name_of(cluster_state.leader) if cluster_state.leader else "",
@@ -229,6 +230,7 @@ def nodes_of(cluster_state: ClusterState) -> list[dict[str, Any]]:
                 "unseen": cluster_state.is_unseen(node.id),
                 "dc": node.id == cluster_state.dc,
                 "reach": Reach(reach).name.lower(),
+                "broken_paths": cluster_state.broken_paths(node.id),
                 "held_out": cluster_state.held_out.get(node.id, ""),
                 "log": node_state.attributes.get(LOG, "")
                 if present and node_state is not None

@@ -47,6 +47,7 @@ from pcsx.daemon.keys.member_keys import Keys
 from pcsx.daemon.keys.node_key import Rekeying
 from pcsx.daemon.member.alert_events import AlertEvents
 from pcsx.daemon.member.answers import cluster_of, nodes_of, quorum_of, waits_for
+from pcsx.daemon.member.broken_paths import BrokenPaths
 from pcsx.daemon.member.cib_members import CibMembers
 from pcsx.daemon.member.crash_news import CrashNews
 from pcsx.daemon.member.decided_facts import DecidedFacts
@@ -236,6 +237,7 @@ class Member:
         self.keys = add(Keys(rekeying, rotation, state, ring, proposals, member_port, own.entropy))
         self.rest_waiters = add(RestWaiters(state, controller))
         self.received_orders = add(ReceivedOrders(writer, local, self.remotes, member_port))
+        add(BrokenPaths(writer, ring.views.peers, own_report))
         self._add_story(numbers)
         add(NodeReports(writer, takeover, self.alert_events, member_port, self._in_transition))
         add(Forecasts(state, own_report, numbers, lambda: controller.at_rest))

@@ -22,6 +22,7 @@ from pcsx.ring.transport.frames import Reach, ReachReason
 from pcsx.values import Now
 
 _SILENT: Final = "it is not heard any more: it crashed, it hangs, or the network to it failed"
+_LEFT_OUT: Final = "it runs, but is left out: {}"
 _REASONS: Final = {
     ReachReason.DIED: "its daemon crashed",
     ReachReason.REBOOTED: "its daemon or its machine has restarted",
@@ -73,8 +74,13 @@ class NodeEvents:
         self._losses[node] = (boot, event)
 
     def heard(self, node: int) -> None:
-        """Forget the loss of *node* if the same boot is back."""
+        """Follow the status of *node*: its boot may be back, and it may hear a lost node."""
         state = self._cluster_state
+        for id, (boot, event) in self._losses.items():
+            is_unexplained = event.task == "lost" and event.reason not in _REASONS.values()
+            paths = "" if state.ledger.boots.is_over(id, boot) else state.broken_paths(id)
+            if paths and is_unexplained:
+                self._losses[id] = (boot, replace(event, reason=_LEFT_OUT.format(paths)))
         boot = state.node_table.nodes[node].boot.counter
         if self._loss_of(node, boot) is not None and not state.is_ghost(node):
             del self._losses[node]
@@ -95,7 +101,7 @@ class NodeEvents:
         if node in state.ledger.remotes.by_id:
             return "its connection has failed"
         if state.reaches(node) is Reach.UP and node not in state.members:
-            return f"it runs, but is {state.held_out.get(node, 'left out: it does not answer')}"
+            return _LEFT_OUT.format("it does not answer in time")
         return _SILENT
 
     # --- the leader's comparison ------------------------------------------------------------------

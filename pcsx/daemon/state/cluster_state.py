@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Iterable
 from dataclasses import field, replace
 from typing import Final
@@ -23,7 +24,7 @@ from pcsx.cib.status import HELD, NodeStateRecord, Situation, left_alone
 from pcsx.daemon.state.fence_limits import causes_of, go_on_without, may_be_fenced, with_limits
 from pcsx.daemon.state.ledger import Ledger
 from pcsx.daemon.state.left_running import covers, is_record
-from pcsx.daemon.state.node_states import LOG, WATCHDOG, NodeTable
+from pcsx.daemon.state.node_states import LEFT_OUT, LOG, WATCHDOG, NodeTable
 from pcsx.daemon.state.open_orders import OpenOrders
 from pcsx.daemon.state.owed_notifications import OwedNotifications
 from pcsx.daemon.state.remote_registry import RemoteEntry
@@ -500,6 +501,15 @@ class ClusterState:
         if self._lowered is None or self._lowered[0] is not cib or self._lowered[1] != policy:
             self._lowered = (cib, policy, set_properties(cib, {"no-quorum-policy": policy}))
         return self._lowered[2]
+
+    def broken_paths(self, id: int) -> str:
+        """Return the paths that keep the running node *id* out of the view, as members report."""
+        for member in self.members if id not in self.members else ():
+            known = self.node_table.nodes.get(member)
+            report = known.attributes.get(LEFT_OUT) if known is not None else None
+            if report and (paths := json.loads(report).get(str(id))):
+                return str(paths)
+        return ""
 
     def reaches(self, id: int) -> Reach:
         """Return the failure detector's verdict on *id*. This node always reaches itself."""

@@ -46,6 +46,9 @@ FENCE_FAULTS: Final = f"{PRIVATE}fence-faults"
 Each is a line: device, node, and `off` (though the node runs) or `silent`.
 """
 
+LEFT_OUT: Final = f"{PRIVATE}left-out"
+"""The attribute with the nodes that a member hears outside of the view: JSON, paths by id."""
+
 ALERT_FAULTS: Final = f"{PRIVATE}alert-faults"
 """The attribute with the alerts whose last call on the node has failed: JSON, reasons by id."""
 

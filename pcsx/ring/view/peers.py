@@ -131,16 +131,12 @@ class Peers:
 
     @property
     def held_out(self) -> dict[int, str]:
-        """Return the heard nodes that losses or a broken path keep out, with the reasons."""
+        """Return the nodes that are held out after too many losses, with the reasons."""
         minutes = WINDOW_MS // 60_000
-        found = {
+        return {
             node: f"held out: lost {self.damping.losses(node)} times within {minutes} minutes"
             for node in self.held
         }
-        for node in self.reachable() if self._cut_since else ():
-            if node not in self.inside and (ways := self._broken_ways(self.inside, (node,))):
-                found[node] = f"left out: {ways}"
-        return found
 
     def group(self, now: Now) -> tuple[int, ...]:
         """Return the nodes with which this node would form a view now, sorted."""
@@ -280,6 +276,24 @@ class Peers:
         if peer.boot != boot:
             return ReachReason.REBOOTED
         return peer.why if peer.reach is Reach.DOWN else ReachReason.SILENCE
+
+    @property
+    def left_out(self) -> dict[int, str]:
+        """Return the nodes that this one hears and that a broken path keeps out, with the paths."""
+        outside = (node for node in self.outside() if self.reach(node) is Reach.UP)
+        ways = {node: self._broken_ways(self.inside, (node,)) for node in outside}
+        return {node: text for node, text in ways.items() if text}
+
+    @property
+    def missed(self) -> str:
+        """Return the nodes that this one does not hear although a peer does, as text."""
+        heard = self.reachable()
+        rows = [self.rows[node] for node in heard if node in self.rows]
+        return ", ".join(
+            f"{self.name(self._me)} does not hear {node.name}"
+            for node in self.config.nodes
+            if node.id not in (self._me, *heard) and any(row.hears >> node.id & 1 for row in rows)
+        )
 
     def exclusion_reason(self, inside: tuple[int, ...], outside: tuple[int, ...]) -> str:
         """Return the one-way links that keep the heard nodes *outside* from those *inside*."""

@@ -17,8 +17,8 @@ command = changes_command(
     \b
     Example: what happened last night?
         pcsx history --since 12h
-    Example: page through everything
-        pcsx history --all | less
+    Example: everything, also for a pager or a script
+        pcsx history --all
     Example: what happened to web?
         pcsx history web
     Example: the last ten changes of the configuration
