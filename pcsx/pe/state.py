@@ -14,6 +14,7 @@ from typing import Any, Final
 from pcsx.cib.checks import configured
 from pcsx.cib.document import Cib
 from pcsx.cib.tickets import plain_values
+from pcsx.pe.agent_health import add_health, health_problems
 from pcsx.pe.checks import check_objects, check_problems, is_checker
 from pcsx.pe.fence_limits import limit_problems, limits_object
 from pcsx.pe.hints import is_small, not_meant_to_run
@@ -121,6 +122,7 @@ def status_object(cib: Cib, live: Json | None, wall: datetime) -> tuple[dict[str
         else [],
         "reserve": reserve_of(facts),
     }
+    add_health(leaves(value["resources"]), (live or {}).get("nodes", ()))
     value["problems"] = list(problems(value))
     return value, work
 
@@ -290,6 +292,7 @@ def problems(value: Json) -> Iterator[dict[str, str]]:
     if cluster["quorate"]:  # without quorum nothing starts, which is reported once, above
         yield from _idle_problems(value)
         yield from _unpromoted_problems(value)
+    yield from health_problems(leaves(value["resources"]))
     yield from _failure_problems(value)
     for problem in check_problems(value.get("checks", ())):
         yield _problem(*problem)
