@@ -61,18 +61,18 @@ class Watchdog:
         self.refused = ""
         """The reason why `arm` failed."""
 
-    def arm(self) -> int:
+    def arm(self, busy_s: float = 0) -> int:
         """Open the device, which resets the machine unless it is petted; return the timeout in ms.
 
-        0 means that there is no device, or that it is not reliable; `refused` has the reason.
+        0 means that there is no device, or that it is not reliable; `refused` has the reason. A
+        busy device is tried again for *busy_s* seconds.
         """
         self.refused = ""
         if not self._path:
             return 0
         try:
             if self._fd < 0:
-                _end_keepers(self._path)
-                self._fd = os.open(self._path, os.O_WRONLY | os.O_CLOEXEC | os.O_NONBLOCK)
+                self._fd = _opened(self._path, busy_s)
             timeout_s = self._timeout_s if self._untimed else self._timed()
         except OSError as error:
             busy = ": another program holds it" if error.errno == errno.EBUSY else ""
@@ -117,6 +117,21 @@ class Watchdog:
                     os.write(self._fd, b"V")
             os.close(self._fd)
             self._fd = -1
+
+
+def _opened(path: str, busy_s: float) -> int:
+    """Open the device. The kernel releases it only some time after its holder has ended."""
+    was_kept = _end_keepers(path)
+    until = time.monotonic() + max(busy_s, _KEEPER_ENDS_S if was_kept else 0)
+    while True:
+        try:
+            return os.open(path, os.O_WRONLY | os.O_CLOEXEC | os.O_NONBLOCK)
+        except OSError as error:
+            if error.errno != errno.EBUSY or time.monotonic() >= until:
+                if was_kept:
+                    _begin_keeper(_OFFERING, path)
+                raise
+        time.sleep(0.01)
 
 
 def is_endless(fd: int) -> bool:

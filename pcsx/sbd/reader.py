@@ -31,6 +31,8 @@ _TURN_S: Final = 0.5
 _IO_S: Final = 2
 """Time for one read. A disk counts for this long after its next read is due."""
 _LAST_READ_S: Final = 10
+_RELEASE_S: Final = 10
+"""Longest wait until the former holder has closed the watchdog."""
 _SBD_PID: Final = Path("/run/sbd.pid")
 _KEYS: Final = {DiskMessage.RESET: b"b", DiskMessage.OFF: b"o", DiskMessage.CRASHDUMP: b"c"}
 
@@ -96,7 +98,7 @@ class SbdReader:
 
     def arm(self, watchdog: Watchdog, header: DiskHeader) -> None:
         """Arm *watchdog*, put the mark on the disks, and report to the daemon."""
-        self._watchdog_s = watchdog.arm() // 1000
+        self._watchdog_s = watchdog.arm(_RELEASE_S) // 1000
         if not self._watchdog_s:
             raise Failed(watchdog.refused, "To list the watchdogs: pcsx stonith sbd watchdog list")
         self._watchdog, self._fed_s = watchdog, clock_s()
@@ -205,7 +207,7 @@ def _read(settings: SbdSettings) -> None:
     signal.signal(signal.SIGTERM, lambda *_: setattr(reader, "ends", True))
     watchdog = Watchdog(settings.watchdog, header.watchdog_s)
     if sbd is not None:
-        _end_sbd(sbd)
+        os.kill(sbd, signal.SIGTERM)  # it closes the watchdog, which may go on counting
     reader.arm(watchdog, header)
     daemon_link.start()
     _notify_systemd()
@@ -222,20 +224,6 @@ def _running_sbd() -> int | None:
         if Path(f"/proc/{pid}/comm").read_text().startswith("sbd"):
             return pid
     return None
-
-
-def _end_sbd(pid: int) -> None:
-    """End sbd, and return as soon as it has closed the watchdog, which may go on counting."""
-    os.kill(pid, signal.SIGTERM)
-    until_s = clock_s() + _LAST_READ_S
-    with contextlib.suppress(OSError):
-        while clock_s() < until_s and any(map(_is_watchdog, Path(f"/proc/{pid}/fd").iterdir())):
-            time.sleep(0.01)
-    time.sleep(0.05)  # the kernel releases the device just after it has removed the descriptor
-
-
-def _is_watchdog(descriptor: Path) -> bool:
-    return "watchdog" in os.path.realpath(descriptor)
 
 
 def _end_machine(message: DiskMessage) -> None:

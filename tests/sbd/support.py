@@ -49,7 +49,7 @@ class CountingWatchdog(Watchdog):
         super().__init__("", WATCHDOG_S)
         self.pets, self.is_armed = 0, False
 
-    def arm(self) -> int:
+    def arm(self, busy_s: float = 0) -> int:
         self.is_armed = True
         return WATCHDOG_S * 1000
 

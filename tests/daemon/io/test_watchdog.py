@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import errno
 import os
 import time
 from pathlib import Path
@@ -95,3 +96,20 @@ def test_only_the_machines_own_daemon_may_reset_it(tmp_path: Path, monkeypatch: 
     watchdog.allow_reset("/run/pcsx")
     watchdog.reset_machine()
     assert done[-1] == "reboot"
+
+
+def test_a_device_that_its_last_holder_has_not_released_yet_is_tried_again(tmp_path, monkeypatch):
+    device, real_open = tmp_path / "device", os.open
+    device.touch()
+    refusals = [OSError(errno.EBUSY, "busy")] * 3
+
+    def busy_open(path, *rest):
+        if path == str(device) and refusals:
+            raise refusals.pop()
+        return real_open(path, *rest)
+
+    monkeypatch.setattr(os, "open", busy_open)
+    dog = Watchdog(str(device), 5, untimed=True)
+    assert dog.arm() == 0 and "another program" in dog.refused
+    assert dog.arm(600) == 5000
+    dog.disarm()
