@@ -12,6 +12,7 @@ import re
 import shlex
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
+from functools import lru_cache
 from typing import Any, Final
 from urllib.parse import urlsplit
 
@@ -136,6 +137,7 @@ class ConfiguredCheck:
 # --- the text of a check
 
 
+@lru_cache(maxsize=1024)
 def parse(text: str) -> Check:
     """Return the check that `Check.text` wrote as *text*; raise `Refused` if it is invalid."""
     first = next(iter(text.split()), "")

@@ -1,12 +1,11 @@
 """What checks gain and cost, with real nginx: `sudo python -m tests.bench.checks [SECONDS]`.
 
-The cost is the processor time of a node's checker and of its daemon's increase, with the agents
-that they ran, and without nginx.
+The cost is the processor time of a node's checker, and the increase in that of its daemon. The
+agents that the daemon runs are left out: nginx's own monitor varies by more than the checks cost.
 """
 
 from __future__ import annotations
 
-import os
 import sys
 import time
 from pathlib import Path
@@ -18,17 +17,17 @@ from tests.live.lab import Lab, Machine
 COUNT = 50
 
 
-def share_of_a_core(machine: Machine, seconds: float) -> float:
-    """Return the percent of a core that pcsx's processes on *machine* use in *seconds*."""
+def shares_of_a_core(machine: Machine, seconds: float) -> list[float]:
+    """Return the percent of a core that the checker and the daemon on *machine* use."""
 
-    def used_s() -> float:
-        own = (pid for pid, line in machine.processes().items() if not line.startswith("nginx"))
-        stats = (Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split() for pid in own)
-        return sum(sum(map(int, fields[11:15])) for fields in stats) / os.sysconf("SC_CLK_TCK")
+    def used_s(word: str) -> float:
+        own = (pid for pid, line in machine.processes().items() if word in line)
+        tasks = (task for pid in own for task in Path(f"/proc/{pid}/task").glob("*/schedstat"))
+        return sum(int(task.read_text().split()[0]) for task in tasks) / 1e9
 
-    before = used_s()
+    before = {word: used_s(word) for word in ("pcsx.checker", "pcsx daemon")}
     time.sleep(seconds)
-    return (used_s() - before) / seconds * 100
+    return [(used_s(word) - old) / seconds * 100 for word, old in before.items()]
 
 
 def main(seconds: float) -> None:
@@ -39,13 +38,14 @@ def main(seconds: float) -> None:
         checked.serve(cluster)
         machine = checked.holder(cluster)
         time.sleep(5)
-        without = share_of_a_core(machine, seconds)
+        _, without = shares_of_a_core(machine, seconds)
         checks = " ".join(f"pcsx-check-{n}={checked.PAGE}{n}" for n in range(COUNT))
         cluster.pcsx(f"resource meta web {checks} --wait=120")
         time.sleep(5)
-        cost = share_of_a_core(machine, seconds) - without
+        checker, daemon = shares_of_a_core(machine, seconds)
         print(
-            f"{COUNT} checks by HTTP: {cost:.2f} % of a core (at most 2), on top of {without:.2f} %"
+            f"{COUNT} checks by HTTP: {checker + daemon - without:.2f} % of a core (at most 2): "
+            f"checker {checker:.2f} %, daemon from {without:.2f} to {daemon:.2f} %"
         )
         cluster.pcsx("resource check remove web --all")
         cluster.pcsx(f"resource check add web {checked.PAGE} --wait=120")
