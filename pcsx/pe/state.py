@@ -13,6 +13,7 @@ from typing import Any, Final
 
 from pcsx.cib.checks import configured
 from pcsx.cib.document import Cib
+from pcsx.cib.edit.upkeep import last_drill, turns
 from pcsx.cib.tickets import plain_values
 from pcsx.pe.agent_health import add_health, health_problems
 from pcsx.pe.checks import check_objects, check_problems, is_checker
@@ -29,6 +30,7 @@ from pcsx.pe.report import (
     shown_name,
     shown_role,
 )
+from pcsx.pe.reserve.turns import turn_problems
 from pcsx.pe.reserve.verdict import reserve_of
 from pcsx.pe.status_reading import read_for_status
 from pcsx.pe.transition import REPORTED
@@ -121,6 +123,8 @@ def status_object(cib: Cib, live: Json | None, wall: datetime) -> tuple[dict[str
         if (why or unpromoted) and not fault
         else [],
         "reserve": reserve_of(facts),
+        "last_drill": last_drill(cib),
+        "rolling": [turn._asdict() for turn in turns(cib)],
     }
     add_health(leaves(value["resources"]), (live or {}).get("nodes", ()))
     value["problems"] = list(problems(value))
@@ -283,8 +287,11 @@ def problems(value: Json) -> Iterator[dict[str, str]]:
         text = f"{waits_for[0].upper()}{waits_for[1:].removesuffix('.')}."
         next = "pcsx stonith history" if "fencing" in waits_for else "pcsx status --watch"
         yield _problem("warning", text, next)
+    yield from turn_problems(value)
+    updated = {turn["node"] for turn in value["rolling"]}
     for node in value["nodes"] if value["observed"] else ():
-        yield from _node_problems(node, cluster["fencing"], value["at"])
+        own = node | {"standby": False} if node["name"] in updated else node
+        yield from _node_problems(own, cluster["fencing"], value["at"])
     yield from _waiting_locks(value)
     yield from _uncovered(value)
     for resource in leaves(value["resources"]):

@@ -30,6 +30,9 @@ READING = ("client local-auth", "completion", "stonith history update", "stonith
 NOT_RUN = {
     "programs of their own": ("daemon", "witness", "shell", "cluster edit", "configure edit"),
     "in test_common_options": ("demo", "panic", "sam", "corosync", "web"),
+    "in loopback/test_upkeep": (
+        "drill", "node rolling", "node rolling-release", "node rolling-resume",
+    ),
     "in test_compat": ("compat",),
     "in test_dry_run": ("booth", "cib", "dr", "config restore", "configure save", "report"),
     "need other machines or programs": (

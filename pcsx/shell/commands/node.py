@@ -15,6 +15,7 @@ from pcsx.shell.core.args import wrong_words
 from pcsx.shell.core.called import is_called
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
+from pcsx.shell.upkeep import rolling_commands
 from pcsx.values import parse_bool
 
 command = CommandGroup(
@@ -197,6 +198,9 @@ def drain(run: Run, words: list[str]) -> None:
     if left:
         raise Failed(f"still running: {', '.join(left)}", "See the reason: pcsx why RESOURCE")
     run.print(f"Nothing runs on {', '.join(words)}.")
+
+
+rolling_commands.register(command)
 
 
 def _left_on(cib: Cib, names: list[str]) -> list[str]:

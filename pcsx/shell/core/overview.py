@@ -51,6 +51,7 @@ MORE: Final[Mapping[str, Mapping[str, str]]] = {
     },
     "Operation": {
         "agent": "List and describe agents, and validate parameters.",
+        "drill": "Move each service to each node and back; measure the outages.",
         "maintenance": "Pause the management of resources or nodes.",
         "report": "Collect logs and state in one file.",
         "ring": "Show the connections between the nodes.",

@@ -19,7 +19,7 @@ WAITS_ITSELF: Final = (
     "cluster accept", "cluster authkey", "cluster destroy", "cluster force-new", "cluster import",
     "cluster join", "cluster node remove", "cluster node delete", "cluster rejoin",
     "cluster restart", "cluster setup", "cluster start", "cluster stop", "cluster takeover",
-    "group", "lock", "stonith fence", "store",
+    "drill", "group", "lock", "node rolling", "node rolling-resume", "stonith fence", "store",
 )  # fmt: skip
 """Commands whose wanted state is not one of resources. They wait for it, as long as --wait says."""
 

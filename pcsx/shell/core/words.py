@@ -72,11 +72,11 @@ GLOBAL: Final = (
 
 FLAGS: Final = (
     "accept-loss", "agent-validation", "all", "autodelete", "brief", "by-node", "changes",
-    "check", "config", "defaults", "disabled", "enable", "expired", "fix", "full",
+    "check", "config", "defaults", "disabled", "enable", "expired", "fence", "fix", "full",
     "hide-inactive", "interactive", "keep", "keep-constraint", "local", "master", "monitor",
     "no-cluster-uuid", "no-default-ops", "no-expire-check", "no-keys-sync", "no-stop",
     "no-strict", "no-test", "no-watchdog-validation", "nodesc", "off", "overwrite", "plan",
-    "promoted", "prune", "push", "quiet", "replace", "safe", "show-secrets", "simulate",
+    "promoted", "prune", "push", "quiet", "reboot", "replace", "safe", "show-secrets", "simulate",
     "skip-offline", "start", "strict", "watch", "yes",
 )  # fmt: skip
 """Options of single commands that take no value. Each command describes its own."""

@@ -37,7 +37,7 @@ def is_brief() -> bool:
 def screen(value: Json, *, signs: Mapping[str, str], width: int = 0) -> list[str]:
     """Return the state as few lines; only problems may be wider than *width*."""
     width = width or _terminal_width()
-    lines = [summary_line(value)]
+    lines = [summary_line(value), *(line[:width] for line in _drill_lines(value))]
     if value["problems"]:
         lines += ["", *_problem_lines(value["problems"], signs, width)]
     rows = [*_placement(value)]
@@ -96,6 +96,11 @@ def summary_line(value: Json) -> str:
 def reserve_text(value: Json) -> str:
     """Return the reserve in a few words; empty if the state has none."""
     return str(value.get("reserve", {}).get("text", ""))
+
+
+def _drill_lines(value: Json) -> list[str]:
+    drill = value.get("last_drill")
+    return [f"Last drill: passed at {drill['at']} ({drill['scope']})"] if drill else []
 
 
 def _runs(one: Json, online: set[str]) -> bool:
@@ -206,6 +211,7 @@ def status_lines(
     if text := reserve_text(value):
         lines.append(f"Reserve: {text}")
         lines += [f"  unknown: {each}" for each in value["reserve"]["unknown"] if full]
+    lines += _drill_lines(value)
     found = value["problems"]
     if found:
         lines.append("")

@@ -1,0 +1,22 @@
+---
+- name: Update each node in its turn
+  ansible.builtin.command:
+    argv: "{{ ['pcsx', 'node', 'rolling', '--wait=' ~ pcsx_rolling_timeout, '--'] + pcsx_rolling_command }}"
+  changed_when: true
+  when: not pcsx_rolling_reboot | bool
+
+- name: Update and reboot each node in its turn
+  ansible.builtin.reboot:
+    reboot_command: >-
+      pcsx node rolling --reboot --wait={{ pcsx_rolling_timeout }} --
+      {{ pcsx_rolling_command | map('quote') | join(' ') }}
+    # The start of systemd also tells boots apart where the kernel is shared.
+    boot_time_command: cat /proc/sys/kernel/random/boot_id; cut -d' ' -f22 /proc/1/stat
+    reboot_timeout: "{{ pcsx_rolling_timeout }}"
+  when: pcsx_rolling_reboot | bool
+
+- name: Wait until each node has ended its turn
+  ansible.builtin.command:
+    argv: [pcsx, node, rolling-resume, "--wait={{ pcsx_rolling_timeout }}"]
+  changed_when: false
+  when: pcsx_rolling_reboot | bool

@@ -1,0 +1,100 @@
+"""The traces of drills and rolling updates in the configuration.
+
+They are ordinary node attributes and locations, so they are in the log, and every release reads
+them. A node's turn ends when the node is removed.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Final, NamedTuple
+
+from lxml import etree
+
+from pcsx.cib.document import Cib
+from pcsx.cib.edit import moves, nodes
+from pcsx.cib.edit.tree import Element, edited, free_id, section
+
+TURN: Final = "pcsx-rolling"
+LAST_DRILL: Final = "pcsx-drill-passed"
+DRILL_PREFIX: Final = "pcsx-drill-"
+"""The beginning of the id of each location that a drill adds."""
+
+DRAINING: Final = "draining"
+RUNNING: Final = "running"
+REBOOTING: Final = "rebooting"
+RETURNING: Final = "returning"
+FAILED: Final = "failed"
+_REASON_MAX: Final = 400
+
+
+class Turn(NamedTuple):
+    """The right of *node* to be updated. Its *phase* began at *since*, a time in ISO 8601."""
+
+    node: str
+    phase: str
+    since: str
+    was_standby: bool = False
+    reason: str = ""
+    """Why the update failed."""
+
+
+def turns(cib: Cib) -> list[Turn]:
+    """Return the turns that nodes have: one at most, unless the attribute was set by hand."""
+    found = []
+    for node, value in _values(cib, TURN):
+        phase, since, before, reason = [*value.split(" ", 3), "", "", ""][:4]
+        found.append(Turn(node, phase, since, before == "standby", reason))
+    return found
+
+
+def with_turn(cib: Cib, turn: Turn) -> Cib:
+    """Return *cib* with *turn* in place of its node's former one."""
+    reason = "".join(c if c.isprintable() else " " for c in turn.reason[:_REASON_MAX])
+    words = (turn.phase, turn.since, "standby" if turn.was_standby else "online", reason)
+    return nodes.set_attributes(cib, turn.node, {TURN: " ".join(words).rstrip()})
+
+
+def without_turn(cib: Cib, node: str) -> Cib:
+    """Return *cib* without the turn of *node*."""
+    return nodes.set_attributes(cib, node, {TURN: ""})
+
+
+def last_drill(cib: Cib) -> dict[str, str] | None:
+    """Return when the last drill passed (`at`) and what it tried (`scope`), or None."""
+    at, _, scope = max((value for _, value in _values(cib, LAST_DRILL)), default="").partition(" ")
+    return {"at": at, "scope": scope} if at else None
+
+
+def with_last_drill(cib: Cib, at: str, scope: str) -> Cib:
+    """Return *cib* with the record of a drill. Each node has it, so it outlives any of them."""
+    return nodes.set_on_all(cib, [*nodes.attributes(cib)], {LAST_DRILL: f"{at} {scope}"})
+
+
+def _values(cib: Cib, name: str) -> list[tuple[str, str]]:
+    pairs = cib.tree.iterfind(
+        f"configuration/nodes/node/instance_attributes/nvpair[@name='{name}']"
+    )
+    return sorted(
+        (str(node.get("uname")), value)
+        for pair in pairs
+        if (value := pair.get("value"))
+        for node in pair.iterancestors("node")
+    )
+
+
+def with_drill_scores(cib: Cib, id: str, role: str, scores: Mapping[str, str]) -> Cib:
+    """Return *cib* with a location of *id* in *role* for each node in *scores*."""
+
+    def change(conf: Element) -> None:
+        for number, (node, score) in enumerate(scores.items(), 1):
+            name = free_id(conf, f"{DRILL_PREFIX}{id}-{number}")
+            made = {"id": name, "rsc": id, "role": role, "node": node, "score": score}
+            etree.SubElement(section(conf, "constraints"), "rsc_location", made)
+
+    return edited(without_drill_scores(cib), change)
+
+
+def without_drill_scores(cib: Cib) -> Cib:
+    """Return *cib* without the locations of any drill."""
+    return moves.clear_relocated(cib, DRILL_PREFIX)[0]

@@ -1,0 +1,169 @@
+"""`pcsx drill`: prove on the real cluster that each service survives a move, or a fencing."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Mapping, Sequence
+from datetime import UTC, datetime
+from typing import TYPE_CHECKING, Any
+
+from pcsx.errors import Failed, PcsxError, Severity, unknown
+from pcsx.shell.core.args import wrong_words
+from pcsx.shell.core.asking import yes
+from pcsx.shell.core.run import Run
+from pcsx.shell.core.words import Command
+
+if TYPE_CHECKING:
+    from pcsx.shell.upkeep.drill_plan import DrillPlan
+    from pcsx.shell.upkeep.session import Session
+
+
+def drill(run: Run, words: list[str]) -> None:
+    """Move each service to each node that may take it over, and back; print the outages.
+
+    Each move interrupts the service, so the drill shows its plan and asks first. It goes on only
+    while the reserve is whole. At the first failure it brings the service back and stops. The
+    status shows when the last drill passed.
+
+    With --fence it also reboots each other node by its fence device. The node on which it runs
+    cannot be fenced: do that from another node, with --fence --node=NODE.
+
+    With --wait=N, a move or the return of a fenced node may take N seconds instead of 300.
+
+    \b
+    Example: see the plan
+        pcsx drill --dry-run
+    Example: for a timer or CI
+        pcsx drill web --yes --json
+    """
+    from pcsx.cib.edit.upkeep import with_last_drill
+    from pcsx.shell.readiness import could_run
+    from pcsx.shell.upkeep.drill import Drill
+    from pcsx.shell.upkeep.session import Session, interruptible, timestamp
+
+    if run.option("node") and (words or not run.flag("fence")):
+        raise wrong_words("--node goes with --fence, and without a service")
+    session = Session(run)
+    work = Drill(session)
+    result: dict[str, Any] = {"passed": False, "plan": [], "left_out": [], "steps": work.rows}
+    run.give(result)
+    if run.flag("dry-run"):
+        work.require_reserve()
+        _show_plan(run, _plan(session, words), result)
+        run.changed = True
+        return
+    try:
+        with interruptible(), work.alone():
+            for finding in could_run():
+                if finding.severity is Severity.ERROR:
+                    raise Failed(finding.text, "pcsx cluster check")
+            work.require_reserve()
+            plan = _plan(session, words)
+            _show_plan(run, plan, result)
+            _ask(run)
+            work.carry_out(plan)
+            at, scope = timestamp(), _scope(plan)
+            session.commit(lambda cib: with_last_drill(cib, at, scope))
+    except KeyboardInterrupt:
+        raise Failed(
+            "the drill was interrupted, and has removed its constraints",
+            "The services stay where they are now: pcsx status",
+        ) from None
+    except PcsxError as error:
+        if not work.rows:
+            raise
+        raise Failed(f"the drill failed: {error}", error.hint) from None
+    finally:
+        _show_outages(run, work.rows)
+    result |= {"passed": True, "at": at, "scope": scope}
+    run.print(f"The drill passed: {scope}.")
+
+
+def _plan(session: Session, named: Sequence[str]) -> DrillPlan:
+    from pcsx.shell.upkeep.drill_plan import plan_of
+
+    run, me = session.run, session.me
+    fenced = _nodes_to_fence(session) if run.flag("fence") else []
+    wall = datetime.now(UTC)
+    plan = plan_of(session.cib(), wall, named=named, fenced=fenced, moves=not run.option("node"))
+    if fenced and not run.option("node"):
+        own = (
+            f"{me} runs this drill; to fence it, run on {fenced[0]}: pcsx drill --fence --node={me}"
+        )
+        plan = plan._replace(left_out=[*plan.left_out, own])
+    if not plan.steps:
+        reasons = "; ".join(plan.left_out) or "no service runs on exactly one node"
+        raise Failed(f"the drill has nothing to try: {reasons}")
+    return plan
+
+
+def _nodes_to_fence(session: Session) -> list[str]:
+    status, chosen = session.status(), session.run.option("node")
+    online = [
+        each["name"] for each in status["nodes"] if each["online"] and each["type"] != "guest"
+    ]
+    if not status["cluster"]["fencing"]["required"]:
+        raise Failed("fencing is off", "pcsx property set stonith-enabled=true")
+    if chosen == session.me:
+        raise Failed(f"{chosen} cannot watch its own fencing", "Run this on another node.")
+    if chosen and chosen not in online:
+        raise Failed(*unknown("online node", chosen, online))
+    return [chosen] if chosen else [name for name in online if name != session.me]
+
+
+def _show_plan(run: Run, plan: DrillPlan, result: dict[str, Any]) -> None:
+    result |= {"plan": [step._asdict() for step in plan.steps], "left_out": plan.left_out}
+    run.print("The plan; after each step the services return to their nodes:")
+    for number, step in enumerate(plan.steps, 1):
+        run.print(f"{number:>3}. {step.text}")
+    for text in plan.left_out:
+        run.print(f"Left out: {text}")
+    sys.stdout.flush()
+
+
+def _ask(run: Run) -> None:
+    if run.flag("yes"):
+        return
+    if run.as_json or not sys.stdin.isatty():
+        raise Failed("the drill interrupts services, so it needs --yes or a terminal")
+    if not yes("Each step interrupts the services in it. Begin? [y/N] "):
+        raise Failed("the drill was not begun")
+
+
+def _scope(plan: DrillPlan) -> str:
+    """Return what the drill has tried."""
+    from pcsx.pe.reserve.wording import listed
+    from pcsx.shell.upkeep.drill_plan import FENCE
+
+    moved = {id: None for step in plan.steps if step.action != FENCE for id in step.services}
+    fenced = [step.node for step in plan.steps if step.action == FENCE]
+    parts = (("moves", [*moved]), ("fencing", fenced))
+    return "; ".join(f"{what} of {listed(names)}" for what, names in parts if names)
+
+
+def _show_outages(run: Run, rows: Sequence[Mapping[str, Any]]) -> None:
+    table = [("step", "service", "from", "outage", "measured by", "result")]
+    for row in rows:
+        step = f"{row['action']}{' to' * (row['action'] != 'fence')} {row['node']}"
+        outage, by = f"at most {row['took_s']:.2f} s", "the time of the step"
+        if row["outage_s"] is not None:
+            outage, by = f"{row['outage_s']:.2f} s", row["measured_by"]
+        elif not row["service"] or not row["passed"]:
+            outage = by = ""
+        verdict = "passed" if row["passed"] else "FAILED"
+        table.append((step, row["service"], row["from"], outage, by, verdict))
+    widths = [max(map(len, column)) for column in zip(*table, strict=True)]
+    for line in table if rows else ():
+        run.print("  ".join(map(str.ljust, line, widths)).rstrip())
+
+
+command = Command(
+    "drill",
+    drill,
+    usage="[ID]...",
+    options={
+        "yes": "Do not ask.",
+        "fence": "Also fence each other node in turn.",
+        "node": "With --fence: fence only this node, and move nothing before.",
+    },
+)

@@ -1,0 +1,133 @@
+"""What a drill moves, and when a node takes its turn."""
+
+from __future__ import annotations
+
+from datetime import UTC, datetime
+
+import pytest
+
+from pcsx.cib.document import Cib
+from pcsx.cib.edit import nodes, upkeep
+from pcsx.cib.edit.upkeep import Turn
+from pcsx.errors import Failed
+from pcsx.pe.state import status_object
+from pcsx.shell.preview.placement import settled
+from pcsx.shell.upkeep import rolling_plan
+from pcsx.shell.upkeep.drill_plan import next_return, places_of, plan_of, scores_for
+from pcsx.shell.upkeep.outages import gauges
+
+NOON = datetime(2030, 1, 1, 12, tzinfo=UTC)
+
+
+def primitive(id: str, inner: str = "", agent: str = "Dummy") -> str:
+    return (
+        f'<primitive id="{id}" class="ocf" provider="heartbeat" type="{agent}">{inner}</primitive>'
+    )
+
+
+def pairs(id: str, tag: str, name: str, value: str) -> str:
+    return f'<{tag} id="{id}"><nvpair id="{id}-1" name="{name}" value="{value}"/></{tag}>'
+
+
+def location(id: str, node: str, score: str) -> str:
+    return f'<rsc_location id="{id}-{node}" rsc="{id}" node="{node}" score="{score}"/>'
+
+
+def running(resources: str, constraints: str = "", scores: tuple[str, ...] = ("",) * 3) -> Cib:
+    names = "".join(
+        f'<node id="{n}" uname="n{n}">'
+        f"{score and pairs(f'p{n}', 'instance_attributes', 'master-db', score)}</node>"
+        for n, score in enumerate(scores, 1)
+    )
+    states = "".join(
+        f'<node_state id="{n}" uname="n{n}" in_ccm="true" crmd="online" join="member" '
+        'expected="member"/>'
+        for n in (1, 2, 3)
+    )
+    text = f"""<cib validate-with="pacemaker-3.9" have-quorum="1"><configuration><crm_config>
+ {pairs("c", "cluster_property_set", "stonith-enabled", "false")}</crm_config><nodes>{names}</nodes>
+ <resources>{resources}</resources><constraints>{constraints}</constraints></configuration>
+ <status>{states}</status></cib>"""
+    return settled(Cib.from_bytes(text.encode()), NOON)
+
+
+def steps(cib: Cib, *named: str) -> list[str]:
+    return [step.text for step in plan_of(cib, NOON, named=named, fenced=()).steps]
+
+
+def test_colocated_services_move_once_and_a_member_stands_for_its_group():
+    cib = running(
+        f'<group id="g">{primitive("a")}{primitive("b")}</group>{primitive("c")}'
+        f'<clone id="all">{primitive("d")}</clone>',
+        '<rsc_colocation id="with" rsc="c" with-rsc="g" score="INFINITY"/>',
+    )
+    assert steps(cib) == steps(cib, "b") == ["move g with c to n2", "move g with c to n3"]
+    with pytest.raises(Failed, match="all cannot be moved"):
+        steps(cib, "all")
+    with pytest.raises(Failed, match="does not exist"):
+        steps(cib, "x")
+
+
+def test_a_preference_is_overcome_and_a_ban_is_not():
+    cib = running(
+        primitive("a"), location("a", "n1", "INFINITY") + location("a", "n3", "-INFINITY")
+    )
+    plan = plan_of(cib, NOON, named=(), fenced=["n1"])
+    assert [step.text for step in plan.steps] == ["move a to n2", "fence n1"]
+    assert plan.left_out == ["a may not run on n3"] and plan.steps[1].services == ("a",)
+
+
+def test_a_move_that_would_stop_another_service_is_left_out():
+    cib = running(
+        primitive("a") + primitive("b"),
+        location("a", "n1", "5") + location("b", "n3", "-INFINITY")
+        + location("b", "n1", "-INFINITY")
+        + '<rsc_colocation id="apart" rsc="b" with-rsc="a" score="-INFINITY"/>',
+    )  # fmt: skip
+    plan = plan_of(cib, NOON, named=["a"], fenced=())
+    assert [step.text for step in plan.steps] == ["move a to n3"]
+    assert plan.left_out == ["a on n2 would stop b"]
+
+
+def test_only_a_replica_that_its_agent_offers_is_promoted():
+    promotable = pairs("m", "meta_attributes", "promotable", "true")
+    cib = running(f'<clone id="dbs">{primitive("db")}{promotable}</clone>', scores=("10", "5", ""))
+    assert steps(cib) == ["move dbs to n2"]
+
+
+def test_services_return_once_each():
+    cib = running(primitive("a"))
+    plan = plan_of(cib, NOON, named=(), fenced=())
+    moved = settled(upkeep.with_drill_scores(cib, "a", *scores_for(cib, NOON, "a", "n2")), NOON)
+    step, away = plan.steps[0], places_of(moved, NOON)
+    assert next_return(plan, step, away, ()).text == "return a to n1"
+    assert next_return(plan, step, away, ["a"]) is None
+    assert next_return(plan, step, places_of(cib, NOON), ()) is None
+
+
+def test_a_local_check_follows_the_address_of_its_service():
+    vip = primitive("vip", pairs("i", "instance_attributes", "ip", "192.0.2.9"), "IPaddr2")
+    web = primitive("web", pairs("m", "meta_attributes", "pcsx-check-1", "http://127.0.0.1:81/a"))
+    found = gauges(running(f'<group id="g">{vip}{web}</group>'), "g")
+    assert [each.target for each in found] == ["http://192.0.2.9:81/a", "ping:192.0.2.9"]
+
+
+def status(cib: Cib, state: str = "whole") -> dict:
+    value = status_object(cib, None, NOON)[0]
+    spare = [{"name": "n1", "survives": True}]
+    return value | {"reserve": {"state": state, "nodes": spare, "unknown": ["not planned"]}}
+
+
+def test_a_node_waits_for_the_turn_and_the_reserve_and_gives_up_after_a_failure():
+    cib, turn = running(primitive("a")), Turn("n2", upkeep.RUNNING, "noon")
+    assert rolling_plan.wait_reason(status(cib), "n1") is None
+    assert "not planned" in rolling_plan.wait_reason(status(cib, "unknown"), "n1").why
+    standby = nodes.set_attributes(cib, "n1", {"standby": "on"})
+    assert rolling_plan.wait_reason(status(standby, "lost"), "n1") is None
+    busy = upkeep.with_turn(cib, turn)
+    assert rolling_plan.wait_reason(status(busy), "n1").next == "pcsx node rolling-release n2"
+    assert rolling_plan.refusal(status(busy), "n1") is None
+    failed = upkeep.with_turn(cib, turn._replace(phase=upkeep.FAILED, reason="no\nspace"))
+    assert "failed on n2 at noon: no space" in rolling_plan.refusal(status(failed), "n1").why
+    assert rolling_plan.refusal(status(failed), "n2") is None
+    assert not upkeep.turns(nodes.without_core_node(failed, "n2"))
