@@ -1,7 +1,7 @@
 # Completion of pcsx for bash. Made from the command tree: make generated.
 _pcsx_words() {
     case "$1" in
-        '') printf '%s\n' 'acl' 'agent' 'alert' 'apply' 'booth' 'cib' 'cluster' 'compat' 'completion' 'config' 'configure' 'constraint' 'corosync' 'daemon' 'demo' 'diff' 'dr' 'group' 'history' 'install-unit' 'lock' 'maintenance' 'metrics' 'monitor' 'node' 'panic' 'property' 'quorum' 'recipe' 'redo' 'report' 'resource' 'ring' 'rule' 'sam' 'shell' 'simulate' 'status' 'stonith' 'store' 'tag' 'ticket' 'transition' 'undo' 'web' 'why' 'witness' ;;
+        '') printf '%s\n' 'acl' 'agent' 'alert' 'apply' 'booth' 'cib' 'cluster' 'compat' 'completion' 'config' 'configure' 'constraint' 'corosync' 'daemon' 'demo' 'diff' 'dr' 'drill' 'group' 'history' 'install-unit' 'lock' 'maintenance' 'metrics' 'monitor' 'node' 'panic' 'property' 'quorum' 'recipe' 'redo' 'report' 'resource' 'ring' 'rule' 'sam' 'shell' 'simulate' 'status' 'stonith' 'store' 'tag' 'ticket' 'transition' 'undo' 'web' 'why' 'witness' ;;
         'acl') printf '%s\n' 'can' 'config' 'disable' 'enable' 'group' 'permission' 'role' 'user' ;;
         'acl can') printf '%s\n' 'read' 'write' ;;
         'acl group') printf '%s\n' 'create' 'delete' ;;
@@ -97,7 +97,7 @@ _pcsx_words() {
         'host auth') printf '%s\n' 'addr=' ;;
         'lock') printf '%s\n' 'acquire' 'list' 'release' 'run' ;;
         'maintenance') printf '%s\n' 'off' 'on' 'status' ;;
-        'node') printf '%s\n' 'attribute' 'drain' 'maintenance' 'standby' 'unmaintenance' 'unstandby' 'utilization' ;;
+        'node') printf '%s\n' 'attribute' 'drain' 'maintenance' 'rolling' 'rolling-release' 'rolling-resume' 'standby' 'unmaintenance' 'unstandby' 'utilization' ;;
         'pcsd') printf '%s\n' 'status' ;;
         'property') printf '%s\n' 'config' 'defaults' 'describe' 'set' 'unset' ;;
         'quorum') printf '%s\n' 'config' 'device' 'expected-votes' 'explain' 'simulate' 'status' 'unblock' 'update' 'witness' ;;
@@ -258,6 +258,7 @@ _pcsx_options() {
         'dr destroy') printf '%s\n' '--dr-conf=' ;;
         'dr set-recovery-site') printf '%s\n' '--dr-conf=' ;;
         'dr status') printf '%s\n' '--full' '--hide-inactive' '--dr-conf=' ;;
+        'drill') printf '%s\n' '--yes' '--fence' '--node=' ;;
         'group send') printf '%s\n' '--safe' ;;
         'history') printf '%s\n' '--all' '--changes' '--since=' '--limit=' ;;
         'install-unit') printf '%s\n' '--remove' '--root=' '--restart' ;;
@@ -266,6 +267,7 @@ _pcsx_options() {
         'metrics') printf '%s\n' '--listen=' '--output=' ;;
         'node attribute') printf '%s\n' '--name=' '--output-format=' '--show-secrets' ;;
         'node maintenance') printf '%s\n' '--all' ;;
+        'node rolling') printf '%s\n' '--reboot' ;;
         'node standby') printf '%s\n' '--all' ;;
         'node unmaintenance') printf '%s\n' '--all' ;;
         'node unstandby') printf '%s\n' '--all' ;;
@@ -452,6 +454,7 @@ _pcsx_kinds() {
         'node attribute') printf '%s\n' 'node' ;;
         'node drain') printf '%s\n' 'node' ;;
         'node maintenance') printf '%s\n' 'node' ;;
+        'node rolling-release') printf '%s\n' 'node' ;;
         'node standby') printf '%s\n' 'node' ;;
         'node unmaintenance') printf '%s\n' 'node' ;;
         'node unstandby') printf '%s\n' 'node' ;;
@@ -800,6 +803,7 @@ _pcsx_is() {
         'dr destroy') printf '%s\n' open ;;
         'dr set-recovery-site') printf '%s\n' open ;;
         'dr status') printf '%s\n' open ;;
+        'drill') printf '%s\n' open ;;
         'explain') printf '%s\n' open ;;
         'group') printf '%s\n' open ;;
         'group list') printf '%s\n' open ;;
@@ -825,6 +829,9 @@ _pcsx_is() {
         'node attribute') printf '%s\n' open ;;
         'node drain') printf '%s\n' open ;;
         'node maintenance') printf '%s\n' open ;;
+        'node rolling') printf '%s\n' open ;;
+        'node rolling-release') printf '%s\n' open ;;
+        'node rolling-resume') printf '%s\n' open ;;
         'node standby') printf '%s\n' open ;;
         'node unmaintenance') printf '%s\n' open ;;
         'node unstandby') printf '%s\n' open ;;

@@ -2,7 +2,7 @@
 function __pcsx_words
     switch "$argv"
         case ''
-            printf '%s\n' 'acl	Set who may read and change the configuration.' 'agent	List and describe agents, and validate parameters.' 'alert	Run programs when something happens.' 'apply	Change the configuration to that of a file.' 'booth	Write the configuration of the ticket manager booth.' 'cib	Work on shadow configurations.' 'cluster	Set up, start, stop and extend the cluster.' 'compat	Let scripts call pcsx by the names of pcs, crmsh and Pacemaker.' 'completion	Print the completion script of a shell.' 'config	Show, save, load and compare the configuration.' 'configure	Edit the configuration in crm\'s language.' 'constraint	Set location, order and colocation of resources.' 'corosync	Serve programs that were built for Corosync.' 'daemon	Run the cluster daemon in the foreground.' 'demo	Try a cluster on this machine, and see a node fail.' 'diff	Compare two versions of the configuration.' 'dr	Record the cluster that takes over a lost site.' 'group	Send messages to groups of processes.' 'history	Show changes, failures, fencing and moves.' 'install-unit	Install the systemd units.' 'lock	Hold a cluster-wide lock while a command runs.' 'maintenance	Pause the management of resources or nodes.' 'metrics	Print the state for Prometheus.' 'monitor	Show the status, updated live.' 'node	Set standby, maintenance and attributes of nodes.' 'panic	Report the crash of this machine from its crash kernel.' 'property	Show and set cluster-wide options.' 'quorum	Show and configure quorum and the witness.' 'recipe	Create common services from a few values.' 'redo	Repeat a change that was undone.' 'report	Collect logs and state in one file.' 'resource	Create, change, move and delete resources.' 'ring	Show the connections between the nodes.' 'rule	Test rules, and show when they change.' 'sam	Run a program and restart it when it fails.' 'shell	Open the interactive shell, with completion.' 'simulate	Show what the cluster would do.' 'status	Show problems, nodes and resources.' 'stonith	Configure fence devices; fence a node.' 'store	Read and write values that all nodes share.' 'tag	Name sets of resources.' 'ticket	Grant and revoke tickets of this site.' 'transition	Show, draw and replay past decisions.' 'undo	Undo a change of the configuration.' 'web	Show the status on a page in the browser.' 'why	Explain why a resource runs where it does, or does not run.' 'witness	Run a witness: vote in clusters without being a node.'
+            printf '%s\n' 'acl	Set who may read and change the configuration.' 'agent	List and describe agents, and validate parameters.' 'alert	Run programs when something happens.' 'apply	Change the configuration to that of a file.' 'booth	Write the configuration of the ticket manager booth.' 'cib	Work on shadow configurations.' 'cluster	Set up, start, stop and extend the cluster.' 'compat	Let scripts call pcsx by the names of pcs, crmsh and Pacemaker.' 'completion	Print the completion script of a shell.' 'config	Show, save, load and compare the configuration.' 'configure	Edit the configuration in crm\'s language.' 'constraint	Set location, order and colocation of resources.' 'corosync	Serve programs that were built for Corosync.' 'daemon	Run the cluster daemon in the foreground.' 'demo	Try a cluster on this machine, and see a node fail.' 'diff	Compare two versions of the configuration.' 'dr	Record the cluster that takes over a lost site.' 'drill	Move each service to each node and back; measure the outages.' 'group	Send messages to groups of processes.' 'history	Show changes, failures, fencing and moves.' 'install-unit	Install the systemd units.' 'lock	Hold a cluster-wide lock while a command runs.' 'maintenance	Pause the management of resources or nodes.' 'metrics	Print the state for Prometheus.' 'monitor	Show the status, updated live.' 'node	Set standby, maintenance and attributes of nodes.' 'panic	Report the crash of this machine from its crash kernel.' 'property	Show and set cluster-wide options.' 'quorum	Show and configure quorum and the witness.' 'recipe	Create common services from a few values.' 'redo	Repeat a change that was undone.' 'report	Collect logs and state in one file.' 'resource	Create, change, move and delete resources.' 'ring	Show the connections between the nodes.' 'rule	Test rules, and show when they change.' 'sam	Run a program and restart it when it fails.' 'shell	Open the interactive shell, with completion.' 'simulate	Show what the cluster would do.' 'status	Show problems, nodes and resources.' 'stonith	Configure fence devices; fence a node.' 'store	Read and write values that all nodes share.' 'tag	Name sets of resources.' 'ticket	Grant and revoke tickets of this site.' 'transition	Show, draw and replay past decisions.' 'undo	Undo a change of the configuration.' 'web	Show the status on a page in the browser.' 'why	Explain why a resource runs where it does, or does not run.' 'witness	Run a witness: vote in clusters without being a node.'
         case 'acl'
             printf '%s\n' 'can	Show whether a user may read or change the elements of an XPath; exit status 2 if not.' 'config	Show roles, users and groups, and whether access control is enabled.' 'disable	Disable access control.' 'enable	Enable access control.' 'group	Create and delete groups of access control.' 'permission	Add permissions to roles, and delete them.' 'role	Create, delete, assign and unassign roles.' 'user	Create and delete users of access control.'
         case 'acl can'
@@ -194,7 +194,7 @@ function __pcsx_words
         case 'maintenance'
             printf '%s\n' 'off	End maintenance of the cluster, or of one node or resource.' 'on	Begin maintenance of the cluster, or of one node or resource.' 'status	Show whether the cluster, nodes or resources are in maintenance.'
         case 'node'
-            printf '%s\n' 'attribute	Show or set permanent attributes of nodes; an empty value removes an attribute.' 'drain	Move all resources off nodes, and wait until nothing runs there any more.' 'maintenance	Leave all resources of nodes alone: they keep running, and are not monitored.' 'standby	Move all resources off nodes, and keep nodes free of them.' 'unmaintenance	Manage and monitor the resources of nodes again.' 'unstandby	Let nodes run resources again.' 'utilization	Show or set the capacities of a node, as whole numbers.'
+            printf '%s\n' 'attribute	Show or set permanent attributes of nodes; an empty value removes an attribute.' 'drain	Move all resources off nodes, and wait until nothing runs there any more.' 'maintenance	Leave all resources of nodes alone: they keep running, and are not monitored.' 'rolling	Update this node when it is its turn; type this on all nodes at once.' 'rolling-release	Take the turn of a rolling update from a node, so that the other nodes can go on.' 'rolling-resume	Check this node after the reboot of its rolling update, and end its turn.' 'standby	Move all resources off nodes, and keep nodes free of them.' 'unmaintenance	Manage and monitor the resources of nodes again.' 'unstandby	Let nodes run resources again.' 'utilization	Show or set the capacities of a node, as whole numbers.'
         case 'pcsd'
             printf '%s\n' 'status	Show which nodes are online; the exit status is 2 if any of them is not.'
         case 'property'
@@ -510,6 +510,8 @@ function __pcsx_options
             printf '%s\n' '--dr-conf=	Path of the file with the recovery site.'
         case 'dr status'
             printf '%s\n' '--full	Show ids and details too.' '--hide-inactive	Leave out resources that do not run.' '--dr-conf=	Path of the file with the recovery site.'
+        case 'drill'
+            printf '%s\n' '--yes	Do not ask.' '--fence	Also fence each other node in turn.' '--node=	With --fence: fence only this node, and move nothing before.'
         case 'group send'
             printf '%s\n' '--safe	Wait until all members have the message.'
         case 'history'
@@ -526,6 +528,8 @@ function __pcsx_options
             printf '%s\n' '--name=	Show only this attribute.' '--output-format=	Print as text, cmd or json.' '--show-secrets	Show passwords in clear text.'
         case 'node maintenance'
             printf '%s\n' '--all	Apply to all nodes.'
+        case 'node rolling'
+            printf '%s\n' '--reboot	Reboot after the command.'
         case 'node standby'
             printf '%s\n' '--all	Apply to all nodes.'
         case 'node unmaintenance'
@@ -892,6 +896,8 @@ function __pcsx_kinds
         case 'node drain'
             printf '%s\n' 'node'
         case 'node maintenance'
+            printf '%s\n' 'node'
+        case 'node rolling-release'
             printf '%s\n' 'node'
         case 'node standby'
             printf '%s\n' 'node'
@@ -1584,6 +1590,8 @@ function __pcsx_is
             printf '%s\n' open
         case 'dr status'
             printf '%s\n' open
+        case 'drill'
+            printf '%s\n' open
         case 'explain'
             printf '%s\n' open
         case 'group'
@@ -1633,6 +1641,12 @@ function __pcsx_is
         case 'node drain'
             printf '%s\n' open
         case 'node maintenance'
+            printf '%s\n' open
+        case 'node rolling'
+            printf '%s\n' open
+        case 'node rolling-release'
+            printf '%s\n' open
+        case 'node rolling-resume'
             printf '%s\n' open
         case 'node standby'
             printf '%s\n' open
