@@ -101,6 +101,8 @@ LINES = {
     "configure default-timeouts": "* web",
     "configure delete": "* a --force",
     "configure erase": "* --force",
+    "resource check remove": "resource check add web link:lo; * web link:lo",
+    "resource check run": "resource check add web link:lo; * web",
     "configure fencing_topology": "* n1: power-n1",
     "configure filter": "* 'sed s/10s/20s/' web",
     "configure group": "* g a b",
