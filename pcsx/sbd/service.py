@@ -47,7 +47,7 @@ def check(changed: Mapping[str, str]) -> None:
 def check_enable(changed: Mapping[str, str]) -> None:
     """Raise `Failed` unless `enable` can work."""
     if runs_sbd():
-        raise Failed("sbd runs here for Pacemaker; pcsx cluster takeover replaces it")
+        raise Failed("sbd runs here for Pacemaker; to replace it: pcsx cluster takeover")
     check(changed)
 
 
