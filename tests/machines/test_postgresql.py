@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import shlex
 import time
 from collections.abc import Iterator
 from pathlib import Path
@@ -201,14 +202,14 @@ def test_an_existing_database_is_adopted(database: Database):
     cluster.run("systemctl stop postgresql")
     recipe = next(line for _, line in readme.page("24-postgresql") if "first=" in line)
     recipe = recipe.replace("/17/", f"/{version}/")
-    for _ in range(2):
-        refused = machines.run("n1", recipe, check=False).out
-        for node in others(database, "n1"):
-            for cure in re.findall(r"mv \S+ \S+\.old", refused)[:1]:
-                cluster.run(cure, node)
-        for lines in re.findall(r"add these lines to (\S+): (.*?sha-256; .*?sha-256)", refused)[:1]:
-            text = lines[1].replace("; ", "\n")
-            machines.everywhere(f"grep -q pcsx_ {lines[0]} || echo '{text}' >>{lines[0]}")
-    cluster.run(f"{recipe} --idempotent")
+    for cure, nodes in (
+        (r"pcsx property unset [\w-]+", ["n1"]),
+        (r"mv \S+ \S+\.old", ["n2", "n3"]),
+    ):
+        machines.everywhere(re.search(cure, machines.run("n1", recipe, check=False).out)[0], nodes)
+    refused = machines.run("n1", recipe, check=False).out
+    file, *lines = re.search(r"lines to (\S+): (.*?sha-256); (.*?sha-256)", refused).groups()
+    machines.everywhere(f"printf '%s\\n' {shlex.join(lines)} >>{file}")
+    cluster.run(recipe)
     database.wait_until_whole()
     assert database.sql("n3", "SELECT * FROM old", "postgres") == "42"

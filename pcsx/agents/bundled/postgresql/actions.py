@@ -59,7 +59,7 @@ class Agent:
             record = self.cluster.record()
         except (ActionFailed, OSError):  # there is no cluster, as for a check of a file
             return OK
-        check_node(self.server, record)
+        check_node(self.server, self.cluster, record)
         return OK
 
     def start(self) -> int:
@@ -72,7 +72,7 @@ class Agent:
             raise ActionFailed("a primary already runs here")
         if not server.postmaster() and not self.rebuild.is_running():
             record = self.cluster.record()
-            check_node(server, record)
+            check_node(server, self.cluster, record)
             server.prepare()
             self.rebuild.end()
             server.stop(OPEN_S)

@@ -25,6 +25,8 @@ class Cluster:
         self._property = ("--type=crm_config", "--set-name=pcsx-postgresql")
         self.force = f"{self._resource}-force"
         """The node attribute by which an administrator accepts the loss of commits."""
+        self.forget = f"pcsx property unset {self._resource}-record"
+        """The command by which an administrator gives the recorded database up."""
         directory = os.environ.get("PCSX_RUN_DIR") or os.environ.get("HA_RSCTMP", "/run")
         self._started = f"{directory}/agents/postgresql-{self._resource}"
 

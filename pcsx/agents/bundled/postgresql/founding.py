@@ -35,7 +35,7 @@ _ROLE: Final = (
 )
 
 
-def check_node(server: LocalServer, record: DatabaseRecord | None) -> None:
+def check_node(server: LocalServer, cluster: Cluster, record: DatabaseRecord | None) -> None:
     """Raise `ActionFailed` with the cure if the server cannot start on this node."""
     parameters, data = server.parameters, server.data
     version = re.search(r"\d+", server.run("postgres", "--version"))
@@ -57,14 +57,14 @@ def check_node(server: LocalServer, record: DatabaseRecord | None) -> None:
     if given("config") and not os.path.exists(parameters.config):
         raise ActionFailed(f"{parameters.config} does not exist", NOT_INSTALLED)
     if not server.is_blank() and not server.is_marked("rewinding"):
-        _check_data(server, record)
+        _check_data(server, cluster, record)
     if given("config") or server.has_data():
         access = f"{os.path.dirname(parameters.config)}/pg_hba.conf"
         if not re.search(rf"^\s*(include|host.*\b{ROLE}\b)", read(access), re.M):
             raise ActionFailed(f"add these lines to {access}: {'; '.join(ACCESS)}", NOT_INSTALLED)
 
 
-def _check_data(server: LocalServer, record: DatabaseRecord | None) -> None:
+def _check_data(server: LocalServer, cluster: Cluster, record: DatabaseRecord | None) -> None:
     parameters, data = server.parameters, server.data
     if not server.has_data():
         fault = "is not empty, and has no database"
@@ -77,7 +77,9 @@ def _check_data(server: LocalServer, record: DatabaseRecord | None) -> None:
             "" if is_kept else f"has a database, but the first one is that on {parameters.first}"
         )
     if fault:
-        cure = f"It is never overwritten. To copy the cluster's, run: mv {data} {data}.old"
+        cure = f"To copy the cluster's instead: mv {data} {data}.old"
+        if record is not None and parameters.node == parameters.first:
+            cure = f"To give up the recorded one for it: {cluster.forget}. {cure}"
         raise ActionFailed(f"{data} {fault}. {cure}", NOT_INSTALLED)
 
 

@@ -17,7 +17,7 @@ no meaning afterwards.</longdesc>
 </parameter>
 <parameter name="password" required="1" reloadable="1">
 <longdesc lang="en">The password of the role pcsx_replication, by which the servers reach each
-other. Change it only while a primary runs.</longdesc>
+other.</longdesc>
 <shortdesc lang="en">Password of the replication</shortdesc>
 <content type="string"/>
 </parameter>

@@ -9,7 +9,7 @@ from typing import Final
 
 from . import rules
 from .cluster import Cluster
-from .parameters import ROLE, ActionFailed, write
+from .parameters import ROLE, ActionFailed, remove, write
 from .peers import PeerServers
 from .replica import Candidacy, ReplicaRole, Report
 from .rules import NOBODY, DatabaseRecord, Nodes, Standing
@@ -75,6 +75,7 @@ class PrimaryRole:
         )  # fmt: skip
         server.configure(replicas=replicas)
         write(f"{server.own}/promoted", "")
+        remove(f"{server.own}/password-set")
         # Slots keep the log for the former primary and replicas, which may be away for long.
         away = {record.primary, *record.replicas} - {self._me} if record else set()
         slots = ",".join(literal(rules.slot_of(node)) for node in sorted(away))
@@ -133,6 +134,7 @@ class PrimaryRole:
     def set_password(self) -> None:
         """Give the role of the replication the configured password."""
         self._server.sql(_ROLE.format(password=literal(self._parameters.password)))
+        write(f"{self._server.own}/password-set", "")
 
     def drop_senders(self, nodes: Iterable[str]) -> None:
         """End the connections of replicas that were stopped or fenced, without their timeout."""
@@ -146,6 +148,8 @@ class PrimaryRole:
         """Return score and health. If it *may_act*, make commits wait for the replicas that run."""
         senders = Senders(self._server, self._others())
         health = f"primary, timeline {senders.timeline}"
+        if may_act and not self._server.is_marked("password-set"):
+            self.set_password()  # it may have changed while no primary ran
         try:
             record = self._adjust(senders) if may_act else self._cluster.record()
         except ActionFailed as trouble:

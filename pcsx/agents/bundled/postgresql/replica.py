@@ -61,6 +61,11 @@ class ReplicaRole:
         primary = record.primary if record is not None and may_act else self._me
         if primary != self._me and (report := self.follow(primary)):
             return report
+        if not self._server.postmaster() and record is not None and record.primary == self._me:
+            return None, (
+                "warning: was the primary, and is empty. If no node has the data and you want a "
+                f"new database, disable the resource and run: {self._cluster.forget}"
+            )
         if not self._server.postmaster():
             return None, self._rebuild.progress() or "empty, waits for a primary to copy from"
         if not self._server.is_open():
