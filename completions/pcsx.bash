@@ -358,7 +358,7 @@ _pcsx_options() {
         'transition graph') printf '%s\n' '--format=' ;;
         'transition list') printf '%s\n' '--limit=' ;;
         'transition show') printf '%s\n' '--full' ;;
-        'web') printf '%s\n' '--listen=' '--read-only' ;;
+        'web') printf '%s\n' '--listen=' '--read-only' '--wall' ;;
         'why') printf '%s\n' '--on=' '--fenced=' '--moved=' '--failed=' '--transition=' '--at=' '--json' ;;
     esac
 }

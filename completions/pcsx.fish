@@ -711,7 +711,7 @@ function __pcsx_options
         case 'transition show'
             printf '%s\n' '--full	Show the reason of every action.'
         case 'web'
-            printf '%s\n' '--listen=	Listen there, not on 127.0.0.1:5480. Other machines get TLS.' '--read-only	Show everything, change nothing.'
+            printf '%s\n' '--listen=	Listen there, not on 127.0.0.1:5480. Other machines get TLS.' '--read-only	Show everything, change nothing.' '--wall	Read-only, with one link that lasts through restarts.'
         case 'why'
             printf '%s\n' '--on=	Ask about this node alone.' '--fenced=	Why is this node fenced, or why not?' '--moved=	Why does, or did, it move?' '--failed=	What did its failed operations do, or those of all resources?' '--transition=	Explain the past decision N.' '--at=	Explain the state at that time (ISO 8601).' '--json	Print one JSON object.'
     end

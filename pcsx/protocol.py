@@ -240,7 +240,8 @@ class GetStory(Request):
     `more` is not 0, ask again with it as *before*. An event has the fields of
     `daemon.state.story.StoryEvent`, and `text`, `remark` and `about`. The story begins at
     `began_ms`; events up to `deleted_ms` and moves up to `moves_deleted_ms` were deleted. `is_kept`
-    is false while a node runs an older release, and `is_current` without quorum.
+    is false while a node runs an older release, and `is_current` without quorum. `count` grows with
+    every event.
     """
 
     since_ms: int = 0

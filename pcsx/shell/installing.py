@@ -33,6 +33,7 @@ _PLACES: Final = {
     "pcsx-witness.service": PurePosixPath("etc/systemd/system/pcsx-witness.service"),
     "pcsx-exporter.service": PurePosixPath("etc/systemd/system/pcsx-exporter.service"),
     "pcsx-rolling.service": PurePosixPath("etc/systemd/system/pcsx-rolling.service"),
+    "pcsx-web.service": PurePosixPath("etc/systemd/system/pcsx-web.service"),
     "pcsx-metrics.service": PurePosixPath("etc/systemd/system/pcsx-metrics.service"),
     "pcsx-metrics.timer": PurePosixPath("etc/systemd/system/pcsx-metrics.timer"),
     "pcsx-podman.conf": PurePosixPath("etc/systemd/system/libpod-.scope.d/pcsx-podman.conf"),

@@ -1,5 +1,6 @@
 """`pcsx web`: shows the cluster on a web page, with the rights of the user who started it.
 
-`overview`, `journal`, `incidents`, `timeline` and `wishes` only compute; `server`, `watcher` and
-`helper` do input and output. The page itself is in `page/` and needs no build step.
+`overview`, `definition`, `journal`, `incidents`, `timeline` and `wishes` only compute; `server`,
+`watcher`, `records` and `helper` do input and output. The page itself is in `page/` and needs no
+build step.
 """

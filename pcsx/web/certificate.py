@@ -29,7 +29,7 @@ def server_context(place: Path, name: str, now: datetime) -> tuple[ssl.SSLContex
     file = place / "server.pem"
     try:
         if not file.exists() or _ends_soon(file.read_bytes(), now):
-            _write(file, _made(name, now))
+            write_private(file, _made(name, now))
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         context.minimum_version = ssl.TLSVersion.TLSv1_2
         context.load_cert_chain(file)
@@ -68,11 +68,14 @@ def _made(name: str, now: datetime) -> bytes:
     return secret + certificate.public_bytes(Encoding.PEM)
 
 
-def _write(file: Path, data: bytes) -> None:
+def write_private(file: Path, data: bytes) -> None:
+    """Replace *file* by one with *data* that only this user can read."""
     file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
     new = file.with_suffix(".new")
     new.unlink(missing_ok=True)
     handle = os.open(new, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
     with open(handle, "wb") as out:
         out.write(data)
+        out.flush()
+        os.fsync(handle)
     new.replace(file)

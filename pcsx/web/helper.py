@@ -1,4 +1,4 @@
-"""A helper process that simulates commands for the page: `why`, and the effect of a change.
+"""A helper process that simulates commands for the page, and reads the definitions of resources.
 
 The server stays responsive meanwhile. Both processes exchange lines of JSON over the helper's
 standard input and output.
@@ -19,20 +19,27 @@ from pcsx.cib.document import Cib
 from pcsx.errors import Failed, PcsxError
 from pcsx.pe.state import status_object
 from pcsx.shell.preview.placement import settled
+from pcsx.web.definition import definition_of
 from pcsx.web.overview import overview_of
 
 OnPaper = Callable[[list[str]], tuple[dict[str, Any], Cib | None]]
 """Simulates a command; returns its JSON object and the resulting configuration."""
 
 
-def serve(on_paper: OnPaper, asked: IO[str], out: IO[str]) -> None:
-    """Answer each line of *asked* on *out*, until the input ends."""
+def serve(on_paper: OnPaper, starred: Callable[[], Cib], asked: IO[str], out: IO[str]) -> None:
+    """Answer each line of *asked* on *out*, until the input ends.
+
+    *starred* returns the configuration without its secrets.
+    """
     for line in asked:
         question = json.loads(line)
         try:
-            answer, cib = on_paper(question["words"])
-            if question["settle"] and cib is not None and answer["ok"]:
-                answer["after"] = _after(cib)
+            if "resource" in question:
+                answer = {"ok": True, **definition_of(starred(), question["resource"])}
+            else:
+                answer, cib = on_paper(question["words"])
+                if question["settle"] and cib is not None and answer["ok"]:
+                    answer["after"] = _after(cib)
         except PcsxError as error:
             answer = {"ok": False, "error": error.to_json()}
         out.write(json.dumps(answer) + "\n")
@@ -57,11 +64,18 @@ class Helper:
 
     def ask(self, words: list[str], *, settle: bool = False) -> dict[str, Any]:
         """Return the result of simulating the command *words*; blocks. *settle* adds its effect."""
+        return self._exchange({"words": words, "settle": settle})
+
+    def definition(self, resource: str) -> dict[str, Any]:
+        """Return the definition of *resource*; blocks."""
+        return self._exchange({"resource": resource})
+
+    def _exchange(self, question: dict[str, Any]) -> dict[str, Any]:
         with self._turn:
             process = self._running()
             assert process.stdin is not None and process.stdout is not None
             try:
-                process.stdin.write(json.dumps({"words": words, "settle": settle}) + "\n")
+                process.stdin.write(json.dumps(question) + "\n")
                 process.stdin.flush()
                 line = process.stdout.readline()
             except OSError:

@@ -1,117 +1,214 @@
-"""One failure as a story with times: what each node did, and when each service ran again."""
+"""Failures with their times, from the cluster's story: what was lost, and when it ran again.
+
+Every failure here is an event that the cluster has recorded. The view of one node, which may be cut
+off or starting, never makes one.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import field
 from typing import Any, Final
 
 from pcsx.lean import dataclass
+from pcsx.web.overview import Overview, listed
 
 LEAD_MS: Final = 1000
 """Time before the failure that is shown, in ms."""
-_STEPS: Final = {
-    "silent": "{} falls silent",
-    "lost": "{} is declared lost",
-    "fencing": "{} is being fenced",
-    "off": "{} is fenced",
-    "joining": "{} is coming back",
-    "online": "{} is back",
+SEQUEL_MS: Final = 600_000
+"""A resource that is down and fails again within this time belongs to the same failure, in ms."""
+KEPT_MAX: Final = 50
+NAMED_MAX: Final = 4
+"""With more services, a step counts those of one node and does not name each."""
+_TITLES: Final = {
+    "it was fenced": "was fenced",
+    "it runs": "was left out",
+    "it was away": "was lost",
 }
-Tracks = Mapping[str, Sequence[tuple[int, str]]]
-"""The phases of each node, each with the time when it began, in ms."""
+"""The beginnings of those reasons for a loss that are no failure of the node."""
+Json = Mapping[str, Any]
 
 
 @dataclass(slots=True)
 class Interruption:
-    """One service that a failure stopped: on which node, and where and when it ran again."""
+    """A resource that a failure stopped on *node*, and where and when it ran again.
 
-    service: str
+    *name* is that of the story: `ID`, `ID promoted` or `ID on NODE`.
+    """
+
+    name: str
     node: str
     began_ms: int
     to: str = ""
     started_ms: int = 0
     back_ms: int = 0
-
-    def to_json(self) -> dict[str, Any]:
-        """Return the interruption for the page."""
-        return {
-            "service": self.service,
-            "from": self.node,
-            "to": self.to,
-            "began": self.began_ms,
-            "started": self.started_ms,
-            "back": self.back_ms,
-        }
+    is_open: bool = True
+    """Whether the story may still report its end."""
 
 
 @dataclass(slots=True)
 class Incident:
-    """One failure: of a *node* or, if that is empty, of one service."""
+    """The loss of a node, or the failure of a resource, which is the first of *events*."""
 
     began_ms: int
-    node: str = ""
-    services: list[Interruption] = field(default_factory=list)
-    ended_ms: int = 0
-    steps: list[tuple[int, str]] = field(default_factory=list)
-    """The events of this failure, in their order."""
-    is_exact: bool = True
-    """Whether the times are exact, rather than whole seconds from records."""
-
-    def enter(self, at_ms: int, phase: str) -> None:
-        """Add the event that the node entered *phase*."""
-        if phase in _STEPS:
-            self.note(at_ms, _STEPS[phase].format(self.node))
-
-    def note(self, at_ms: int, text: str) -> None:
-        """Add an event, unless it repeats the last one."""
-        if not self.steps or self.steps[-1][1] != text:
-            self.steps.append((at_ms, text))
+    events: list[Json]
+    interruptions: list[Interruption] = field(default_factory=list)
 
     @property
-    def is_recovered(self) -> bool:
-        """Return whether all interrupted services run again."""
-        return all(each.back_ms for each in self.services)
+    def node(self) -> str:
+        """Return the node that was lost; empty if a resource has failed."""
+        first = self.events[0]
+        return str(first["node"]) if first["kind"] == "node" else ""
 
-    @property
-    def title(self) -> str:
-        """Return a title that names the failed node or service."""
-        return f"{self.node or self.services[0].service} failed"
 
-    @property
-    def text(self) -> str:
-        """Return a sentence about the interrupted services."""
-        if not self.services:
-            return "No service ran there."
-        waiting = [each.service for each in self.services if not each.back_ms]
-        if waiting:
-            return f"{', '.join(waiting)} {'is' if len(waiting) == 1 else 'are'} down."
-        slowest = max(self.services, key=lambda each: each.back_ms - each.began_ms)
-        seconds = (slowest.back_ms - slowest.began_ms) / 1000
-        took = f"{seconds:.1f} s" if self.is_exact else f"about {max(seconds, 1):.0f} s"
-        if len(self.services) == 1:
-            return f"{slowest.service} ran again on {slowest.to} after {took}."
-        return f"{len(self.services)} services ran again within {took}."
+def incidents_in(events: Iterable[Json]) -> list[Incident]:
+    """Return the latest failures in the story's *events*; both are the oldest first."""
+    found: list[Incident] = []
+    away: dict[str, Incident] = {}
+    down: dict[str, list[tuple[Incident, Interruption]]] = {}
 
-    def to_json(self, tracks: Tracks) -> dict[str, Any]:
-        """Return the failure for the page, with a lane for each node of *tracks*."""
-        since_ms = self.began_ms - LEAD_MS
-        lanes = []
-        for name, samples in tracks.items():
-            track = list(samples)
-            first = max((n for n, (at_ms, _) in enumerate(track) if at_ms <= since_ms), default=0)
-            until_ms = self.ended_ms or track[-1][0]
-            phases = [[max(at, since_ms), phase] for at, phase in track[first:] if at <= until_ms]
-            lanes.append({"node": name, "phases": phases})
-        return {
-            "began": self.began_ms,
-            "ended": self.ended_ms,
-            "node": self.node,
-            "recovered": self.is_recovered,
-            "exact": self.is_exact,
-            "title": self.title,
-            "text": self.text,
-            "services": [each.to_json() for each in self.services],
-            "lanes": lanes,
-            "steps": [[at_ms - self.began_ms, text] for at_ms, text in self.steps],
-        }
+    def interrupt(incident: Incident, name: str, node: str) -> None:
+        interruption = Interruption(name, node, incident.began_ms)
+        incident.interruptions.append(interruption)
+        for _, earlier in down.get(name, ()):
+            earlier.is_open = False
+        down.setdefault(name, []).append((incident, interruption))
+
+    for event in events:
+        node, name = event["node"], event["service"]
+        if event["kind"] == "node" and event["task"] == "lost":
+            incident = away[node] = Incident(event["began_ms"], [event])
+            found.append(incident)
+            for each in event["services"]:
+                interrupt(incident, each, node)
+        elif event["interrupts"]:
+            last = down[name][-1][0] if name in down else None
+            if last is not None and event["at_ms"] - last.events[-1]["at_ms"] < SEQUEL_MS:
+                last.events.append(event)
+            else:
+                found.append(Incident(event["began_ms"], [event]))
+                interrupt(found[-1], name, node)
+        elif event["ends_outage"] or event["task"] == "found":
+            for incident, interruption in down.pop(name, ()):
+                _end(incident, interruption, event)
+        elif node in away and (event["kind"] == "fencing" or event["task"] in ("fence", "online")):
+            (away.pop(node) if event["task"] == "online" else away[node]).events.append(event)
+    return found[-KEPT_MAX:]
+
+
+def _end(incident: Incident, interruption: Interruption, event: Json) -> None:
+    """Note that the resource runs again, if *event* ends the outage of this very *incident*."""
+    interruption.is_open = False
+    if event["ends_outage"] and event["at_ms"] - event["away_ms"] <= incident.events[0]["at_ms"]:
+        interruption.to, interruption.back_ms = event["node"], event["at_ms"]
+        interruption.started_ms = event["began_ms"]
+        incident.events.append(event)
+
+
+def incidents_json(incidents: Sequence[Incident], overview: Overview) -> list[dict[str, Any]]:
+    """Return *incidents* for the page, the newest first; *overview* has the present services."""
+    owners = {part: id for id, row in overview["rows"].items() for part in row["parts"]}
+    down = {id for id, row in overview["rows"].items() if row["level"] == "critical"}
+    return [_json(each, _services(each, owners, down)) for each in reversed(incidents)]
+
+
+def _services(incident: Incident, owners: Mapping[str, str], down: set[str]) -> list[Json]:
+    """Return the interruptions by service. A service is back when the last of its parts is."""
+    parts: dict[str, list[Interruption]] = {}
+    for each in incident.interruptions:
+        id = each.name.partition(" ")[0].partition(":")[0]
+        parts.setdefault(owners.get(id, id), []).append(each)
+    services: list[Json] = []
+    for service, own in parts.items():
+        last = max(own, key=lambda each: (not each.back_ms, each.back_ms))
+        services.append({
+            "service": service, "from": last.node, "to": last.to, "began": last.began_ms,
+            "started": min(each.started_ms for each in own), "back": last.back_ms,
+            "down": service in down and any(each.is_open for each in own),
+            "promoted": all(each.name.endswith(" promoted") for each in own),
+        })  # fmt: skip
+    return services
+
+
+def _json(incident: Incident, services: Sequence[Json]) -> dict[str, Any]:
+    first, began_ms = incident.events[0], incident.began_ms
+    phases = [(at_ms, phase) for at_ms, phase, _ in _node_steps(incident) if phase]
+    steps = [(at_ms, text) for at_ms, _, text in _node_steps(incident)] + [*_returns(services)]
+    nodes = {first["node"], *(each["to"] for each in services)} - {""}
+    is_recovered = not any(each["down"] for each in services)
+    is_back = not incident.node or phases[-1][1] == "online"
+    verb = next((v for lead, v in _TITLES.items() if first["reason"].startswith(lead)), "failed")
+    before = [(began_ms - LEAD_MS, "online")]
+    return {
+        "began": began_ms,
+        "ended": max(steps)[0] if is_recovered and is_back else 0,
+        "node": incident.node,
+        "recovered": is_recovered,
+        "exact": True,
+        "title": f"{incident.node} {verb}" if incident.node else f"{services[0]['service']} failed",
+        "had_run": first["task"] != "start",
+        "cause": first["text"] + (f" ({first['remark']})" if first["remark"] else ""),
+        "text": _result(services),
+        "services": services,
+        "lanes": [
+            {"node": node, "phases": before + (phases if node == incident.node else [])}
+            for node in sorted(nodes)
+        ],
+        "steps": [[at - began_ms, text] for at, text in sorted(steps, key=lambda each: each[0])],
+    }
+
+
+def _node_steps(incident: Incident) -> Iterator[tuple[int, str, str]]:
+    """Yield time, the node's new phase if it has one, and text of all events but the returns."""
+    for event in incident.events:
+        at_ms, node, task = event["at_ms"], event["node"], event["task"]
+        if event["kind"] == "failure":
+            yield at_ms, "", event["text"]
+        elif task == "lost":
+            if event["began_ms"] < at_ms:
+                yield event["began_ms"], "silent", f"{node} falls silent"
+            yield at_ms, "lost", f"{node} is declared lost"
+        elif task == "fence":
+            yield at_ms, "fencing", f"{node} is being fenced"
+        elif task == "done":
+            is_confirmed = event["source"] == "a human"
+            yield at_ms, "off", event["reason"] if is_confirmed else f"{node} is fenced"
+        elif event["kind"] == "fencing":
+            yield at_ms, "lost", event["text"]
+        elif task == "online":
+            yield at_ms, "online", f"{node} is back"
+
+
+def _returns(services: Sequence[Json]) -> Iterator[tuple[int, str]]:
+    """Yield the steps in which services run again: each, or all of a node at once."""
+    back = [each for each in services if each["back"]]
+    for node in dict.fromkeys(each["to"] for each in back):
+        own = [each for each in back if each["to"] == node]
+        if len(back) > NAMED_MAX and len(own) > 1:
+            yield max(each["back"] for each in own), f"{len(own)} services run again on {node}"
+            continue
+        for each in own:
+            verb = "is promoted" if each["promoted"] else "runs again"
+            yield each["back"], f"{each['service']} {verb} on {node}"
+
+
+def _result(services: Sequence[Json]) -> str:
+    """Return a sentence about the interrupted *services*."""
+    if not services:
+        return "No service ran only there."
+    if down := [each["service"] for each in services if each["down"]]:
+        return f"{listed(down)} {'is' if len(down) == 1 else 'are'} down."
+    sentences = []
+    if back := [each for each in services if each["back"]]:
+        last = max(back, key=lambda each: each["back"])
+        seconds = (last["back"] - last["began"]) / 1000
+        took = f"{seconds:.1f} s" if seconds < 120 else f"{seconds / 60:.0f} min"
+        verb = "was promoted" if last["promoted"] else "ran again"
+        sentences.append(
+            f"{last['service']} {verb} on {last['to']} after {took}."
+            if len(back) == 1
+            else f"{len(back)} services ran again within {took}."
+        )
+    if rest := [each["service"] for each in services if not each["back"]]:
+        sentences.append(f"No restart of {listed(rest)} is recorded.")
+    return " ".join(sentences)

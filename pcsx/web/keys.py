@@ -1,9 +1,10 @@
-"""Access to the page: single-use links, and the keys that browser tabs get for them."""
+"""Access to the page: single-use links, the keys that tabs get for them, and a lasting link."""
 
 from __future__ import annotations
 
 import hashlib
 import ipaddress
+import re
 import secrets
 from collections import deque
 from collections.abc import Collection
@@ -17,7 +18,9 @@ TABS_MAX: Final = 256
 class TabKeys:
     """The unused links and the tabs that are logged in; only hashes are stored."""
 
-    def __init__(self) -> None:
+    def __init__(self, lasting: str = "") -> None:
+        """The secret *lasting* is both a link that is never used up, and its key."""
+        self._lasting = _hashed(lasting) if lasting else None
         self._links: deque[bytes] = deque(maxlen=LINKS_MAX)
         self._tabs: deque[bytes] = deque(maxlen=TABS_MAX)
 
@@ -29,6 +32,8 @@ class TabKeys:
 
     def enter(self, secret: str) -> str | None:
         """Return a browser tab's key in exchange for a link's *secret*; None if it is invalid."""
+        if self.lasts(secret):
+            return secret
         hashed = _hashed(secret)
         if hashed not in self._links:
             return None
@@ -37,10 +42,20 @@ class TabKeys:
         self._tabs.append(_hashed(key))
         return key
 
+    def lasts(self, key: str) -> bool:
+        """Return whether *key* is that of the lasting link."""
+        return _hashed(key) == self._lasting
+
     def knows(self, authorization: str) -> bool:
         """Return whether the header *authorization* has the key of a tab that is logged in."""
         scheme, _, key = authorization.partition(" ")
-        return scheme == "Bearer" and _hashed(key) in self._tabs
+        return scheme == "Bearer" and (_hashed(key) in self._tabs or self.lasts(key))
+
+
+def lasting_secret(link: str) -> str:
+    """Return the secret in the stored *link*, or a new one if it has none that is long enough."""
+    secret = link.strip().partition("#")[2]
+    return secret if re.fullmatch(r"[\w-]{32,}", secret, re.ASCII) else secrets.token_urlsafe(32)
 
 
 def _hashed(secret: str) -> bytes:

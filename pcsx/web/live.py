@@ -4,25 +4,27 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
-from collections.abc import AsyncIterator, Iterable, Mapping
+from collections.abc import AsyncIterator
+from dataclasses import field
 from typing import Any, Final
 
-from pcsx.cib.replica import Change
 from pcsx.client import Client
-from pcsx.errors import Failed, PcsxError
+from pcsx.errors import PcsxError
 from pcsx.lean import dataclass
-from pcsx.protocol import Changes, FenceHistory, Transitions
+from pcsx.web.incidents import Incident, incidents_in, incidents_json
 from pcsx.web.journal import SeenStates
 from pcsx.web.overview import Overview, difference, overview_of
-from pcsx.web.recall import NEAR_S, PastMoment, recall
-from pcsx.web.timeline import decision_at, timeline_of
-from pcsx.web.tracker import IncidentTracker
+from pcsx.web.records import ClusterRecords, decided_state, read_records
+from pcsx.web.timeline import newest_first, story_items, timeline_of
 from pcsx.web.watcher import Watcher
 
 KEEPALIVE_S: Final = 5.0
 """Longest time without a line to a page, in s; beyond it, the page says that it may be outdated."""
 SETTLE_S: Final = 0.2
 """Time from a change until the records are read, in s, as several changes may come together."""
+LOOK_S: Final = 1.0
+"""Time between two looks at the story, which may grow while the state stays the same, in s."""
+_NEVER_MS: Final = 1 << 62
 
 
 @dataclass(slots=True)
@@ -30,8 +32,7 @@ class PageCopy:
     """The state that one page has received."""
 
     overview: Overview | None = None
-    incidents: list[Any] | None = None
-    timeline: list[Any] | None = None
+    lists: dict[str, list[Any]] = field(default_factory=dict)
     lost: str = ""
 
 
@@ -42,13 +43,10 @@ class LiveCluster:
         """Use the daemon at the socket *path*."""
         self.path = path
         self.journal = SeenStates()
-        self.incidents = IncidentTracker()
         self.lost = ""
         self._at_ms = 0
-        self._stories: list[Any] = []
-        self._recalled: list[Any] = []
-        """Failures from before this program started."""
-        self._timeline: list[Any] = []
+        self._incidents: list[Incident] = []
+        self._lists: dict[str, list[Any]] = {"incidents": [], "timeline": [], "lacks": []}
         self._pages: set[asyncio.Event] = set()
         self._stale = asyncio.Event()
         self._is_over = False
@@ -84,8 +82,7 @@ class LiveCluster:
         self.lost = ""
         changed = self.journal.add(at_ms, overview)
         if changed:
-            if self.incidents.add(at_ms, overview):
-                self._stories = self.incidents.to_json() + self._recalled
+            self._set(incidents=incidents_json(self._incidents, overview))
             self._stale.set()
         if changed or was_lost:
             self._wake()
@@ -100,35 +97,48 @@ class LiveCluster:
         for page in self._pages:
             page.set()
 
-    async def _read_records(self) -> None:
-        """Read the earlier failures once, and changes and fencing again after every event."""
-        await self._stale.wait()
-        with contextlib.suppress(PcsxError):
-            self._recalled = await asyncio.to_thread(
-                recall, self.path, self.journal.began_ms / 1000
-            )
-            self._stories = self.incidents.to_json() + self._recalled
-            self._wake()
-        while True:
-            await self._stale.wait()
-            await asyncio.sleep(SETTLE_S)
-            self._stale.clear()
-            try:
-                timeline = await asyncio.to_thread(self._records)
-            except PcsxError:
-                continue  # the daemon does not answer, or the user may not read the records
-            if timeline != self._timeline:
-                self._timeline = timeline
+    def _set(self, **lists: list[Any]) -> None:
+        """Replace those *lists* that have changed, so that only they are sent."""
+        for name, value in lists.items():
+            if value != self._lists[name]:
+                self._lists[name] = value
                 self._wake()
 
-    def _records(self) -> list[dict[str, Any]]:
+    def recorded(self, records: ClusterRecords) -> None:
+        """Take the failures and the timeline from *records*."""
+        self._incidents = incidents_in(records.events)
+        shown = {event["number"] for each in self._incidents for event in each.events}
+        items = story_items(each for each in records.events if each["number"] not in shown)
+        story_ms = (records.facts or {}).get("began_ms") or _NEVER_MS
+        items += timeline_of(
+            records.changes or (), records.trials or {}, records.fencings, story_ms
+        )
+        self._set(timeline=newest_first(items), lacks=[*records.lacks()])
+        if self.journal.newest is not None:
+            self._set(incidents=incidents_json(self._incidents, self.journal.newest))
+
+    async def _read_records(self) -> None:
+        """Read the records again after every change of the state or of the story."""
+        records, has_changed = ClusterRecords(), True
+        while True:
+            with contextlib.suppress(TimeoutError):
+                await asyncio.wait_for(self._stale.wait(), LOOK_S)
+                await asyncio.sleep(SETTLE_S)
+                has_changed = True
+            self._stale.clear()
+            try:
+                newer = await asyncio.to_thread(self._records, records, has_changed)
+            except PcsxError as error:
+                self._set(lacks=[f"The records cannot be read: {error}"])
+                has_changed = True
+                continue
+            if newer is not records:
+                self.recorded(newer)
+            records, has_changed = newer, False
+
+    def _records(self, known: ClusterRecords, has_changed: bool) -> ClusterRecords:
         with Client(self.path, timeout_s=10, only_asks=True) as client:
-            answer = client.call(Changes())
-            fencings = client.call(FenceHistory())["history"]
-        changes = [Change.from_bytes(text.encode()) for text in answer["changes"]]
-        # Fencing that is part of a failure's story is not listed again.
-        alone = [case for case in fencings if not _has_story(case, self._recalled)]
-        return timeline_of(changes, answer["trials"], alone, self.journal.began_ms)
+            return read_records(client, known, has_changed=has_changed)
 
     # --- for pages
 
@@ -156,10 +166,9 @@ class LiveCluster:
         if newest is not None and newest is not sent.overview:
             news |= {"at": self._at_ms, "overview": difference(sent.overview, newest)}
             sent.overview = newest
-        if self._stories is not sent.incidents:
-            news["incidents"] = sent.incidents = self._stories
-        if self._timeline is not sent.timeline:
-            news["timeline"] = sent.timeline = self._timeline
+        for name, value in self._lists.items():
+            if value is not sent.lists.get(name):
+                news[name] = sent.lists[name] = value
         if self.lost != sent.lost:
             news["lost"] = sent.lost = self.lost
         return news
@@ -173,16 +182,4 @@ class LiveCluster:
         if overview is not None:
             return moment_ms, overview
         with Client(self.path, timeout_s=30, only_asks=True) as client:
-            number = decision_at(client.call(Transitions())["transitions"], moment_ms)
-            if not number:
-                raise Failed("the state at that time is no longer stored")
-            moment = PastMoment.of(client.call(Transitions(number)))
-        return moment.at_ms, moment.overview
-
-
-def _has_story(case: Mapping[str, Any], stories: Iterable[Mapping[str, Any]]) -> bool:
-    """Return whether one of *stories* is about the failure that caused the fencing *case*."""
-    return any(
-        story["node"] == case["target"] and abs(story["began"] / 1000 - case["began_s"]) <= NEAR_S
-        for story in stories
-    )
+            return decided_state(client, moment_ms)

@@ -6,6 +6,7 @@ are plain text, without HTML.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, Final
 
@@ -26,17 +27,46 @@ PHASE_WORDS: Final = {"heard": "online", "lost": "lost", "fencing": "being fence
 
 def overview_of(state: Json) -> Overview:
     """Return the content of the page for *state*."""
-    nodes = [_node(node, state["cluster"]["fencing"]) for node in state["nodes"]]
+    nodes = [_node(node, state["cluster"]) for node in state["nodes"]]
     up = {node["name"] for node in nodes if node["phase"] in UP}
-    rows = {one["id"]: _row(one, up) for one in state["resources"]}
+    rows = {one["id"]: _row(one, up, state) for one in state["resources"]}
+    reserve = state.get("reserve", {})
     return {
         "cluster": _cluster(state),
         "headline": _headline(state, nodes, list(rows.values())),
         "nodes": nodes,
-        "order": sorted(rows, key=lambda id: rows[id]["power"]),
+        "order": sorted(rows, key=lambda id: _rank(rows[id])),
         "rows": rows,
-        "problems": [] if _is_settling(nodes) else list(state["problems"]),
+        "problems": [] if _is_settling(nodes) else _problems(state),
+        "reserve": {key: value for key, value in reserve.items() if key != "problems"},
     }
+
+
+def _rank(row: Json) -> tuple[int, bool]:
+    """Return the place of a row: what is down comes first. A planned move keeps its place."""
+    rank = 2 if _is_on_its_way(row) else {"critical": 0, "warning": 1}.get(row["level"], 2)
+    return rank, row["power"]
+
+
+def _problems(state: Json) -> list[Json]:
+    """Return the problems, the critical ones first."""
+    shown = [
+        {**each, "text": f"{lead}{mark}{_once(why[:-1])}."} if why.endswith(".") else each
+        for each in state["problems"]
+        for lead, mark, why in (each["text"].partition(" not run: "),)
+    ]
+    return sorted(shown, key=lambda each: each["severity"] != "critical")
+
+
+def _once(why: str) -> str:
+    """Return the reasons `n1: A; n2: A` as `n1, n2: A`; they may differ in their time of day."""
+    parts = re.split(r"(?:^|; )([^\s:;]+): ", why)
+    if parts[0]:
+        return why
+    nodes: dict[str, list[str]] = {}
+    for node, reason in zip(parts[1::2], parts[2::2], strict=True):
+        nodes.setdefault(re.sub(r", last [-\d ]*\d\d:\d\d:\d\d", "", reason), []).append(node)
+    return "; ".join(f"{', '.join(names)}: {reason}" for reason, names in nodes.items())
 
 
 def _cluster(state: Json) -> Json:
@@ -45,6 +75,7 @@ def _cluster(state: Json) -> Json:
         "name": cluster["name"],
         "me": cluster.get("me", ""),
         "quorate": cluster["quorate"],
+        "maintenance": cluster["maintenance"],
         "version": cluster.get("version", ""),
     }
 
@@ -57,17 +88,24 @@ def _is_settling(nodes: Iterable[Json]) -> bool:
 # --- nodes
 
 
-def _node(node: Json, fencing: Json) -> Json:
-    phase = _phase(node, fencing)
+def _node(node: Json, cluster: Json) -> Json:
+    phase = _phase(node, cluster["fencing"])
+    text = PHASE_WORDS.get(phase, phase)
+    if phase in ("lost", "off") and node.get("reach") == "up":
+        text = "heard, but not a member"
+    elif phase in ("lost", "off") and not cluster["quorate"]:
+        text = "not heard"  # it may run well, on the side that has quorum
     return {
         "name": node["name"],
         "phase": phase,
-        "text": PHASE_WORDS.get(phase, phase),
+        "text": text,
         "level": LEVELS[phase],
         "leads": node["dc"],
         "kind": node["type"],
         "running": node["running"] if phase in UP else 0,
         "since_s": node.get("since_s", 0),
+        "standby": node["standby"],
+        "maintenance": node["maintenance"],
         "planned": node.get("why", "") == "left",
     }
 
@@ -89,25 +127,46 @@ def _phase(node: Json, fencing: Json) -> str:
 # --- services
 
 
-def _row(resource: Json, up: set[str]) -> Json:
+def _row(resource: Json, up: set[str], state: Json) -> Json:
     """Return the row of a top-level resource."""
     parts = list(leaves([resource]))
     on: dict[str, list[list[str]]] = {}
     for part in parts:
         for node in part["nodes"]:
             on.setdefault(node, []).append([part["name"], _mark(part, node, up)])
-    running = [p for p in parts if up.intersection(p["nodes"]) and p["pending"] != "start"]
-    level, note = _level(resource, parts, running)
+    active = [p for p in parts if up.intersection(p["nodes"]) and p["pending"] != "start"]
+    level, note = _level(resource, parts, [part for part in active if not part["failed"]])
+    names = [*dict.fromkeys(part["id"].partition(":")[0] for part in parts)]
+    if level == "critical" and not active and not state["cluster"]["quorate"]:
+        note = "does not run on the nodes that are heard"
+    elif level in ("good", "warning") and any(id in state.get("unpromoted", ()) for id in names):
+        level, note = "critical", "no instance is promoted"
+    is_sound = not any(part["failed"] or part["blocked"] for part in parts)
+    if level == "critical" and is_sound and {*names} <= {*state.get("without_ticket", ())}:
+        level = "idle"  # another site has its ticket
+    health = [
+        [part["name"], node, part["health"], part.get("health_severity", "")]
+        for part in parts
+        for node in part["nodes"]
+        if part.get("health")
+    ]
+    if level == "good" and any(severity for *_, severity in health):
+        level = "warning"
     return {
         "id": resource["id"],
         "kind": resource["kind"],
-        "power": any(part["agent"].startswith("stonith:") for part in parts),
+        "power": any(map(_is_power, parts)),
+        "parts": names,
         "on": on,
         "level": level,
         "note": note,
         "managed": resource["managed"],
         "disabled": resource["disabled"],
-    }
+    } | ({"health": health} if health else {})
+
+
+def _is_power(part: Json) -> bool:
+    return bool(part["agent"].startswith("stonith:"))
 
 
 def _mark(part: Json, node: str, up: set[str]) -> str:
@@ -133,12 +192,18 @@ def _level(resource: Json, parts: Sequence[Json], running: Sequence[Json]) -> tu
     is_copied = resource["kind"] in ("clone", "promotable")
     if wanted and any(part["pending"] == "start" for part in wanted) and not is_copied:
         return "critical", "is starting"
+    failed = [*dict.fromkeys(part["name"] for part in wanted if part["failed"] and part["nodes"])]
+    if failed and not (is_copied and running):
+        return "critical", f"{listed(failed, 'parts')} failed"
     if not running and wanted:
         why = next((part["why"] for part in wanted if part.get("why")), "")
-        return "critical", f"does not run: {why}" if why else "does not run"
+        return "critical", f"does not run: {_once(why)}" if why else "does not run"
     if not is_copied and len(running) < len(wanted):
         missing = [part["name"] for part in wanted if part not in running]
-        return "critical", f"{_list(missing)} {_verb(missing)} not run"
+        why = next((f": {_once(p['why'])}" for p in wanted if p.get("why")), "")
+        return "critical", f"{listed(missing, 'parts')} {_verb(missing)} not run{why}"
+    if twice := [part for part in running if len(part["nodes"]) > 1 and not _is_power(part)]:
+        return "warning", f"is active on {listed(twice[0]['nodes'], 'nodes')} at once"
     if any(part["failed"] for part in parts):
         return "warning", "has failed"
     return "good", "" if resource["managed"] else "not managed"
@@ -149,7 +214,10 @@ def _level(resource: Json, parts: Sequence[Json], running: Sequence[Json]) -> tu
 
 def _headline(state: Json, nodes: Sequence[Json], rows: Sequence[Json]) -> Json:
     level, text = _verdict(state, nodes, rows)
-    return {"level": level, "text": text, "facts": [*_progress(nodes, rows), *_facts(state, nodes)]}
+    facts = [*_progress(nodes, rows), *_facts(state, nodes)]
+    if idle := [row["id"] for row in rows if row["level"] == "idle"]:
+        facts.append(f"{listed(idle)} stopped on purpose")
+    return {"level": level, "text": text, "facts": facts}
 
 
 def _verdict(state: Json, nodes: Sequence[Json], rows: Sequence[Json]) -> tuple[str, str]:
@@ -160,17 +228,19 @@ def _verdict(state: Json, nodes: Sequence[Json], rows: Sequence[Json]) -> tuple[
     if not state["cluster"]["quorate"]:
         return "critical", "No quorum"
     if down and all(_is_on_its_way(row) for row in services if row["id"] in down) and not away:
-        return "warning", f"{_list(down)} {'is' if len(down) == 1 else 'are'} starting"
+        return "warning", f"{listed(down)} {'is' if len(down) == 1 else 'are'} starting"
     if down:
-        return "critical", f"{_list(down)} {'is' if len(down) == 1 else 'are'} down"
+        return "critical", f"{listed(down)} {'is' if len(down) == 1 else 'are'} down"
     if state["cluster"]["maintenance"]:
         return "warning", "In maintenance: resources are not monitored"
     if not services:
         return "good", "No services yet"
     if away:
-        return "warning", f"All services run without {_list(away)}"
-    is_calm = not state["problems"] or _is_settling(nodes)
-    return "good" if is_calm else "warning", "All services run"
+        return "warning", f"All services run without {listed(away, 'nodes')}"
+    severities = set() if _is_settling(nodes) else {each["severity"] for each in state["problems"]}
+    if "critical" in severities:
+        return "critical", "Services run, but a problem is critical"
+    return "warning" if severities else "good", "All services run"
 
 
 def _is_on_its_way(row: Json) -> bool:
@@ -189,9 +259,9 @@ def _progress(nodes: Sequence[Json], rows: Sequence[Json]) -> list[str]:
         if any(mark == "starting" for _, mark in parts)
     )
     if starting:
-        return [f"starting on {_list(list(dict.fromkeys(starting)))}"]
+        return [f"starting on {listed([*dict.fromkeys(starting)], 'nodes')}"]
     cut = [node["name"] for node in nodes if node["phase"] == "fencing"]
-    return [f"waiting until {_list(cut)} is fenced"] if down and cut else []
+    return [f"waiting until {listed(cut, 'nodes')} is fenced"] if down and cut else []
 
 
 def _facts(state: Json, nodes: Sequence[Json]) -> list[str]:
@@ -210,9 +280,10 @@ def _facts(state: Json, nodes: Sequence[Json]) -> list[str]:
     return facts
 
 
-def _list(names: Sequence[str]) -> str:
+def listed(names: Sequence[str], noun: str = "services") -> str:
+    """Return up to three *names*, or else their number with *noun*."""
     if len(names) > 2:
-        return f"{len(names)} services" if len(names) > 3 else f"{names[0]}, {names[1]}, {names[2]}"
+        return f"{len(names)} {noun}" if len(names) > 3 else f"{names[0]}, {names[1]}, {names[2]}"
     return " and ".join(names)
 
 

@@ -13,11 +13,11 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Final, Protocol
 
-from pcsx.errors import Usage
+from pcsx.errors import Failed, Usage
 from pcsx.lean import dataclass
-from pcsx.web.certificate import server_context
+from pcsx.web.certificate import server_context, write_private
 from pcsx.web.helper import Helper
-from pcsx.web.keys import TabKeys
+from pcsx.web.keys import TabKeys, lasting_secret
 from pcsx.web.live import LiveCluster
 from pcsx.web.server import PageServer, serving
 
@@ -37,11 +37,13 @@ class WebOptions:
 
     socket: str
     state: Path
-    """The directory for the certificate."""
+    """The directory for the certificate and the lasting link."""
     listen: str = ""
     read_only: bool = False
     helper: tuple[str, ...] = ()
     """The command line that starts the helper process."""
+    is_wall: bool = False
+    """Whether the page has one link that lasts, also through restarts."""
 
 
 def place_of(listen: str) -> tuple[str, int | None]:
@@ -77,7 +79,9 @@ async def _serve(options: WebOptions, report: PrintEvent) -> None:
     tls, fingerprint = None, ""
     if not ipaddress.ip_address(address).is_loopback:
         tls, fingerprint = server_context(options.state, host, datetime.now(UTC))
-    cluster, keys = LiveCluster(options.socket), TabKeys()
+    link_file = options.state / "link"
+    lasting = lasting_secret(_stored(link_file)) if options.is_wall else ""
+    cluster, keys = LiveCluster(options.socket), TabKeys(lasting)
     helper = Helper(list(options.helper), options.socket)
 
     def entered(whence: str) -> None:
@@ -86,7 +90,8 @@ async def _serve(options: WebOptions, report: PrintEvent) -> None:
 
     names = frozenset(("localhost", host, host.partition(".")[0]))
     server = PageServer(cluster, keys, helper, entered, options.read_only, names)
-    runner, port = await serving(server, address, port or PORT, tls, any_port=port is None)
+    any_port = port is None and not options.is_wall
+    runner, port = await serving(server, address, port or PORT, tls, any_port=any_port)
     shown = host if ipaddress.ip_address(address).is_unspecified else _in_url(address)
     where = f"{'https' if tls else 'http'}://{shown}:{port}/"
 
@@ -96,36 +101,54 @@ async def _serve(options: WebOptions, report: PrintEvent) -> None:
 
     cluster.start()
     try:
-        report(
-            "listening",
-            "Open this link in a browser. It works once, and gives access with your rights:",
-        )
-        new_link()
+        if lasting:
+            _store(link_file, f"{where}#{lasting}")
+            text = f"The page is read-only, at {where}. Its lasting link is in {link_file}"
+            report("listening", text, link_file=str(link_file))
+        else:
+            text = "Open this link in a browser. It works once, and gives access with your rights:"
+            report("listening", text)
+            new_link()
         if tls:
             text = f"Its certificate has this SHA-256 fingerprint, to compare:\n  {fingerprint}"
         else:
             text = f"From another machine, first: ssh -L {port}:{_in_url(address)}:{port} {host}"
         report("way", text, fingerprint=fingerprint)
-        await _until_stopped(new_link, report)
+        await _until_stopped(None if lasting else new_link, report)
     finally:
         cluster.end()
         helper.close()
         await runner.cleanup()
 
 
-async def _until_stopped(new_link: Callable[[], None], report: PrintEvent) -> None:
+def _stored(file: Path) -> str:
+    try:
+        return file.read_text(errors="replace") if file.exists() else ""
+    except OSError as error:
+        raise Failed(f"cannot read the link in {file}: {error.strerror}") from error
+
+
+def _store(file: Path, link: str) -> None:
+    try:
+        if _stored(file).strip() != link:
+            write_private(file, f"{link}\n".encode())
+    except OSError as error:
+        raise Failed(f"cannot store the link in {file}: {error.strerror}") from error
+
+
+async def _until_stopped(new_link: Callable[[], None] | None, report: PrintEvent) -> None:
     """Return at Ctrl-C or SIGTERM; call *new_link* for each line typed in the terminal."""
     ended, loop = asyncio.Event(), asyncio.get_running_loop()
     for number in (signal.SIGTERM, signal.SIGHUP, signal.SIGINT):
         loop.add_signal_handler(number, ended.set)
 
     def typed() -> None:
-        if sys.stdin.readline():
+        if new_link is not None and sys.stdin.readline():
             new_link()
         else:
             loop.remove_reader(sys.stdin.fileno())
 
-    if sys.stdin.isatty():
+    if new_link is not None and sys.stdin.isatty():
         loop.add_reader(sys.stdin.fileno(), typed)
         report("ready", "Enter prints another link. Ctrl-C ends the page.")
     else:

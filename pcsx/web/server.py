@@ -24,7 +24,7 @@ from pcsx.lean import dataclass
 from pcsx.web.helper import Helper
 from pcsx.web.keys import TabKeys, is_our_host, is_our_page
 from pcsx.web.live import LiveCluster
-from pcsx.web.wishes import AT_ONCE, commands_of
+from pcsx.web.wishes import AT_ONCE, commands_of, danger_of
 
 PAGE: Final = Path(__file__).parent / "page"
 TYPES: Final = {
@@ -78,6 +78,7 @@ class PageServer:
         app.router.add_get("/events", self.events)
         app.router.add_get("/then", self.then)
         app.router.add_post("/why", self.why)
+        app.router.add_post("/definition", self.definition)
         app.router.add_post("/plan", self.plan)
         app.router.add_post("/do", self.act)
         return app
@@ -119,7 +120,7 @@ class PageServer:
         if key is None:
             return _refused(401, "This link was used already.")
         self.entered(request.remote or "somewhere")
-        return _json({"key": key, "readOnly": self.read_only})
+        return _json({"key": key, "readOnly": self.read_only, "lasts": self.keys.lasts(key)})
 
     async def events(self, request: web.Request) -> web.StreamResponse:
         """Stream the state: one JSON object on each line."""
@@ -153,12 +154,20 @@ class PageServer:
         answer = await asyncio.to_thread(self.helper.ask, words)
         return _json({"command": _shown(words), **answer})
 
+    async def definition(self, request: web.Request) -> web.Response:
+        """Answer with the agents, parameters and constraints of a resource, without secrets."""
+        resource = str((await _asked(request)).get("resource") or "")
+        return _json(await asyncio.to_thread(self.helper.definition, resource))
+
     async def plan(self, request: web.Request) -> web.Response:
         """Answer with the effect of a requested action, and with the commands for it."""
         self._changes()
         wish = await _asked(request)
         commands = self._commands(wish)
         shown = {"commands": [_shown(each) for each in commands]}
+        if danger := danger_of(wish):
+            text = f"The cluster would start the services of {wish['node']} elsewhere."
+            return _json({**shown, "ok": True, "text": text, "danger": danger})
         if wish["do"] in AT_ONCE:
             return _json({**shown, "ok": True, "text": "This changes no configuration."})
         words = ["--dry-run", *commands[-1]]
@@ -168,7 +177,10 @@ class PageServer:
     async def act(self, request: web.Request) -> web.Response:
         """Run the commands of a requested action; answer with their output when they have ended."""
         self._changes()
-        commands = self._commands(await _asked(request))
+        wish = await _asked(request)
+        commands = self._commands(wish)
+        if (danger := danger_of(wish)) and wish.get("sure") is not True:
+            raise Failed("this was not confirmed, so nothing was done", danger)
         return _json(await asyncio.shield(asyncio.create_task(self._run(commands))))
 
     def _commands(self, wish: Mapping[str, Any]) -> list[list[str]]:
@@ -179,7 +191,8 @@ class PageServer:
 
     async def _run(self, commands: list[list[str]]) -> dict[str, Any]:
         """Run *commands* one after another until one fails; return their output and errors."""
-        texts, status = [], 0
+        texts: list[str] = []
+        status, warned = 0, False
         for words in commands:
             process = await asyncio.create_subprocess_exec(
                 sys.executable, "-m", "pcsx", *words,
@@ -189,12 +202,11 @@ class PageServer:
                 env={**os.environ, "PCSX_SOCKET": self.cluster.path, "NO_COLOR": "1"},
             )  # fmt: skip
             out, complaints = await process.communicate()
-            texts.append(out.decode(errors="replace").strip())
-            status = process.returncode or 0
+            texts += [each.decode(errors="replace").strip() for each in (out, complaints)]
+            status, warned = process.returncode or 0, warned or bool(complaints.strip())
             if status:
-                texts.append(complaints.decode(errors="replace").strip())
                 break
-        return {"ok": not status, "text": "\n".join(filter(None, texts))}
+        return {"ok": not status, "text": "\n".join(filter(None, texts)), "warned": warned}
 
 
 def _file(path: Path) -> Handler:

@@ -1,9 +1,10 @@
-"""The latest events, newest first: changes with their authors, fencing, and failures."""
+"""The latest events, newest first: changes with their authors, fencing, moves, and nodes."""
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
+from itertools import groupby
 from typing import Any, Final
 
 from pcsx.cib.history import ChangeHistory, Record
@@ -11,6 +12,7 @@ from pcsx.cib.replica import Change
 from pcsx.redact import redacted_command
 
 ITEMS_MAX: Final = 300
+ACTIONS_MAX: Final = 3
 FOLLOWS_MS: Final = 3000
 """A decision within this time after an event is its consequence, in ms."""
 OUTCOMES: Final = {"done": "fenced", "failed": "not fenced"}
@@ -23,13 +25,11 @@ def timeline_of(
     """Return changes and fencings for the page, newest first.
 
     *trials* has the changes that wait for confirmation, each with its deadline. Fencing after
-    *since_ms* is left out, because it is shown with the failure that caused it.
+    *since_ms* is left out, because the story has it.
     """
-    items = [
-        _of_command(records, trials) for records in reversed(ChangeHistory(changes).commands())
-    ]
+    items = [_of_command(records, trials) for records in ChangeHistory(changes).commands()]
     items += [_of_fencing(each) for each in fencings if each["began_s"] * 1000 < since_ms]
-    return sorted(items, key=lambda item: item["at"], reverse=True)[:ITEMS_MAX]
+    return newest_first(items)
 
 
 def _of_command(records: Sequence[Record], trials: Mapping[str, int]) -> dict[str, Any]:
@@ -63,6 +63,32 @@ def _of_fencing(record: Json) -> dict[str, Any]:
         "trial_until": 0,
         "can_undo": False,
     }
+
+
+def story_items(events: Iterable[Json]) -> list[dict[str, Any]]:
+    """Return items for the story's *events*, oldest first; one for the actions of a transition."""
+
+    def batch(event: Json) -> tuple[str, int]:
+        is_action = event["kind"] in ("decision", "resource") and event["task"] != "fence"
+        return ("action", event["id"]) if is_action else (event["kind"], -event["number"])
+
+    items = []
+    for (kind, _), same in groupby(events, batch):
+        own = [*same]
+        texts = [one["text"] + (f" ({one['remark']})" if one["remark"] else "") for one in own]
+        more = f"; and {len(own) - ACTIONS_MAX} more" if len(own) > ACTIONS_MAX else ""
+        items.append({
+            "at": own[-1]["at_ms"], "kind": "fencing" if kind == "decision" else kind,
+            "id": f"event-{own[0]['number']}", "who": own[0]["who"],
+            "text": "; ".join(texts[:ACTIONS_MAX]) + more, "trial_until": 0, "can_undo": False,
+        })  # fmt: skip
+    return items
+
+
+def newest_first(items: Iterable[dict[str, Any]]) -> list[dict[str, Any]]:
+    """Return the latest of *items*, and always the changes that wait for confirmation."""
+    ordered = sorted(items, key=lambda item: item["at"])[::-1]
+    return [item for n, item in enumerate(ordered) if n < ITEMS_MAX or item["trial_until"]]
 
 
 def _ms(wall: str) -> int:

@@ -11,6 +11,7 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from pcsx.errors import Failed, unknown
+from pcsx.shell.output.dangers import OFF_WARNING
 from pcsx.web.overview import Overview
 
 TRIAL: Final = "5m"
@@ -28,7 +29,8 @@ _OF_NODE: Final = {
     "standby": ("node", "standby"),
     "unstandby": ("node", "unstandby"),
 }
-AT_ONCE: Final = ("cleanup", "confirm")
+_MAINTENANCE: Final = {"maintenance": "on", "unmaintenance": "off"}
+AT_ONCE: Final = ("cleanup", "confirm", "confirm-off")
 """Actions that do not change the configuration, so that there is nothing to preview."""
 
 
@@ -47,6 +49,12 @@ def commands_of(wish: Mapping[str, Any], overview: Overview) -> list[list[str]]:
         words = [*_OF_RESOURCE[do], _row(wish, overview)["id"]]
     elif do in _OF_NODE:
         words = [*_OF_NODE[do], _node(wish, overview)]
+    elif do in _MAINTENANCE:
+        words = ["maintenance", _MAINTENANCE[do]]
+        words += ["--node", _node(wish, overview)] if "node" in wish else []
+        words += ["--resource", _row(wish, overview)["id"]] if "resource" in wish else []
+    elif do == "confirm-off":
+        words = ["stonith", "confirm", _node(wish, overview), "--force"]
     elif do == "undo":
         words = ["undo", _change(wish)]
     elif do == "confirm":
@@ -56,6 +64,11 @@ def commands_of(wish: Mapping[str, Any], overview: Overview) -> list[list[str]]:
     else:
         raise Failed(f"the page has no action {do!r:.40}")
     return [_tried(words) if on_trial else words]
+
+
+def danger_of(wish: Mapping[str, Any]) -> str:
+    """Return the warning that the user must accept before *wish* is carried out, if it has one."""
+    return OFF_WARNING.format(node=wish["node"]) if wish["do"] == "confirm-off" else ""
 
 
 def _tried(words: list[str]) -> list[str]:

@@ -36,7 +36,12 @@ Environment=PYTHONPATH={":".join(filter(None, sys.path))}
 ExecStart={sys.executable} -m pcsx daemon --name n1 --address 127.0.0.1 --discovery no
 """,
 }
-HARDENED = ("pcsx-metrics.service", "pcsx-exporter.service", "pcsx-witness.service")
+HARDENED = (
+    "pcsx-metrics.service",
+    "pcsx-exporter.service",
+    "pcsx-witness.service",
+    "pcsx-web.service",
+)
 SCRIPT = """#!/bin/sh
 ### BEGIN INIT INFO
 # Provides: old
@@ -227,6 +232,31 @@ def test_the_exporter_serves_metrics_to_prometheus(node: Node):
     until(lambda: "pcsx_up 1" in node.run(asked).stdout, 60, "the metrics are served", 1)
     assert "pcsx_last_interruption_seconds" in node.run(asked).stdout
     node.run("systemctl stop pcsx-exporter")
+
+
+def test_the_page_for_the_wall_is_read_only_and_keeps_its_link(node: Node):
+    def post(path: str, body: str) -> str:
+        header = f"-H 'Authorization: Bearer {link.partition('#')[2]}'"
+        return str(node.run(f"curl -s {header} -d '{body}' http://127.0.0.1:5480/{path}").stdout)
+
+    begun = node.run("systemctl start pcsx pcsx-web")
+    assert begun.returncode == 0, begun.stderr
+    node.pcsx("resource create shown ocf:pcsx:dummy fake=MARKER --wait=30")
+    try:
+        read = "cat /var/lib/pcsx-web/web/link"
+        until(lambda: node.run(read).returncode == 0, 60, "the link is stored", 1)
+        link = node.run(read).stdout.strip()
+        node.run("systemctl restart pcsx-web")
+        shown = '{"resource": "shown"}'
+        until(lambda: "ocf:pcsx:dummy" in post("definition", shown), 60, "the page answers", 1)
+        assert "MARKER" not in post("definition", shown)
+        assert "and stays there" in post("why", shown)
+        assert "read-only" in post("do", '{"do": "maintenance"}')
+        assert node.run("ps -o uid= $(systemctl show -P MainPID pcsx-web)").stdout.strip() != "0"
+        assert link.partition("#")[2] not in node.run("journalctl -u pcsx-web").stdout
+    finally:
+        node.run("systemctl stop pcsx-web")
+        node.pcsx("resource delete shown")
 
 
 @pytest.mark.parametrize("unit", HARDENED)

@@ -65,6 +65,7 @@ async def watch(page: Browser, show: Show, link: str, place: Path) -> None:
     victim, survivor = summary["victim"], summary["survivor"]
     await page.until("document.querySelector('.failure.over')")
     await page.until("document.querySelector('#head.good')")
+    await page.until(f"failures.innerText.includes('{victim} is back')")
     story = await page.text("#failures")
     for text in (
         f"{victim} failed", f"service ran again on {survivor} after", f"{victim} falls silent",
@@ -94,6 +95,9 @@ async def ask_why(page: Browser, node: str) -> None:
     answer = await page.text("#sheet")
     assert "service" in answer
     assert f"pcsx why service --on {node}" in answer
+    assert "could run here" in answer and "Its score is" not in answer
+    await page.until("document.querySelector('.definition:not([aria-busy])')")
+    assert "ocf:pcsx:http" in await page.text(".definition")
     await page.key("Escape")
 
 

@@ -1,25 +1,35 @@
 """What is remembered: moments, failures, changes."""
 
-import json
-from pathlib import Path
+import pytest
 
 from pcsx.cib.document import Version
 from pcsx.cib.replica import Change
+from pcsx.errors import Failed, NotAuthorised
+from pcsx.protocol import Changes, FenceHistory
+from pcsx.web.incidents import incidents_in, incidents_json
 from pcsx.web.journal import PART_MAX, SeenStates
+from pcsx.web.live import LiveCluster, PageCopy
 from pcsx.web.overview import overview_of
-from pcsx.web.recall import PastMoment, recalled
+from pcsx.web.records import ClusterRecords, read_records
 from pcsx.web.timeline import decision_at, timeline_of
-from pcsx.web.tracker import IncidentTracker
 from tests.web.states import FAILOVER, node, service, state
+from tests.web.stories import BEGAN, LOSS, event, loss, records_of
 
 SEEN = [(at_ms, overview_of(seen)) for at_ms, seen in FAILOVER]
+DIED = {"result": (7, 0, 10_000)}
+DAY_MS = 86_400_000
 
 
-def told_of(seen):
-    incidents = IncidentTracker()
+def failures_of(events, overview=SEEN[-1][1]):
+    return incidents_json(incidents_in(records_of(events).events), overview)
+
+
+def news_of(records, seen=SEEN):
+    cluster = LiveCluster("/nowhere")
     for at_ms, overview in seen:
-        incidents.add(at_ms, overview)
-    return incidents.to_json()
+        cluster.saw(at_ms, overview)
+    cluster.recorded(records)
+    return cluster._news(PageCopy())
 
 
 def test_each_moment_can_be_seen_again():
@@ -38,7 +48,7 @@ def test_same_state_again_is_no_moment():
 
 
 def test_failure_of_a_node_is_told_from_silence_to_return():
-    (story,) = told_of(SEEN)
+    (story,) = failures_of(LOSS)
     assert story["title"] == "n3 failed"
     assert story["text"] == "service ran again on n2 after 3.1 s."
     assert [text for _, text in story["steps"]] == [
@@ -46,7 +56,6 @@ def test_failure_of_a_node_is_told_from_silence_to_return():
         "n3 is declared lost",
         "n3 is being fenced",
         "n3 is fenced",
-        "service starts on n2",
         "service runs again on n2",
         "n3 is back",
     ]
@@ -58,31 +67,106 @@ def test_failure_of_a_node_is_told_from_silence_to_return():
 
 
 def test_failure_is_open_while_its_service_is_down():
-    until = next(n for n, (_, seen) in enumerate(SEEN) if seen["headline"]["level"] == "critical")
-    (story,) = told_of(SEEN[: until + 1])
+    down = next(seen for _, seen in SEEN if seen["headline"]["level"] == "critical")
+    (story,) = failures_of(LOSS[:4], down)
     assert not story["recovered"]
     assert story["text"] == "service is down."
 
 
 def test_node_that_was_stopped_has_not_failed():
-    away = node("n2", online=False, state="OFFLINE", why="left")
-    seen = [
-        (0, overview_of(state([node("n1"), node("n2")], [service("web", "n1")]))),
-        (9, overview_of(state([node("n1"), away], [service("web", "n1")]))),
-    ]
-    assert told_of(seen) == []
+    news = news_of(records_of([event(0, "node", "left", "n2")]))
+    assert news["incidents"] == []
+    assert [item["text"] for item in news["timeline"]] == ["n2 has left the cluster"]
+
+
+def test_lone_view_of_a_starting_daemon_is_not_a_failure():
+    unseen = [node(name, online=False, unclean=True, reach="down") for name in ("n2", "n3")]
+    whole = overview_of(state([node("n1"), node("n2"), node("n3")], [service("web", "n2")]))
+    alone = overview_of(state([node("n1"), *unseen], [service("web")], quorate=False))
+    assert news_of(records_of([]), [(0, whole), (1, alone), (2, whole)])["incidents"] == []
+    assert [each["text"] for each in alone["nodes"]] == ["online", "not heard", "not heard"]
+    assert alone["rows"]["web"]["note"] == "does not run on the nodes that are heard"
 
 
 def test_service_that_fails_and_runs_again_is_told():
-    nodes = [node("n1"), node("n2")]
-    seen = [
-        (0, overview_of(state(nodes, [service("web", "n1")]))),
-        (1000, overview_of(state(nodes, [service("web", "n1", failed=True)]))),
-        (1400, overview_of(state(nodes, [service("web", "n1", pending="start")]))),
-        (2500, overview_of(state(nodes, [service("web", "n1")]))),
+    (story,) = failures_of([
+        event(50, "failure", "monitor", "n1", "mail", **DIED),
+        event(300, "decision", "stop", "n1", "mail"),
+        event(600, "failure", "start", "n1", "mail", result=(1, 0, 0), reason="no disk"),
+        event(1500, "decision", "start", "n2", "mail"),
+    ])  # fmt: skip
+    assert (story["title"], story["text"]) == ("mail failed", "mail ran again on n2 after 1.5 s.")
+    assert story["steps"][1] == [600, "start of mail failed on n1: no disk"]
+
+
+def test_failed_probe_is_listed_but_interrupts_nothing():
+    news = news_of(records_of([event(0, "failure", "monitor", "n1", "web", result=(5, 0, 0))]))
+    assert (news["incidents"], [item["kind"] for item in news["timeline"]]) == ([], ["failure"])
+
+
+@pytest.mark.parametrize(
+    ("reason", "title"),
+    [("it was fenced", "n3 was fenced"), ("it runs, but is left out", "n3 was left out")],
+)
+def test_node_that_was_put_out_has_not_failed(reason, title):
+    assert failures_of(loss(reason=reason))[0]["title"] == title
+
+
+def test_service_that_ran_all_the_time_gets_no_outage_from_a_later_failure():
+    newer, older = failures_of([
+        loss("web")[0],
+        event(5000, "node", "online", "n3", services=("web",)),
+        event(DAY_MS + 50, "failure", "monitor", "n3", "web", **DIED),
+        event(DAY_MS + 2000, "decision", "start", "n3", "web"),
+    ])  # fmt: skip
+    assert newer["text"] == "service ran again on n3 after 2.0 s."
+    assert (older["text"], older["recovered"]) == ("No restart of service is recorded.", True)
+
+
+def test_promotion_ends_the_outage_of_a_database():
+    promoted = event(4000, "decision", "promote", "n1", "db", is_instance=True)
+    (story,) = failures_of([*loss("db promoted"), promoted])
+    assert story["text"] == "db was promoted on n1 after 4.0 s."
+
+
+def test_failover_of_hundreds_of_services_has_a_step_for_each_node():
+    names = [f"s{number}" for number in range(326)]
+    starts = [event(4000 + n, "decision", "start", f"n{n % 2}", id) for n, id in enumerate(names)]
+    news = news_of(records_of([*loss(*names), *starts]))
+    (story,) = news["incidents"]
+    assert [text for _, text in story["steps"][4:]] == [
+        "163 services run again on n0",
+        "163 services run again on n1",
     ]
-    (story,) = told_of(seen)
-    assert (story["title"], story["text"]) == ("web failed", "web ran again on n1 after 1.5 s.")
+    assert news["timeline"] == []
+
+
+def test_timeline_has_commands_gaps_and_one_item_for_a_transition():
+    starts = [event(n, "decision", "start", "n1", f"s{n}", id=3) for n in range(5)]
+    command = event(9, "cluster", "command", "", reason="quorum update x=1", who="root@n1")
+    items = news_of(records_of([*starts, command, event(20, "gap", "stopped", "")]))["timeline"]
+    assert [item["kind"] for item in items] == ["gap", "cluster", "action"]
+    assert (items[1]["text"], items[1]["who"]) == ("quorum update x=1", "root@n1")
+    assert items[2]["text"].endswith("start s2 on n1; and 2 more")
+
+
+def test_records_that_are_missing_are_named_and_fencing_is_still_listed():
+    fencing = {
+        "case": 1, "target": "n2", "origin": "the cluster", "verdict": "done", "reason": "",
+        "began_s": BEGAN // 1000,
+    }  # fmt: skip
+
+    class OldDaemon:
+        def call(self, request):
+            if isinstance(request, Changes):
+                raise NotAuthorised("nobody", "read them")
+            if isinstance(request, FenceHistory):
+                return {"history": [fencing]}
+            raise Failed("unknown request 'story'")
+
+    news = news_of(read_records(OldDaemon(), ClusterRecords(), has_changed=True))
+    assert [item["text"] for item in news["timeline"]] == ["n2 was fenced"]
+    assert "release 0.3.0" in news["lacks"][0] and "may not read the changes" in news["lacks"][1]
 
 
 def change_of(epoch, command, wall, client="client"):
@@ -134,25 +218,14 @@ def test_decision_of_a_moment_is_the_one_about_it_or_the_newest_before():
     assert decision_at(rows, 2_000) == 0
 
 
-def test_failure_from_before_is_recalled_from_fencing_and_decisions():
-    kept = json.loads(Path(__file__).with_name("decisions.json").read_text())
-
-    def read(number):
-        return PastMoment.of(kept["decisions"][str(number or 20)])
-
-    (story,) = recalled(kept["fencings"], kept["rows"], read)
-    assert story["title"] == "n3 failed"
-    assert story["text"] == "service ran again on n2 after about 2 s."
-    assert [text for _, text in story["steps"]] == [
-        "n3 is declared lost",
-        "n3 is fenced",
-        "service runs again on n2",
-        "n3 is back",
-    ]
+def test_failure_from_before_the_page_was_opened_has_its_silence():
+    (story,) = news_of(records_of(LOSS), SEEN[-1:])["incidents"]
+    assert story["text"] == "service ran again on n2 after 3.1 s."
     assert story["ended"]
 
 
 def test_fencing_that_somebody_asked_for_is_no_failure():
-    case = {"target": "n1", "origin": "root@n2", "began_s": 0}
-    row = {"wall": "1970-01-01T00:00:00+00:00", "number": 1, "fenced": ["n1"]}
-    assert recalled([case], [row], lambda number: None) == []
+    asked = {"id": 4, "reason": "root@n2 asked for it", "source": "power"}
+    news = news_of(records_of([event(0, "fencing", "done", "n1", **asked)]))
+    assert news["incidents"] == []
+    assert news["timeline"][0]["text"] == "n1 was fenced with power: root@n2 asked for it"

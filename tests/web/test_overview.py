@@ -34,6 +34,9 @@ def headline(*args, **facts):
         ([*THREE[:2], AWAY], [service("web", "n1")], {},
          ("warning", "All services run without n3")),
         ([*THREE[:2], LOST], [service("web", "n3")], {}, ("critical", "web is down")),
+        (THREE, [service("web", "n1", failed=True)], {}, ("critical", "web is down")),
+        ([THREE[0], *(node(n, online=False) for n in "abcd")], [service("web", "n1")], {},
+         ("warning", "All services run without 4 nodes")),
         (THREE, [service("web", "n1")], {"quorate": False}, ("critical", "No quorum")),
         (THREE, [service("web", "n1")], {"maintenance": True},
          ("warning", "In maintenance: resources are not monitored")),
@@ -72,6 +75,43 @@ def test_members_that_just_agree_on_a_view_are_not_called_lost():
     told = overview_of(state([node("n1"), heard], [service("web", "n2")], (problem,)))
     assert told["headline"]["level"] == "good"
     assert told["problems"] == []
+
+
+def test_what_is_down_comes_first_and_names_each_reason_once():
+    why = "; ".join(f'n{n}: failed to start, last 07:42:3{n}: "no disk"' for n in (1, 2))
+    why += "; n3: it is in standby"
+    services = [service("a", "n1"), service("b", "n1", pending="start"), service("z", why=why)]
+    problems = (
+        {"severity": "warning", "text": "Node n3 is in standby.", "next": ""},
+        {"severity": "critical", "text": f"z does not run: {why}.", "next": ""},
+    )
+    overview = overview_of(state(THREE, services, problems))
+    once = 'does not run: n1, n2: failed to start: "no disk"; n3: it is in standby'
+    assert overview["order"] == ["z", "a", "b"]
+    assert (overview["rows"]["z"]["note"], overview["problems"][0]["text"]) == (once, f"z {once}.")
+
+
+def test_database_without_a_promoted_instance_is_down():
+    copies = service("db-clone", kind="promotable", parts=(service("db:0", "n1"),))
+    overview = overview_of(state(THREE, [copies]) | {"unpromoted": ["db"]})
+    assert overview["headline"]["text"] == "db-clone is down"
+    assert overview["rows"]["db-clone"]["note"] == "no instance is promoted"
+
+
+def test_service_of_another_site_is_not_down():
+    overview = overview_of(state(THREE, [service("web")]) | {"without_ticket": ["web"]})
+    assert "web stopped on purpose" in overview["headline"]["facts"]
+
+
+def test_critical_problem_is_never_under_a_calm_headline():
+    problem = {"severity": "critical", "text": "web is active on n1, n2.", "next": ""}
+    assert headline(THREE, [service("web", "n1", "n2")], (problem,))[0] == "critical"
+
+
+def test_row_has_the_health_that_its_agent_reports():
+    behind = service("db", "n1", health="9 MB behind", health_severity="warning")
+    row = overview_of(state(THREE, [behind]))["rows"]["db"]
+    assert (row["level"], row["health"]) == ("warning", [["db", "n1", "9 MB behind", "warning"]])
 
 
 def test_differences_lead_from_each_state_to_the_next():

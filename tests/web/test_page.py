@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from pathlib import Path
+from urllib.parse import urlencode
 
 import pytest
 
@@ -13,6 +14,7 @@ from pcsx.web.overview import overview_of
 from pcsx.web.server import PageServer, serving
 from tests.web.browser import Browser, chromium
 from tests.web.states import FAILOVER, node, service, state
+from tests.web.stories import LOSS, event, loss, records_of
 from tests.web.test_server import PaperHelper
 
 pytestmark = [
@@ -76,6 +78,7 @@ def test_page_says_when_it_may_be_out_of_date_and_keeps_its_tab_in(tmp_path: Pat
         await page.until("document.querySelector('#head.stale')")
         assert "State unknown" in await page.text("#head")
         assert "the daemon ended" in await page.text("#head")
+        assert await page.run("getComputedStyle(grid).filter") == "grayscale(1)"
         await page.open(url)  # as a reload: the tab has its key still
         await page.until("document.querySelector('#head.stale')")
         cluster.saw(3000, overview_of(state(NODES, [service("web", "n1")])))
@@ -88,6 +91,7 @@ def test_read_only_page_tells_a_failure_and_offers_no_change(tmp_path: Path):
     async def test(cluster: LiveCluster, page: Browser, url: str) -> None:
         for at_ms, seen in FAILOVER:
             cluster.saw(at_ms, overview_of(seen))
+        cluster.recorded(records_of(LOSS))
         await page.until("document.querySelector('.failure.over')")
         assert "service ran again on n2 after 3.1 s." in await page.text("#failures")
         await page.click("[data-row=service].full")
@@ -98,6 +102,57 @@ def test_read_only_page_tells_a_failure_and_offers_no_change(tmp_path: Path):
         assert await page.run("document.querySelector('#plan').hidden")
 
     shown(test, tmp_path, read_only=True)
+
+
+def test_member_is_found_by_filter_and_link_and_a_large_failover_stays_short(tmp_path: Path):
+    async def test(cluster: LiveCluster, page: Browser, url: str) -> None:
+        names = [f"s{number}" for number in range(326)]
+        group = service("g", kind="group", parts=(service(HOSTILE, "n1", health=HOSTILE),))
+        services = [*(service(id, "n2") for id in names), group, service("last")]
+        cluster.saw(2000, overview_of(state(NODES, services)))
+        starts = [event(4000 + n, "decision", "start", "n2", id) for n, id in enumerate(names)]
+        cluster.recorded(records_of([*loss(*names, reason=HOSTILE), *starts]))
+        await page.until("document.querySelector('.failure.over')")
+        assert await page.run("grid.children[1].dataset.id") == "last"
+        assert await page.run("timeline.getBoundingClientRect().top < innerHeight")
+        await page.picture(tmp_path / "large.png")
+        for key in "/img":
+            await page.key(key)
+        await page.until("count.textContent === '1 of 328 services'")
+        assert HOSTILE in await page.text("[data-row=g][data-node=n1] .health")
+
+        await page.open(f"{url}?{urlencode({'service': HOSTILE})}")
+        await page.until("document.querySelector('.definition:not([aria-busy])')")
+        assert await page.text("#sheet-title") == "g"
+        assert f"{url}?service=g" in await page.text("#sheet")
+        assert await page.run("window.hurt") is None
+        assert page.errors == []
+
+    shown(test, tmp_path)
+
+
+def test_plan_marks_the_instances_that_change_their_role(tmp_path: Path, monkeypatch):
+    def seen(leader: str) -> dict:
+        parts = [
+            service(f"db:{n}", n, role="Promoted" if n == leader else "Unpromoted")
+            for n in ("n1", "n2")
+        ]
+        return overview_of(state(NODES, [service("db-clone", kind="promotable", parts=parts)]))
+
+    effect = {"ok": True, "after": seen("n2")["rows"], "findings": [{"message": "it is far"}]}
+    monkeypatch.setattr(PaperHelper, "ask", lambda *_, **__: effect)
+
+    async def test(cluster: LiveCluster, page: Browser, url: str) -> None:
+        cluster.saw(2000, seen("n1"))
+        await page.until("document.querySelector('.promoted')")
+        cell = "[data-row=db-clone][data-node={}]"
+        await page.drag(cell.format("n1"), cell.format("n2"))
+        await page.until("document.querySelector('.demotes')")
+        assert "will be demoted" in await page.text(cell.format("n1"))
+        assert "will be promoted" in await page.text(cell.format("n2"))
+        assert "it is far" in await page.text("#plan")
+
+    shown(test, tmp_path)
 
 
 COUNT = """
@@ -142,6 +197,7 @@ def test_buttons_can_be_pressed_while_a_failure_lasts(tmp_path: Path):
     async def test(cluster: LiveCluster, page: Browser, url: str) -> None:
         for at_ms, seen in FAILOVER[:5]:  # until the lost node is being fenced
             cluster.saw(at_ms, overview_of(seen))
+        cluster.recorded(records_of(LOSS[:2]))
         await page.until("document.querySelector('.failure.open .steps')")
         x, y = await page.middle(".steps li button")
         await page.mouse("mousePressed", x, y)
@@ -155,6 +211,7 @@ def test_buttons_can_be_pressed_while_a_failure_lasts(tmp_path: Path):
         await page.mouse("mousePressed", x, y)
         for at_ms, seen in FAILOVER[5:]:
             cluster.saw(at_ms, overview_of(seen))
+        cluster.recorded(records_of(LOSS))
         await page.until("document.querySelector('#head.good')")
         await page.mouse("mouseReleased", x, y)
         await page.until("document.querySelector('.failure.over')")

@@ -6,7 +6,9 @@ import asyncio
 import json
 import os
 import re
+import socket as socket_module
 import statistics
+import subprocess
 import sys
 import time
 from collections.abc import AsyncIterator
@@ -49,16 +51,21 @@ class Page:
 
 
 @asynccontextmanager
-async def served(socket: str) -> AsyncIterator[tuple[Page, str]]:
+async def served(socket: str, *options: str, **env: str) -> AsyncIterator[tuple[Page, str]]:
     """Run `pcsx web` for the daemon at *socket*; yield it with its first link."""
     process = await asyncio.create_subprocess_exec(
-        sys.executable, "-m", "pcsx", "--json", "web", env={**os.environ, "PCSX_SOCKET": socket},
+        sys.executable, "-m", "pcsx", "--json", "web", *options,
+        env={**os.environ, "PCSX_SOCKET": socket, **env},
         stdin=asyncio.subprocess.DEVNULL, stdout=asyncio.subprocess.PIPE,
         stderr=asyncio.subprocess.STDOUT,
     )  # fmt: skip
     page = Page(process)
     try:
-        yield page, (await page.event("link"))["link"]
+        if "--wall" in options:
+            file = Path((await page.event("listening"))["link_file"])
+            yield page, (await asyncio.to_thread(file.read_text)).strip()
+        else:
+            yield page, (await page.event("link"))["link"]
     finally:
         process.terminate()
         assert process.stdout is not None
@@ -132,6 +139,71 @@ def test_an_update_reaches_the_page_at_once(cluster: Town, tmp_path: Path):
 
     took = asyncio.run(watch())
     assert statistics.median(took) <= UPDATE_MAX_S, took
+
+
+@pytest.mark.live
+@pytest.mark.skipif(chromium() is None, reason="Debian's package chromium is not here")
+def test_screen_on_the_wall_needs_no_person_after_a_restart(cluster: Town, tmp_path: Path):
+    with socket_module.create_server(("127.0.0.1", 0)) as free:
+        wall = ("--wall", f"--listen=:{free.getsockname()[1]}")
+    state = str(tmp_path / "state")
+
+    async def watch() -> None:
+        async with Browser(tmp_path / "profile") as page:
+            async with served(str(tmp_path / "no.sock"), *wall, PCSX_STATE=state) as (first, link):
+                await page.open(link)
+                await page.until("document.querySelector('#head.stale')")
+            async with served(cluster["n1"].socket, *wall, PCSX_STATE=state) as (second, again):
+                await page.until("document.querySelector('.node[data-node=n2].good')")
+                await page.run("sessionStorage.clear()")  # as a browser that has started again
+                await page.open(link.partition("#")[0] + "?again")
+                await page.until("location.search && document.querySelector('body.fixed .node')")
+        assert again == link and link.partition("#")[2] not in first.printed + second.printed
+
+    asyncio.run(watch())
+    assert (tmp_path / "state/web/link").stat().st_mode & 0o77 == 0
+
+
+@pytest.mark.live
+@pytest.mark.skipif(chromium() is None, reason="Debian's package chromium is not here")
+def test_maintenance_and_the_confirmation_of_a_fencing(cluster: Town, tmp_path: Path):
+    socket = cluster["n1"].socket
+    for words in (
+        "resource create db ocf:pcsx:dummy fake=postgres://app:hunter2@db/shop",
+        "property set stonith-enabled=true",
+    ):
+        env = {**os.environ, "PCSX_SOCKET": socket}
+        subprocess.run([sys.executable, "-m", "pcsx", *words.split()], env=env, check=True)
+
+    async def choose(page: Browser, cell: str, label: str) -> None:
+        await page.click(cell)
+        button = f"[...sheet.querySelectorAll('button')].find(b => b.innerText === '{label}')"
+        await page.until(button)
+        await page.run(f"{button}.click()")
+        await page.until("document.querySelector('#plan .main')")
+
+    async def work() -> None:
+        async with served(socket) as (_, link), Browser(tmp_path / "profile") as page:
+            await page.open(link.replace("#", "?service=db#"))
+            await page.until("document.querySelector('.definition:not([aria-busy])')")
+            assert "postgres://app:********@db/shop" in await page.text(".definition")
+            await page.key("Escape")
+            for label, level in (("Begin maintenance", "warning"), ("End maintenance", "good")):
+                await choose(page, ".node[data-node=n2]", label)
+                await page.click("#plan .main")
+                await page.until(f"document.querySelector('.node[data-node=n2].{level}')")
+            cluster["n3"].kill()
+            await page.until("document.querySelector('.failure')")
+            await choose(page, ".node[data-node=n3]", "Confirm that it is off")
+            assert "data will be damaged" in await page.text("#plan")
+            assert await page.run("document.querySelector('#plan .main').disabled")
+            await page.picture(tmp_path / "confirm.png")
+            await page.click("#plan input")
+            await page.click("#plan .main")
+            await page.until("failures.innerText.includes('confirmed that it is off')")
+            assert "hunter2" not in await page.text() and page.errors == []
+
+    asyncio.run(work())
 
 
 @pytest.mark.live

@@ -13,7 +13,7 @@ from aiohttp import ClientSession, Fingerprint
 
 from pcsx.errors import Failed, Usage
 from pcsx.web.certificate import server_context
-from pcsx.web.keys import TabKeys, is_our_host, is_our_page
+from pcsx.web.keys import TabKeys, is_our_host, is_our_page, lasting_secret
 from pcsx.web.live import LiveCluster
 from pcsx.web.overview import overview_of
 from pcsx.web.program import place_of
@@ -32,6 +32,13 @@ class PaperHelper:
         if "broken" in words:
             raise Failed("it broke", "Mend it.")
         return {"ok": True, "text": "because"}
+
+    def definition(self, resource):
+        part = {
+            "id": resource, "kind": "primitive", "agent": "ocf:pcsx:dummy", "description": "",
+            "parameters": [["fake", resource, ""]], "meta": [], "operations": [],
+        }  # fmt: skip
+        return {"ok": True, "parts": [part], "constraints": []}
 
 
 class Visit:
@@ -98,7 +105,7 @@ async def test_link_is_good_once(visit):
 async def test_nothing_of_the_cluster_is_told_without_a_key(visit):
     for method, path in (
         ("GET", "/events"), ("GET", "/then?ms=1000"), ("POST", "/why"), ("POST", "/plan"),
-        ("POST", "/do"),
+        ("POST", "/do"), ("POST", "/definition"),
     ):  # fmt: skip
         status, told, _ = await visit.ask(method, path, {}, Authorization="Bearer x")
         assert status == 401, path
@@ -175,6 +182,24 @@ async def test_plan_asks_for_a_dry_run_of_the_command_that_it_shows(visit):
     _, told, _ = await visit.ask("POST", "/plan", wish)
     assert told["commands"] == ["pcsx resource move '<b>web</b>' n2"]
     assert visit.server.helper.asked == [["--dry-run", "resource", "move", "<b>web</b>", "n2"]]
+
+
+@visited()
+async def test_node_is_confirmed_as_off_only_after_the_warning(visit):
+    await visit.enter()
+    wish = {"do": "confirm-off", "node": "n2"}
+    _, plan, _ = await visit.ask("POST", "/plan", wish)
+    assert "data will be damaged" in plan["danger"]
+    for sure in ({}, {"sure": "no"}):
+        status, answer, _ = await visit.ask("POST", "/do", wish | sure)
+        assert (status, answer["error"]["hint"]) == (409, plan["danger"])
+
+
+@pytest.mark.parametrize("stored", ["", "http://n1/#", "http://n1/#short", "\ufffd"])
+def test_damaged_link_file_gives_no_weak_secret(stored):
+    secret = lasting_secret(stored)
+    assert len(secret) >= 32 and lasting_secret(f"http://n1/#{secret}\n") == secret
+    assert TabKeys(secret).enter("") is None and not TabKeys().knows("Bearer ")
 
 
 @visited(read_only=True)

@@ -58,6 +58,7 @@ def story(context: RequestContext, request: ask.GetStory, _now: Now) -> dict[str
         "more": page[PAGE_MAX - 1].number if len(page) > PAGE_MAX else 0,
         "is_kept": state.config.level >= STORY,
         "is_current": state.quorum.quorate,
+        "count": known.count,
         "began_ms": known.began_ms,
         "deleted_ms": known.deleted_ms[0],
         "moves_deleted_ms": known.deleted_ms[1],

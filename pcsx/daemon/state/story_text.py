@@ -82,6 +82,7 @@ def names_in(event: StoryEvent) -> list[str]:
 
 
 def event_json(event: StoryEvent) -> dict[str, Any]:
-    """Return the fields of *event*, with `text`, `remark` and `about`."""
+    """Return the fields of *event*, its `service` and `interrupts`, `text`, `remark`, `about`."""
     known = {name: getattr(event, name) for name in FIELDS if name != "key"}
+    known |= {"service": event.service, "interrupts": event.interrupts}
     return known | {"text": text_of(event), "remark": remark_of(event), "about": names_in(event)}

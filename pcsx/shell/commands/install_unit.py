@@ -19,7 +19,7 @@ from pcsx.shell.core.run import Run
 
 UNITS = (
     "pcsx.service", "pcsx-corosync.service", "pcsx-witness.service", "pcsx-exporter.service",
-    "pcsx-metrics.timer", "pcsx-sbd.service",
+    "pcsx-metrics.timer", "pcsx-web.service", "pcsx-sbd.service",
 )  # fmt: skip
 
 

@@ -69,7 +69,7 @@ def _write(path: Path, text: str) -> None:
 
 
 def text_of(run: Run, failovers: Sequence[dict[str, Any]] = ()) -> str:
-    """Return all current metrics. *failovers* are those that this program saw."""
+    """Return all current metrics. *failovers* are the latest, newest first."""
     from pcsx.cib.document import Cib
     from pcsx.errors import NoCluster
     from pcsx.pe.state import status_object

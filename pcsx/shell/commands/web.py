@@ -25,13 +25,17 @@ ON_PAPER = "--on-paper"
     help="Listen there, not on 127.0.0.1:5480. Other machines get TLS.",
 )  # fmt: skip
 @click.option("--read-only", is_flag=True, help="Show everything, change nothing.")
+@click.option("--wall", is_flag=True, help="Read-only, with one link that lasts through restarts.")
 @click.option(ON_PAPER, "on_paper", is_flag=True, hidden=True)
-def command(listen: str, read_only: bool, on_paper: bool) -> None:
+def command(listen: str, read_only: bool, wall: bool, on_paper: bool) -> None:
     """Show the cluster on a page: what runs where, what is wrong, what happened, and why.
 
     It prints a link that works once. Whoever opens it has your rights in the cluster. On the page,
-    every change is shown as a plan first, with the command that does the same. With --read-only it
-    suits a screen on the wall. With --json each event is one object on a line.
+    every change is shown as a plan first, with the command that does the same. With --json each
+    event is one object on a line.
+
+    With --wall it suits a screen on the wall: the page is read-only, waits for the daemon, and has
+    one lasting link, which is stored in a file. pcsx-web.service runs this without root.
 
     \b
     Example:
@@ -47,7 +51,7 @@ def command(listen: str, read_only: bool, on_paper: bool) -> None:
         from pcsx.web.helper import serve
 
         out = sys.stdout
-        serve(lambda words: _on_paper(root, words), sys.stdin, out)
+        serve(lambda words: _on_paper(root, words), _starred, sys.stdin, out)
         return
     try:
         import aiohttp  # noqa: F401
@@ -62,13 +66,25 @@ def command(listen: str, read_only: bool, on_paper: bool) -> None:
 
     if not run.acts("serve the page"):
         return
-    Client().close()  # if no daemon answers, it fails here and not on the page
-    options = WebOptions(socket_path(), directory("web"), listen, read_only, ("web", ON_PAPER))
+    if not wall:
+        Client().close()  # if no daemon answers, it fails here and not on the page
+    options = WebOptions(
+        socket_path(), directory("web"), listen, read_only or wall, ("web", ON_PAPER), wall
+    )
 
     def report(event: str, text: str, **facts: str) -> None:
         print(json.dumps({"event": event, **facts}) if run.as_json else text, flush=True)
 
     serve_page(options, report)
+
+
+def _starred() -> Cib:
+    """Return the configuration with stars in place of its secrets."""
+    from pcsx.cib.secrets import with_stars
+    from pcsx.shell.secrets import private_in
+
+    run = Run(["--json"])
+    return with_stars(run.cib(), private_in(run, run.cib()))
 
 
 def _on_paper(root: click.Group, words: list[str]) -> tuple[dict[str, Any], Cib | None]:

@@ -112,6 +112,7 @@ def command(
         run.print(line)
     if alone:
         run.print(LONE_NODE)
+        story.data["note"] = LONE_NODE
     run.give(story.data | ({"transition": number} if number else {}))
 
 

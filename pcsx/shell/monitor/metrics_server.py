@@ -1,8 +1,4 @@
-"""`pcsx metrics --listen`: serves metrics to Prometheus, and watches the cluster all the time.
-
-Only a program that watches all the time knows exactly when a failure began and how long each step
-took. Those from before are in the daemons' records, in whole seconds.
-"""
+"""`pcsx metrics --listen`: serves metrics to Prometheus, with the failovers of the story."""
 
 from __future__ import annotations
 
@@ -11,19 +7,18 @@ import ipaddress
 import socket
 import sys
 import threading
-import time
 from collections.abc import Callable, Sequence
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Any, Final
 from urllib.parse import unquote
 
-from pcsx.client import socket_path
+from pcsx.client import Client, socket_path
 from pcsx.errors import Failed, PcsxError, Usage
 from pcsx.shell.monitor.local_services import LocalServices
+from pcsx.web.incidents import incidents_in, incidents_json
 from pcsx.web.overview import overview_of
-from pcsx.web.recall import recall
-from pcsx.web.tracker import IncidentTracker
-from pcsx.web.watcher import Watcher
+from pcsx.web.records import ClusterRecords, with_story
+from pcsx.web.watcher import present_state
 
 PORT: Final = 9664
 KIND: Final = "text/plain; version=0.0.4; charset=utf-8"
@@ -51,28 +46,25 @@ def place_of(listen: str) -> tuple[str, int]:
 def serve(listen: str, read: Callable[[Failovers], str], report: Callable[[str], None]) -> None:
     """Serve the text that *read* returns, until the program is interrupted."""
     address, port = place_of(listen)
-    tracker, lock = IncidentTracker(), threading.Lock()
-    began_s = time.time()
-    past: list[dict[str, Any]] | None = None
-
-    def seen(at_s: float, state: dict[str, Any]) -> None:
-        with lock:
-            tracker.add(int(at_s * 1000), overview_of(state))
+    records, lock = ClusterRecords(), threading.Lock()
+    failovers: Failovers = []
 
     def text() -> str:
-        nonlocal past
-        if past is None:
-            with contextlib.suppress(PcsxError):
-                past = recall(socket_path(), began_s)
+        nonlocal records, failovers
         with lock:  # `read` is not thread-safe, either
-            return read(tracker.to_json() + (past or []))
+            with (
+                contextlib.suppress(PcsxError),
+                Client(socket_path(), timeout_s=REQUEST_S, only_asks=True) as client,
+            ):
+                if (newer := with_story(client, records)) is not records:
+                    overview = overview_of(present_state(client))
+                    records, failovers = newer, incidents_json(incidents_in(newer.events), overview)
+            return read(failovers)
 
     try:
         server = _Server((address, port), text)
     except OSError as error:
         raise Failed(f"cannot listen on {listen}: {error.strerror}") from error
-    watcher = Watcher(socket_path(), seen, lambda _: None)
-    watcher.start()
     shown = f"[{address}]" if ":" in address else address
     report(f"http://{shown}:{server.server_address[1]}/metrics")
     sys.stdout.flush()
@@ -81,7 +73,6 @@ def serve(listen: str, read: Callable[[Failovers], str], report: Callable[[str],
     except KeyboardInterrupt:
         pass
     finally:
-        watcher.end()
         server.server_close()
 
 

@@ -24,8 +24,8 @@ def metrics(
 ) -> str:
     """Return the metrics of the state *value* (`pcsx-status/1`); None if no daemon answers.
 
-    *fencings* are the recorded ones, newest first. *failovers* are the failures that this program
-    has seen, newest first, with the seconds from the beginning to each step.
+    *fencings* are the recorded ones, newest first. *failovers* are the failures in the cluster's
+    story, newest first, with the seconds from the beginning to each step.
     """
     return "".join(f"{line}\n" for line in _lines(value, fencings, failovers))
 

@@ -89,9 +89,11 @@ class CibExplanation:
         lines = as_lines(found)
         waits = self._waits(primitives)
         lines += [f"  {text}" for text in waits.values()]
+        depends_on: list[Explanation] = []
         for other in dict.fromkeys(name for each in found for name in each.rests_on):
             if other not in {primitive.id for primitive in primitives}:
                 rest = [self.explainer.explain(one) for one in self.explainer.named(other)]
+                depends_on += rest
                 lines += ["", f"About {other}, which it depends on:"]
                 lines += [f"  {line}" for line in as_lines(rest)]
         deep = self._deep_checks(primitives) if advise else []
@@ -102,7 +104,10 @@ class CibExplanation:
         self.data |= {
             "resource": name,
             "explanations": [_as_json(each) for each in found],
+            "depends_on": [_as_json(each) for each in depends_on],
             "waits": waits,
+            "deep_checks": deep,
+            "outcomes": ["" if outcome is None else outcome.text for _, outcome in advice],
             "advice": [
                 {"aim": remedy.aim, "command": remedy.command,
                  "helps": None if outcome is None else outcome.helps,

@@ -6,6 +6,7 @@ const SIGNS = {
   runs: ["●", ""], promoted: ["◆", "promoted"], starting: ["▷", "starts"], stopping: ["◁", "stops"],
   failed: ["✗", "failed"], blocked: ["■", "blocked"], unknown: ["?", "unknown"],
 };
+const CHANGES = {demotes: "will be demoted", promotes: "will be promoted", restarts: "will restart"};
 const NAMES_MAX = 8;
 const rows = new Map();       // id -> {row, element, plan}
 let names = "";               // the nodes that the columns are for
@@ -13,8 +14,10 @@ let focused = [0, 0];
 
 export const phaseSigns = {good: "●", warning: "!", critical: "✗", idle: "○"};
 
-// Draw *overview*; *after* has the rows after a planned change, or is null.
-export function drawGrid(overview, after) {
+// Draw *overview*; *effect* has the rows `after` a planned change and its `plan`, or is null.
+export function drawGrid(overview, effect) {
+  const after = effect?.after;
+  const restarted = new Set((effect?.plan ?? []).filter((step) => step.do === "restart").map((step) => step.resource.split(":")[0]));
   const grid = $("grid");
   const columns = overview.nodes.map((node) => node.name);
   if (names !== columns.join("\n")) {
@@ -23,7 +26,7 @@ export function drawGrid(overview, after) {
     grid.replaceChildren(el("div", {class: "row head", role: "row"}));
     grid.style.setProperty("--nodes", columns.length);
   }
-  drawHead(grid.firstChild, overview.nodes);
+  drawHead(grid.firstChild, overview.nodes, overview.reserve);
   markAway(overview.nodes);
   const wanted = new Set(overview.order);
   for (const [id, known] of rows) {
@@ -36,14 +39,14 @@ export function drawGrid(overview, after) {
     const plan = after ? after[id] ?? null : undefined;
     let known = rows.get(id);
     if (!known || known.row !== row || known.plan !== plan) {
-      const element = drawRow(row, plan, overview.nodes);
+      const element = drawRow(row, plan, overview.nodes, restarted);
       element.hidden = !fits(row);
       hatch(element);
       if (known) replace(known.element, element);
       known = {row, plan, element};
       rows.set(id, known);
     }
-    if (last.nextSibling !== known.element) last.after(known.element);
+    if (last.nextSibling !== known.element) place(known.element, last);
     last = known.element;
   }
   count();
@@ -54,6 +57,13 @@ function replace(older, newer) {
   const column = [...older.children].indexOf(document.activeElement);
   older.replaceWith(newer);
   newer.children[column]?.focus({preventScroll: true});
+}
+
+// Put a row behind *last*, with its focus.
+function place(element, last) {
+  const active = document.activeElement;
+  last.after(element);
+  if (element.contains(active)) active.focus({preventScroll: true});
 }
 
 // Hatch the columns of nodes that are offline; unchanged rows are not redrawn.
@@ -72,10 +82,11 @@ function hatch(element) {
   }
 }
 
-function drawHead(head, nodes) {
-  const told = JSON.stringify(nodes.map((node) => [node.name, node.text, node.level, node.leads]));
-  if (head.dataset.told === told) return;
-  head.dataset.told = told;
+function drawHead(head, nodes, reserve) {
+  const needed = (reserve.nodes ?? []).filter((each) => each.survives === false).map((each) => each.name);
+  const drawn = JSON.stringify([needed, nodes.map((node) => [node.name, node.text, node.level, node.leads])]);
+  if (head.dataset.drawn === drawn) return;
+  head.dataset.drawn = drawn;
   head.replaceChildren(
     el("div", {class: "cell name", role: "columnheader"}, "Service"),
     ...nodes.map((node) => el("button", {
@@ -84,16 +95,16 @@ function drawHead(head, nodes) {
     },
     el("b", {}, node.name),
     node.leads ? el("small", {}, "leads") : null,
+    needed.includes(node.name) ? el("small", {class: "warning"}, "! must not fail") : null,
     node.text === "online" ? null : el("small", {class: "phase"}, `${phaseSigns[node.level]} ${node.text}`))),
   );
 }
 
-function drawRow(row, plan, nodes) {
+function drawRow(row, plan, nodes, restarted) {
   const name = el("button", {type: "button", class: "cell name", role: "rowheader", tabindex: -1, dataset: {row: row.id}},
     el("span", {class: `sign ${row.level}`, "aria-hidden": true}, phaseSigns[row.level]),
     el("span", {class: "id"}, row.id),
-    row.power && !row.note ? el("small", {class: "beside"}, "fence device") : null,
-    row.note ? el("small", {class: row.level}, row.note) : null);
+    row.power ? el("small", {}, "fence device") : null);
   const cells = nodes.map((node) => {
     const parts = row.on[node.name] ?? [];
     const coming = plan === undefined ? parts : plan?.on[node.name] ?? [];
@@ -102,22 +113,30 @@ function drawRow(row, plan, nodes) {
       class: `cell${parts.length ? " full" : ""}`,
       dataset: {row: row.id, node: node.name},
       "aria-label": `${row.id} on ${node.name}: ${parts.map(([part, mark]) => `${part} ${mark}`).join(", ") || "does not run"}`,
-    }, ...drawParts(row, parts, coming));
+    }, ...drawParts(row, parts, coming, restarted),
+    ...(row.health ?? []).filter(([, on]) => on === node.name).map(([part, , text, severity]) =>
+      el("small", {class: `health ${severity}`}, `${severity ? "! " : ""}${row.parts.length > 1 ? `${part}: ` : ""}${text}`)));
   });
-  return el("div", {class: `row ${row.level}${row.power ? " power" : ""}`, role: "row", dataset: {id: row.id}}, name, ...cells);
+  const note = row.note ? el("small", {class: `note ${row.level}`, role: "gridcell"}, row.note) : null;
+  return el("div", {class: `row ${row.level}${row.power ? " power" : ""}`, role: "row", dataset: {id: row.id}}, name, ...cells, note);
 }
 
 // Return the parts that run in a cell, would leave it or would come to it, grouped by state.
-function drawParts(row, parts, coming) {
-  const here = new Set(parts.map(([part]) => part)), then = new Set(coming.map(([part]) => part));
+function drawParts(row, parts, coming, restarted) {
+  const here = new Map(parts), then = new Map(coming);
+  const changeOf = (part, mark) => {
+    if (!then.has(part)) return "leaves";
+    if ((mark === "promoted") !== (then.get(part) === "promoted")) return mark === "promoted" ? "demotes" : "promotes";
+    return restarted.has(part.split(":")[0]) ? "restarts" : "";
+  };
   const states = new Map();
   const add = (part, mark, change) => {
     const state = `${mark} ${change}`;
     if (!states.has(state)) states.set(state, []);
     states.get(state).push(part);
   };
-  for (const [part, mark] of parts) add(part, mark, then.has(part) ? "" : "leaves");
-  for (const [part] of coming) if (!here.has(part)) add(part, "runs", "comes");
+  for (const [part, mark] of parts) add(part, mark, changeOf(part, mark));
+  for (const [part, mark] of coming) if (!here.has(part)) add(part, mark === "promoted" ? mark : "runs", "comes");
   return [...states].map(([state, names]) => drawState(row, state, names));
 }
 
@@ -129,7 +148,7 @@ function drawState(row, state, names) {
   const label = (more ? labels.slice(0, NAMES_MAX - 1) : labels).join(" ") + more;
   return el("span", {class: `part ${state}`, title: names.join(" ")},
     el("i", {"aria-hidden": true}, change === "comes" ? "+" : sign), label ? el("span", {}, label) : null,
-    change || word ? el("small", {}, change || word) : null);
+    change || word ? el("small", {}, CHANGES[change] ?? [change, change === "leaves" ? "" : word].join(" ").trim()) : null);
 }
 
 // In the row "shop", the part "shop-db" is shown as "db"; the row's own resource needs no name.
@@ -139,10 +158,10 @@ function shortName(row, part) {
   return part.length > whole.length + 1 && /^[-_.]$/.test(part[whole.length]) && part.startsWith(whole) ? part.slice(whole.length + 1) : part;
 }
 
-// Return whether the filter shows a row: it may be a part of its name, or a node.
+// Return whether the filter shows a row: it may be a part of its name or of a member's, or a node.
 function filter() {
   const text = $("filter").value.trim().toLowerCase(), wrong = $("wrong").checked;
-  return (row) => (!text || row.id.toLowerCase().includes(text) || Object.keys(row.on).some((node) => node.toLowerCase() === text))
+  return (row) => (!text || [row.id, ...row.parts].some((name) => name.toLowerCase().includes(text)) || Object.keys(row.on).some((node) => node.toLowerCase() === text))
     && (!wrong || row.level === "critical" || row.level === "warning");
 }
 
@@ -155,7 +174,7 @@ export function filterRows() {
 function count() {
   let shown = 0;
   for (const {element} of rows.values()) shown += !element.hidden;
-  const text = shown === rows.size ? `${rows.size} services` : `${shown} of ${rows.size} services`;
+  const text = `${shown === rows.size ? "" : `${shown} of `}${rows.size} service${rows.size === 1 ? "" : "s"}`;
   if ($("count").textContent !== text) $("count").textContent = text;
 }
 
@@ -170,7 +189,7 @@ export function focusCell(down, right) {
     focused = [lines.indexOf(line), [...line.children].indexOf(at)];
   }
   const line = lines[Math.min(Math.max(focused[0] + down, 0), lines.length - 1)];
-  const cell = line.children[Math.min(Math.max(focused[1] + right, 0), line.children.length - 1)];
+  const cell = line.children[Math.min(Math.max(focused[1] + right, 0), line.querySelectorAll(".cell").length - 1)];
   focused = [lines.indexOf(line), [...line.children].indexOf(cell)];
   cell.focus();
   cell.scrollIntoView({block: "nearest", inline: "nearest"});

@@ -3,43 +3,56 @@
 import {$, clock, command, el} from "./dom.js";
 import {drawGrid, filterRows, focusCell, onDrag, phaseSigns} from "./grid.js";
 import {Refusal, ask, enter, follow, leave} from "./net.js";
-import {showKeys, showLogin, showNode, showService} from "./sheet.js";
+import {showCluster, showKeys, showLogin, showMissing, showNode, showService} from "./sheet.js";
 import {drawFailures, drawTimeline, markMoment} from "./story.js";
 
 const SILENT_MS = 12000;      // the server gives a sign of life every 5 s
 
-const live = {at: 0, overview: null, incidents: [], timeline: [], lost: "", heard: 0};
+const live = {at: 0, overview: null, incidents: [], timeline: [], lacks: [], lost: "", heard: 0, seen: 0, isCurrent: false};
 let rights = null;
 let past = null;              // {at, overview}: the moment that is shown instead of now
-let plan = null;              // {wish, told}: what a change would do
+let plan = null;              // {wish, effect}: what a change would do
 let queued = false;
+let linked = new URLSearchParams(location.search).get("service");
 
 const shown = () => past?.overview ?? live.overview;
 
 // --- the stream
 
-function take(news) {
-  live.heard = performance.now();
-  if (news.overview) {
-    const {rows, ...rest} = news.overview;
-    const before = live.overview?.rows ?? {};
-    const after = live.overview && rows ? {...before, ...rows} : rows ?? before;
-    for (const id in after) if (after[id] === null) delete after[id];
-    live.overview = {...live.overview, ...rest, rows: after};
-    live.at = news.at;
-  }
-  for (const name of ["incidents", "timeline", "lost"]) if (name in news) live[name] = news[name];
-  draw();
+// Return the function that takes the lines of one stream. Its first state is a whole one.
+function taker() {
+  let overview = null;
+  live.lost = "";
+  return (news) => {
+    live.heard = performance.now();
+    if (news.overview) live.overview = overview = applied(overview, news.overview);
+    live.at = news.at ?? live.at;
+    live.isCurrent = overview !== null;
+    for (const name of ["incidents", "timeline", "lacks", "lost"]) if (name in news) live[name] = news[name];
+    if (!live.lost) live.seen = Date.now();
+    draw();
+  };
 }
+
+function applied(overview, {rows, ...rest}) {
+  const after = rows ? Object.assign(Object.create(null), overview?.rows, rows) : overview.rows;
+  for (const id in after) if (after[id] === null) delete after[id];
+  return {...overview, ...rest, rows: after};
+}
+
+let stream = null;
 
 async function connect() {
   for (;;) {
-    live.overview = null;
+    stream = {controller: new AbortController(), began: performance.now()};
     try {
-      await follow(take);
+      await follow(taker(), stream.controller.signal);
     } catch (error) {
       if (error instanceof Refusal && error.status === 401) {
         leave();
+        live.heard = 0;
+        stream = null;
+        drawHead();
         $("headline").textContent = "Not logged in";
         showLogin("This tab is not logged in");
         return;
@@ -61,41 +74,54 @@ function draw() {
     drawHead();
     if (!shown()) return;
     drawProblems();
-    drawGrid(shown(), plan?.told?.after ?? null);
+    drawGrid(shown(), plan?.effect ?? null);
     drawFailures(live.incidents, Math.max(live.at, Date.now() - 1000), past?.asked, look);
-    drawTimeline(live.timeline, live.incidents, {look, undo: (change) => propose({do: "undo", change}), readOnly: rights.readOnly});
+    drawTimeline(live, {look, undo: (change) => propose({do: "undo", change}), readOnly: rights.readOnly});
     drawTime();
+    if (linked !== null) followLink();
   });
 }
 
+// Return why the state may be outdated, or nothing.
+function trouble() {
+  if (past) return "";
+  if (performance.now() - live.heard > SILENT_MS || !live.heard) return "the page has no connection to its server";
+  return live.lost || (live.isCurrent ? "" : "the daemon has not answered yet");
+}
+
+// Change only what differs, so that a text can be selected.
+function write(element, name, value) {
+  if (element[name] !== value) element[name] = value;
+}
+
 function drawHead() {
-  const overview = shown();
-  if (!overview) return;
-  const isDeaf = performance.now() - live.heard > SILENT_MS || !live.heard;
-  const trouble = past ? "" : isDeaf ? "the page has no connection to its server" : live.lost;
-  const {level, text, facts} = overview.headline;
-  const head = $("head");
-  head.className = trouble ? "stale" : past ? `past ${level}` : level;
-  $("sign").textContent = trouble ? "?" : phaseSigns[level];
-  $("headline").textContent = trouble ? "State unknown" : text;
-  $("facts").textContent = trouble ? `Last seen at ${clock(live.at)}: ${text}. Now ${trouble}.` : facts.join(" · ");
-  $("seen").textContent = past ? `as it was at ${clock(past.at)}` : `${overview.cluster.name} · seen by ${overview.cluster.me}${trouble ? "" : ", live"}`;
-  document.title = `${trouble ? "?" : phaseSigns[level]} ${$("headline").textContent} – ${overview.cluster.name}`;
+  const overview = shown(), doubt = trouble();
+  if (!overview && !live.lost) return;
+  const {level, text, facts} = overview?.headline ?? {};
+  const sign = doubt ? "?" : phaseSigns[level], headline = doubt ? "State unknown" : text;
+  const last = overview ? `Last seen at ${clock(live.seen || live.at)}: ${text}. ` : "";
+  write($("head"), "className", doubt ? "stale" : past ? `past ${level}` : level);
+  write($("sign"), "textContent", sign);
+  write($("headline"), "textContent", headline);
+  write($("facts"), "textContent", doubt ? `${last}Now ${doubt}.` : facts.join(" · "));
+  document.body.classList.toggle("stale", doubt !== "");
   document.body.classList.toggle("past", past !== null);
+  if (!overview) return;
+  write($("seen"), "textContent", past ? `as it was at ${clock(past.at)}` : `${overview.cluster.name} · seen by ${overview.cluster.me}${doubt ? "" : ", live"}`);
+  write(document, "title", `${sign} ${headline} – ${overview.cluster.name}`);
 }
 
 function drawProblems() {
   const {problems} = shown();
   const trials = past ? [] : live.timeline.filter((item) => item.trial_until > Date.now());
   const element = $("problems");
-  const told = JSON.stringify([problems, trials]);
-  if (element.dataset.told === told) return;
-  element.dataset.told = told;
+  const drawn = JSON.stringify([problems, trials]);
+  if (element.dataset.drawn === drawn) return;
+  element.dataset.drawn = drawn;
   element.hidden = !problems.length && !trials.length;
-  element.replaceChildren(...trials.map(drawTrial), ...problems.slice(0, 8).map((problem) => el("details", {class: problem.severity},
+  element.replaceChildren(...trials.map(drawTrial), ...problems.map((problem) => el("details", {class: problem.severity},
     el("summary", {}, el("span", {class: "sign", "aria-hidden": true}, phaseSigns[problem.severity]), " ", problem.text),
-    ...problem.next.split("\n").filter(Boolean).map(command))),
-  problems.length > 8 ? el("p", {class: "dim"}, `and ${problems.length - 8} more; pcsx status shows all`) : "");
+    ...problem.next.split("\n").filter(Boolean).map(command))));
 }
 
 function drawTrial(item) {
@@ -136,8 +162,8 @@ async function look(asked) {
   }
   cancel();
   try {
-    const told = await ask(`then?ms=${Math.round(asked)}`, undefined, looking.signal);
-    past = {asked, ...told};
+    const moment = await ask(`then?ms=${Math.round(asked)}`, undefined, looking.signal);
+    past = {asked, ...moment};
     draw();
   } catch (error) {
     if (error.name !== "AbortError") $("when").textContent = error.message;
@@ -156,13 +182,13 @@ function step(by) {
 async function propose(wish) {
   if (rights.readOnly) return;
   if (past) await look(null);
-  plan = {wish, told: null};
+  plan = {wish, effect: null};
   drawPlan();
   const mine = plan;
   try {
-    mine.told = await ask("plan", wish);
+    mine.effect = await ask("plan", wish);
   } catch (error) {
-    mine.told = {ok: false, error, commands: []};
+    mine.effect = {ok: false, error, commands: []};
   }
   if (plan !== mine) return;
   drawPlan();
@@ -175,60 +201,76 @@ function cancel() {
   draw();
 }
 
-function drawPlan(said) {
+function drawPlan(outcome) {
   const element = $("plan");
   element.hidden = plan === null;
   $("time").hidden = plan !== null;
   document.body.classList.toggle("planning", plan !== null);
   if (!plan) return;
-  const {told} = plan;
+  const {effect} = plan;
   const close = (text) => el("button", {type: "button", onclick: cancel}, text);
-  if (said) {
-    element.replaceChildren(el("p", {class: `said ${said.ok ? "good" : "critical"}`}, said.text || "Done."), said.busy ? "" : close("Close"));
-  } else if (!told) {
+  if (outcome) {
+    element.replaceChildren(el("p", {class: `outcome ${outcome.ok ? "good" : "critical"}`}, outcome.text || "Done."), outcome.busy ? "" : close("Close"));
+  } else if (!effect) {
     element.replaceChildren(el("p", {}, "Computing the effect …"), close("Cancel"));
-  } else if (!told.ok) {
-    element.replaceChildren(el("p", {class: "said critical"}, told.error.message), el("p", {class: "dim"}, told.error.hint ?? ""), close("Close"));
+  } else if (!effect.ok) {
+    element.replaceChildren(el("p", {class: "outcome critical"}, effect.error.message), el("p", {class: "dim"}, effect.error.hint ?? ""), close("Close"));
   } else {
-    const steps = (told.plan ?? []).map((each) => el("li", {}, `${each.do} ${each.resource}`, each.details ? ` (${each.details.replace("->", "→")})` : "", each.because ? ` ${each.because}` : ""));
-    const canTry = !["restart", "cleanup"].includes(plan.wish.do) && told.plan?.length;
+    const steps = (effect.plan ?? []).map((each) => el("li", {}, `${each.do} ${each.resource}`, each.details ? ` (${each.details.replace("->", "→")})` : "", each.because ? ` ${each.because}` : ""));
+    const canTry = !["restart", "cleanup"].includes(plan.wish.do) && (effect.plan?.length || plan.wish.do === "maintenance");
+    const warnings = [...effect.warnings ?? [], ...effect.findings ?? []].map((each) => each.message ?? each);
+    if (plan.wish.do === "maintenance") warnings.push("In maintenance, services are not monitored, and do not start elsewhere after a failure.");
+    const sure = effect.danger ? el("input", {type: "checkbox", onchange: () => { main.disabled = !sure.checked; }}) : null;
+    const main = el("button", {type: "button", class: "main", disabled: sure !== null, onclick: () => carryOut({...plan.wish, sure: sure?.checked})}, "Do it");
     element.replaceChildren(
-      el("div", {class: "steps"}, el("h2", {}, plan.wish.do === "restart" ? "These would stop and start again" : steps.length ? "This would happen" : told.text || "No service would start, stop or move"), el("ul", {}, ...steps)),
-      el("div", {class: "commands"}, el("p", {class: "dim"}, "The same in a terminal"), ...told.commands.map(command)),
+      el("div", {class: "steps"}, el("h2", {}, plan.wish.do === "restart" ? "These would stop and start again" : steps.length ? "This would happen" : effect.text || "No service would start, stop or move"), el("ul", {}, ...steps),
+        ...[...new Set(warnings)].map((text) => el("p", {class: "warning"}, `! ${text}`)),
+        sure ? [el("p", {class: "critical"}, effect.danger), el("label", {}, sure, ` I am sure that ${plan.wish.node} is off.`)] : null),
+      el("div", {class: "commands"}, el("p", {class: "dim"}, "The same in a terminal"), ...effect.commands.map(command)),
       el("div", {class: "buttons"},
-        el("button", {type: "button", class: "main", onclick: () => carryOut(plan.wish)}, "Do it"),
+        main,
         canTry ? el("button", {type: "button", title: "The cluster undoes it after 5 minutes unless you keep it", onclick: () => carryOut({...plan.wish, trial: true})}, "Try it for 5 minutes") : null,
         close("Cancel")));
-    element.querySelector(".main").focus();
+    (sure ?? main).focus();
   }
 }
 
 async function carryOut(wish) {
-  plan.told = {ok: true};
+  plan.effect = {ok: true};
   draw();
   drawPlan({ok: true, busy: true, text: "Doing it …"});
   const mine = plan;
-  let said;
+  let outcome;
   try {
-    said = await ask("do", wish);
+    outcome = await ask("do", wish);
   } catch (error) {
-    said = {ok: false, text: `${error.message} ${error.hint ?? ""}`};
+    outcome = {ok: false, text: `${error.message} ${error.hint ?? ""}`};
   }
   if (plan !== mine) return;
-  if (said.ok) setTimeout(() => { if (plan === mine) cancel(); }, 4000);
-  drawPlan(said);
+  if (outcome.ok && !outcome.warned) setTimeout(() => { if (plan === mine) cancel(); }, 4000);
+  drawPlan(outcome);
 }
 
 async function keep(wish) {
-  plan = {wish, told: {ok: true}};
+  plan = {wish, effect: {ok: true}};
   await carryOut(wish);
 }
 
 // --- keys and buttons
 
+const sheetMeans = () => ({plan: propose, readOnly: rights.readOnly || past !== null || trouble() !== "", isPast: past !== null});
+
+// Open the service that the address names, also by one of its members.
+function followLink() {
+  const rows = Object.values(shown().rows);
+  const row = rows.find((each) => each.id === linked) ?? rows.find((each) => each.parts.includes(linked));
+  if (row) showService(shown(), row, undefined, sheetMeans());
+  else showMissing(linked);
+  linked = null;
+}
+
 function openCell(cell) {
-  const overview = shown();
-  const means = {plan: propose, readOnly: rights.readOnly || past !== null};
+  const overview = shown(), means = sheetMeans();
   if (cell.dataset.row) showService(overview, overview.rows[cell.dataset.row], cell.dataset.node, means);
   else if (cell.dataset.node) showNode(overview, overview.nodes.find((node) => node.name === cell.dataset.node), means);
 }
@@ -257,6 +299,8 @@ function listen() {
   $("back").addEventListener("click", () => step(-1));
   $("on").addEventListener("click", () => step(1));
   $("now").addEventListener("click", () => look(null));
+  $("cluster").addEventListener("click", () => { if (shown()) showCluster(shown(), sheetMeans()); });
+  $("sheet").addEventListener("close", () => { if (!$("sheet").open) history.replaceState(null, "", location.pathname); });
   $("keys").addEventListener("click", showKeys);
   $("sheet").addEventListener("click", (event) => { if (event.target === $("sheet")) $("sheet").close(); });
   // What must not be drawn anew during a press is drawn after it.
@@ -270,14 +314,30 @@ function listen() {
     if (act) { event.preventDefault(); act(); }
   });
   // The picture of a current failure grows, and a silent server must be noticed.
-  setInterval(() => (live.incidents[0]?.recovered === false ? draw() : drawHead()), 500);
+  setInterval(() => {
+    if (!stream) return;
+    if (performance.now() - Math.max(live.heard, stream.began) > SILENT_MS) stream.controller.abort();
+    if (live.incidents[0]?.recovered === false) draw();
+    else drawHead();
+  }, 500);
 }
 
-rights = await enter();
+// The server of a screen on the wall may be starting just now.
+async function entered() {
+  for (;;) {
+    try {
+      return await enter();
+    } catch {
+      await new Promise((done) => setTimeout(done, 1000));
+    }
+  }
+}
+
+rights = await entered();
 if (rights) {
   listen();
   connect();
 } else {
   $("headline").textContent = "Not logged in";
-  showLogin("This link was used already");
+  showLogin("This tab is not logged in");
 }

@@ -4,28 +4,47 @@ const KEY = "pcsx-key";
 let key = null;
 
 export class Refusal extends Error {
-  constructor(told, status) {
-    super(told.error?.message ?? "the server did not answer");
-    this.hint = told.error?.hint ?? "";
+  constructor(body, status) {
+    super(body.error?.message ?? "the server did not answer");
+    this.hint = body.error?.hint ?? "";
     this.status = status;
   }
 }
 
-// Return the rights of this tab, or null if it needs a new link.
+// A link to a service opens a new tab, which gets the key from a tab that is logged in.
+const tabs = new BroadcastChannel(KEY);
+const LEND_MS = 700;
+
+function borrow() {
+  tabs.postMessage("");
+  return new Promise((done) => {
+    tabs.onmessage = ({data}) => { if (data) done(data); };
+    setTimeout(done, LEND_MS, null);
+  });
+}
+
+// Return the rights of this tab, or null if it needs a new link. A lasting key outlives the browser.
 export async function enter() {
   const link = location.hash.slice(1);
-  history.replaceState(null, "", location.pathname);
+  let kept = null;
   if (link) {
     const answer = await fetch("enter", {method: "POST", body: JSON.stringify({link})});
-    if (answer.ok) sessionStorage.setItem(KEY, JSON.stringify(await answer.json()));
+    history.replaceState(null, "", location.pathname + location.search);
+    if (answer.ok) kept = await answer.text();
   }
-  const kept = JSON.parse(sessionStorage.getItem(KEY) ?? "null");
-  key = kept?.key ?? null;
-  return kept;
+  kept ??= sessionStorage.getItem(KEY) ?? localStorage.getItem(KEY) ?? await borrow();
+  if (!kept) return null;
+  const rights = JSON.parse(kept);
+  (rights.lasts ? localStorage : sessionStorage).setItem(KEY, kept);
+  key = rights.key;
+  tabs.onmessage = ({data}) => { if (!data && key) tabs.postMessage(kept); };
+  return rights;
 }
 
 export function leave() {
+  key = null;
   sessionStorage.removeItem(KEY);
+  localStorage.removeItem(KEY);
 }
 
 async function request(path, options = {}) {
@@ -35,9 +54,9 @@ async function request(path, options = {}) {
 export async function ask(path, value, signal) {
   const options = value === undefined ? {signal} : {method: "POST", body: JSON.stringify(value), signal};
   const answer = await request(path, options);
-  const told = await answer.json();
-  if (!answer.ok) throw new Refusal(told, answer.status);
-  return told;
+  const body = await answer.json();
+  if (!answer.ok) throw new Refusal(body, answer.status);
+  return body;
 }
 
 // Call *take* with each line of the stream, until it ends.

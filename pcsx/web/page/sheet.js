@@ -1,7 +1,9 @@
 // The sheet that explains a service or a node, with the actions for it.
 
 import {$, command, el} from "./dom.js";
+import {phaseSigns} from "./grid.js";
 import {ask} from "./net.js";
+import {drawDefinition, drawWhy} from "./why.js";
 
 let asked = null;             // the question under way, to be given up for the next one
 
@@ -12,58 +14,102 @@ function show(title, ...content) {
   element.replaceChildren(
     el("header", {}, el("h2", {id: "sheet-title"}, title),
       el("button", {type: "button", class: "close", "aria-label": "Close", onclick: () => element.close()}, "✕")),
-    ...content);
+    ...content.filter(Boolean));
   if (!element.open) element.showModal();
 }
 
+const wishes = (plan) => (label, wish, title) => el("button", {type: "button", title, onclick: () => { sheet().close(); plan(wish); }}, label);
+
+const maintain = (wish, isOn, subject) => isOn
+  ? wish("End maintenance", {do: "unmaintenance", ...subject})
+  : wish("Begin maintenance", {do: "maintenance", ...subject}, "Services keep running, and are not monitored or recovered");
+
+// Return an element that gets what the function *load* returns, or the reason why it failed.
+function awaited(kind, load) {
+  const element = el("div", {class: kind, "aria-busy": true}, "Asking …");
+  load().then((children) => element.replaceChildren(...children), (error) => {
+    element.replaceChildren(el("p", {class: "critical"}, error.message), el("p", {}, error.hint ?? ""));
+  }).finally(() => element.removeAttribute("aria-busy"));
+  return element;
+}
+
+// Give up the questions of the last sheet; return a function that asks for this one.
+function asker() {
+  asked?.abort();
+  const {signal} = asked = new AbortController();
+  return (path, question) => ask(path, question, signal);
+}
+
 // Show why *row* runs on *node* or not, or without a node, why it runs where it does.
-export function showService(overview, row, node, {plan, readOnly}) {
-  const answer = el("div", {class: "answer", "aria-busy": true}, "Asking …");
-  const places = overview.nodes.filter((each) => !row.on[each.name] && each.level === "good");
-  const wish = (label, value, title) => el("button", {type: "button", title, onclick: () => { sheet().close(); plan(value); }}, label);
-  const isCopied = row.kind === "clone";
-  show(node ? `${row.id} on ${node}` : row.id, answer, readOnly ? null : el("section", {class: "actions"},
-    isCopied || !places.length ? null : el("p", {}, "Move to ", ...places.map((each) => wish(each.name, {do: "move", resource: row.id, node: each.name}))),
-    el("p", {},
-      row.disabled ? wish("Start", {do: "start", resource: row.id}) : wish("Stop", {do: "stop", resource: row.id}),
-      row.disabled ? null : wish("Restart", {do: "restart", resource: row.id}),
-      wish("Clear failures", {do: "cleanup", resource: row.id}, "Delete its recorded failures, and try again"))),
-  el("p", {class: "dim"}, readOnly ? "" : "You see what would happen before anything is done."));
-  explain(answer, {resource: row.id.replace(/:\d+$/, ""), node});
+export function showService(overview, row, node, {plan, readOnly, isPast}) {
+  const query = asker(), wish = wishes(plan), resource = row.id.replace(/:\d+$/, "");
+  const isLeading = (name) => row.kind === "promotable" ? row.on[name]?.some(([, mark]) => mark === "promoted") : row.on[name];
+  const places = overview.nodes.filter((each) => !isLeading(each.name) && each.level === "good");
+  const actions = el("p", {},
+    row.disabled ? wish("Start", {do: "start", resource: row.id}) : wish("Stop", {do: "stop", resource: row.id}),
+    row.disabled ? null : wish("Restart", {do: "restart", resource: row.id}),
+    wish("Clear failures", {do: "cleanup", resource: row.id}, "Delete its recorded failures, and try again"));
+  const answer = awaited("answer", async () => {
+    const [whole, here] = await Promise.all([query("why", {resource}), node ? query("why", {resource, node}) : null]);
+    return [...drawWhy(whole, here ?? whole, node), command((here ?? whole).command)];
+  });
+  const definition = awaited("definition", async () => {
+    const found = await query("definition", {resource});
+    if (!found.ok) throw found.error;
+    const isOn = found.parts[0].meta.some(([name, value]) => name === "maintenance" && /^(true|yes|on|y|1)$/i.test(value));
+    actions.append(maintain(wish, isOn, {resource: row.id}));
+    return drawDefinition(found);
+  });
+  const search = `?${new URLSearchParams({service: row.id})}`;
+  history.replaceState(null, "", search);
+  show(node ? `${row.id} on ${node}` : row.id,
+    isPast ? el("p", {class: "dim"}, "This is about the present, not about the moment that you chose.") : null,
+    ...(row.health ?? []).map(([part, on, text, severity]) => el("p", {class: `health ${severity}`}, el("b", {}, `${part} on ${on}: `), text)),
+    answer,
+    readOnly ? null : el("section", {class: "actions"},
+      row.kind === "clone" || !places.length ? null : el("p", {}, row.kind === "promotable" ? "Promote on " : "Move to ",
+        ...places.map((each) => wish(each.name, {do: "move", resource: row.id, node: each.name}))),
+      actions, el("p", {class: "dim"}, "You see what would happen before anything is done.")),
+    definition,
+    el("h3", {}, "Link to this service"), command(new URL(search, location.href).href));
+}
+
+export function showMissing(id) {
+  show(id, el("p", {}, "This service does not exist."));
 }
 
 export function showNode(overview, node, {plan, readOnly}) {
-  const answer = el("div", {class: "answer", "aria-busy": true}, "Asking …");
+  const query = asker(), wish = wishes(plan), subject = {node: node.name};
   const services = overview.order.filter((id) => overview.rows[id].on[node.name]);
-  const verb = node.phase === "standby" ? ["Allow services on it again", "unstandby"] : ["Move all services away", "standby"];
-  show(`${node.name} is ${node.text}`, answer,
-    el("p", {}, services.length ? `On it: ${services.join(", ")}.` : "Nothing runs on it."),
+  const isAway = ["lost", "fencing", "off"].includes(node.phase);
+  const reserve = overview.reserve.nodes?.find((each) => each.name === node.name);
+  show(`${node.name} is ${node.text}`,
+    node.level === "good" ? null : awaited("answer", async () => {
+      const answer = await query("why", subject);
+      return [...drawWhy(answer, answer), command(answer.command)];
+    }),
+    el("p", {}, services.length ? `${isAway ? "Last seen on it" : "On it"}: ${services.join(", ")}.` : isAway ? "" : "Nothing runs on it."),
+    reserve ? drawSurvival(reserve) : null,
     readOnly ? null : el("section", {class: "actions"}, el("p", {},
-      el("button", {type: "button", onclick: () => { sheet().close(); plan({do: verb[1], node: node.name}); }}, verb[0]))));
-  if (node.level === "good") answer.remove();
-  else explain(answer, {node: node.name});
+      node.standby ? wish("Allow services on it again", {do: "unstandby", ...subject}) : wish("Move all services away", {do: "standby", ...subject}),
+      maintain(wish, node.maintenance, subject),
+      isAway && node.kind === "member" ? wish("Confirm that it is off", {do: "confirm-off", ...subject}, "In place of fencing") : null)));
 }
 
-async function explain(answer, question) {
-  asked?.abort();
-  asked = new AbortController();
-  try {
-    const told = await ask("why", question, asked.signal);
-    const lines = told.ok ? (told.text ?? "").split("\n") : [told.error.message, told.error.hint];
-    answer.replaceChildren(...lines.filter((line) => line.trim()).map(drawLine), command(told.command));
-  } catch (error) {
-    if (error.name === "AbortError") return;
-    answer.replaceChildren(el("p", {class: "critical"}, error.message), el("p", {}, error.hint ?? ""));
-  }
-  answer.removeAttribute("aria-busy");
+// What happens if one node fails now.
+function drawSurvival({name, survives, why, next}) {
+  const level = survives ? "good" : survives === null ? "idle" : "warning";
+  const text = survives ? "every service runs again" : survives === null ? "the result is not known yet" : why;
+  return el("div", {class: "survival"}, el("span", {class: `sign ${level}`, "aria-hidden": true}, phaseSigns[level]), ` If ${name} fails, ${text}.`, next ? command(next) : null);
 }
 
-// A line of `pcsx why`; in an advice, the command follows after two spaces.
-function drawLine(line, number) {
-  const advice = line.match(/^(\S.*:) {2}(pcsx .*)$/);
-  if (advice) return el("div", {class: "advice"}, advice[1], command(advice[2]));
-  const depth = line.length - line.trimStart().length;
-  return el("p", {class: `${number ? "" : "first "}depth${Math.min(depth / 2, 3) | 0}`}, line.trim());
+// Show the reserve, and the actions for the whole cluster.
+export function showCluster(overview, {plan, readOnly}) {
+  const {text, nodes = [], unknown = []} = overview.reserve;
+  show(`Cluster ${overview.cluster.name}`,
+    el("h3", {}, text ? `Reserve: ${text}` : "Reserve"), ...nodes.map(drawSurvival),
+    ...unknown.map((sentence) => el("p", {class: "dim"}, `Not known: ${sentence}.`)),
+    readOnly ? null : el("section", {class: "actions"}, el("p", {}, maintain(wishes(plan), overview.cluster.maintenance, {}))));
 }
 
 export function showKeys() {

@@ -12,6 +12,7 @@ from pcsx.errors import Failed, NoQuorum
 from pcsx.shell.core.asking import yes
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
+from pcsx.shell.output.dangers import OFF_WARNING
 
 
 def register(level: CommandGroup) -> None:
@@ -106,11 +107,7 @@ def _ask(node: str) -> None:
             f"to confirm that '{node}' is off, --force is needed",
             "First make sure that it is off. If it still runs, data will be damaged.",
         )
-    question = (
-        f"If node '{node}' is not powered off or still reaches shared resources, data will be "
-        "damaged.\nAre you sure that it is off? [y/N] "
-    )
-    if not yes(question):
+    if not yes(f"{OFF_WARNING.format(node=node)}\nAre you sure that it is off? [y/N] "):
         raise Failed("Canceled")
 
 

@@ -1,0 +1,10 @@
+"""Warnings that the command line and the page give in the same words."""
+
+from __future__ import annotations
+
+from typing import Final
+
+OFF_WARNING: Final = (
+    "If node '{node}' is not powered off or still reaches shared resources, data will be damaged."
+)
+"""The warning before a user confirms that a node is off."""

@@ -1,0 +1,55 @@
+// The answers of `pcsx why`, and the definition of a service, as parts of the sheet.
+
+import {command, el} from "./dom.js";
+
+const VERDICTS = {here: ["●", "good", "runs here"], next: ["▷", "good", "comes here"], no: ["✗", "idle", "cannot run here"]};
+const SCORES = /^Its score is (\S+) on /;
+
+// *whole* is about all nodes; *asked* is about *node*, and has the advice for it.
+export function drawWhy(whole, asked, node) {
+  if (!asked.ok) return [el("p", {class: "critical"}, asked.error.message), el("p", {}, asked.error.hint ?? "")];
+  if (!whole.data?.explanations) return (asked.text ?? "").split("\n").filter((line) => line.trim()).map((line) => el("p", {}, line.trim()));
+  const {explanations, waits, depends_on: others, note} = whole.data;
+  const first = explanations.find((each) => !each.nodes.some((on) => on.verdict === "here")) ?? explanations[0];
+  const {advice, outcomes, deep_checks: [deep, ...cures]} = asked.data;
+  return [
+    note ? el("p", {class: "critical"}, note) : "",
+    ...Object.values(waits).map((text) => el("p", {class: "critical"}, text)),
+    ...explanations.map((each) => drawExplanation(each, node, each === first)),
+    others.length ? el("h3", {}, "It depends on") : "",
+    ...others.map((each) => drawExplanation(each, node, false)),
+    deep ? el("div", {class: "advice"}, deep, ...cures.map((line) => command(line.trim()))) : "",
+    ...advice.map((each, number) => el("div", {class: "advice"}, `${each.aim}:`, each.command ? command(each.command) : null,
+      outcomes[number] ? el("small", {}, `Would it run then? ${outcomes[number]}`) : null)),
+  ];
+}
+
+function drawExplanation({head, texts, nodes}, node, open) {
+  const chosen = texts.map((text) => text.match(SCORES)?.[1]).find(Boolean);
+  return el("details", {class: "explanation", open}, el("summary", {}, head),
+    ...texts.filter((text) => !SCORES.test(text)).map((text) => el("p", {}, text)),
+    el("table", {}, el("tbody", {}, ...nodes.map((on) => {
+      const [sign, level, words] = VERDICTS[on.verdict] ?? ["○", "idle", "could run here"];
+      const score = on.verdict === "no" ? null : on.verdict in VERDICTS ? chosen : on.verdict;
+      return el("tr", {"aria-current": on.node === node}, el("th", {scope: "row"}, on.node),
+        el("td", {}, el("span", {class: `sign ${level}`, "aria-hidden": true}, sign), ` ${words} `,
+          score ? el("small", {title: "The node with the highest score is preferred"}, `score ${score}`) : null,
+          ...on.texts.map((text) => el("p", {class: "dim"}, text))));
+    }))));
+}
+
+export function drawDefinition({parts, constraints}) {
+  const list = (title, pairs) => pairs.length ? el("dl", {class: "pairs", "aria-label": title}, ...pairs.flatMap(([name, value, remark]) =>
+    [el("dt", {}, name), el("dd", {}, el("code", {}, value), remark ? el("small", {}, ` ${remark}`) : null)])) : null;
+  const drawPart = (part) => el("div", {class: "defined"},
+    el("p", {}, el("b", {}, part.id), " ", el("code", {class: "dim"}, part.agent || part.kind)),
+    part.description ? el("p", {}, part.description) : null,
+    list("Parameters", part.parameters),
+    part.meta.length + part.operations.length ? el("details", {}, el("summary", {}, "Options and operations"), list("Options", part.meta), list("Operations", part.operations)) : null);
+  const drawLine = (line) => el("p", {class: `depth${Math.min((line.length - line.trimStart().length) / 2 - 1, 2) | 0}`}, line.trim());
+  return [
+    el("h3", {}, "Agents and parameters"), ...parts.map(drawPart),
+    el("h3", {}, "Constraints"),
+    constraints.length ? el("dl", {class: "pairs"}, ...constraints.flatMap(({kind, lines}) => [el("dt", {}, kind), el("dd", {}, ...lines.map(drawLine))])) : el("p", {class: "dim"}, "None."),
+  ];
+}

@@ -1,0 +1,44 @@
+"""The cluster's story as the page gets it, from events that the real story has joined."""
+
+from __future__ import annotations
+
+from pcsx.daemon.state.story import Story, StoryEvent, StoryWritten
+from pcsx.daemon.state.story_text import event_json
+from pcsx.web.records import ClusterRecords
+from tests.web.states import FAILOVER
+
+BEGAN = FAILOVER[1][0]
+"""When n3 fell silent."""
+
+
+def event(after_ms: int, kind: str, task: str, node: str, resource: str = "", **facts):
+    """Return an event that ends *after_ms* after `BEGAN`."""
+    facts = {"began_ms": BEGAN + after_ms - 50} | facts
+    key = f"{after_ms}.{task}.{node}.{resource}"
+    return StoryEvent(key, BEGAN + after_ms, kind, task, node, resource, **facts)
+
+
+def loss(*services: str, reason: str = "it is not heard any more") -> list[StoryEvent]:
+    """Return the events from the loss of n3, which ran *services*, until it is fenced."""
+    return [
+        event(2800, "node", "lost", "n3", began_ms=BEGAN, services=services, reason=reason),
+        event(2850, "decision", "fence", "n3", id=7, source="reboot", reason=reason),
+        event(3000, "fencing", "done", "n3", id=7, source="power", reason=reason),
+    ]
+
+
+LOSS = [
+    *loss("web", "note"),
+    event(3080, "decision", "start", "n2", "web", id=6),
+    event(3100, "decision", "start", "n2", "note", id=6),
+    event(6000, "node", "online", "n3"),
+]
+"""The story of `FAILOVER`."""
+
+
+def records_of(events, **more) -> ClusterRecords:
+    """Return the records of a cluster in which *events* have happened."""
+    story = Story()
+    story.apply(StoryWritten(tuple(events), (), False))
+    facts = {"is_kept": True, "is_current": True, "began_ms": story.began_ms}
+    return ClusterRecords(tuple(map(event_json, story.events.values())), **{"facts": facts} | more)
