@@ -8,6 +8,7 @@ from itertools import combinations
 from typing import TYPE_CHECKING, Any
 
 from pcsx.daemon.member.member import Member
+from pcsx.daemon.state.boots import Boots
 from pcsx.daemon.state.compression import unpacked
 from pcsx.daemon.state.ledger import FenceIntent, decode
 from pcsx.ring.config import RingConfig
@@ -54,6 +55,8 @@ class Judge:
         """Resources that may be active on one machine at most."""
         self._leaders: dict[tuple[int, int], int] = {}
         """By lineage and term, for whoever begins a cluster anew knows no term of those lost."""
+        self._leader_boots: dict[tuple[int, int], Boots] = {}
+        """What each of those leaders knew of boots: its last orders may arrive after its end."""
         self._votes: dict[int, tuple[int, int]] = {}
         self._digests: dict[int, str] = {}
         self._decided: dict[int, int] = {}
@@ -136,6 +139,7 @@ class Judge:
                 self.fail(
                     "S3 one leader a term", f"{known} and {machine.id} in {cluster_state.term}"
                 )
+            self._leader_boots[lineage, cluster_state.term] = member.ledger.boots
             if self._has_lease(machine, member):
                 self._one_lease(machine)
         hard = machine.disk.hard
@@ -233,7 +237,9 @@ class Judge:
             assert running is not None
             self._is_of_its_term(machine, running.order.term, f"{resource} {running.order.task}")
             if resource in self.exclusive:
-                self._is_recovered_in_time(machine, resource)
+                lineage = member.ring.log.voters.newest.lineage
+                leader_boots = self._leader_boots.get((lineage, running.order.term), Boots())
+                self._is_recovered_in_time(machine, resource, leader_boots)
 
     def _is_of_its_term(self, machine: Machine, term: int, what: str) -> None:
         """Judge that no order is older than what its node has seen, and that a lease was seen."""
@@ -245,10 +251,13 @@ class Judge:
                 f"{machine.name}: {what} of term {term}, in term {member.ring.log.term}",
             )
 
-    def _is_recovered_in_time(self, machine: Machine, resource: str) -> None:
-        """Judge that the boot which ran *resource* last is known to be over, or has stopped it."""
+    def _is_recovered_in_time(self, machine: Machine, resource: str, leader_boots: Boots) -> None:
+        """Judge that the boot which ran *resource* last is known to be over, or has stopped it.
+
+        *leader_boots* is what the leader knew that ordered the start, even if it is gone by now.
+        """
         where, boot = self._held.get(resource, (machine.node_id, 0))
-        if where == machine.node_id:
+        if where == machine.node_id or leader_boots.is_over(where, boot):
             return
         for other in self.cluster.machines.values():
             member = _member(other)
