@@ -13,7 +13,7 @@ from typing import Any, Final
 
 from pcsx.cib.checks import configured
 from pcsx.cib.document import Cib
-from pcsx.cib.edit.upkeep import last_drill, turns
+from pcsx.cib.edit.upkeep import is_drilling, last_drill, turns
 from pcsx.cib.tickets import plain_values
 from pcsx.pe.agent_health import add_health, health_problems
 from pcsx.pe.checks import check_objects, check_problems, is_checker
@@ -123,6 +123,7 @@ def status_object(cib: Cib, live: Json | None, wall: datetime) -> tuple[dict[str
         if (why or unpromoted) and not fault
         else [],
         "reserve": reserve_of(facts),
+        "drilling": is_drilling(cib),
         "last_drill": last_drill(cib),
         "rolling": [turn._asdict() for turn in turns(cib)],
     }
@@ -283,7 +284,10 @@ def problems(value: Json) -> Iterator[dict[str, str]]:
             "The cluster is in maintenance: resources are not started, stopped or monitored.",
             "pcsx maintenance off",
         )
-    if waits_for := cluster.get("waits_for"):
+    # The moves of a drill take their time, and the drill reports one that takes too long.
+    if (waits_for := cluster.get("waits_for")) and (
+        "fencing" in waits_for or not value["drilling"]
+    ):
         text = f"{waits_for[0].upper()}{waits_for[1:].removesuffix('.')}."
         next = "pcsx stonith history" if "fencing" in waits_for else "pcsx status --watch"
         yield _problem("warning", text, next)

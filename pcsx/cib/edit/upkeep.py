@@ -95,6 +95,12 @@ def with_drill_scores(cib: Cib, id: str, role: str, scores: Mapping[str, str]) -
     return edited(without_drill_scores(cib), change)
 
 
+def is_drilling(cib: Cib) -> bool:
+    """Return whether a drill is moving a service."""
+    locations = cib.tree.iterfind("configuration/constraints/rsc_location")
+    return any(each.get("id", "").startswith(DRILL_PREFIX) for each in locations)
+
+
 def without_drill_scores(cib: Cib) -> Cib:
     """Return *cib* without the locations of any drill."""
     return moves.clear_relocated(cib, DRILL_PREFIX)[0]

@@ -28,5 +28,6 @@ def turn_problems(value: Mapping[str, Any]) -> Iterator[dict[str, str]]:
         else:
             does = _DOES.get(turn["phase"], "has the turn")
             text = f"Node {node} is in a rolling update, and {does} since {since}"
+            text += "; release its turn only if that is stuck"
         text = f"{text.removesuffix('.')}. No other node is updated until its turn ends"
         yield warning(text, f"pcsx node rolling-release {node}")

@@ -131,3 +131,14 @@ def test_a_node_waits_for_the_turn_and_the_reserve_and_gives_up_after_a_failure(
     assert "failed on n2 at noon: no space" in rolling_plan.refusal(status(failed), "n1").why
     assert rolling_plan.refusal(status(failed), "n2") is None
     assert not upkeep.turns(nodes.without_core_node(failed, "n2"))
+
+
+def test_the_wait_for_a_move_of_a_drill_is_not_a_warning():
+    def warns(cib: Cib, waits_for: str) -> bool:
+        live = {"cluster": {"waits_for": waits_for}, "nodes": []}
+        return "Waiting" in str(status_object(cib, live, NOON)[0]["problems"])
+
+    cib = running(primitive("a"))
+    drilled = upkeep.with_drill_scores(cib, "a", "Started", {"n2": "INFINITY"})
+    assert warns(cib, "waiting for the stop of a") and warns(drilled, "waiting for the fencing")
+    assert not warns(drilled, "waiting for the stop of a")
