@@ -15,7 +15,7 @@ from pcsx.shell.core.words import Command
 
 if TYPE_CHECKING:
     from pcsx.shell.upkeep.drill_plan import DrillPlan
-    from pcsx.shell.upkeep.session import Session
+    from pcsx.shell.upkeep.session import UpkeepSession
 
 
 def drill(run: Run, words: list[str]) -> None:
@@ -39,11 +39,11 @@ def drill(run: Run, words: list[str]) -> None:
     from pcsx.cib.edit.upkeep import with_last_drill
     from pcsx.shell.readiness import could_run
     from pcsx.shell.upkeep.drill import Drill
-    from pcsx.shell.upkeep.session import Session, interruptible, timestamp
+    from pcsx.shell.upkeep.session import UpkeepSession, interruptible, timestamp
 
     if run.option("node") and (words or not run.flag("fence")):
         raise wrong_words("--node goes with --fence, and without a service")
-    session = Session(run)
+    session = UpkeepSession(run)
     work = Drill(session)
     result: dict[str, Any] = {"passed": False, "plan": [], "left_out": [], "steps": work.rows}
     run.give(result)
@@ -79,7 +79,7 @@ def drill(run: Run, words: list[str]) -> None:
     run.print(f"The drill passed: {scope}.")
 
 
-def _plan(session: Session, named: Sequence[str]) -> DrillPlan:
+def _plan(session: UpkeepSession, named: Sequence[str]) -> DrillPlan:
     from pcsx.shell.upkeep.drill_plan import plan_of
 
     run, me = session.run, session.me
@@ -97,7 +97,7 @@ def _plan(session: Session, named: Sequence[str]) -> DrillPlan:
     return plan
 
 
-def _nodes_to_fence(session: Session) -> list[str]:
+def _nodes_to_fence(session: UpkeepSession) -> list[str]:
     status, chosen = session.status(), session.run.option("node")
     online = [
         each["name"] for each in status["nodes"] if each["online"] and each["type"] != "guest"

@@ -30,7 +30,7 @@ from pcsx.shell.upkeep.drill_plan import (
 )
 from pcsx.shell.upkeep.hindrances import Hindrance, Status
 from pcsx.shell.upkeep.outages import OutageMeter, gauge_of
-from pcsx.shell.upkeep.session import LOCK, LOCK_S, PATIENCE_S, Session, patiently, require
+from pcsx.shell.upkeep.session import LOCK, LOCK_S, PATIENCE_S, UpkeepSession, patiently, require
 
 STEP_S: Final = 300.0
 """Longest time of one move, and of a fenced node's return, unless `--wait` gives another."""
@@ -39,7 +39,7 @@ STEP_S: Final = 300.0
 class Drill:
     """One drill. `rows` has the result of each step, for each service that it moved."""
 
-    def __init__(self, session: Session) -> None:
+    def __init__(self, session: UpkeepSession) -> None:
         self.rows: list[dict[str, Any]] = []
         self._session = session
         self._limit_s = session.run.wait_s or STEP_S

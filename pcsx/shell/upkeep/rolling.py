@@ -25,7 +25,7 @@ from pcsx.shell.upkeep.session import (
     LOCK,
     LOCK_S,
     PATIENCE_S,
-    Session,
+    UpkeepSession,
     patiently,
     require,
     timestamp,
@@ -36,16 +36,16 @@ TURN_S: Final = 86400.0
 _LOOK_S: Final = 1.0
 
 
-def joined(run: Run) -> Session:
+def joined(run: Run) -> UpkeepSession:
     """Return a session as soon as this node is in its cluster again, after a boot."""
     try:
-        return patiently(lambda: Session(run), LOCK_S)
+        return patiently(lambda: UpkeepSession(run), LOCK_S)
     except NoCluster:
         if not machine.resumes_at_boot():
             raise
     # The node was in its cluster when its turn began, even if it does not join at boot.
     subprocess.run([*installing.program(), "cluster", "start"], capture_output=True, check=False)
-    return patiently(lambda: Session(run), run.wait_s or TURN_S)
+    return patiently(lambda: UpkeepSession(run), run.wait_s or TURN_S)
 
 
 def turn_of(cib: Cib, node: str) -> Turn | None:
@@ -57,7 +57,7 @@ class RollingUpdate:
     """The update of this node by *command*, with a reboot if *reboots*."""
 
     def __init__(
-        self, session: Session, command: Sequence[str] = (), *, reboots: bool = False
+        self, session: UpkeepSession, command: Sequence[str] = (), *, reboots: bool = False
     ) -> None:
         self._session, self._me = session, session.me
         self._command, self._reboots = command, reboots

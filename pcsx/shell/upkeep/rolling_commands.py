@@ -32,14 +32,14 @@ def rolling(run: Run, words: list[str]) -> None:
     """
     from pcsx.shell.upkeep import machine, rolling_plan
     from pcsx.shell.upkeep.rolling import RollingUpdate
-    from pcsx.shell.upkeep.session import Session, interruptible, require
+    from pcsx.shell.upkeep.session import UpkeepSession, interruptible, require
 
     reboots = run.flag("reboot")
     if not words and not reboots:
         raise wrong_words("missing command or --reboot: pcsx node rolling [--reboot] -- COMMAND...")
     if words and "--" not in run.argv:  # pcsx would take the command's options for its own
         raise wrong_words("the command must follow --: pcsx node rolling [--reboot] -- COMMAND...")
-    session = Session(run)
+    session = UpkeepSession(run)
     machine.require_means(words, reboots=reboots)
     steps = [f"move the services off {session.me}", *(f"run {each}" for each in words[:1])]
     if not run.acts(", ".join([*steps, *["reboot"] * reboots]) + " and return"):

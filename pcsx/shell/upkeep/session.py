@@ -26,7 +26,7 @@ LOOK_S: Final = 0.5
 T = TypeVar("T")
 
 
-class Session:
+class UpkeepSession:
     """Reads and changes the running cluster for *run*."""
 
     def __init__(self, run: Run) -> None:
