@@ -30,7 +30,7 @@ def _printable(value: str) -> str:
     return " ".join("".join(c if c.isprintable() else " " for c in value[:LINE_MAX]).split())
 
 
-def add_health(primitives: Iterable[dict[str, Any]], nodes: Iterable[Mapping[str, Any]]) -> None:
+def add_health(primitives: Iterable[Any], nodes: Iterable[Mapping[str, Any]]) -> None:
     """Give each active primitive of the status its `health`; if bad, a `health_severity`."""
     lines = {node["name"]: node.get("agent_health", {}) for node in nodes}
     for one in primitives if any(lines.values()) else ():
