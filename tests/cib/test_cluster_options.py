@@ -70,7 +70,9 @@ def test_each_field_is_used_and_the_daemon_uses_only_options_without_rules():
         for path in root.rglob("*.py")
     }
     names = {field.name for field in fields(ClusterOptions)}
-    acting = {path: each for path, each in used.items() if not path.startswith("shell/")}
+    acting = {
+        path: each for path, each in used.items() if not path.startswith(("shell/", "tools/"))
+    }
     assert names - set().union(*acting.values()) == set()
     by_daemon = names & set().union(*(v for k, v in acting.items() if not k.startswith("pe/")))
     by_daemon.discard("cluster_delay_ms")  # a margin for answers, which any of its values gives

@@ -27,7 +27,7 @@ CIB = Cib.from_bytes(
       </primitive></clone>
       <primitive id="off" class="stonith" type="fence_x"><meta_attributes id="fm">
         <nvpair id="fm1" name="target-role" value="Stopped"/></meta_attributes></primitive>
-      <primitive id="strange" class="stonith" type="external/x"/>
+      <primitive id="strange" class="stonith" type="meatware"/>
       <primitive id="vip" class="ocf" provider="heartbeat" type="IPaddr2"/>
     </resources>
     <constraints>

@@ -180,7 +180,7 @@ operation-exclusive: Two of the options exclude each other.
 check-invalid: The check is not valid, or this resource cannot have one. pcsx resource check add \
 --help lists the checks and their options.
 check-exists: The resource has this check already. --idempotent --update changes its options.
-check-fails: The new check does not pass now. To try it again: pcsx resource check run ID
+check-fails: The new check does not pass now. To try it again, run `pcsx resource check run ID`.
 check-untried: The new check could not be tried on a node, such as one with pcsx 0.2.
 no-such-check: The resource does not have this check. To see all: pcsx resource check list
 no-such-operation: The resource does not have this operation.
@@ -363,7 +363,7 @@ links: The nodes have different numbers of addresses.
 loopback: The name resolves to a loopback address such as 127.0.0.1, which other machines cannot \
 reach. Correct /etc/hosts or give an address.
 cannot-start: A node could not start a resource that it may have to take over. Repair the cause \
-there, and ask again: pcsx cluster check
+there, and ask again with pcsx cluster check.
 start-risk: A resource can start on the node, but a file differs between nodes, or its unit is \
 not fit for a cluster. The meta attribute pcsx-skip-checks leaves such a check out.
 not-checked: A node cannot find out whether a resource would start there. This is not a fault.

@@ -24,14 +24,14 @@ def now(ms: int) -> Now:
 
 
 def after(
-    *changes: Quorum, fencing: bool = True, first: Quorum = HAS
+    *changes: Quorum, fencing: bool = True, first: Quorum = HAS, stop_at_ms: int | None = None
 ) -> tuple[LeaderWait, SimpleNamespace]:
     config = SimpleNamespace(timers=SimpleNamespace(down_ms=DOWN_MS))
     state = SimpleNamespace(quorum=ALONE, fencing=fencing, awaits_leader=False, config=config)
     wait = LeaderWait(StateWriter(state), SimpleNamespace(control=lambda stir, _now: [stir]))
     for quorum in (first, *changes):
         before, state.quorum = state.quorum, quorum
-        wait.quorum_changed(before, now(0))
+        wait.quorum_changed(before, now(0), stop_at_ms=stop_at_ms)
     return wait, state
 
 
@@ -62,7 +62,8 @@ def test_the_wait_ends_once():
     assert not parts.tick(now(2 * LEADER_WAIT_MS))
 
 
-def test_a_boot_that_is_alone_at_first_waits_one_down_and_only_with_fencing():
+def test_a_boot_that_is_alone_at_first_waits_one_down_or_until_it_must_stop():
     wait, state = after(first=ALONE)
     assert state.awaits_leader and wait.deadline_ms == DOWN_MS
     assert not after(first=ALONE, fencing=False)[1].awaits_leader
+    assert after(first=ALONE, fencing=False, stop_at_ms=2000)[0].deadline_ms == 2000

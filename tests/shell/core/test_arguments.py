@@ -17,7 +17,7 @@ __all__ = ["shell"]
         ("resource create web", "missing argument AGENT: pcsx resource create ID AGENT"),
         ("resource create", "missing argument ID: pcsx resource create ID AGENT"),
         ("resource delete", "missing argument ID: pcsx resource delete ID"),
-        ("resource delete a b", "unexpected argument 'b': pcsx resource delete ID"),
+        ("resource unclone a b", "unexpected argument 'b': pcsx resource unclone ID"),
         ("cluster status now", "unexpected argument 'now': pcsx cluster status"),
         ("cluster status now=1", "unexpected argument 'now=1': pcsx cluster status"),
         ("constraint order a", "missing argument RESOURCE or 'then': "),

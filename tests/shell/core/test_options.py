@@ -13,7 +13,7 @@ import click
 import pytest
 
 from pcsx import cli
-from pcsx.shell.core.words import FLAGS, VALUES, Command
+from pcsx.shell.core.words import FLAGS, UNLISTED, VALUES, Command
 from pcsx.shell.foreign.unsupported import ANY
 
 OF_ALL = ("pcsx.shell.core.run", "pcsx.shell.core.context", "pcsx.shell.after_wait")
@@ -86,7 +86,8 @@ def options_read(body: object) -> set[str]:
 
 @pytest.mark.parametrize("path", [path for path, command in ALL.items() if command.accepts])
 def test_accepted_options_are_read(path: str):
-    wanted = {name for name, text in ALL[path].accepts.items() if not text.startswith("Accepted ")}
+    listed = {name: text for name, text in ALL[path].accepts.items() if text != UNLISTED}
+    wanted = {name for name, text in listed.items() if not text.startswith("Accepted ")}
     assert not wanted - options_read(ALL[path].body)
 
 
