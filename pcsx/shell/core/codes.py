@@ -182,7 +182,7 @@ check-invalid: The check is not valid, or this resource cannot have one. pcsx re
 check-exists: The resource has this check already. --idempotent --update changes its options.
 check-fails: The new check does not pass now. To try it again, run `pcsx resource check run ID`.
 check-untried: The new check could not be tried on a node, such as one with pcsx 0.2.
-no-such-check: The resource does not have this check. To see all: pcsx resource check list
+no-such-check: The resource does not have this check. `pcsx resource check list` shows all.
 no-such-operation: The resource does not have this operation.
 not-by-person: The change to undo or repeat was made by an agent, or by the cluster itself. An old \
 value may mislead the agent, for example about which replica has the newest data. --force does it.
