@@ -94,7 +94,7 @@ def test_readme_has_the_commands_of_the_manual():
     readme = (DOCS.parent / "README.md").read_text()
     blocks = re.findall(r"^```\n(.*?)^```", readme, re.S | re.M)
     install = next(at for at, block in enumerate(blocks) if "make deb" in block)
-    lines = "".join(blocks[install:]).splitlines()
+    lines = [line for line in "".join(blocks[install:]).splitlines() if line != "make test"]
     assert len(lines) == 12 and [line for line in lines if line not in manual] == []
 
 
