@@ -56,7 +56,7 @@ _TRIGGERS: Final = {
     "VERSION": NodeTrigger.LEFT,
     "REMOVED": NodeTrigger.REMOVED,
 }
-"""What it means to have left the ring, by the other nodes' verdict. Any other ends this boot."""
+"""The trigger for each verdict with which a node leaves the ring. Any other ends this boot."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -14,7 +14,7 @@ from typing import Final
 
 
 class NodePhase(Enum):
-    """Where a node is in its life cycle."""
+    """A phase of a node's life cycle."""
 
     LOBBY = auto()
     """In no cluster."""
@@ -41,7 +41,7 @@ class NodePhase(Enum):
 
 
 class NodeTrigger(Enum):
-    """What makes a node change its phase."""
+    """An event that changes a node's phase."""
 
     OPEN = auto()
     """A start, a setup, a join or a rejoin wants a new boot."""

@@ -1,4 +1,4 @@
-"""Where a resource runs after a command has waited for the cluster.
+"""The places of a resource after a command has waited for the cluster.
 
 The scheduler is imported late: most commands do not wait.
 """

@@ -44,7 +44,7 @@ ACTIONS: Final[Mapping[type[ask.Request], str]] = {
     ask.WitnessAdd: "add the witness of the token",
     ask.WitnessSet: "remove the witness",
 }
-"""What each request does, with the names of its fields."""
+"""The effect of each request as text, with the names of its fields."""
 
 
 def foresee(run: Run, error: PcsxError) -> bool:

@@ -44,7 +44,7 @@ TOOLS: Final = {
     "pcsd": OWN,
     "stonith_admin": QUICK,
 }
-"""Where each tool begins, by its name."""
+"""The process in which each tool begins, by the tool's name."""
 
 IN_THE_DAEMON: Final = tuple(name for name, kind in TOOLS.items() if kind in (QUICK, SERVED))
 """The tools that the daemon runs."""

@@ -1,4 +1,4 @@
-"""What checks gain and cost, with real nginx: `sudo python -m tests.bench.checks [SECONDS]`.
+"""The gain and cost of checks, with real nginx: `sudo python -m tests.bench.checks [SECONDS]`.
 
 The cost is the processor time of a node's checker, and the increase in that of its daemon. The
 agents that the daemon runs are left out: nginx's own monitor varies by more than the checks cost.

@@ -30,7 +30,7 @@ OWN_FAULTS: Final = f"{OF_DAEMONS}own-faults"
 NO_VOTE: Final = f"{OF_DAEMONS}no-vote"
 """Set while a member's disk hangs or has failed, or its log is lost."""
 WAITS_FOR: Final = f"{OF_DAEMONS}waits-for"
-"""What the DC is waiting for, as text."""
+"""The event for which the DC waits, as text."""
 
 _DOWN: Final = {"service": str, "resource": str, "why": str}
 _FORMS: Final[dict[str, Any]] = {

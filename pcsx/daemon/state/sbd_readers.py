@@ -1,4 +1,4 @@
-"""What this node knows about the readers of sbd's disks on the nodes."""
+"""The nodes' readers of sbd's disks, as this node knows them."""
 
 from __future__ import annotations
 

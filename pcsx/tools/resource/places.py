@@ -1,4 +1,4 @@
-"""Where a resource runs, and the constraints that move it."""
+"""The nodes on which a resource runs, and the constraints that move it."""
 
 from __future__ import annotations
 

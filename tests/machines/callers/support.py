@@ -1,4 +1,4 @@
-"""What the tests of the callers share."""
+"""Shared helpers of the callers' tests."""
 
 from __future__ import annotations
 

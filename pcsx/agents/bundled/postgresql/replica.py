@@ -36,7 +36,7 @@ _OLDEST_FILE: Final = (
 
 
 class Candidacy(NamedTuple):
-    """What this replica has seen of the others, and why it cannot be promoted, if so."""
+    """The servers that this replica has reached, and any obstacle to its promotion."""
 
     seen: dict[str, Standing]
     obstacle: str = ""
