@@ -54,6 +54,7 @@ def test_providers_and_types_are_those_that_are_programs(installed: InstalledAge
         "controld",
         "dummy",
         "http",
+        "nfsstate",
         "ping",
         "postgresql",
         "stateful",
@@ -75,7 +76,8 @@ def test_without_anything_installed_ours_are_all(tmp_path: Path):
     found = [str(name) for name in InstalledAgents(host, ()).agents()]
     assert found == [
         "ocf:pacemaker:controld", "ocf:pacemaker:ping",
-        "ocf:pcsx:dummy", "ocf:pcsx:http", "ocf:pcsx:postgresql", "ocf:pcsx:stateful",
+        "ocf:pcsx:dummy", "ocf:pcsx:http", "ocf:pcsx:nfsstate", "ocf:pcsx:postgresql",
+        "ocf:pcsx:stateful",
         "stonith:fence_pcsx_demo",
         "stonith:fence_pcsx_ipmi", "stonith:fence_pcsx_redfish",
     ]  # fmt: skip

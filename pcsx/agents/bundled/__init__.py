@@ -12,6 +12,7 @@ from typing import Final
 RESOURCE_AGENTS: Final = {
     "dummy": "dummy.sh",
     "http": "http.py",
+    "nfsstate": "nfsstate.sh",
     "postgresql": "postgresql/__main__.py",
     "stateful": "stateful.sh",
 }

@@ -35,8 +35,8 @@ from pcsx.agents.bundled import (
 from tests.agents.running import run
 
 AGENTS = sorted(RESOURCE_AGENTS)
-ALONE = [type_ for type_ in AGENTS if type_ != "postgresql"]
-"""The agents that need no cluster; tests/machines runs the other one."""
+ALONE = [type_ for type_ in AGENTS if type_ not in ("nfsstate", "postgresql")]
+"""The agents that need no cluster and no service; tests/machines runs the others."""
 
 
 @pytest.fixture

@@ -1,0 +1,109 @@
+#!/bin/sh
+# Prepares a node and a shared disk for ocf:heartbeat:nfsserver and ocf:heartbeat:nfsnotify.
+
+case $OCF_TRACE_RA in
+    1 | true | yes | on) set -x ;;
+esac
+
+describe() {
+    cat <<'END'
+<?xml version="1.0"?>
+<resource-agent name="nfsstate" version="1.0">
+<version>1.1</version>
+<longdesc lang="en">
+Makes the directory in which an NFS server records its clients, closed to all but root. Sees to it that
+the daemons which keep these records start and stop with the server. Otherwise they use the node's own
+records, so that clients lose their locks, or they keep the disk busy, so that the node is fenced.
+Start it after the file system and before ocf:heartbeat:nfsserver, whose nfs_shared_infodir is
+DIRECTORY/nfs. The recipe nfs does so.
+</longdesc>
+<shortdesc lang="en">Prepares the state of an NFS server that moves</shortdesc>
+<parameters>
+<parameter name="directory" required="1">
+<longdesc lang="en">The directory of the state, on the file system that moves.</longdesc>
+<shortdesc lang="en">Directory of the state</shortdesc>
+<content type="string"/>
+</parameter>
+<parameter name="export">
+<longdesc lang="en">A directory that will be exported. It is made if it does not exist.</longdesc>
+<shortdesc lang="en">Exported directory</shortdesc>
+<content type="string" default=""/>
+</parameter>
+</parameters>
+<actions>
+<action name="start" timeout="60s"/>
+<action name="stop" timeout="20s"/>
+<action name="monitor" timeout="20s" interval="60s" depth="0"/>
+<action name="validate-all" timeout="20s"/>
+<action name="meta-data" timeout="5s"/>
+</actions>
+</resource-agent>
+END
+}
+
+fail() {  # fail STATUS REASON
+    echo "${OCF_EXIT_REASON_PREFIX:-ocf-exit-reason:}$2" >&2
+    exit "$1"
+}
+
+directory=$OCF_RESKEY_directory
+started=${PCSX_RUN_DIR:-${HA_RSCTMP:-/run/resource-agents}}/agents/nfsstate-${OCF_RESOURCE_INSTANCE:-default}
+units=${PCSX_UNIT_RUN_DIR:-/run/systemd/system}
+# These have files below /var/lib/nfs open, where nfsserver mounts the state.
+daemons="nfsdcld.service fsidd.service nfs-mountd.service"
+
+validate() {
+    case $directory in
+        /*[!/]*) ;;
+        *) fail 6 "directory must be an absolute path, and not /" ;;
+    esac
+}
+
+# nfsserver unmounts the state as soon as the unit has stopped, so that stop must wait for the daemons.
+# It would wait for itself without the job mode. After a failed start, only the first line acts.
+tie_daemons() {
+    dropin=$units/nfs-server.service.d/50-pcsx-nfsstate.conf
+    text="[Unit]
+PropagatesStopTo=$daemons
+[Service]
+ExecStopPost=-systemctl stop --job-mode=ignore-dependencies $daemons"
+    [ "$(cat "$dropin" 2> /dev/null)" != "$text" ] || return 0
+    mkdir -p "${dropin%/*}" && echo "$text" > "$dropin" || return 1
+    systemctl daemon-reload || { rm -f "$dropin"; return 1; }
+}
+
+# nfsnotify reads the clients of NFS 3 from statd/, where Red Hat's statd has them. Debian's has them one
+# level up, and uses them up at its start, from the wrong address. Before that, nfsserver copies them to
+# sm.ha/; so that becomes statd/.
+link_clients() {
+    [ -d /var/lib/nfs/statd ] || [ -e "$directory/nfs/sm.ha" ] ||
+        { mkdir -p "$directory/nfs/statd" && ln -s statd "$directory/nfs/sm.ha"; }
+}
+
+start() {
+    validate
+    umask 022
+    [ -e "$directory" ] || [ -L "$directory" ] || mkdir "$directory" || fail 1 "cannot make $directory"
+    # Inside of an export, a client may have put something in its place.
+    [ ! -L "$directory" ] && [ -O "$directory" ] ||
+        fail 1 "$directory is a link or belongs to another user: move it aside"
+    chmod 700 "$directory" && mkdir -p "$directory/nfs" ${OCF_RESKEY_export:+"$OCF_RESKEY_export"} &&
+        link_clients || fail 1 "cannot prepare $directory"
+    if [ -d "$units" ]; then
+        tie_daemons || fail 1 "cannot add settings to nfs-server.service"
+        # Daemons that run already have the node's own records open. Not every release has them all.
+        # shellcheck disable=SC2086
+        mountpoint -q /var/lib/nfs || systemctl stop $daemons rpc-statd.service 2> /dev/null
+    fi
+    mkdir -p "${started%/*}" && : > "$started" || fail 1 "cannot write $started"
+}
+
+case $1 in
+    meta-data) describe ;;
+    validate-all) validate ;;
+    start) start ;;
+    stop) rm -f "$started" || exit 1 ;;
+    monitor) [ -e "$started" ] || exit 7 ;;
+    *) fail 3 "no such action: '$1'" ;;
+esac
+exit 0

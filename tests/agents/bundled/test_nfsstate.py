@@ -1,0 +1,59 @@
+"""The agent `nfsstate`, with a `systemctl` that only records its arguments."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+
+import pytest
+
+from pcsx.agents import Call, Host, Outcome, invocation_of, outcome_of
+from tests.agents.running import run
+
+
+@pytest.fixture
+def ask(tmp_path: Path):
+    for name in ("bin", "units", "disk"):
+        (tmp_path / name).mkdir()
+    (tmp_path / "bin/systemctl").write_text(f'#!/bin/sh\necho "$1" >>{tmp_path}/calls\n')
+    (tmp_path / "bin/systemctl").chmod(0o755)
+    host = Host(
+        node="n1",
+        run_dir=str(tmp_path),
+        path=f"{tmp_path}/bin:{os.defpath}",
+        extra=(("PCSX_UNIT_RUN_DIR", str(tmp_path / "units")),),
+    )
+
+    def call(task: str, **given: str) -> Outcome:
+        params = {"directory": f"{tmp_path}/disk/.nfsinfo"} | given
+        made = invocation_of(Call(("ocf", "pcsx", "nfsstate"), task, "r", (*params.items(),)), host)
+        return outcome_of("ocf", task, run(made))
+
+    return call
+
+
+def test_actions_are_idempotent_and_systemd_reloads_once(ask, tmp_path: Path):
+    tasks = ("monitor", "stop", "start", "start", "monitor", "stop", "stop", "monitor")
+    assert [ask(task).rc for task in tasks] == [7, 0, 0, 0, 0, 0, 0, 7]
+    assert (tmp_path / "calls").read_text().count("daemon-reload") == 1
+    (dropin,) = (tmp_path / "units/nfs-server.service.d").iterdir()
+    assert "nfsdcld" in dropin.read_text().partition("ExecStopPost=")[2]
+
+
+def test_the_state_is_closed_and_the_export_is_open(ask, tmp_path: Path):
+    (tmp_path / "disk/.nfsinfo").mkdir(0o755)
+    assert ask("start", export=f"{tmp_path}/disk/my share").rc == 0
+    assert (tmp_path / "disk/.nfsinfo").stat().st_mode & 0o777 == 0o700
+    assert (tmp_path / "disk/my share").stat().st_mode & 0o777 == 0o755
+
+
+def test_a_link_in_place_of_the_state_is_not_followed(ask, tmp_path: Path):
+    (tmp_path / "disk/.nfsinfo").symlink_to(tmp_path / "units")
+    assert "is a link" in ask("start").reason
+    assert not list((tmp_path / "units").iterdir())
+
+
+@pytest.mark.parametrize("directory", ["", "/", "state"])
+def test_a_wrong_directory_is_refused_and_stops_without_failure(ask, directory: str):
+    rcs = [ask(task, directory=directory).rc for task in ("validate-all", "start", "stop")]
+    assert rcs == [6, 6, 0]
