@@ -7,6 +7,7 @@ import pytest
 from pcsx.daemon import events
 from pcsx.daemon.fencing.pair import weight_of
 from pcsx.daemon.state.node_states import NodeHistory
+from pcsx.protocol import Fence
 from tests.daemon.executor.test_running import records
 from tests.sim.chaos import EXCLUSIVE, RESOURCES
 from tests.sim.cluster import Cluster
@@ -51,6 +52,15 @@ def test_a_cut_kills_one_of_the_two_at_most_and_the_other_goes_on():
     made.partition()
     made.until(lambda: len(made.members()) == 2 and made.at_rest(), 60_000)
     assert len(made.judge.fencings) == 1
+
+
+@pytest.mark.parametrize("target", [1, 2])
+def test_a_live_node_is_fenced_once_by_an_agent_that_waits_as_sbd_does(target: int):
+    made = pair(faults=Faults(fence_lingers_ms=5000))
+    made.ask(3 - target, Fence(f"n{target}", "off", 60_000))
+    made.run(7000)
+    assert [each[1:] for each in made.judge.fencings] == [(f"n{target}", "off")]
+    assert all(made.active(r) == [f"n{3 - target}"] for r in EXCLUSIVE)
 
 
 def test_both_shoot_and_both_come_back():

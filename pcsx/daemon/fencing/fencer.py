@@ -548,12 +548,18 @@ class Fencer:
         return []
 
     def _is_second(self, number: int, case: _Case) -> bool:
-        """Return whether an earlier case has the same target. Cases for one target run in turn."""
-        return any(
-            other.fence.target == case.fence.target
-            for n, other in self._cases.items()
-            if n < number
+        """Return whether *case* waits for another one. Cases for one target run in turn.
+
+        The case that has called an agent goes first, or else the one with the lowest number.
+        """
+        return not case.switched and any(
+            other.switched or other.fence.case < number for other in self._rivals(case)
         )
+
+    def _rivals(self, case: _Case) -> list[_Case]:
+        """Return the other cases that have the target of *case*."""
+        cases, target = self._cases.values(), case.fence.target
+        return [other for other in cases if other is not case and other.fence.target == target]
 
     def _begin(self, case: _Case, step: _Step, now: Now) -> list[FencerEffect] | None:
         """Begin *step*, or a question that it needs; return None if it must wait."""
@@ -701,6 +707,9 @@ class Fencer:
         case = self._cases[number]
         case.reported = True
         case.levels.clear()
+        for other in self._rivals(case):
+            if other.fence.case < number:  # the solo rule takes this as its proof, and withdraws
+                other.wake_ms = max(other.wake_ms or 0, now.ms + LISTEN_MS)
         by = ",".join(case.level)
         return self._keep(FenceDone(number, True, case.remark, by, now.ms - case.began_ms))
 

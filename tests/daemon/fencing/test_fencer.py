@@ -289,6 +289,19 @@ def test_two_cases_of_one_target_go_in_turn():
     assert len(rig.spawned) == 1
 
 
+def test_the_solo_rule_waits_for_a_case_that_has_begun_and_can_withdraw_after_it():
+    rig = Rig(device("d", pcmk_action_limit="-1"))
+    rig.fence(case=7)
+    first = rig.child
+    rig.fence(case=-1)
+    assert rig.spawned == []
+    rig.end(0, child=first)
+    assert ([done.case for done in rig.done], rig.spawned) == ([7], [])
+    rig.ms += LISTEN_MS
+    rig.step(Tick())
+    assert len(rig.spawned) == 1
+
+
 @pytest.mark.parametrize(("limit", "at_once"), [("", 1), ("2", 2), ("-1", 3)])
 def test_a_device_does_no_more_at_once_than_its_limit(limit: str, at_once: int):
     params = {"pcmk_action_limit": limit} if limit else {}
