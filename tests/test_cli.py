@@ -141,7 +141,10 @@ def test_help_loads_no_daemon_and_no_xml() -> None:
 @pytest.mark.parametrize(
     "words", ["resource config", "configure show", "resource create a ocf:pacemaker:Dummy --force"]
 )
-def test_a_command_on_a_file_loads_no_engine_and_no_network(tmp_path: Path, words: str) -> None:
+def test_a_command_on_a_file_loads_no_engine_and_no_network(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, words: str
+) -> None:
+    monkeypatch.setenv("XDG_STATE_HOME", str(tmp_path))
     file = tmp_path / "cib.xml"
     file.write_bytes(EMPTY)
     start = (
@@ -149,6 +152,8 @@ def test_a_command_on_a_file_loads_no_engine_and_no_network(tmp_path: Path, word
         f"sys.argv = ['pcsx', '-f', {str(file)!r}, *{words.split()!r}]\n"
         "assert m.main() == 0"
     )
+    _loads_none_of(start, "pcsx.daemon")  # the first call runs the agent for its metadata
+    file.write_bytes(EMPTY)
     _loads_none_of(
         start, "pcsx.pe", "pcsx.daemon", "pcsx.ring", "pcsx.client", "pcsx.cib.schema", "asyncio",
         "socket", "ssl", "cryptography", "prompt_toolkit", "tabulate", "zeroconf", "pyghmi",
