@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import contextlib
-import shutil
 import subprocess
 import threading
 import time
 from collections.abc import Iterator
+from glob import glob
 from itertools import count, pairwise
 from pathlib import Path
 from typing import Final
@@ -18,7 +18,9 @@ from tests.machines.rig import NET, Machines, until
 
 ADDRESS: Final = f"{NET}.81"
 PATIENCE_S: Final = 180
-PSQL: Final = shutil.which("psql") or "psql"
+PSQL: Final = max(glob("/usr/lib/postgresql/*/bin/psql"), default="psql")
+"""The program itself, because Debian's wrapper starts slowly."""
+_IDS: Final = count(time.time_ns() // 1000)
 
 
 class Database:
@@ -72,17 +74,19 @@ class Database:
 
 
 class Writer:
-    """Inserts numbered rows at the address, from outside of the machines, without end."""
+    """Inserts numbered rows without end, from the machines' network or else from this one."""
 
-    def __init__(self, machines: Machines, address: str = ADDRESS) -> None:
+    def __init__(self, machines: Machines | None, address: str = ADDRESS) -> None:
         self.acknowledged: dict[int, float] = {}
         """When each row was acknowledged."""
-        self._ids, self._ends = count(time.time_ns() // 1000), threading.Event()
+        self.last_acknowledged = 0.0
+        self._ends = threading.Event()
         connection = (
             f"host={address} user=app password=app dbname=app connect_timeout=2 "
-            "sslmode=disable tcp_user_timeout=2000"
+            "sslmode=disable tcp_user_timeout=2000 target_session_attrs=read-write"
         )
-        self._argv = ["nsenter", f"--net=/run/netns/{machines.space}", PSQL, "-XAtq", connection]
+        inside = ["nsenter", f"--net=/run/netns/{machines.space}"] if machines else []
+        self._argv = [*inside, PSQL, "-XAtq", connection]
         self._threads: list[threading.Thread] = []
         self._starter = threading.Thread(target=self._keep_writing)
 
@@ -113,12 +117,12 @@ class Writer:
             limit.start()
             with contextlib.suppress(BrokenPipeError):
                 while not self._ends.wait(0.02) and limit.is_alive():
-                    id = next(self._ids)
+                    id = next(_IDS)
                     psql.stdin.write(f"INSERT INTO seen VALUES ({id}) RETURNING id;\n")
                     psql.stdin.flush()
                     if psql.stdout.readline().strip() != str(id):
                         break
-                    self.acknowledged[id] = time.monotonic()
+                    self.acknowledged[id] = self.last_acknowledged = time.monotonic()
             limit.cancel()
             psql.kill()
             with contextlib.suppress(BrokenPipeError):
@@ -126,7 +130,7 @@ class Writer:
 
     def wait_for_a_row(self) -> None:
         """Wait until a row that is written from now on is acknowledged."""
-        first = next(self._ids)
+        first = next(_IDS)
         until(lambda: max([0, *self.acknowledged]) > first, PATIENCE_S, "a write succeeds", 0.05)
 
     def longest_gap_s(self, since: float) -> float:

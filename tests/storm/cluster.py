@@ -28,11 +28,8 @@ def must(node: Node, command: str) -> str:
 
 def configuration(lab: Lab, fillers: int, *, notify: bool, ordered: bool) -> str:
     """Return the services in crm's language."""
-    names = ",".join(node.name for node in lab.nodes)
     monitor = "ocf:storm:Service op monitor interval=4s"
-    lines = [f"primitive power stonith:fence_storm params pcmk_host_list={names}"
-             " pcmk_off_timeout=12s pcmk_reboot_timeout=12s op monitor interval=60s"]  # fmt: skip
-    lines += [f"primitive {name} {monitor}" for name in WATCHED if name != "vm"]
+    lines = [f"primitive {name} {monitor}" for name in WATCHED if name != "vm"]
     lines += [f"primitive f{number} ocf:storm:Service" for number in range(fillers)]
     lines += [
         f"primitive vm {monitor} meta allow-migrate=true",
@@ -43,15 +40,15 @@ def configuration(lab: Lab, fillers: int, *, notify: bool, ordered: bool) -> str
         "order db-then-app Mandatory: db-clone:promote app:start",
         "colocation second-apart -10: second first",
         "order first-then-second Mandatory: first second",
-        "property node-action-limit=16 load-threshold=100000%",  # the host's load is not a node's
         f"op_defaults timeout={TIMEOUT_S}s",
+        "rsc_defaults failure-timeout=12s",
         "property registers: " + " ".join(f"{name}=none" for name in REGISTERS),
     ]
     return "\n".join(lines) + "\n"
 
 
 def found(lab: Lab, profile: str, text: str) -> None:
-    """Boot all nodes, and make them a cluster with the configuration *text*."""
+    """Boot all nodes, and make them a cluster with a fence device and the configuration *text*."""
     for node in lab.machines:
         node.power("start", mains=True)
     assert until(lambda: all(node.path("/run/pcsx/pcsx.sock").exists() for node in lab.nodes), 90)
@@ -63,8 +60,13 @@ def found(lab: Lab, profile: str, text: str) -> None:
         where = f"--state-dir /run/state/pcsx --address {lab.witness.address}"
         token = json.loads(must(lab.witness, f"witness token {where} --json"))["token"]
         must(first, f"quorum witness add {token}")
-    must(first, "resource defaults update failure-timeout=12s")
-    (lab.place / "storm.crm").write_text(text)
+    (lab.place / "storm.crm").write_text(
+        "primitive power stonith:fence_storm params "
+        f"pcmk_host_list={','.join(node.name for node in lab.nodes)} "
+        "pcmk_off_timeout=12s pcmk_reboot_timeout=12s op monitor interval=60s\n"
+        "property node-action-limit=16 load-threshold=100000%\n"  # the host's load is not a node's
+        f"{text}"
+    )
     must(first, "config load /run/storm/storm.crm --force")
 
 

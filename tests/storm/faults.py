@@ -123,10 +123,14 @@ class Faults:
 
     def _signal(self, node: Node, roles: list[str], number: int) -> list[int]:
         pids = [pid for role, pid in node.daemon().items() if role in roles]
+        self._send(pids, number)
+        return pids
+
+    @staticmethod
+    def _send(pids: list[int], number: int) -> None:
         for pid in pids:
             with contextlib.suppress(ProcessLookupError):
                 os.kill(pid, number)
-        return pids
 
     def kill(self, chance: random.Random, victim: Node) -> Lasting:
         role = chance.choice(("supervisor", "heart", "brain", "worker"))
@@ -139,9 +143,7 @@ class Faults:
         with self._noted("freeze", [victim], roles):
             pids = self._signal(victim, roles.split(","), signal.SIGSTOP)
             yield chance.choice((0.5, 2, 3.2, 7, 40))
-            for pid in pids:
-                with contextlib.suppress(ProcessLookupError):
-                    os.kill(pid, signal.SIGCONT)
+            self._send(pids, signal.SIGCONT)
 
     def _drop(
         self, kind: str, ways: list[tuple[Node, Node]], percent: int, seconds: float

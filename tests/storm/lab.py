@@ -25,7 +25,6 @@ from pcsx.client import Client, PcsxError
 FILES = Path(__file__).resolve().parent / "node"
 SERVICE = str(FILES / "ocf/resource.d/storm/Service")
 PCSX = shutil.which("pcsx") or "pcsx"
-DISK_MB = 96
 NOT_ANSWERED = (PcsxError, OSError)
 UNSHARE = ("unshare", "-n", "-m", "-p", "--fork", "--kill-child", "--mount-proc")
 _BOOTED = time.time() - time.clock_gettime(time.CLOCK_BOOTTIME)
@@ -116,17 +115,17 @@ class History:
 class Disk:
     """A node's state directory: a small tmpfs, or ext4 that loses what was not synced."""
 
-    def __init__(self, place: Path, ext4: bool) -> None:
+    def __init__(self, place: Path, ext4: bool, megabytes: int) -> None:
         self.path, self._medium = place / "disk", place / "medium"
         self._image = self._medium / "image" if ext4 else None
         self.is_full = False
         self.path.mkdir()
         if self._image is None:
-            sh("mount", "-t", "tmpfs", "-o", f"size={DISK_MB}m,mode=700", "tmpfs", self.path)
+            sh("mount", "-t", "tmpfs", "-o", f"size={megabytes}m,mode=700", "tmpfs", self.path)
             return
         self._medium.mkdir()
         sh("mount", "-t", "tmpfs", "tmpfs", self._medium)
-        sh("mkfs.ext4", "-q", "-m", "0", "-b", "4096", self._image, f"{DISK_MB}M")
+        sh("mkfs.ext4", "-q", "-m", "0", "-b", "4096", self._image, f"{megabytes}M")
         self._mount()
 
     def _mount(self) -> None:
@@ -143,6 +142,8 @@ class Disk:
     def fill(self) -> None:
         self.is_full = True
         with contextlib.suppress(OSError), (self.path / "filler").open("ab", 0) as file:
+            if (most := shutil.disk_usage(self.path).free - (4 << 20)) > 0:
+                os.posix_fallocate(file.fileno(), file.tell(), most)
             while file.write(bytes(1 << 18)):
                 pass
 
@@ -160,7 +161,7 @@ class Node:
         self.boots = self.init = 0
         self.place = lab.place / name
         self.place.mkdir()
-        self.disk = Disk(self.place, ext4)
+        self.disk = Disk(self.place, ext4, lab.disk_mb)
         self.lock = threading.RLock()
         self._lab, self._program = lab, program.split()
         self._holder: subprocess.Popen[bytes] | None = None
@@ -181,7 +182,7 @@ class Node:
                 return
             self.boots += 1
             self._lab.history.note(self.name, "boot")
-            words = [*UNSHARE, "-u", str(FILES / "init")]
+            words = [*UNSHARE, "-u", "-i", str(FILES / "init")]
             words += [self.name, str(self.number), str(self._lab.place)]
             with (self.place / "log").open("ab") as log:
                 self._holder = holder = subprocess.Popen(
@@ -232,7 +233,7 @@ class Node:
         """Run a command inside; return its status (-1 if it did not end by itself) and output."""
         if not self.init or not self.path("/run/state").is_mount():
             return -1, "the node is off"
-        inside = ["nsenter", "-t", str(self.init), "-n", "-m", "-p", "-u", "--"]
+        inside = ["nsenter", "-t", str(self.init), "-n", "-m", "-p", "-u", "-i", "--"]
         done = subprocess.run(
             [*inside, "timeout", "-s", "KILL", str(seconds), *words], stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
@@ -248,6 +249,13 @@ class Node:
         said = text[-3000:] if status == 70 else text[:300] if status else ""
         self._lab.history.note(self.name, f"typed {status} {command[:100]} {said and ':'} {said}")
         return status, text
+
+    def processes(self) -> dict[int, str]:
+        """Return the command line of each process inside."""
+        pids = [self.init] if self.init else []
+        for pid in pids:
+            pids += _children(pid)
+        return {pid: _read(pid, "cmdline").replace("\0", " ") for pid in pids}
 
     def daemon(self) -> dict[str, int]:
         """Return the processes of the daemon by their roles."""
@@ -276,8 +284,11 @@ def _children(pid: int) -> list[int]:
 class Lab:
     """Nodes n1, n2 … and perhaps a witness, on one bridge, with one power switch."""
 
-    def __init__(self, place: Path, count: int, *, witness: bool = False, ext4: bool = False):
-        self.place, self.history = place, History(place / "history")
+    def __init__(
+        self, place: Path, count: int, *, witness: bool = False, ext4: bool = False,
+        disk_mb: int = 96, agents: Path = FILES / "ocf",
+    ) -> None:  # fmt: skip
+        self.place, self.history, self.disk_mb = place, History(place / "history"), disk_mb
         self.boot_s = 0.0
         """How long a node takes from power to boot."""
         self.switch_mode: tuple[str, float] = ("slow", 0.0)
@@ -289,7 +300,7 @@ class Lab:
         (place / "key").write_bytes(os.urandom(32))
         sh("ip", "-b", "-", text="link add br0 type bridge\nlink set br0 up\n")
         daemon = "daemon --config /dev/null --state-dir /run/state/pcsx --discovery no"
-        daemon += f" --bootstrap-key /run/storm/key --agents-root {FILES}/ocf"
+        daemon += f" --bootstrap-key /run/storm/key --agents-root {agents}"
         self.nodes = [Node(self, f"n{i}", i, daemon, ext4) for i in range(1, count + 1)]
         program = "witness --state-dir /run/state/pcsx --address 10.88.0.9"
         self.witness = Node(self, "w", 9, program, ext4) if witness else None
