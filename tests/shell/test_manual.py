@@ -16,7 +16,7 @@ from pathlib import Path
 
 import pytest
 
-from pcsx.shell.crm.recipes import RECIPES
+from pcsx.shell.crm.recipes.catalog import RECIPES
 from tests.shell.demo_cluster import DemoCluster, demo
 from tests.shell.support import Shell, shell
 from tests.shell.test_advised_commands import ROOT, texts, wrong_with

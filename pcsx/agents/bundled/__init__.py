@@ -18,7 +18,12 @@ RESOURCE_AGENTS: Final = {
 }
 """The file of each agent `ocf:pcsx:TYPE`, by type."""
 
-INTERNAL_AGENTS: Final = {"checker": "checker.sh", "pacemaker": "pacemaker.sh", "sbd": "sbd.py"}
+INTERNAL_AGENTS: Final = {
+    "checker": "checker.sh",
+    "facts": "facts.py",
+    "pacemaker": "pacemaker.sh",
+    "sbd": "sbd.py",
+}
 """The same for agents that only pcsx itself uses; they are not listed."""
 
 OCF_AGENTS: Final = RESOURCE_AGENTS | INTERNAL_AGENTS

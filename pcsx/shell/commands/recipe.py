@@ -3,16 +3,22 @@
 from __future__ import annotations
 
 import re
+from dataclasses import replace
+from typing import TYPE_CHECKING
 
 from pcsx.cib.document import Cib
 from pcsx.cib.editable import unseal
 from pcsx.cib.equivalence import completed, is_like, replaced
-from pcsx.errors import Failed
+from pcsx.errors import Failed, Finding
 from pcsx.shell.core import args
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
-from pcsx.shell.crm.recipes import RECIPES, recipe_named
+from pcsx.shell.crm.recipes.catalog import RECIPES, recipe_named
+from pcsx.shell.crm.recipes.recipe import Recipe, Values, defined_in, nodes_in
 from pcsx.shell.crm.workspace import Workspace
+
+if TYPE_CHECKING:
+    from pcsx.shell.crm.recipes.survey import NodeSurvey
 
 command = CommandGroup(
     "recipe",
@@ -51,7 +57,10 @@ def show(run: Run, words: list[str]) -> None:
     """
     recipe = recipe_named(words[0])
     if words[1:]:
-        text = recipe.made(args.pairs(words[1:]))
+        from pcsx.shell.crm.recipes.survey import NodeSurvey, local_facts
+
+        values, _ = NodeSurvey(recipe, [local_facts()]).defaults(args.pairs(words[1:]))
+        text = recipe.text_of(recipe.extended(values))
         run.give({"name": recipe.name, "text": text})
         run.print(text.rstrip("\n"))
         return
@@ -82,12 +91,16 @@ def show(run: Run, words: list[str]) -> None:
 def run_recipe(run: Run, words: list[str]) -> None:
     """Create the resources of a recipe, as one change; with --plan it is only shown.
 
+    Each node that may run the service is checked first; --force overrides what is found. With
+    --wait, the command fails unless the service comes up and passes its check.
+
     With --idempotent, a second run changes nothing, and --update applies other values.
 
     \b
     Example:
         pcsx recipe run web id=shop ip=192.0.2.80
     """
+    from pcsx.shell.crm.recipes.coming_up import ComingUp
     from pcsx.shell.crm.session import Session
     from pcsx.shell.readiness import could_run
 
@@ -97,14 +110,21 @@ def run_recipe(run: Run, words: list[str]) -> None:
     given = args.pairs(words[1:])
     recipe.completed(given)  # wrong values are reported without a cluster, too
     session = Session(run)
-    values = recipe.completed(given, session.base)
+    survey = _survey(run, recipe, given)
+    values, findings = survey.defaults(given)
+    if recipe.chosen is not None:
+        values |= recipe.chosen(values, session.base)
+    values = recipe.extended(values)
     text = recipe.text_of(values)
-    there = [name for name in _names(text) if session.workspace.find(name)]
+    names = defined_in(text)
+    there = [name for name in names if session.workspace.find(name)]
     if there and not run.flag("idempotent"):
         raise Failed(
             f"already exists: {', '.join(there)}",
             "Use another id, or delete the existing resources first.",
         )
+    if there and not run.flag("update"):  # an operator or an older release may have left them out
+        text = re.sub(r'(meta )?pcsx-check-\d+="[^"]*"(?=[\s\\]+op |$)', "", text, flags=re.M)
     settings = [line.split() for line in text.splitlines() if line.startswith("set ")]
     rest = "\n".join(line for line in text.splitlines() if not line.startswith("set "))
     session.load("update", rest)
@@ -114,12 +134,39 @@ def run_recipe(run: Run, words: list[str]) -> None:
         run.wanted.names.add(owner)
     if there:
         session.workspace = Workspace(unseal(_repeated(run, session.document(), there)))
-    if recipe.is_checked and not there and run.is_live:
-        run.judge(could_run(session.document(), _names(text)))
-    session.commit()
+    is_live_service = run.is_live and not recipe.is_shape
+    if is_live_service and not there:  # a running service would fail the needs, by its own unit
+        findings += survey.findings(values)
+    if is_live_service and session.changed:
+        findings += could_run(session.document(), names)
+    run.judge(findings)
+    is_awaited = is_live_service and run.wait_s is not None and not run.flag("dry-run")
+    session.commit(waits=not is_awaited)
     run.changed = bool(run.changed)
+    if is_awaited:
+        run.has_acted |= run.changed
+        ComingUp(run, names).wait()
     if recipe.advice is not None and run.changed and not there and not run.flag("dry-run"):
         run.print(recipe.advice(values))
+
+
+def _survey(run: Run, recipe: Recipe, given: Values) -> NodeSurvey:
+    """Return the survey of the nodes that may run the service; refuse names that are unknown.
+
+    This machine stands for the nodes of a file.
+    """
+    from pcsx.shell.crm.recipes.survey import NodeSurvey, facts_of, local_facts
+    from pcsx.shell.output.running import read_now
+
+    known = [node.name for node in read_now(run.cib()).nodes if not node.is_bundle]
+    named = [*nodes_in(given), *filter(None, [given.get("spare")])]
+    run.judge(
+        replace(Finding.no_such("no-such-node", "node", name, known), force="no-such-node")
+        for name in named
+        if known and name.lower() not in map(str.lower, known)
+    )
+    nodes = [name for name in known if not named or name.lower() in map(str.lower, named)]
+    return NodeSurvey(recipe, [*map(facts_of, nodes)] if run.is_live else [local_facts()])
 
 
 def _repeated(run: Run, wished: Cib, there: list[str]) -> Cib:
@@ -138,9 +185,3 @@ def _repeated(run: Run, wished: Cib, there: list[str]) -> Cib:
         else:
             require_update(run, name, present, wished)
     return wished
-
-
-def _names(text: str) -> list[str]:
-    """Return the ids that the text of a recipe defines."""
-    heads = (line.split() for line in text.splitlines() if re.match(r"(?!set )[a-z]", line))
-    return [words[1] for words in heads if len(words) > 1]

@@ -26,12 +26,12 @@ def offers(
             if path[0] == "history":
                 yield from offers(["why"], (), facts)
         case ["recipe", "run" | "show"]:
-            from pcsx.shell.crm.recipes import RECIPES
+            from pcsx.shell.crm.recipes.catalog import RECIPES
 
             for recipe in RECIPES.values():
                 yield Suggestion(recipe.name, recipe.summary)
         case ["recipe", "run" | "show", name, *given]:
-            from pcsx.shell.crm.recipes import RECIPES
+            from pcsx.shell.crm.recipes.catalog import RECIPES
 
             taken = {word.partition("=")[0] for word in given}
             for value in RECIPES[name].values if name in RECIPES else ():

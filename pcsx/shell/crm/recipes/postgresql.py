@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import secrets
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from typing import Final
 
 from pcsx.cib.document import Cib
 from pcsx.errors import Finding, Refused
+from pcsx.shell.crm.recipes.recipe import Recipe, Values, nodes_in, service_values
 
-VALUES: Final = """ip: the address of the primary
+_VALUES: Final = """ip: the address of the primary
     nodes=: the nodes that may run it, with a comma between; by default all
     first=: the node that makes the first database, or has it; by default the first node
     mode=sync: sync, strict (writes wait while no replica runs) or async (commits may be lost)
@@ -20,16 +21,12 @@ VALUES: Final = """ip: the address of the primary
     nic=: the interface of the address"""
 
 
-def chosen(values: Mapping[str, str], cib: Cib) -> dict[str, str]:
+def _chosen(values: Values, cib: Cib) -> dict[str, str]:
     """Return the values that come from the cluster; a second run keeps those of the first."""
     known = [node.get("uname", "") for node in cib.tree.iterfind("configuration/nodes/node")]
-    nodes = values["nodes"].split(",") if values["nodes"] else known
-    wrong = [(name, known) for name in nodes if name not in known]
-    wrong += [(values["first"], nodes)] if values["first"] not in ("", *nodes) else []
-    if wrong:
-        raise Refused(
-            [Finding.no_such("no-such-node", "node", name, among) for name, among in wrong]
-        )
+    nodes = nodes_in(values) or known
+    if values["first"] not in ("", *nodes):
+        raise Refused([Finding.no_such("no-such-node", "node", values["first"], nodes)])
     pairs = cib.tree.xpath(
         "configuration/resources//primitive[@id=$id]/instance_attributes/nvpair",
         id=f"{values['id']}-server",
@@ -42,7 +39,7 @@ def chosen(values: Mapping[str, str], cib: Cib) -> dict[str, str]:
     }
 
 
-def lines(values: Mapping[str, str]) -> Iterator[str]:
+def _lines(values: Values) -> Iterator[str]:
     """Yield the lines of the recipe."""
     id = values["id"]
     server = {"first": "FIRST-NODE", "password": "RANDOM"} | {
@@ -66,12 +63,9 @@ def lines(values: Mapping[str, str]) -> Iterator[str]:
     )
     yield f"colocation {id}-ip-with-primary inf: {id}-ip {id}:Promoted"
     yield f"order {id}-ip-after-promote Mandatory: {id}:promote {id}-ip:start"
-    if values["nodes"]:
-        elsewhere = " and ".join(f"#uname ne {name}" for name in values["nodes"].split(","))
-        yield f"location {id}-nodes {id} resource-discovery=never rule -inf: {elsewhere}"
 
 
-def advice(values: Mapping[str, str]) -> str:
+def _advice(values: Values) -> str:
     """Return how to use the new database."""
     port = "" if values["port"] == "5432" else f" -p {values['port']}"
     return (
@@ -83,9 +77,19 @@ def advice(values: Mapping[str, str]) -> str:
     )
 
 
-def _words(values: Mapping[str, str]) -> str:
+def _words(values: Values) -> str:
     return " ".join(f"{name}={_quoted(value)}" for name, value in values.items() if value)
 
 
 def _quoted(value: str) -> str:
     return '"' + value.replace("\\", "\\\\").replace('"', '\\"') + '"'
+
+
+RECIPE: Final = Recipe(
+    "postgresql",
+    "PostgreSQL that copies, rewinds and rejoins by itself, and an address of the primary",
+    service_values(_VALUES),
+    lines=_lines,
+    chosen=_chosen,
+    advice=_advice,
+)

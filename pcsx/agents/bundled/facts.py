@@ -1,0 +1,92 @@
+"""The agent `ocf:pcsx:facts`: answers one question about this machine as JSON, for recipes.
+
+It changes nothing, and runs only the programs that this file names. Its only action is `ask`, which
+a client reaches through the request that runs agents; that needs the right to change everything.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import glob
+import json
+import os
+import shutil
+import stat
+import subprocess
+import sys
+from collections.abc import Callable
+from typing import Any, Final
+
+PATH: Final = f"{os.environ.get('PATH', '')}:/usr/sbin:/usr/bin:/sbin:/bin".lstrip(":")
+FILES_MAX: Final = 200
+TEXT_MAX: Final = 1 << 20
+"""Most characters that are read of one file."""
+TIMEOUT_S: Final = 20
+UNIMPLEMENTED: Final = 3
+
+QUERIES: Final = {
+    "addresses": ("ip", "-json", "address", "show"),
+    "file-system": ("blkid", "--probe", "--output", "export", "{}"),
+    "unit": ("systemctl", "show", "--property=LoadState,UnitFileState,ActiveState,ExecStart", "{}"),
+}
+"""Commands that only read, by name. `{}` stands for the caller's argument."""
+
+
+def path(name: str) -> dict[str, Any]:
+    """Return the kind of the file *name*, and the mount point below which it is or would be."""
+    mount = os.path.realpath(name)
+    while not os.path.ismount(mount):
+        mount = os.path.dirname(mount)
+    kinds = {stat.S_IFREG: "file", stat.S_IFDIR: "directory", stat.S_IFBLK: "device"}
+    kind = ""
+    with contextlib.suppress(OSError):
+        kind = kinds.get(stat.S_IFMT(os.stat(name).st_mode), "other")
+    return {"kind": kind, "mount": mount, "real": os.path.realpath(name)}
+
+
+def paths(pattern: str) -> list[str]:
+    """Return the paths that match *pattern*."""
+    return sorted(glob.glob(pattern))[:FILES_MAX]
+
+
+def lines(pattern: str) -> list[str]:
+    """Return the lines of the files that match *pattern*, without empty ones and comments."""
+    found: list[str] = []
+    for name in filter(os.path.isfile, paths(pattern)):
+        with contextlib.suppress(OSError), open(name, errors="replace") as file:
+            found += map(str.strip, file.read(TEXT_MAX).splitlines())
+    return [line for line in found if line and not line.startswith(("#", ";"))]
+
+
+def program(name: str) -> str:
+    """Return the path of the program *name*, or an empty string."""
+    return shutil.which(name, path=PATH) or ""
+
+
+def query(text: str) -> dict[str, Any]:
+    """Run the command of `QUERIES` that *text* names, as `NAME` or `NAME ARGUMENT`."""
+    name, _, argument = text.partition(" ")
+    if name not in QUERIES or argument.startswith("-"):
+        sys.exit(f"ocf-exit-reason:invalid query: {text}")
+    words = [word.replace("{}", argument) for word in QUERIES[name]]
+    try:
+        ran = subprocess.run(
+            words, env={"PATH": PATH, "LC_ALL": "C"}, stdin=subprocess.DEVNULL, text=True,
+            errors="replace", capture_output=True, timeout=TIMEOUT_S, check=False,
+        )  # fmt: skip
+    except OSError as error:
+        return {"status": 127, "out": "", "err": f"{words[0]}: {error.strerror}"}
+    except subprocess.TimeoutExpired:
+        sys.exit(f"ocf-exit-reason:{words[0]} did not end within {TIMEOUT_S} s")
+    return {"status": ran.returncode, "out": ran.stdout, "err": ran.stderr}
+
+
+QUESTIONS: Final[dict[str, Callable[[str], Any]]] = {
+    each.__name__: each for each in (path, paths, lines, program, query)
+}
+
+if __name__ == "__main__":
+    question = QUESTIONS.get(os.environ.get("OCF_RESKEY_question", ""))  # noqa: SIM112
+    if sys.argv[1:] != ["ask"] or question is None:
+        sys.exit(UNIMPLEMENTED)
+    print(json.dumps(question(os.environ.get("OCF_RESKEY_about", ""))))  # noqa: SIM112

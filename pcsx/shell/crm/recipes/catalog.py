@@ -1,0 +1,49 @@
+"""The list of all recipes."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from pcsx.errors import Finding, Refused
+from pcsx.shell.crm import shapes
+from pcsx.shell.crm.recipes import (
+    drbd,
+    filesystem,
+    galera,
+    gfs2,
+    nfs,
+    pgsql,
+    postgresql,
+    virtual_ip,
+    vm,
+    web,
+)
+from pcsx.shell.crm.recipes.recipe import Recipe, parse_values
+
+_SERVICES: Final = (
+    virtual_ip.RECIPE,
+    web.RECIPE,
+    filesystem.RECIPE,
+    nfs.RECIPE,
+    drbd.RECIPE,
+    postgresql.RECIPE,
+    pgsql.RECIPE,
+    gfs2.RECIPE,
+    galera.RECIPE,
+    vm.RECIPE,
+)
+_SHAPES: Final = tuple(
+    Recipe(each.name, each.summary, (*parse_values(each.values),), lines=each.lines, is_shape=True)
+    for each in shapes.SHAPES
+)
+RECIPES: Final = {recipe.name: recipe for recipe in (*_SERVICES, *_SHAPES)}
+"""All recipes, by name."""
+
+
+def recipe_named(name: str) -> Recipe:
+    """Return the recipe *name*; raises `Refused` if it does not exist."""
+    if name not in RECIPES:
+        about = [each.name for each in RECIPES.values() if name.lower() in each.summary.lower()]
+        hint = f"Did you mean: {', '.join(about)}?" if about else f"Recipes: {', '.join(RECIPES)}."
+        raise Refused([Finding.no_such("no-such-recipe", "recipe", name, RECIPES, hint)])
+    return RECIPES[name]

@@ -1,0 +1,93 @@
+"""Facts about one node's machine, as the agent `ocf:pcsx:facts` reports them."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+from functools import cache
+from typing import Any, Final, NamedTuple
+
+DEBIAN: Final = "debian"
+RED_HAT: Final = "rhel"
+SUSE: Final = "suse"
+_FAMILIES: Final = {
+    "debian": DEBIAN, "ubuntu": DEBIAN, "rhel": RED_HAT, "fedora": RED_HAT, "centos": RED_HAT,
+    "suse": SUSE, "opensuse": SUSE, "sles": SUSE,
+}  # fmt: skip
+
+
+class UnitFacts(NamedTuple):
+    """The state of a unit of systemd. An umbrella runs no process of its own."""
+
+    exists: bool
+    is_enabled: bool
+    is_active: bool
+    is_umbrella: bool
+
+
+class QueryOutput(NamedTuple):
+    """The end of a command. Its *status* is 127 if the program is not installed."""
+
+    status: int
+    out: str
+    err: str
+
+
+class MachineFacts:
+    """The facts of the node *name*. Each method raises a `PcsxError` if the node cannot answer."""
+
+    def __init__(self, name: str, ask: Callable[[str, str], Any]) -> None:
+        """*ask* gets a question of the agent and its argument; it is called once for each pair."""
+        self.name = name
+        self._ask = cache(ask)
+
+    @property
+    def distribution(self) -> str:
+        """Return `DEBIAN`, `RED_HAT` or `SUSE`, also for their relatives; else an empty string."""
+        found = [line for line in self.lines("/etc/os-release") if re.match("ID(_LIKE)?=", line)]
+        words = re.findall("[a-z]+", " ".join(found))
+        return next((_FAMILIES[word] for word in words if word in _FAMILIES), "")
+
+    def kind(self, path: str) -> str:
+        """Return `file`, `directory`, `device` or `other`; an empty string if *path* is absent."""
+        return str(self._ask("path", path)["kind"])
+
+    def mount_of(self, path: str) -> str:
+        """Return the mount point below which *path* is, or would be."""
+        return str(self._ask("path", path)["mount"])
+
+    def real_path(self, path: str) -> str:
+        """Return *path* without symbolic links."""
+        return str(self._ask("path", path)["real"])
+
+    def paths(self, pattern: str) -> list[str]:
+        """Return the paths that match the shell's *pattern*, sorted."""
+        return list(self._ask("paths", pattern))
+
+    def lines(self, pattern: str) -> list[str]:
+        """Return the stripped lines of the files that match *pattern*, without comments."""
+        return list(self._ask("lines", pattern))
+
+    def settings(self, pattern: str, name: str) -> list[str]:
+        """Return the value of each line `NAME VALUE` or `NAME = VALUE` of these files, in order."""
+        form = rf"{re.escape(name)}(?:\s*=\s*|\s+)(.*?)(?:\s+#.*)?"
+        found = (re.fullmatch(form, line, re.IGNORECASE) for line in self.lines(pattern))
+        return [match[1].strip("'\"") for match in found if match]
+
+    def program(self, name: str) -> str:
+        """Return the path of the program *name*, or an empty string if it is not installed."""
+        return str(self._ask("program", name))
+
+    def query(self, name: str, argument: str = "") -> QueryOutput:
+        """Return the result of a command of the agent's `QUERIES`."""
+        return QueryOutput(**self._ask("query", f"{name} {argument}"))
+
+    def unit(self, name: str) -> UnitFacts:
+        """Return the state of the unit *name*. Without systemd, no unit exists."""
+        found = dict(line.partition("=")[::2] for line in self.query("unit", name).out.splitlines())
+        return UnitFacts(
+            found.get("LoadState") == "loaded",
+            found.get("UnitFileState") == "enabled",
+            found.get("ActiveState") in ("active", "activating", "reloading"),
+            bool(re.search(r"path=\S*/true ;", found.get("ExecStart", ""))),
+        )

@@ -1,0 +1,57 @@
+"""The recipe `gfs2`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from pcsx.errors import Finding, Refused
+from pcsx.shell.crm.recipes.recipe import Recipe, Values, service_values
+
+_VALUES: Final = """directory: where it is mounted
+    device=: the shared disk, as /dev/sdb
+    vg=: instead of a disk, a shared volume group
+    lv=: and its logical volume"""
+
+
+def _lines(values: Values) -> Iterator[str]:
+    """Yield the lines of the recipe `gfs2`, on a disk or on a shared logical volume."""
+    id, device, vg, lv = (values[name] for name in ("id", "device", "vg", "lv"))
+    if bool(device) == bool(vg and lv):
+        fault = "the recipe gfs2 needs either device, or vg and lv"
+        raise Refused([Finding.error("recipe-value", "gfs2", fault)])
+    yield "property no-quorum-policy=freeze"
+    yield (
+        f"primitive {id}-dlm ocf:pacemaker:controld op start timeout=90s op stop timeout=100s "
+        "op monitor interval=30s timeout=60s on-fail=fence"
+    )
+    if vg:
+        yield (
+            f"primitive {id}-lvmlockd ocf:heartbeat:lvmlockd op start timeout=90s "
+            "op stop timeout=90s op monitor interval=30s timeout=90s on-fail=fence"
+        )
+        yield (
+            f"primitive {id}-lv ocf:heartbeat:LVM-activate params vgname={vg} lvname={lv} "
+            "vg_access_mode=lvmlockd activation_mode=shared op start timeout=90s "
+            "op stop timeout=90s op monitor interval=30s timeout=90s"
+        )
+    yield f"group {id}-locking {id}-dlm{f' {id}-lvmlockd' if vg else ''}"
+    yield f"clone {id}-locks {id}-locking meta interleave=true"
+    # Such a check may have to wait until another node is fenced.
+    yield (
+        f"primitive {id}-fs ocf:heartbeat:Filesystem params device={device or f'/dev/{vg}/{lv}'} "
+        f"directory={values['directory']} fstype=gfs2 options=noatime op start timeout=60s "
+        "op stop timeout=60s op monitor interval=10s timeout=120s on-fail=fence"
+    )
+    yield f"group {id}-mount{f' {id}-lv' if vg else ''} {id}-fs"
+    yield f"clone {id} {id}-mount meta interleave=true"
+    yield f"order {id}-after-locks Mandatory: {id}-locks {id}"
+    yield f"colocation {id}-with-locks inf: {id} {id}-locks"
+
+
+RECIPE: Final = Recipe(
+    "gfs2",
+    "A file system that all nodes have mounted: the lock manager, and gfs2 on it",
+    service_values(_VALUES),
+    lines=_lines,
+)

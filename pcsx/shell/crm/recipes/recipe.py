@@ -1,0 +1,144 @@
+"""A recipe: its values, its text, and what it needs of the nodes.
+
+The text has `$NAME` for each value. A line that begins with `?NAME` is used only if that value is
+not empty. A recipe may generate its lines by a function instead.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from typing import Final
+
+from pcsx.cib.document import Cib
+from pcsx.errors import Finding, Refused, did_you_mean
+from pcsx.lean import dataclass
+from pcsx.shell.crm.recipes.facts import MachineFacts
+from pcsx.shell.crm.recipes.needs import Unmet
+
+Values = Mapping[str, str]
+
+
+@dataclass(frozen=True, slots=True)
+class Value:
+    """One value: its name, its purpose, and its default (None: it is required)."""
+
+    name: str
+    text: str
+    default: str | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Recipe:
+    """One recipe: its *text*, or the function *lines*, which generates the text from the values."""
+
+    name: str
+    summary: str
+    values: tuple[Value, ...]
+    text: str = ""
+    lines: Callable[[Values], Iterator[str]] | None = None
+    defaults: Callable[[Values, MachineFacts], Values] | None = None
+    """Returns the defaults that fit one node. They replace only values that are not given."""
+    chosen: Callable[[Values, Cib], Values] | None = None
+    """Returns the values that depend on the cluster's configuration."""
+    derived: Callable[[Values], Values] | None = None
+    """Returns further names for the text, which follow from the values; may raise `Refused`."""
+    needs: Callable[[Values, MachineFacts], Iterable[Unmet]] | None = None
+    """Yields what one node lacks. The address `ip` is checked without it."""
+    advice: Callable[[Values], str] | None = None
+    """Returns how to use the new service."""
+    is_shape: bool = False
+    """Whether it only places services that exist, so that no node is asked."""
+
+    def completed(self, given: Values) -> dict[str, str]:
+        """Return all values, with the fixed defaults; raises `Refused` with all errors."""
+        if found := list(self._faults(given)):
+            raise Refused(found)
+        return {value.name: value.default or "" for value in self.values} | dict(given)
+
+    def extended(self, values: Values) -> dict[str, str]:
+        """Return *values* with those that follow from them.
+
+        `node_count` and `node_list` (with blanks) come from `nodes`. `host` is `ip` as in a URL.
+        """
+        nodes, ip = nodes_in(values), values.get("ip", "")
+        found = dict(values) | {
+            "node_count": str(len(nodes) or ""),
+            "node_list": " ".join(nodes),
+            "host": f"[{ip}]" if ":" in ip else ip,
+        }
+        return found | dict(self.derived(found)) if self.derived else found
+
+    def text_of(self, values: Values) -> str:
+        """Return the text for *values* from `extended`. It keeps all resources to `nodes`."""
+        lines = list(self.lines(values) if self.lines else _filled(self.text, values))
+        if nodes_in(values) and not self.is_shape:
+            elsewhere = " and ".join(f"#uname ne {name}" for name in nodes_in(values))
+            lines += [
+                f"location {id}-nodes {id} resource-discovery=never rule -inf: {elsewhere}"
+                for id in _outermost(lines)
+            ]
+        return "".join(f"{line}\n" for line in lines)
+
+    def _faults(self, given: Values) -> Iterator[Finding]:
+        known = {value.name: value for value in self.values}
+        for name, text in given.items():
+            if name not in known:
+                hint = did_you_mean([name], known) or f"Its values: {', '.join(known)}"
+                fault = f"the recipe {self.name} has no value {name}"
+                yield Finding.error("recipe-value", name, fault, hint=hint)
+            elif not re.fullmatch(r"[\w./:,@%+-]*", text):
+                fault = f"{name}='{text}': blanks, quotes and shell characters are not allowed"
+                yield Finding.error("recipe-value", name, fault)
+        for name, value in known.items():
+            if value.default is None and not given.get(name, "").strip(","):
+                fault = f"the recipe {self.name} needs {name}: {value.text}"
+                yield Finding.error("recipe-value", name, fault)
+        nodes = nodes_in(given)
+        if not self.is_shape and len(set(nodes)) < len(nodes):
+            yield Finding.error("recipe-value", "nodes", f"nodes={given['nodes']} repeats a node")
+
+
+_ID: Final = Value("id", "the beginning of all ids")
+_NODES: Final = Value(
+    "nodes", "the nodes that may run it, with a comma between; by default all", ""
+)
+
+
+def parse_values(text: str) -> Iterator[Value]:
+    """Yield the value of each line, `name[=default]: meaning`."""
+    for line in text.strip().splitlines():
+        head, _, meaning = line.strip().partition(": ")
+        word, equals, default = head.partition("=")
+        yield Value(word, meaning, default if equals else None)
+
+
+def service_values(text: str) -> tuple[Value, ...]:
+    """Return the values of *text*, with `id` and `nodes`, which the recipe of each service has."""
+    own = tuple(parse_values(text))
+    return (_ID, *own) if any(value.name == "nodes" for value in own) else (_ID, *own, _NODES)
+
+
+def nodes_in(values: Values) -> list[str]:
+    """Return the names in the value `nodes`; none stands for all nodes."""
+    return [name for name in values.get("nodes", "").split(",") if name]
+
+
+def defined_in(text: str) -> list[str]:
+    """Return the ids that the text of a recipe defines."""
+    return re.findall(r"^(?!set |property )[a-z]\S* (\S+)", text, re.MULTILINE)
+
+
+def _filled(text: str, values: Values) -> Iterator[str]:
+    for line in text.strip("\n").splitlines():
+        condition = re.match(r"\?(\w+) ", line)
+        if condition is None or values[condition[1]]:
+            rest = line[condition.end() :] if condition else line
+            yield re.sub(r"\$\{?(\w+)\}?", lambda m: values[m[1]], rest)
+
+
+def _outermost(lines: list[str]) -> list[str]:
+    """Return the resources in *lines* that are in no group and no clone."""
+    heads = [line.split() for line in lines if line.startswith(("primitive ", "group ", "clone "))]
+    inner = {id for words in heads if words[0] != "primitive" for id in words[2:]}
+    return [words[1] for words in heads if words[1] not in inner]

@@ -1,0 +1,119 @@
+"""Asks the nodes that may run a recipe's service for its defaults and for what they lack."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
+from typing import Any, Final, TypeVar
+
+from pcsx.client import Client
+from pcsx.errors import Failed, Finding, PcsxError
+from pcsx.pe.reserve.wording import listed
+from pcsx.protocol import RunAgent
+from pcsx.shell.agent_runs import run_without_daemon
+from pcsx.shell.crm.recipes import needs
+from pcsx.shell.crm.recipes.facts import MachineFacts
+from pcsx.shell.crm.recipes.needs import Unmet
+from pcsx.shell.crm.recipes.recipe import Recipe, Values
+
+_AGENT: Final = "ocf:pcsx:facts"
+_TIMEOUT_S: Final = 30
+_Result = TypeVar("_Result")
+
+
+def facts_of(node: str) -> MachineFacts:
+    """Return the facts of a node of the running cluster."""
+    return MachineFacts(node, partial(_ask, _through_daemon, node))
+
+
+def local_facts() -> MachineFacts:
+    """Return the facts of this machine, as far as this user can read them."""
+    return MachineFacts("this machine", partial(_ask, run_without_daemon, ""))
+
+
+def _through_daemon(request: RunAgent) -> dict[str, Any]:
+    try:
+        with Client(timeout_s=_TIMEOUT_S + 10) as client:
+            return client.call(request)
+    except Failed as error:
+        if _AGENT in str(error):
+            raise Failed("its pcsx is older than 0.3") from error
+        raise
+
+
+def _ask(call: Callable[[RunAgent], dict[str, Any]], node: str, question: str, about: str) -> Any:
+    params = (("question", question), ("about", about))
+    answer = call(RunAgent(_AGENT, "ask", "facts", params, (), _TIMEOUT_S * 1000, node))
+    if answer["rc"] or answer["status"]:
+        raise Failed(answer["reason"] or answer["stderr"].strip())
+    try:
+        return json.loads(answer["stdout"])
+    except ValueError:
+        raise Failed(f"the answer about {about} is too long") from None
+
+
+class NodeSurvey:
+    """The answers of *nodes* about one *recipe*. A node that cannot answer is left out."""
+
+    def __init__(self, recipe: Recipe, nodes: Sequence[MachineFacts]) -> None:
+        self._recipe, self._nodes = recipe, nodes
+        self._silent: dict[str, str] = {}
+        """The reason of each node that did not answer."""
+
+    def defaults(self, given: Values) -> tuple[dict[str, str], list[Finding]]:
+        """Return all values, and an error for each default in which the nodes differ."""
+        values, choose = self._recipe.completed(given), self._recipe.defaults
+        if choose is None:
+            return values, []
+        answers = self._of_each(partial(choose, dict(values)))
+        findings = []
+        for name in sorted({name for each in answers.values() for name in each} - given.keys()):
+            found = {node: each[name] for node, each in answers.items() if name in each}
+            values[name] = next(iter(found.values()))
+            if len(set(found.values())) > 1:
+                each = ", ".join(f"{value or 'none'} on {node}" for node, value in found.items())
+                text = f"the nodes differ in {name}: {each}"
+                hint = f"Make the nodes alike, or give {name}= or nodes=."
+                findings.append(
+                    Finding.error("recipe-value", name, text, hint=hint, force="recipe-value")
+                )
+        return values, findings
+
+    def findings(self, values: Values) -> Iterator[Finding]:
+        """Yield what the nodes lack for *values*, and a note for the nodes that cannot answer."""
+        lacking: dict[Unmet, list[str]] = {}
+        for node, found in self._of_each(partial(self._unmet, values)).items():
+            for unmet in dict.fromkeys(found):
+                lacking.setdefault(unmet, []).append(node)
+        id = values["id"]
+        for unmet, nodes in lacking.items():
+            text, place = f"on {listed(nodes)}, {unmet.text}", ", ".join(nodes)
+            commands = "".join(f"\n    {line}" for line in unmet.cure.splitlines())
+            hint = f"Run on {place}:{commands}" if commands else ""
+            if unmet.is_risk:
+                yield Finding.warning("start-risk", id, f"{text}. {hint}" if hint else text)
+            else:
+                yield Finding.error("cannot-start", id, text, hint=hint, force="cannot-start")
+        for node, why in sorted(self._silent.items()):
+            yield Finding.info("not-checked", node, f"The recipe cannot check {node}: {why}")
+
+    def _unmet(self, values: Values, node: MachineFacts) -> list[Unmet]:
+        own = list(self._recipe.needs(values, node)) if self._recipe.needs else []
+        if values.get("ip"):
+            own += needs.address(node, values["ip"], values.get("nic", ""))
+        return own
+
+    def _of_each(self, read: Callable[[MachineFacts], _Result]) -> dict[str, _Result]:
+        """Return the result of *read* for each node that answers; all are asked at once."""
+        nodes = [node for node in self._nodes if node.name not in self._silent]
+        with ThreadPoolExecutor(16) as threads:
+            asked = {node.name: threads.submit(read, node) for node in nodes}
+        results = {}
+        for name, future in asked.items():
+            try:
+                results[name] = future.result()
+            except PcsxError as error:
+                self._silent[name] = str(error)
+        return results

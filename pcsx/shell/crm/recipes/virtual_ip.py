@@ -1,0 +1,25 @@
+"""The recipe `virtual-ip`."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from pcsx.shell.crm.recipes.recipe import Recipe, service_values
+
+_VALUES: Final = """ip: the address
+    prefix=: how long its network's prefix is, as 24
+    nic=: the interface"""
+
+_TEXT: Final = """
+primitive $id ocf:heartbeat:IPaddr2 params ip=$ip \\
+?prefix  cidr_netmask=$prefix \\
+?nic  nic=$nic \\
+  op monitor interval=10s timeout=20s
+"""
+
+RECIPE: Final = Recipe(
+    "virtual-ip",
+    "An address that moves to a node that lives",
+    service_values(_VALUES),
+    _TEXT,
+)
