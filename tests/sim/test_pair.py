@@ -7,7 +7,8 @@ import pytest
 from pcsx.daemon import events
 from pcsx.daemon.fencing.pair import weight_of
 from pcsx.daemon.state.node_states import NodeHistory
-from pcsx.protocol import Fence
+from pcsx.protocol import Fence, Tool
+from pcsx.sbd_report import ATTRIBUTE, ReaderReport
 from tests.daemon.executor.test_running import records
 from tests.sim.chaos import EXCLUSIVE, RESOURCES
 from tests.sim.cluster import Cluster
@@ -61,6 +62,16 @@ def test_a_live_node_is_fenced_once_by_an_agent_that_waits_as_sbd_does(target: i
     made.run(7000)
     assert [each[1:] for each in made.judge.fencings] == [(f"n{target}", "off")]
     assert all(made.active(r) == [f"n{3 - target}"] for r in EXCLUSIVE)
+
+
+def test_fencing_on_request_has_time_for_a_long_msgwait():
+    made = pair(faults=Faults(fence_ms=(1000, 1000)))
+    report = str(ReaderReport(180, ("a1",)))
+    made.ask(2, Tool("attrd_updater", ("-n", ATTRIBUTE, "-U", report)))
+    made.run(300)
+    made.ask(1, Fence("n2"))
+    made.run(300)
+    assert made.machines[1].node.member.ledger.open_case(2).limit_ms > 180_000
 
 
 def test_both_shoot_and_both_come_back():

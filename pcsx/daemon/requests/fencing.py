@@ -14,6 +14,7 @@ from pcsx.daemon.member.member import Member
 from pcsx.daemon.requests.context import RequestContext, reporting
 from pcsx.daemon.requests.reading import node_named
 from pcsx.daemon.state.ledger import FencedAlone, FenceIntent, FencesForgotten
+from pcsx.daemon.state.sbd_readers import SbdReaders
 from pcsx.errors import Failed, NoQuorum, Refused
 from pcsx.errors import Finding as Remark
 from pcsx.protocol import ConfirmFence, Fence, FenceHistory, ForgetFences, ProbeDevices
@@ -50,7 +51,7 @@ def fence(context: RequestContext, request: Fence, now: Now) -> list[Effect]:
             target,
             member.cluster_state.newest_boot(target),
             request.action,
-            request.timeout_ms,
+            request.timeout_ms + SbdReaders(member.cluster_state).limit_ms,
             False,
             context.user,
             int(now.wall.timestamp()),

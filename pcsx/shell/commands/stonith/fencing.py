@@ -37,6 +37,7 @@ def fence(run: Run, words: list[str]) -> None:
     Example:
         pcsx stonith fence n2 --off
     """
+    from pcsx.cib.unsupported_agents import reader_reports
     from pcsx.protocol import Fence
 
     run.live_only("it fences a node")
@@ -44,6 +45,9 @@ def fence(run: Run, words: list[str]) -> None:
     limit_s = run.wait_s or 120.0
     began_s = time.time()
     request = Fence(words[0], action, int(limit_s * 1000))
+    if not run.wait_s:
+        reports = reader_reports(run.cib()).values()
+        limit_s += max((report.wait_s for report in reports if report), default=0)
     try:
         answer = run.source.call(request, timeout_s=limit_s + 10)
     except NoQuorum as error:
