@@ -61,7 +61,7 @@ def drop(conf: Element, id: str) -> list[str]:
             if ref.get("id") == id:
                 notes += _drop_from_set(constraint, ref)
     for tag in list(conf.iterfind("tags/tag")):
-        _drop_from_tag(tag, id)
+        notes += _drop_from_tag(conf, tag, id)
     notes += _drop_from_levels(conf, id)
     for permission in list(conf.iterfind("acls/acl_role/acl_permission")):
         if permission.get("reference") == id:
@@ -83,15 +83,20 @@ def _drop_from_set(constraint: Element, ref: Element) -> list[str]:
     return notes
 
 
-def _drop_from_tag(tag: Element, id: str) -> None:
-    for ref in tag.findall("obj_ref"):
-        if ref.get("id") == id:
-            tag.remove(ref)
-    if tag.find("obj_ref") is None:
-        tags = tag.getparent()
-        remove(tag)
-        if tags is not None and not len(tags):
-            remove(tags)
+def _drop_from_tag(conf: Element, tag: Element, id: str) -> list[str]:
+    """Remove *id* from *tag*. A tag that becomes empty is deleted, with the references to it."""
+    refs, name = [ref for ref in tag.findall("obj_ref") if ref.get("id") == id], str(tag.get("id"))
+    if not refs:
+        return []
+    for ref in refs:
+        tag.remove(ref)
+    if tag.find("obj_ref") is not None:
+        return [f"Removing {id} from tag {name}"]
+    tags = tag.getparent()
+    remove(tag)
+    if tags is not None and not len(tags):
+        remove(tags)
+    return [f"Removing tag {name}", *drop(conf, name)]
 
 
 def _drop_from_levels(conf: Element, id: str) -> list[str]:

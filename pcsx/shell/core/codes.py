@@ -196,7 +196,7 @@ promote and demote.
 remote-by-create: This would create only a part of a remote or guest node. Use pcsx cluster node \
 add-remote or add-guest.
 resource-inside: The resource is in a clone or bundle, and can only be moved with it.
-resource-tagged: The resource is in a tag. Remove it there first: pcsx tag update.
+resource-tagged: The resource is in a tag. Releases up to 0.2.0 did not delete such a resource.
 agent-refuses: The agent itself refuses the parameters; the message has its reason.
 runs-elsewhere: The resource is running on another node. Starting it a second time may damage its \
 data.

@@ -102,10 +102,14 @@ def test_deleting_takes_constraints_groups_and_sets_along(shell: Shell) -> None:
     assert shell.ids("resource_ref") == ["other"]
 
 
-def test_a_resource_in_a_tag_is_not_deleted(shell: Shell) -> None:
-    shell.must(SERVICE, "tag create t web")
+def test_a_deleted_resource_leaves_its_tags_and_an_empty_tag_goes(shell: Shell) -> None:
+    shell.must(SERVICE, *(f"{SERVICE}/{name}".replace("web", name) for name in ("db", "other")))
+    shell.must("tag create t web db", "configure order o t other")
     ran = shell("resource delete web")
-    assert (ran.status, "referenced in the tag: 't'" in ran.err) == (1, True)
+    assert (ran.status, "Removing web from tag t" in ran.err) == (0, True)
+    assert (shell.ids("obj_ref"), len(shell.ids("rsc_order"))) == (["db"], 1)
+    shell.must("resource delete db")
+    assert shell.ids("tag") == shell.ids("rsc_order") == []
 
 
 def test_disabling_a_clone_is_undone_by_enabling_its_member(shell: Shell) -> None:

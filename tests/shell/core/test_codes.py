@@ -77,7 +77,8 @@ def test_nothing_is_explained_that_is_never_told() -> None:
             "user",
         )
     }
-    released = {"parameter-deprecated", "parameter-value"}  # `explain` goes on knowing them
+    # `explain` goes on knowing the codes of earlier releases.
+    released = {"parameter-deprecated", "parameter-value", "resource-tagged"}
     assert sorted({*MEANINGS} - _given() - made - released) == []
 
 
