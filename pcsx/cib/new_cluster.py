@@ -15,10 +15,10 @@ SCHEMA: Final = "pacemaker-3.9"
 
 INFRASTRUCTURE = ("cluster-infrastructure", "corosync")
 """SAP HANA's agents look for other nodes only if this property has this value."""
+FORMER_INFRASTRUCTURE: Final = "pcsx"
+"""Its value in clusters that 0.2.0 or an earlier release has set up. The tools show the new one."""
 FEATURE_SET: Final = "3.16.2"
 """The version of Pacemaker's features for which CIBs and operation digests are written."""
-
-"""The id of the first set of cluster properties."""
 
 STAYING: Final = (("resource-stickiness", "1"),)
 """Resource defaults that keep resources in place when a node returns."""

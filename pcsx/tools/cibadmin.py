@@ -10,6 +10,7 @@ from pcsx.cib.attributes import found_by
 from pcsx.cib.change_check import check_change
 from pcsx.cib.change_rights import forbidden_places
 from pcsx.cib.document import Cib
+from pcsx.cib.edit.tree import Element
 from pcsx.cib.element_edits import (
     EDITS,
     Misfit,
@@ -19,7 +20,7 @@ from pcsx.cib.element_edits import (
     path_of,
     without_children,
 )
-from pcsx.cib.new_cluster import FEATURE_SET, SCHEMA
+from pcsx.cib.new_cluster import FEATURE_SET, FORMER_INFRASTRUCTURE, INFRASTRUCTURE, SCHEMA
 from pcsx.cib.pacemaker_digest import digest_of
 from pcsx.cib.subject import Subject
 from pcsx.errors import NotAuthorised, Refused, Severity
@@ -69,7 +70,7 @@ def cibadmin(call: ToolCall) -> ToolResult:
         call.limit()
     facts = call.facts
     if command == "query":
-        return _queried(options, facts.document())
+        return _queried(options, _with_infrastructure(facts.document()))
     if command in ("bump", "upgrade"):
         return ToolResult()  # each change raises the epoch, and the schema is the newest
     if command == "erase" and facts.file:
@@ -113,6 +114,18 @@ def edited(command: str, options: Mapping[str, str], cib: Cib) -> ToolResult:
     if (user := options.get("user")) and any(forbidden_places(cib, new, Subject.of_account(user))):
         return _DENIED
     return ToolResult(cib=new)
+
+
+def _with_infrastructure(document: Cib) -> Cib:
+    """Return *document* with the `cluster-infrastructure` that callers expect."""
+    name, expected = INFRASTRUCTURE
+    path = f"configuration/crm_config/*/nvpair[@name='{name}'][@value='{FORMER_INFRASTRUCTURE}']"
+
+    def change(root: Element) -> None:
+        for pair in root.findall(path):
+            pair.set("value", expected)
+
+    return document if document.tree.find(path) is None else document.edited(change)
 
 
 def _queried(options: Arguments, document: Cib) -> ToolResult:

@@ -17,7 +17,7 @@ from pcsx.cib.attributes import (
     with_remote_node,
 )
 from pcsx.cib.document import Cib
-from pcsx.cib.new_cluster import INFRASTRUCTURE
+from pcsx.cib.new_cluster import FORMER_INFRASTRUCTURE, INFRASTRUCTURE
 from pcsx.cib.transient import Update, grown
 from pcsx.tools.arguments import Arguments
 from pcsx.tools.call import Program, ToolCall
@@ -120,7 +120,7 @@ class _Place:
         name, expected = INFRASTRUCTURE
         # Earlier releases stored another word, and a configuration that was pushed may have none.
         is_lost = self._wanted == name and name not in values and not self._facts.file
-        if values.get(name) == "pcsx" or (is_lost and self.scope == "crm_config"):
+        if values.get(name) == FORMER_INFRASTRUCTURE or (is_lost and self.scope == "crm_config"):
             values[name] = expected
         return values
 

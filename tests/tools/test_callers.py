@@ -45,6 +45,15 @@ def test_hana_finds_the_infrastructure_that_it_knows(stored: str | None):
     assert call(line, cib).stdout == "corosync\n"
 
 
+def test_cibadmin_shows_that_infrastructure_in_an_old_cluster_and_takes_it_back():
+    old = SAMPLE.replace('value="corosync"', 'value="pcsx"')
+    assert old != SAMPLE
+    for words in ("", "-o crm_config", "--xpath \"//nvpair[@value='corosync']\""):
+        assert call(f"cibadmin -Q {words}", old) == call(f"cibadmin -Q {words}")
+    shown = shlex.quote(call("cibadmin -Q -o crm_config", old).stdout)
+    assert call(f"cibadmin -R -o crm_config -X {shown}", old).cib is not None
+
+
 def test_a_value_that_is_not_set_is_no_error():
     result = call("crm_resource -r web --meta -g maintenance")
     assert (result.status, result.stdout) == (0, "")
