@@ -157,6 +157,12 @@ def unit_of(type_: str) -> str:
 
 SECRET: Final = "lrm://"
 """The placeholder in the configuration for a secret value that is stored on each node."""
+NO_SECRET_COPIES: Final = (
+    "pcsx does not copy secrets between nodes: each node needs the file",
+    f"On each node: install -D -m 600 FILE {SECRETS_DIR}/ID/NAME, and delete an old NAME.sign "
+    f"there; then once: pcsx resource update ID NAME={SECRET}",
+)
+"""The reason and the advice of the commands that would copy them."""
 
 
 def _secrets(call: Call, host: Host) -> tuple[Secret, ...]:
@@ -166,12 +172,14 @@ def _secrets(call: Call, host: Host) -> tuple[Secret, ...]:
     """
     if call.task in ("stop", "meta-data"):
         return ()
-    resource = call.resource.partition(":")[0]
-    return tuple(
-        Secret(f"OCF_RESKEY_{name}", f"{host.secrets_dir}/{resource}/{name}")
-        for name, value in call.params
-        if value == SECRET and "/" not in name
-    )
+    files = _secret_files(call.resource, dict(call.params), host)
+    return tuple(Secret(f"OCF_RESKEY_{name}", path) for name, path in files.items())
+
+
+def _secret_files(resource: str, params: Mapping[str, str], host: Host) -> dict[str, str]:
+    folder = f"{host.secrets_dir}/{resource.partition(':')[0]}"
+    names = (name for name, value in params.items() if value == SECRET and "/" not in name)
+    return {name: f"{folder}/{name}" for name in names}
 
 
 def hidden_values(
@@ -347,12 +355,13 @@ def fence_invocation(
     target: str = "",
     plug: str = "",
     metadata: AgentDescription | None = None,
+    device: str = "",
 ) -> Invocation | Outcome:
     """Return the child process that runs *action* of the fence agent *type_*, for any *target*.
 
     *plug* is the device's name for the target. It is passed in the parameter that
     `pcmk_host_argument` names, or else in the agent's own (`plug`, or the older `port`), unless the
-    user has set that one to a value other than `dynamic`.
+    user has set that one to a value other than `dynamic`. *device* names the folder of its secrets.
     """
     name = AgentName("stonith", "", type_)
     if parse_agent(str(name)) != name:
@@ -376,9 +385,12 @@ def fence_invocation(
     stdin = ("\n".join(lines) + "\n").encode()
     env = _pairs({**base_environment(host), **_FENCER}, host)
     # The list of a device is compared with node names, so nothing is hidden in it. It is not shown.
-    hidden = () if action in ("list", "list-status") else hidden_values(given, host, metadata)
+    hides = action not in ("list", "list-status")
+    hidden = hidden_values(given, host, metadata) if hides else ()
+    files = _secret_files(device, given, host) if device else {}
+    secrets = tuple(Secret(name, path, hides) for name, path in files.items())
     argv = host.bundled("sbd.py") if is_sbd(type_, params) else fence_argv(type_, host)
-    return Invocation(argv, env, stdin, timeout_ms, hidden=hidden)
+    return Invocation(argv, env, stdin, timeout_ms, secrets=secrets, hidden=hidden)
 
 
 _NODES_BY: Final = "corosync_cmap_path"

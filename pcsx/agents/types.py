@@ -21,10 +21,15 @@ class UnitTask:
 
 @dataclass(frozen=True, slots=True)
 class Secret:
-    """A secret value that is stored on the node: the variable *name* gets the content of *path*."""
+    """A secret value that is stored on the node, in the file *path*.
+
+    It is the value of the variable *name*, or of that option on the input of a fence agent.
+    """
 
     name: str
     path: str
+    is_hidden: bool = True
+    """Whether the value is removed from the agent's output."""
 
 
 @dataclass(frozen=True, slots=True)

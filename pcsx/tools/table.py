@@ -19,6 +19,7 @@ LOCAL: Final = "local"
 TOOLS: Final = {
     "attrd_updater": QUICK,
     "cibadmin": QUICK,
+    "cibsecret": OWN,
     "corosync-cfgtool": LOCAL,
     "corosync-cmapctl": QUICK,
     "corosync-quorumtool": LOCAL,

@@ -593,7 +593,7 @@ class Executor:
         metadata = self._metadata.get(order.agent)
         return fence_invocation(
             order.agent[2], action, params, self.host, timeout_ms=order.timeout_ms,
-            metadata=metadata,
+            metadata=metadata, device=order.resource,
         )  # fmt: skip
 
     # --- ends ---

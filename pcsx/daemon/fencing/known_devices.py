@@ -400,6 +400,7 @@ class KnownDevices:
             target=target,
             plug=plug_of(device, target),
             metadata=self.metadata_of(device.id),
+            device=device.id,
         )
 
 

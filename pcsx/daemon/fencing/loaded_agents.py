@@ -73,7 +73,7 @@ class LoadedAgents:
                 if len(self._loaded) < AGENTS_MAX:
                     child = next(self._children)
                     self._loaded[device.id, target] = _Loaded(child, now.ms + WAIT_MS)
-                    login = b"" if calls_max(device) == 1 else call.stdin
+                    login = b"" if calls_max(device) == 1 or call.secrets else call.stdin
                     effects.append(LoadAgent(child, call.argv, call.env, login))
         return effects
 

@@ -27,6 +27,7 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
+from pcsx.agents.invoke import SECRET
 from pcsx.agents.types import Exit, Invocation, Kept, Secret
 from pcsx.daemon.io import started
 from pcsx.daemon.io.evidence import evidence_of
@@ -181,6 +182,8 @@ class Children:
         began_ms = self._clock_ms()
         complete, missing = with_secrets(invocation)
         if missing:
+            if number in self._loaded:
+                self._drop(self._loaded.pop(number)[1])
             exit = Exit(secret=missing, began_ms=began_ms)
             self._loop.call_soon(self._exited, number, exit)
             return
@@ -506,7 +509,10 @@ def with_secrets(invocation: Invocation) -> tuple[Invocation, str]:
             return invocation, secret.path
         values[secret.name] = value
     env = tuple((name, values.get(name, value)) for name, value in invocation.env)
-    return replace(invocation, env=env, hidden=(*invocation.hidden, *values.values())), ""
+    lines = {f"{n}={SECRET}".encode(): f"{n}={value}".encode() for n, value in values.items()}
+    stdin = b"\n".join(lines.get(line, line) for line in invocation.stdin.split(b"\n"))
+    hidden = [values[secret.name] for secret in invocation.secrets if secret.is_hidden]
+    return replace(invocation, env=env, stdin=stdin, hidden=(*invocation.hidden, *hidden)), ""
 
 
 def _secret(secret: Secret) -> str | None:
@@ -514,8 +520,9 @@ def _secret(secret: Secret) -> str | None:
         raw = Path(secret.path).read_bytes()
         sign = Path(f"{secret.path}.sign")
         if sign.exists():
-            wanted = sign.read_text().strip().lower()
-            if hashlib.md5(raw, usedforsecurity=False).hexdigest() != wanted:
+            # cibsecret ends the file with a newline, which its digest leaves out.
+            digests = (hashlib.md5(each, usedforsecurity=False) for each in (raw, raw.rstrip()))
+            if sign.read_text().strip().lower() not in (each.hexdigest() for each in digests):
                 return None
         return raw.decode().rstrip("\n")
     except (OSError, ValueError):

@@ -77,7 +77,7 @@ def run(context: RequestContext, request: RunAgent, now: Now) -> list[Effect]:
         if name.standard == "stonith":
             made = fence_invocation(
                 name.type, request.task, dict(request.params), context.life_cycle.host,
-                timeout_ms=request.timeout_ms, metadata=known,
+                timeout_ms=request.timeout_ms, metadata=known, device=request.resource,
             )  # fmt: skip
         where = member.cluster_state.name
         if isinstance(made, AgentOutcome):

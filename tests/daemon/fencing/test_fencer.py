@@ -685,3 +685,10 @@ def test_a_machine_that_is_off_in_place_of_the_target_is_switched_on_again():
     assert [(done.ok, done.reason) for done in rig.done] == [
         (False, "d: reports off, but b is still heard")
     ]
+
+
+def test_a_device_gets_the_secrets_in_its_folder():
+    rig = Rig(device("d", passwd="lrm://"))
+    rig.fence()
+    (secret,) = rig.spawned[0].invocation.secrets
+    assert (secret.name, secret.path) == ("passwd", f"{HOST.secrets_dir}/d/passwd")

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import errno
 import gc
+import hashlib
 import os
 import signal
 import subprocess
@@ -17,6 +18,7 @@ from pathlib import Path
 import pytest
 
 from pcsx.agents import Exit, Invocation, OperationStatus, Secret, outcome_of
+from pcsx.agents.invoke import Host, fence_invocation
 from pcsx.daemon.io.children import TAIL, Children
 from tests.waiting import in_time
 
@@ -305,6 +307,19 @@ def test_a_secret_is_read_from_its_file_when_the_child_begins(tmp_path: Path):
     env = (*ENV, ("OCF_RESKEY_key", "lrm://"))
     (exit,) = run(replace(asked, env=env, secrets=(secret,)))
     assert exit.stdout == b"it is ********\n"
+
+
+@pytest.mark.parametrize(("action", "shown"), [("off", "********"), ("list", "hush")])
+def test_a_fence_agent_gets_a_secret_as_cibsecret_stored_it(
+    tmp_path: Path, action: str, shown: str
+):
+    (tmp_path / "power").mkdir()
+    (tmp_path / "power/passwd").write_text("hush\n")
+    (tmp_path / "power/passwd.sign").write_text(f"{hashlib.md5(b'hush').hexdigest()}\n")
+    host, params = Host(secrets_dir=str(tmp_path)), {"passwd": "lrm://"}
+    made = fence_invocation("fence_a", action, params, host, timeout_ms=60_000, device="power:0")
+    (exit,) = run(replace(made, argv=("/bin/cat",)))
+    assert exit.stdout.decode().split() == [f"action={action}", f"passwd={shown}"]
 
 
 def test_without_its_secret_or_with_a_wrong_digest_nothing_is_begun(tmp_path: Path):

@@ -67,12 +67,14 @@ def test_each_link_works_without_a_daemon(
 
 
 NEEDS_CLUSTER = (
-    "attrd_updater", "corosync-cfgtool", "corosync-quorumtool", "pcsd", "stonith_admin",
+    "attrd_updater", "cibsecret", "corosync-cfgtool", "corosync-quorumtool", "pcsd",
+    "stonith_admin",
 )  # fmt: skip
 _CIB = "Could not connect to the CIB: Transport endpoint is not connected"
 WITHOUT_CLUSTER = {
     "attrd_updater": ("-n x -U 1", 102, "Could not connect to attrd: Connection refused"),
     "cibadmin": ("-Q", 102, _CIB),
+    "cibsecret": ("set a b c", 3, "pcsx resource update ID NAME=lrm://"),
     "corosync-cfgtool": ("-s", 1, "Could not initialize corosync configuration API"),
     "corosync-quorumtool": ("-s", 1, "Cannot initialize CMAP service"),
     "corosync-cmapctl": ("-g totem.cluster_name", 102, "Failed to initialize the cmap API"),

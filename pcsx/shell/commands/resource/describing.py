@@ -2,25 +2,17 @@
 
 from __future__ import annotations
 
-from typing import Final
-
-from pcsx.agents.invoke import SECRETS_DIR as SECRETS
+from pcsx.agents.invoke import NO_SECRET_COPIES
 from pcsx.cib.edit import descriptions
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
 from pcsx.shell.foreign import unsupported
 
-SECRET: Final = (
-    "pcsx does not copy secrets between nodes: each node needs the file",
-    f"On each node: install -D -m 600 FILE {SECRETS}/ID/NAME, then once: pcsx resource update ID "
-    "NAME=lrm://",
-)
-
 
 def register(level: CommandGroup) -> None:
     """Add the commands of this file to *level*."""
     level.verb("description", usage="ID [TEXT]")(description)
-    unsupported.register(level, {"secret": SECRET})
+    unsupported.register(level, {"secret": NO_SECRET_COPIES})
 
 
 def description(run: Run, words: list[str]) -> None:
