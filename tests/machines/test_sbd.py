@@ -210,10 +210,11 @@ def test_of_two_nodes_without_a_link_one_is_reset_and_the_service_runs_once(clus
 def test_the_plugin_of_cluster_glue_fences_too(cluster: Cluster):
     cluster.run("pcsx stonith sbd enable SBD_STARTMODE=always SBD_DELAY_START=5")
     cluster.run("pcsx stonith create plugin external/sbd && pcsx stonith delete pill")
-    boot = boot_of(cluster, "n2")
+    count, fenced = resets(cluster, "n2"), cluster.fenced()
     cluster.run("pcsx stonith fence n2")
     until(lambda: len(cluster.online()) == 2, 300, "the node is back", 3)
-    assert boot_of(cluster, "n2") != boot
+    assert resets(cluster, "n2") == count + 1
+    assert cluster.fenced() == ["n2", *fenced]
 
 
 def test_nodes_without_their_disk_live_while_they_have_quorum(cluster: Cluster):

@@ -32,8 +32,8 @@ from pcsx.agents.types import Exit, Invocation, Kept, Secret
 from pcsx.daemon.io import started
 from pcsx.daemon.io.evidence import evidence_of
 from pcsx.daemon.io.held_input import WITH_PARENT, HeldInput, is_bundled
-from pcsx.daemon.io.memory_file import memory_file
 from pcsx.lean import dataclass
+from pcsx.memory_file import memory_file
 from pcsx.redact import without_values
 
 TAIL: Final = 64 << 10

@@ -15,9 +15,9 @@ from pathlib import Path
 from typing import NoReturn
 
 from pcsx.daemon.io import journal
-from pcsx.daemon.io.memory_file import memory_file
 from pcsx.daemon.state import crash_records
 from pcsx.daemon.state.crash_records import Crash
+from pcsx.memory_file import memory_file
 from pcsx.ring.port import Priority
 
 EXIT_BUG = 70

@@ -9,6 +9,7 @@ import time
 from typing import BinaryIO, Final
 
 from pcsx.agents.types import Exit, Invocation
+from pcsx.memory_file import memory_file
 from pcsx.redact import without_values
 
 _OUTPUT_MAX: Final = 1 << 22
@@ -45,4 +46,4 @@ def run_here(child: Invocation) -> Exit:
 
 
 def _memory() -> BinaryIO:
-    return open(os.memfd_create("output"), "r+b")
+    return open(memory_file("output"), "r+b")

@@ -344,6 +344,7 @@ def test_a_script_without_an_interpreter_is_run_by_the_shell(tmp_path: Path):
     assert refused.errno == errno.ENOEXEC
 
 
+@pytest.mark.skipif(not hasattr(os, "pidfd_open"), reason="this Python has no pidfd_open")
 def test_a_child_ends_with_the_process_that_it_waits_for():
     waited = subprocess.Popen(["sleep", "0.05"])
     never = replace(shell("exit 3"), process=waited.pid)
@@ -354,6 +355,6 @@ def test_a_child_ends_with_the_process_that_it_waits_for():
 
 
 def test_a_child_waits_by_itself_if_the_kernel_reports_no_end(monkeypatch: pytest.MonkeyPatch):
-    monkeypatch.delattr(os, "pidfd_open")
+    monkeypatch.delattr(os, "pidfd_open", raising=False)
     (exit,) = run(replace(shell("exit 3"), process=os.getpid()))
     assert exit.code == 3
