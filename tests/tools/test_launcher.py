@@ -19,7 +19,7 @@ from hypothesis import strategies as st
 
 from pcsx.protocol import HEADER, Tool, pack, parse
 from pcsx.tools.local import launcher
-from pcsx.tools.local.directory import install
+from pcsx.tools.local.directory import SYSTEM_PROGRAMS, install
 from pcsx.tools.table import TOOLS
 
 
@@ -124,10 +124,12 @@ def test_the_directory_holds_the_tools_and_is_left_alone_when_it_is_right(tmp_pa
         "dlm_controld",
         "dlm_stonith",
         "pcsx-checker",
+        *SYSTEM_PROGRAMS,
     }
-    before = {path.name: path.stat().st_ino for path in tools.iterdir()}
+    assert str((tools / "sm-notify").readlink()) == "/usr/sbin/sm-notify"
+    before = {path.name: path.lstat().st_ino for path in tools.iterdir()}
     install(str(tools))
-    assert {path.name: path.stat().st_ino for path in tools.iterdir()} == before
+    assert {path.name: path.lstat().st_ino for path in tools.iterdir()} == before
     (tools / "crm_mon").write_text("changed")
     (tools / "other").write_text("x")
     install(str(tools))

@@ -34,6 +34,10 @@ _OF_PEOPLE: Final = ("crm", "pcsd", "corosync-cfgtool", "corosync-quorumtool")
 _OF_LOCKS: Final = ("dlm_controld", "dlm_stonith")
 """Programs of the lock manager, which need Corosync's libraries and fencing from this cluster."""
 
+SYSTEM_PROGRAMS: Final = ("clvmd", "cmirrord", "lvmconf", "sm-notify")
+"""Programs of /usr/sbin that the agents clvm and nfsnotify expect in `HA_SBIN_DIR`, which is this
+directory. Each is a link, so that it is the same program, and absent while it is not installed."""
+
 _LOCAL: Final = {
     # Some agents call this often, and the answer is known without the daemon.
     "crm_node": """case "$*" in
@@ -130,6 +134,8 @@ def install(directory: str, *, python: str = "") -> None:
         path = fresh / name
         path.write_bytes(content)
         path.chmod(0o644 if name == _COMPILED else 0o755)
+    for name in SYSTEM_PROGRAMS:
+        (fresh / name).symlink_to(f"/usr/sbin/{name}")
     shutil.rmtree(directory, ignore_errors=True)
     os.rename(fresh, directory)
 
@@ -157,8 +163,11 @@ def _compiled(source: Path) -> bytes:
 def _holds(directory: Path, files: dict[str, bytes]) -> bool:
     """Return whether *directory* holds exactly these files. If so, agents may go on using them."""
     try:
-        there = {path.name: path.read_bytes() for path in directory.iterdir()}
+        links = {path.name for path in directory.iterdir() if path.is_symlink()}
+        there = {p.name: p.read_bytes() for p in directory.iterdir() if p.name not in links}
     except OSError:
+        return False
+    if links != set(SYSTEM_PROGRAMS):
         return False
     # The compiled code differs between processes, but its header has the source's digest.
     return {name: _compared(name, content) for name, content in there.items()} == {
