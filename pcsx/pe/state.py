@@ -20,6 +20,7 @@ from pcsx.pe.checks import check_objects, check_problems, is_checker
 from pcsx.pe.fence_limits import limit_problems, limits_object
 from pcsx.pe.hints import is_small, not_meant_to_run
 from pcsx.pe.model import Bundle, Clone, Collective, Node, Primitive, Resource, Role, WorkingSet
+from pcsx.pe.promotion_waits import promotion_wait
 from pcsx.pe.report import (
     StatusReport,
     health_of,
@@ -32,6 +33,7 @@ from pcsx.pe.report import (
 )
 from pcsx.pe.reserve.turns import turn_problems
 from pcsx.pe.reserve.verdict import reserve_of
+from pcsx.pe.reserve.wording import listed
 from pcsx.pe.status_reading import read_for_status
 from pcsx.pe.transition import REPORTED
 
@@ -91,7 +93,7 @@ def status_object(cib: Cib, live: Json | None, wall: datetime) -> tuple[dict[str
     facts = (live or {}).get("reserve_facts")
     if not why and facts and facts["forecast"] and not is_small(work):
         why = {id: text for id, text in facts["forecast"]["idle"].items() if _is_stopped(work, id)}
-    unpromoted = [*_unpromoted(work)]
+    unpromoted = dict(_unpromoted(work))
     shown = [one for one in work.resources if not is_checker(one)]
     total, disabled, blocked = instance_counts(work, shown)
     nodes = [_node_object(work, node, live) for node in work.nodes]
@@ -118,7 +120,12 @@ def status_object(cib: Cib, live: Json | None, wall: datetime) -> tuple[dict[str
         },
         "fence_limits": limits_object(work, cib),
         "failures": [_failure_object(failure) for failure in work.failures],
-        "unpromoted": unpromoted,
+        "unpromoted": list(unpromoted),
+        "promotion_waits": {
+            id: wait._asdict()
+            for id, instances in unpromoted.items()
+            if (wait := promotion_wait(work, instances))
+        },
         "not_meant_to_run": sorted(not_meant_to_run(cib, wall))
         if (why or unpromoted) and not fault
         else [],
@@ -136,14 +143,14 @@ def _is_stopped(work: WorkingSet, id: str) -> bool:
     return id in work.by_id and not work.by_id[id].active
 
 
-def _unpromoted(work: WorkingSet) -> Iterator[str]:
-    """Yield the primitives of promotable clones that run, and lack their promoted instance."""
+def _unpromoted(work: WorkingSet) -> Iterator[tuple[str, list[Primitive]]]:
+    """Yield the id and the active instances of each primitive that lacks its promoted instance."""
     for clone in (each for top in work.resources for each in top.walk()):
         if isinstance(clone, Clone) and clone.promotable and clone.promoted_max and clone.managed:
             every = [*clone.primitives()]
             is_fine = any(one.role == Role.PROMOTED or one.pending_task for one in every)
             if not is_fine and any(one.active and not is_disabled(one) for one in every):
-                yield every[0].base_id
+                yield every[0].base_id, [one for one in every if one.active]
 
 
 def _cluster_object(work: WorkingSet, live: Json | None) -> dict[str, Any]:
@@ -590,7 +597,14 @@ def _idle_problems(value: Json) -> Iterator[dict[str, str]]:
 def _unpromoted_problems(value: Json) -> Iterator[dict[str, str]]:
     for id in value["unpromoted"]:
         severity = "warning" if id in value["not_meant_to_run"] else "critical"
-        yield _problem(severity, f"{id} runs, but no instance is promoted.", f"pcsx why {id}")
+        text = f"{id} runs, but no instance is promoted."
+        if wait := value["promotion_waits"].get(id):
+            # The commands that force stay out of `next`, which alerts present as the thing to do.
+            text += (
+                f" It waits for {listed(wait['nodes'])}, {wait['reason']}. "
+                f"If you accept that: {'; '.join(wait['force'])}"
+            )
+        yield _problem(severity, text, f"pcsx why {id}")
 
 
 def _resource_problems(resource: Json) -> Iterator[dict[str, str]]:

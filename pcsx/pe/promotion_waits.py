@@ -1,0 +1,75 @@
+"""Explains why the agents galera and redis promote no instance: they wait for an absent node.
+
+Both agents only log that. Their parameters and the cluster's state give the same answer.
+"""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Collection, Sequence
+from typing import Final, NamedTuple
+
+from pcsx.cib.edit.properties import properties
+from pcsx.pe.model import Primitive, WorkingSet
+from pcsx.pe.read.parameters import params_of
+from pcsx.values import parse_bool
+
+
+class PromotionWait(NamedTuple):
+    """The awaited *nodes*, the *reason* with its risk, and commands that *force* a promotion."""
+
+    nodes: list[str]
+    reason: str
+    force: list[str]
+
+
+def promotion_wait(work: WorkingSet, instances: Sequence[Primitive]) -> PromotionWait | None:
+    """Return the wait of a clone whose active *instances* are all unpromoted, if it is known."""
+    first = instances[0]
+    explain = _AGENTS.get(first.agent)
+    if explain is None or first.in_bundle:
+        return None
+    return explain(work, first, {node.name for each in instances for node in each.active})
+
+
+def _galera(work: WorkingSet, first: Primitive, present: Collection[str]) -> PromotionWait | None:
+    """The agent compares the last commits of all servers, unless one was the last to stop."""
+    id, params = first.base_id, params_of(work, first, first.active[0])
+    hosts = params.get("wsrep_cluster_address", "").removeprefix("gcomm://").replace(",", " ")
+    pairs = (pair.partition(":") for pair in params.get("cluster_host_map", "").split(";"))
+    names = {host.strip(): node.strip() for node, _, host in pairs}
+    nodes = {host: names.get(host, host) for host in hosts.split()}
+    absent = [node for node in nodes.values() if node not in present]
+    kept = ",".join(host for host, node in nodes.items() if node in present)
+    has_founder = any(
+        node.attrs.get(f"{id}-safe-to-bootstrap") == "1" or f"{id}-bootstrap" in node.attrs
+        for node in work.nodes
+        if node.name in present
+    )
+    if not absent or not kept or has_founder:
+        return None
+    return PromotionWait(
+        absent,
+        "where the newest commits may be. Going on without them may lose acknowledged commits",
+        [
+            *(f"pcsx resource ban {first.top.id} {node}" for node in absent if work.node_of(node)),
+            f"pcsx resource update {id} {shlex.quote(f'wsrep_cluster_address=gcomm://{kept}')}",
+        ],
+    )
+
+
+def _redis(work: WorkingSet, first: Primitive, present: Collection[str]) -> PromotionWait | None:
+    """With `wait_last_known_master`, a server that has just started yields to the last primary."""
+    name = f"{first.base_id}_REPL_INFO"
+    last = properties(work.cib.cib).get(name, "")
+    waits = parse_bool(params_of(work, first, first.active[0]).get("wait_last_known_master", ""))
+    if not waits or not last or last in present:
+        return None
+    return PromotionWait(
+        [last],
+        "the last primary. Going on without it loses the writes that the new primary lacks",
+        [f"pcsx property set {name}={min(present)}"],
+    )
+
+
+_AGENTS: Final = {("ocf", "heartbeat", "galera"): _galera, ("ocf", "heartbeat", "redis"): _redis}

@@ -1,0 +1,61 @@
+"""Status names the node that galera or redis waits for, the risk, and the commands that force."""
+
+from __future__ import annotations
+
+import pytest
+
+from pcsx.pe.state import status_object
+from tests.pe.small import NOON, clone, cluster, history, operation, primitive
+
+PLAIN = "db runs, but no instance is promoted."
+GALERA = "wsrep_cluster_address=gcomm://a,b,c"
+REDIS = "wait_last_known_master=true"
+
+
+def problem(agent: str, params: str, **more) -> str:
+    """Return the problem of a database that is unpromoted on a and b, while c is lost."""
+    server = primitive("db", params=params).replace(
+        'provider="pacemaker" type="Dummy"', f'provider="heartbeat" type="{agent}"'
+    )
+    started = history("db", operation("db", "start", 2), agent=f"ocf heartbeat {agent}")
+    cib = cluster(
+        clone("all", server, "promotable=true"),
+        nodes="a b c", lost="c", histories=dict.fromkeys("ab", started), **more,
+    )  # fmt: skip
+    (found,) = (
+        one for one in status_object(cib, None, NOON)[0]["problems"] if PLAIN in one["text"]
+    )
+    assert (found["severity"], found["next"]) == ("critical", "pcsx why db")
+    return found["text"]
+
+
+@pytest.mark.parametrize(
+    ("params", "kept"),
+    [(GALERA, "a,b"), ("wsrep_cluster_address=gcomm://x,y,z cluster_host_map=a:x;b:y;c:z", "x,y")],
+)
+def test_galera_waits_for_every_absent_server(params: str, kept: str):
+    text = problem("galera", params)
+    assert "It waits for c, " in text and "may lose acknowledged commits" in text
+    assert text.endswith(
+        f"pcsx resource ban all c; pcsx resource update db wsrep_cluster_address=gcomm://{kept}"
+    )
+
+
+def test_redis_waits_for_its_last_primary():
+    text = problem("redis", REDIS, options="db_REPL_INFO=c")
+    assert "It waits for c, the last primary" in text
+    assert text.endswith("pcsx property set db_REPL_INFO=a")
+
+
+@pytest.mark.parametrize(
+    ("agent", "params", "more"),
+    [
+        ("galera", GALERA, {"attributes": {"b": "db-safe-to-bootstrap=1"}}),
+        ("galera", "wsrep_cluster_address=gcomm://a,b", {}),
+        ("redis", REDIS, {"options": "db_REPL_INFO=b"}),
+        ("redis", REDIS, {}),
+        ("redis", "", {"options": "db_REPL_INFO=c"}),
+    ],
+)
+def test_no_force_is_offered_where_the_agent_does_not_wait(agent: str, params: str, more):
+    assert problem(agent, params, **more) == PLAIN
