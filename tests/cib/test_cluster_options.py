@@ -189,3 +189,10 @@ def test_a_value_that_never_counts_is_reported():
 def test_a_new_value_does_not_come_under_a_rule():
     cib = set_properties(cib_of(block("w", "batch-limit=1", PAST)), {"migration-limit": "3"})
     assert cluster_options(cib, NOW).migration_limit == 3
+
+
+def test_an_agents_property_is_changed_where_the_agent_reads_it():
+    cib = cib_of(own("no-quorum-policy=stop"), block("redis_replication", "db_REPL_INFO=n1"))
+    changed = set_properties(cib, {"db_REPL_INFO": "n2"})
+    assert property_of(changed, "db_REPL_INFO", "redis_replication") == "n2"
+    assert len(changed.tree.xpath("//nvpair[@name='db_REPL_INFO']")) == 1

@@ -15,16 +15,27 @@ def set_properties(cib: Cib, values: Pairs) -> Cib:
     """Return *cib* with the cluster options *values*. An empty value removes one.
 
     Pairs that would compete with a new value are removed: those with another name of the option,
-    and those in other sets. Pairs under a rule stay, if the option takes rules.
+    and those in other sets. Pairs under a rule stay, if the option takes rules. Another program's
+    property is changed in the set in which that program reads it.
     """
 
     def change(conf: Element) -> None:
         target = _own_set(conf)
         for name, value in values.items():
             _remove_rivals(conf, target, name, value)
-            put_pairs(conf, target, {name: value}, as_given=True)
+            for block in _sets_with_foreign(conf, name) or [target]:
+                put_pairs(conf, block, {name: value}, as_given=True)
 
     return edited(cib, change)
+
+
+def _sets_with_foreign(conf: Element, name: str) -> list[Element]:
+    """Return the sets without a rule that have *name*, if it is another program's property."""
+    return [
+        setting.block
+        for setting in settings_under(conf)
+        if setting.name == name and setting.option is None and setting.rule is None
+    ]
 
 
 def _own_set(conf: Element) -> Element:

@@ -172,9 +172,9 @@ def _is_watched(value: str, cib: Cib) -> bool:
 
 
 def _faults(values: Mapping[str, str], cib: Cib, *, idempotent: bool) -> Iterator[Finding]:
-    there = {
-        each.key for conf in cib.tree.iterfind("configuration") for each in settings_under(conf)
-    }
+    settings = [one for conf in cib.tree.iterfind("configuration") for one in settings_under(conf)]
+    there = {each.key for each in settings}
+    of_agents = {each.name for each in settings if each.block.get("id") != BOOTSTRAP}
     settable = sorted({o.name for o in options.CLUSTER.values() if not o.internal})
     for name, value in values.items():
         option = options.CLUSTER.get(name)
@@ -199,6 +199,8 @@ def _faults(values: Mapping[str, str], cib: Cib, *, idempotent: bool) -> Iterato
                 name,
                 f"invalid cluster property option '{name}': the cluster writes it itself",
             )
+        elif option is None and name in of_agents:
+            continue
         elif option is None:
             yield Finding.error(
                 "property-unknown",
