@@ -13,6 +13,7 @@ reads all but secrets.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from enum import IntEnum
 from typing import Final
@@ -41,6 +42,8 @@ class Mode(IntEnum):
 _MODES: Final = {"read": Mode.READ, "write": Mode.WRITE, "deny": Mode.DENY}
 _READS: Final = (Mode.READ, Mode.WRITE)
 _WRITES: Final = (Mode.WRITE,)
+_PLAIN_PATH: Final = re.compile(r"/|/cib((?:/[a-z_][a-z_-]{0,40}){0,8})")
+"""An XPath that only names each element on the way from the root. It is followed, not evaluated."""
 HIDDEN_DIGEST: Final = "hidden"
 """The digest of an operation for a subject who may not read all parameters."""
 
@@ -153,6 +156,17 @@ def has_roles(cib: Cib, name: str) -> bool:
     return is_enabled(cib) and any(True for _ in permissions)
 
 
+def uses_xpath(cib: Cib, subject: Subject) -> bool:
+    """Return whether the rights of *subject* depend on an XPath that must be evaluated."""
+    if not is_limited(cib, subject) or not is_enabled(cib):
+        return False
+    acls = cib.tree.find("configuration/acls")
+    permissions = [*_permissions_of(acls, subject.node.name)] if subject.node is not None else []
+    if not subject.is_privileged:
+        permissions += _permissions_of(acls, subject.account, subject.groups)
+    return not all(_PLAIN_PATH.fullmatch(each.get("xpath") or "/") for each in permissions)
+
+
 def can(cib: Cib, subject: Subject, xpath: str, mode: Mode) -> bool:
     """Return whether *subject* has the permission *mode* for all elements that *xpath* selects.
 
@@ -250,10 +264,10 @@ def _selected(tree: etree._Element, permission: etree._Element) -> list[etree._E
 
 def _elements(tree: etree._Element, xpath: str) -> list[etree._Element]:
     """Return the elements that *xpath* selects, or that have a selected attribute."""
+    if plain := _PLAIN_PATH.fullmatch(xpath.strip()):  # the document stands for its root
+        return tree.findall(f".{plain[1] or ''}")
     if fault := xpath_fault(xpath):
         raise BadXPath(fault)
-    if xpath.strip() == "/":  # the document stands for its root, and lxml does not return it
-        return [tree]
     found = (
         item if isinstance(item, etree._Element) else _owner(item) for item in select(tree, xpath)
     )

@@ -2,22 +2,30 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from functools import lru_cache
 from typing import Final
 
 from lxml import etree
 
+from pcsx.cib.document import Cib
 from pcsx.cib.xpaths import BadXPath, select
 from pcsx.errors import Finding
 
 BAD_XPATH: Final = "acl-xpath"
 
 
-def check_permissions(elements: Iterable[etree._Element]) -> Iterator[Finding]:
-    """Yield an error for each permission among *elements* whose XPath is invalid."""
-    for each in elements:
-        xpath = each.get("xpath") if each.tag == "acl_permission" else None
+def check_permissions(cib: Cib, old: Cib | None = None) -> list[Finding]:
+    """Return an error for each permission in *cib* with an invalid XPath, unless *old* has it."""
+    if old is not None and cib.sections and cib.sections.get("acls") == old.sections.get("acls"):
+        return []
+    known = set(_faults(old)) if old is not None else set()
+    return [finding for finding in _faults(cib) if finding not in known]
+
+
+def _faults(cib: Cib) -> Iterator[Finding]:
+    for each in cib.tree.iterfind("configuration/acls//acl_permission"):
+        xpath = each.get("xpath")
         if xpath is not None and (fault := xpath_fault(xpath)):
             name = each.get("id", "")
             effect = "denies everything" if each.get("kind") == "deny" else "allows nothing"

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
+from pcsx.cib.acl_checks import check_permissions
 from pcsx.cib.check import check, new_findings
 from pcsx.cib.document import Cib
 from pcsx.cib.pattern_checks import check_patterns
@@ -19,7 +20,7 @@ def check_cib(cib: Cib) -> list[Finding]:
     """Return all findings of *cib*, from the schema and from the other checks."""
     from pcsx.cib.schema import check_shape  # the schema is not loaded to show a configuration
 
-    return [*check_shape(cib), *check(cib), *check_patterns(cib)]
+    return [*check_shape(cib), *check(cib), *check_permissions(cib), *check_patterns(cib)]
 
 
 def check_change(
@@ -33,12 +34,14 @@ def check_change(
     """Return the findings of *new* that *old* does not have.
 
     *touched* are the only children that differ, if they are known. Without *schema*, the schema is
-    not checked: the functions of `cib.edit` always produce valid elements. A daemon checks
-    without *patterns*.
+    not checked: the functions of `cib.edit` always produce valid elements. A daemon's loop checks
+    without *patterns*, which also leaves out the XPath of permissions.
     """
     if touched is None and new == old:
         return []
-    found = [*new_findings(old, new, touched), *(check_patterns(new, old) if patterns else ())]
+    found = new_findings(old, new, touched)
+    if patterns:
+        found += [*check_permissions(new, old), *check_patterns(new, old)]
     if not schema:
         return found
     from pcsx.cib.schema import new_shape_findings

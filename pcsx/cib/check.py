@@ -16,7 +16,6 @@ from typing import Any, Final, NamedTuple
 
 from lxml import etree
 
-from pcsx.cib.acl_checks import check_permissions
 from pcsx.cib.bundled_alerts import check_bundled_alerts
 from pcsx.cib.checks import check_pairs
 from pcsx.cib.cluster_options import options_from
@@ -869,7 +868,6 @@ INSIDE: Final[tuple[Callable[[_Section], Iterator[Finding]], ...]] = (
     _check_tags,
     _check_together,
     _check_agents,
-    lambda section: check_permissions(section.elements),
     lambda section: check_pairs(section.elements),
     lambda section: check_bundled_alerts(section.elements),
 )

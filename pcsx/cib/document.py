@@ -195,6 +195,10 @@ class Cib:
             self._digest = checksum_of(self._pieces())
         return self._digest
 
+    def __reduce__(self) -> tuple[Callable[[bytes], Cib], tuple[bytes]]:
+        """Have the CIB pickled as its text, so that a child process can return it."""
+        return Cib.from_bytes, (self.packed(),)
+
     @property
     def sections(self) -> dict[str, bytes]:
         """Return the canonical text of each child of `configuration`, by tag, in their order.

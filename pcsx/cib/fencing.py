@@ -6,7 +6,7 @@ they can do.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from dataclasses import field
 from datetime import UTC, datetime
 from functools import lru_cache
@@ -86,18 +86,10 @@ class DeviceLevel:
     pattern: str = ""
     attribute: tuple[str, str] = ("", "")
 
-    def is_for(self, node: str, attributes: Pairs) -> bool:
-        """Return whether the level is for *node*, which has *attributes*."""
-        if self.target:
-            return self.target == node
-        if self.pattern:
-            return _matches(self.pattern, node)
-        return self.attribute[0] != "" and self.attribute in attributes
-
 
 @lru_cache(maxsize=1 << 14)
-def _matches(pattern: str, node: str) -> bool:
-    """Return whether *pattern* matches *node*. The daemon's loop asks this again and again."""
+def pattern_matches(pattern: str, node: str) -> bool:
+    """Return whether *pattern* matches *node*. This may take too long for the daemon's loop."""
     try:
         return compiled(pattern).search(node) is not None
     except BadPattern:
@@ -121,6 +113,8 @@ class Devices:
     watched: tuple[str, ...] | None = None
     """The nodes whose watchdogs count; None means all."""
     node_attributes: tuple[tuple[str, Pairs], ...] = ()
+    matches: Mapping[tuple[str, str], bool] | None = field(default=None, repr=False, compare=False)
+    """The known results of `pattern_matches`. Without them, it is called when needed."""
     _by_id: dict[str, Device] = field(default_factory=dict, repr=False, compare=False)
 
     def __post_init__(self) -> None:
@@ -139,20 +133,39 @@ class Devices:
         """Return the devices of each level for *node*, in their order; empty without levels.
 
         Levels for the node itself override those for a pattern, and these override those for an
-        attribute.
+        attribute. The result is also empty while the node `is_unmatched`.
         """
+        if self.is_unmatched(node):
+            return ()
         attributes = dict(self.node_attributes).get(node, ())
         for way in ("target", "pattern", "attribute"):
             found = [
                 level
                 for level in self.levels
-                if _way(level) == way and level.is_for(node, attributes)
+                if _way(level) == way and self._is_for(level, node, attributes)
             ]
             if found:
                 return tuple(
                     level.devices for level in sorted(found, key=lambda level: level.index)
                 )
         return ()
+
+    def is_unmatched(self, node: str) -> bool:
+        """Return whether the levels of *node* depend on a pattern whose result is unknown."""
+        known = self.matches
+        if known is None or any(level.target == node for level in self.levels):
+            return False
+        patterns = (level.pattern for level in self.levels if _way(level) == "pattern")
+        return any((pattern, node) not in known for pattern in patterns)
+
+    def _is_for(self, level: DeviceLevel, node: str, attributes: Pairs) -> bool:
+        if level.target:
+            return level.target == node
+        if not level.pattern:
+            return level.attribute[0] != "" and level.attribute in attributes
+        if self.matches is None:
+            return pattern_matches(level.pattern, node)
+        return self.matches[level.pattern, node]
 
 
 def _way(level: DeviceLevel) -> str:

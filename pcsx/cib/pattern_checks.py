@@ -9,8 +9,6 @@ from pcsx.cib.document import Cib
 from pcsx.errors import Finding
 from pcsx.patterns import BadPattern, compiled
 
-_ATTRIBUTES = {"constraints": "rsc-pattern", "fencing-topology": "target-pattern"}
-
 
 def check_patterns(cib: Cib, old: Cib | None = None) -> list[Finding]:
     """Return a warning for each invalid pattern in *cib* that *old* does not have."""
@@ -26,12 +24,18 @@ def check_patterns(cib: Cib, old: Cib | None = None) -> list[Finding]:
     return findings
 
 
+def level_patterns(cib: Cib) -> list[tuple[str, str]]:
+    """Return the id of each fencing level that has a pattern, and the pattern."""
+    return _values(cib, "fencing-topology", "target-pattern")
+
+
 def _patterns_in(cib: Cib) -> list[tuple[str, str]]:
-    """Return the id of each element that has a pattern, and the pattern."""
+    return [*_values(cib, "constraints", "rsc-pattern"), *level_patterns(cib)]
+
+
+def _values(cib: Cib, section: str, attribute: str) -> list[tuple[str, str]]:
     texts = cib.sections
-    return [
-        (each.get("id", ""), each.get(attribute, ""))
-        for section, attribute in _ATTRIBUTES.items()
-        if not texts or attribute.encode() in texts.get(section, b"")  # the tree is built on demand
-        for each in cib.tree.iterfind(f"configuration/{section}/*[@{attribute}]")
-    ]
+    if texts and attribute.encode() not in texts.get(section, b""):  # the tree is built on demand
+        return []
+    found = cib.tree.iterfind(f"configuration/{section}/*[@{attribute}]")
+    return [(each.get("id", ""), each.get(attribute, "")) for each in found]

@@ -212,13 +212,23 @@ class Replica:
         self._pending.append((change, after))
         return change
 
+    def copy(self, *checks: Check) -> Replica:
+        """Return a replica in the same state that also calls *checks*, to `judge` elsewhere."""
+        copy = Replica(self._committed, checks=(*self._checks, *checks))
+        copy._sessions, copy._pending = dict(self._sessions), list(self._pending)
+        return copy
+
+    def accept(self, change: Change) -> None:
+        """Accept a *change* that `judge` of a copy with the same `tip` has returned."""
+        self._pending.append((change, self._replayed(change, self.tip)))
+
     def apply(self, change: Change) -> ChangeCommitted:
         """Apply a committed *change*. Raise `Diverged` if the result differs from the leader's."""
         if self._pending and self._pending[0][0] == change:
             after = self._pending.pop(0)[1]
         else:
             self._pending.clear()  # an entry of another leader: changes accepted here are invalid
-            after = self._replayed(change)
+            after = self._replayed(change, self._committed)
         self._committed = after
         result = ChangeCommitted(change.version, change.digest)
         self._sessions.pop(change.client_id, None)
@@ -283,14 +293,12 @@ class Replica:
             "Check whether the configuration already contains it.",
         )
 
-    def _replayed(self, change: Change) -> Cib:
+    def _replayed(self, change: Change, base: Cib) -> Cib:
         version = str(change.version)
-        if self._committed.digest != change.base_digest:
-            raise Diverged(
-                f"the change before {version}", change.base_digest, self._committed.digest
-            )
+        if base.digest != change.base_digest:
+            raise Diverged(f"the change before {version}", change.base_digest, base.digest)
         try:
-            after = apply(self._committed, Patch.from_bytes(change.patch))
+            after = apply(base, Patch.from_bytes(change.patch))
         except (Conflict, Refused) as error:
             raise Diverged(version, change.digest, str(error)) from error
         if after.digest != change.digest or after.version != change.version:

@@ -16,10 +16,9 @@ from typing import Final
 from pcsx.daemon import events
 from pcsx.daemon.effects import Effect, PackedReplies, Reply, SendToHeart
 from pcsx.daemon.member.member import Member
-from pcsx.daemon.requests.dispatch import answerer_of, require_right_to_send
+from pcsx.daemon.requests.dispatch import answerer_of, surely_may_send
 from pcsx.daemon.services.interface import Answerer
 from pcsx.daemon.state.compression import PACK_FROM
-from pcsx.errors import NotAuthorised
 from pcsx.group_wire import NO_ANSWER, Placed, pack_reply
 from pcsx.protocol import HEADER, GroupSend
 from pcsx.ring.codec import Malformed
@@ -153,9 +152,7 @@ class GroupShortcut:
 
     def _admit(self, event: events.Requested, group: str) -> bool:
         """Return whether the client of *event* may send to *group*, and remember if it may."""
-        try:
-            require_right_to_send(self._member, event.caller)
-        except NotAuthorised:
+        if not surely_may_send(self._member, event.caller):
             return False
         if not self._member.services.groups.has_joined(event.client, group):
             return False

@@ -145,7 +145,8 @@ class Brain:
             return effects
         seen = [*self.formation.watch(now), *self.contacts.look(self.member, now)]
         effects += self._outside(seen, now)
-        if self.member is not None and self.formation.running is None:
+        is_quiet = self.formation.running is None and self.requests.unchecked.is_empty
+        if self.member is not None and is_quiet:
             self.shortcut = Shortcut(self.member, self._own_deadline_ms)
         return effects
 

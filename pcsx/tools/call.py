@@ -17,7 +17,6 @@ from functools import cached_property
 from importlib import import_module
 from typing import Any, Final
 
-from pcsx.cib.document import Cib
 from pcsx.lean import dataclass
 from pcsx.patterns import BadPattern, compiled
 from pcsx.pe.model import WorkingSet
@@ -209,16 +208,6 @@ def followed(result: ToolResult, reply: Mapping[str, Any] | str) -> ToolResult:
     else:
         return replace(result, then=None)
     return _as_xml(new, result.request) if result.request else new
-
-
-def packed(result: ToolResult) -> tuple[ToolResult, bytes]:
-    """Return *result* in a form that a child process can send."""
-    return replace(result, cib=None), b"" if result.cib is None else result.cib.packed()
-
-
-def unpacked(result: ToolResult, cib: bytes) -> ToolResult:
-    """Return the result that `packed` got."""
-    return replace(result, cib=Cib.from_bytes(cib) if cib else None)
 
 
 def _run(call: ToolCall, program: Program) -> ToolResult:

@@ -64,9 +64,10 @@ def cibadmin(call: ToolCall) -> ToolResult:
     if command in _FORCED and "force" not in options:
         text = f"--{command} can take the whole configuration away: it needs --force"
         raise ToolError(text, UNSAFE)
-    # A scope or a patch may have an XPath, too.
+    # A scope, a patch, a new permission and the roles of a user may have an XPath, too.
     is_name = options.get("scope", "cib").replace("-", "_").isidentifier()
-    if "xpath" in options or command == "patch" or not is_name:
+    has_permission = "xpath" in options.get("xml-text", "")
+    if options.keys() & {"xpath", "user"} or command == "patch" or has_permission or not is_name:
         call.limit()
     facts = call.facts
     if command == "query":
@@ -109,7 +110,8 @@ def edited(command: str, options: Mapping[str, str], cib: Cib) -> ToolResult:
         raise ToolError(str(refused), INVALID) from None
     if new == cib:
         return ToolResult()
-    if errors := [each.text for each in check_change(cib, new) if each.severity is Severity.ERROR]:
+    found = check_change(cib, new, patterns="xpath" in options.get("xml-text", ""))
+    if errors := [each.text for each in found if each.severity is Severity.ERROR]:
         raise ToolError("\n".join(errors), INVALID)
     if (user := options.get("user")) and any(forbidden_places(cib, new, Subject.of_account(user))):
         return _DENIED

@@ -9,6 +9,7 @@ from __future__ import annotations
 import errno
 import hashlib
 import heapq
+import pickle
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
@@ -513,7 +514,7 @@ class Cluster:
                 self._give(machine, 3, self._node, events.StateWritten(job, still.to_bytes()))
             case out.Search(job, _, work):
                 try:
-                    result = work()
+                    result = pickle.loads(pickle.dumps(work()))
                 except PcsxError as error:
                     result = error
                 self._give(machine, 10, self._node, events.Searched(job, result))

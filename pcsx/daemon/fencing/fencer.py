@@ -64,6 +64,9 @@ SILENCE_MS: Final = 6000
 LISTEN_MS: Final = 50
 """How often to check whether the target is silent, in ms."""
 
+PATTERNS_MS: Final = 1000
+"""Longest wait of a case for the child that matches the patterns of levels, in ms."""
+
 LINGER_MS: Final = 15_000
 """Longest time for which an agent may go on after its target was seen off, in ms."""
 
@@ -157,6 +160,8 @@ class _Case:
     fence: FenceTarget
     began_ms: int
     levels: list[tuple[str, ...]]
+    is_unmatched: bool = False
+    """Whether *levels* may still be replaced, once their patterns are matched."""
     has_chosen: bool = False
     """Whether *levels* were narrowed to those that suit the action."""
     steps: list[_Step] = field(default_factory=list)
@@ -341,6 +346,7 @@ class Fencer:
         if fence.case in self._cases:
             return []
         self._cases[fence.case] = case = _Case(fence, now.ms, self.known.levels(fence.target, now))
+        case.is_unmatched = self.known.devices.is_unmatched(fence.target)
         if fence.delay_ms > 0 and fence.action != "on" and not self._level_off(case, now):
             case.wake_ms = now.ms + fence.delay_ms
         if not case.levels:
@@ -404,6 +410,10 @@ class Fencer:
                 del self._cases[number]
             elif case.contradicted:
                 effects += self._give_up(case, case.contradicted)
+            elif case.is_unmatched:
+                if self._awaits_patterns(case, now):
+                    case.wake_ms = now.ms + LISTEN_MS
+                    break
             elif case.levels:
                 if self._awaits_power(case, now) or self._awaits_metadata(case):
                     case.wake_ms = now.ms + LISTEN_MS
@@ -466,6 +476,14 @@ class Fencer:
                 return True
             if Power.SILENT not in powers:
                 return False
+        return False
+
+    def _awaits_patterns(self, case: _Case, now: Now) -> bool:
+        """Return whether the case waits for the patterns of levels; else set its levels."""
+        target = case.fence.target
+        if self.known.devices.is_unmatched(target) and now.ms < case.began_ms + PATTERNS_MS:
+            return True
+        case.is_unmatched, case.levels = False, self.known.levels(target, now)
         return False
 
     def _awaits_metadata(self, case: _Case) -> bool:

@@ -7,6 +7,7 @@ for a minute.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
+from dataclasses import replace
 from typing import Final
 
 from pcsx.agents import AgentDescription, Exit, Host, Invocation, Outcome, fence_invocation
@@ -85,6 +86,8 @@ class KnownDevices:
         self._lists: dict[str, _Known] = {}
         self._statuses: dict[tuple[str, str], _Known] = {}
         self.sbd_readers: SbdReaders | None = None
+        self.matches: dict[tuple[str, str], bool] = {}
+        """Whether the pattern of a level matches a node, as far as a child has found it."""
 
     # --- the configuration ---
 
@@ -93,7 +96,7 @@ class KnownDevices:
         """Return the configured devices, levels and timeouts. They may be replaced at any time."""
         if self._unread is not None:
             read, self._unread = self._unread, None
-            self.devices = read()
+            self.devices = replace(read(), matches=self.matches)
         return self._known
 
     @devices.setter
@@ -113,6 +116,12 @@ class KnownDevices:
         self._unread = read
 
     def levels(self, target: str, now: Now | None) -> list[tuple[str, ...]]:
+        """Return the sets of devices of which one must succeed as a whole, in their order.
+
+        While the patterns of levels are not matched, only all devices together are surely enough.
+        """
+        if self.devices.is_unmatched(target):
+            return [together] if (together := self.candidates(target, now)) else []
         levels = self.devices.levels_for(target)
         return list(levels or ((id,) for id in self.candidates(target, now)))
 

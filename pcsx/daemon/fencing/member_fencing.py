@@ -6,7 +6,7 @@ reach the `Fencer`, and its results reach the other members, the log, or the sol
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import replace
 from functools import partial
 
@@ -16,11 +16,13 @@ from pcsx.daemon.effects import Effect, Kill, LoadAgent, Spawn
 from pcsx.daemon.fencing.case_json import fencing_of
 from pcsx.daemon.fencing.fencer import Cede, FenceDone, Fencer, FencerEvent, FenceTarget, Withdraw
 from pcsx.daemon.fencing.left_off import LeftOff
+from pcsx.daemon.fencing.level_patterns import LevelPatterns
 from pcsx.daemon.fencing.pair import Pair
 from pcsx.daemon.fencing.pair_duel import SoloEffect
 from pcsx.daemon.fencing.silent_nodes import SilentNodes
 from pcsx.daemon.fencing.switch_on import CASE as SWITCH_ON
 from pcsx.daemon.fencing.unfencing import unfencers
+from pcsx.daemon.owners import Take
 from pcsx.daemon.ports import controller as dc
 from pcsx.daemon.ports.member import Answerer, MemberPort, Then
 from pcsx.daemon.ports.part import (
@@ -52,6 +54,7 @@ class Fences(Part):
         pair: Pair,
         proposals: Proposals,
         member_port: MemberPort,
+        numbers: Callable[[Take], Iterator[int]],
     ) -> None:
         self._cluster_state, self._ring, self._member_port = cluster_state, ring, member_port
         self._proposals = proposals
@@ -62,6 +65,7 @@ class Fences(Part):
         self._waits: dict[int, list[Answerer]] = {}
         self.silent = SilentNodes(cluster_state, ring, fencer, proposals, member_port, self)
         self._left_off = LeftOff(cluster_state, fencer, proposals)
+        self._patterns = LevelPatterns(cluster_state, fencer.known, numbers)
         self.asked: dict[int, tuple[str, list[Answerer]]] = {}
         """Target -> the action whose commit was proposed, and the clients that wait for it."""
 
@@ -73,7 +77,8 @@ class Fences(Part):
     @property
     def deadline_ms(self) -> int | None:
         """Return when to `look` again, if time alone may change the facts."""
-        return earlier(self.pair.deadline_ms(), self._left_off.deadline_ms)
+        due_ms = earlier(self._left_off.deadline_ms, self._patterns.deadline_ms)
+        return earlier(self.pair.deadline_ms(), due_ms)
 
     def news_handlers(self) -> Mapping[type, NewsHandler]:
         """Return the handlers of orders to fence, of closed cases, and of returning nodes."""
@@ -294,7 +299,7 @@ class Fences(Part):
 
     def look(self, now: Now) -> list[Effect]:
         """Check the power of nodes, and in a pair whether the solo rule has anything to do."""
-        effects = self.silent.look(now)
+        effects = self._patterns.look(now) + self.silent.look(now)
         for effect in self._left_off.look(now):
             effects += self.step(effect, now) if isinstance(effect, FenceTarget) else [effect]
         return effects + self._look_at_pair(now) if self.pair.concerned else effects

@@ -202,7 +202,9 @@ class Member:
         )
         fencer.silence_ms = 2 * state.config.timers.down_ms
         pair = Pair(state, ring, fencer, recovered.intents)
-        self.fences = parts.add(Fences(state, ring, fencer, pair, self.proposals, self.member_port))
+        self.fences = parts.add(
+            Fences(state, ring, fencer, pair, self.proposals, self.member_port, numbers)
+        )
         parts.add_machine(fencer, self.fences.step)
         reader = MetadataReader(host, children=numbers(self._read_metadata), metadata=metadata)
         self.metadata_reader = parts.add_machine(reader, self._read_metadata)

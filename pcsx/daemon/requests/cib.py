@@ -16,6 +16,7 @@ from pcsx.daemon.member.answers import cluster_of, nodes_of, rest_of
 from pcsx.daemon.member.member import Member
 from pcsx.daemon.member.reserve_facts import reserve_facts, without_details
 from pcsx.daemon.member.rest_waiters import RestWaiter
+from pcsx.daemon.requests.checked_change import when_checked
 from pcsx.daemon.requests.context import RequestContext, reporting
 from pcsx.daemon.requests.newest import unchanged, when_newest
 from pcsx.daemon.requests.trial_plan import after_trial, must_try
@@ -39,26 +40,32 @@ SETTLE_MS = 150
 """Time in ms for a client's own changes to reach the DC before its wait is answered."""
 
 
-@reporting
-def status(context: RequestContext, _request: GetStatus, _now: Now) -> dict[str, Any]:
-    """Return the cluster, the nodes and the whole CIB, as this node knows them."""
-    document = context.readable(context.member.cluster_state.document())
-    return {**_known(context, document), "cib": document.packed().decode()}
+def status(context: RequestContext, _request: GetStatus, now: Now) -> list[Effect]:
+    """Answer with the cluster, the nodes and the whole CIB, as this node knows them."""
+
+    def answer(document: Cib, _: Now) -> list[Effect]:
+        return context.report(
+            lambda: {**_known(context, document), "cib": document.packed().decode()}
+        )
+
+    return context.with_readable(context.member.cluster_state.document, answer, now)
 
 
 def state(context: RequestContext, request: GetState, now: Now) -> list[Effect]:
     """Answer with the cluster's state, which a worker computes; empty while it is planning."""
     if context.member.controller.is_planning:
         return context.ok({})
-    with reading_input():
-        document = context.readable(context.member.cluster_state.document())
-        known = _known(context, document)
 
-    def then(depicted: Depicted) -> list[Effect]:
+    def then(depicted: Depicted, _: Now) -> list[Effect]:
         return context.ok(depicted.state or {})
 
-    job = context.life_cycle.owners.number(lambda event, _: then(event))
-    return [Depict(job, document, known, now.wall, request.hide_inactive)]
+    def depict(document: Cib, later: Now) -> list[Effect]:
+        with reading_input():
+            known = _known(context, document)
+        job = context.life_cycle.owners.number(then)
+        return [Depict(job, document, known, later.wall, request.hide_inactive)]
+
+    return context.with_readable(context.member.cluster_state.document, depict, now)
 
 
 def next_change(context: RequestContext, request: NextChange, now: Now) -> list[Effect]:
@@ -111,32 +118,37 @@ def cib(context: RequestContext, request: GetCib, now: Now) -> list[Effect]:
         text = "not yet caught up: this node lost its log, and fetches it from the other nodes"
         raise Failed(text, "Try again in a moment, or ask on another node.")
 
-    def read() -> dict[str, Any]:
-        document = (
-            cluster_state.ledger.replica.cib
-            if request.bare
-            else cluster_state.document(as_committed=True)
-        )
-        result: dict[str, object] = {"cib": context.readable(document).to_bytes().decode()}
-        return result if ring.log.caught_up else result | {"behind": True}
+    def whole() -> Cib:
+        if request.bare:
+            return cluster_state.ledger.replica.cib
+        return cluster_state.document(as_committed=True)
 
-    if request.fresh:
-        return when_newest(context, lambda _: context.report(read), now)
-    return context.report(read)
+    def read(later: Now) -> list[Effect]:
+        mark = {} if ring.log.caught_up else {"behind": True}
+
+        def answer(document: Cib, _: Now) -> list[Effect]:
+            return context.report(lambda: {"cib": document.to_bytes().decode(), **mark})
+
+        return context.with_readable(whole, answer, later)
+
+    return when_newest(context, read, now) if request.fresh else read(now)
 
 
 def commit(context: RequestContext, request: Commit, now: Now) -> list[Effect]:
     """Check the change and propose it to the log. Answer when this node has applied it."""
-    subject = context.subject
     if not context.passed:  # else the node that was asked did this
         check_size(request.patch.encode())
-        if subject.node is not None:  # a leader of release 0.2.0 knows only the user
-            with reading_input():
-                require_patch(context.member.ledger.replica.cib, request.patch.encode(), subject)
+        if context.subject.node is not None:  # a leader of release 0.2.0 knows only the user
+            cib = context.member.ledger.replica.cib
+            check = partial(require_patch, cib, request.patch.encode(), context.subject)
+            return context.with_rights(check, lambda _, at: _commit(context, request, at), now)
+    return _commit(context, request, now)
+
+
+def _commit(context: RequestContext, request: Commit, now: Now) -> list[Effect]:
+    subject = context.subject
 
     def propose(member: Member, now: Now, *, is_tried: bool) -> list[Effect]:
-        replica = member.ledger.replica
-        old = replica.tip
         proposal = Proposal(
             base=Version(*request.base),
             base_digest=request.base_digest,
@@ -152,8 +164,12 @@ def commit(context: RequestContext, request: Commit, now: Now) -> list[Effect]:
             if subject.node
             else context.origin or member.cluster_state.name,
         )
-        with reading_input():  # `judge` changes the replica only in its last step
-            judged = replica.judge(proposal, subject.node)
+        return when_checked(context, proposal, partial(decide, member, is_tried), now)
+
+    def decide(
+        member: Member, is_tried: bool, old: Cib, judged: Change | ChangeCommitted, now: Now
+    ) -> list[Effect]:
+        replica = member.ledger.replica
         if isinstance(judged, ChangeCommitted):
             result = _commit_answer(judged.version, judged.digest, changed=judged.changed)
             if judged.changed:

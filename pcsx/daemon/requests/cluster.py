@@ -11,6 +11,7 @@ from typing import Any, Final
 from pcsx.agents.outcome import REASON_MAX
 from pcsx.agents.types import Invocation
 from pcsx.cib import Cib
+from pcsx.cib.access import readable
 from pcsx.cib.history_names import histories_of
 from pcsx.daemon.border import reading_input
 from pcsx.daemon.controller.past_decisions import Decision
@@ -391,7 +392,7 @@ def _decisions_of(member: Member) -> list[dict[str, Any]]:
 def _decision(context: RequestContext, decision: Decision) -> dict[str, Any]:
     document = decision.document()
     if context.subject.is_observer:
-        document = context.readable(Cib.from_bytes(document.encode())).to_bytes().decode()
+        document = readable(Cib.from_bytes(document.encode()), context.subject).to_bytes().decode()
     result = {
         "number": decision.number,
         "node": str(context.member.cluster_state.name),

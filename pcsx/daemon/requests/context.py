@@ -4,15 +4,16 @@ from __future__ import annotations
 
 import json
 from collections.abc import Callable
-from typing import Any
+from typing import Any, TypeVar
 
 from pcsx.cib import Cib
-from pcsx.cib.access import readable
+from pcsx.cib.access import readable, uses_xpath
 from pcsx.cib.subject import Subject
 from pcsx.daemon.border import reading_input
 from pcsx.daemon.contacts.contacts import Contacts
 from pcsx.daemon.contacts.formation import Formation
-from pcsx.daemon.effects import Effect
+from pcsx.daemon.effects import Effect, Search
+from pcsx.daemon.events import Searched
 from pcsx.daemon.joining.original import COPY_CURE
 from pcsx.daemon.joining.start_stop import StartStop
 from pcsx.daemon.life_cycle import LifeCycle
@@ -27,6 +28,7 @@ from pcsx.protocol import Request
 from pcsx.values import Now
 
 Handler = Callable[["RequestContext", Any, Now], "list[Effect]"]
+_T = TypeVar("_T")
 
 
 @dataclass(frozen=True, slots=True)
@@ -39,7 +41,7 @@ class NodePort:
     start_stop: StartStop
     readable_parts: ReadableParts
     check: Callable[[Request, Subject], None]
-    """Raises `NotAuthorised` if the subject lacks the right for the request."""
+    """Raises `NotAuthorised` if the subject lacks the right for the request. See `with_rights`."""
     serve: Callable[[dict[str, Any] | Request, RequestContext, Now], list[Effect]]
     """Serves a further request."""
 
@@ -146,9 +148,47 @@ class RequestContext:
         self.answer = member.forwards.to_leader.retrying(asked)
         return here(member)
 
-    def readable(self, document: Cib) -> Cib:
-        """Return the part of *document* that the user may read; raise `NotAuthorised` if none."""
-        return readable(document, self.subject)
+    def in_child(
+        self, work: Callable[[], _T], then: Callable[[_T, Now], list[Effect]]
+    ) -> list[Effect]:
+        """Have a child process do *work*, which may take long; pass its result to *then*."""
+        member = self.member
+
+        def searched(event: Searched, now: Now) -> list[Effect]:
+            try:
+                if isinstance(event.result, PcsxError):
+                    raise event.result
+                if self.life_cycle.member is not member:
+                    raise NoCluster("this node left the cluster before it answered")
+                return then(event.result, now)
+            except PcsxError as error:
+                return self.fail(error)
+
+        return [Search(self.life_cycle.owners.number(searched), self.user, work)]
+
+    @property
+    def uses_xpath(self) -> bool:
+        """Return whether only a child process may find the subject's rights."""
+        return uses_xpath(self.member.ledger.replica.cib, self.subject)
+
+    def with_rights(
+        self, work: Callable[[], _T], then: Callable[[_T, Now], list[Effect]], now: Now
+    ) -> list[Effect]:
+        """Pass the result of *work*, which applies the subject's roles, to *then*.
+
+        *work* changes no state. It is done `in_child` if the roles have an XPath.
+        """
+        if self.uses_xpath:
+            return self.in_child(work, then)
+        with reading_input():
+            result = work()
+        return then(result, now)
+
+    def with_readable(
+        self, document: Callable[[], Cib], then: Callable[[Cib, Now], list[Effect]], now: Now
+    ) -> list[Effect]:
+        """Pass the part of *document* that the user may read to *then*, or fail if none."""
+        return self.with_rights(lambda: readable(document(), self.subject), then, now)
 
     def on_node(self, name: str, here: Callable[[Member], list[Effect]], now: Now) -> list[Effect]:
         """Call *here* if *name* is this node or empty; else forward the request to that node.

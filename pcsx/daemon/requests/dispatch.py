@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import json
+from dataclasses import replace
 from typing import Any, Final
 
+from pcsx.cib.access import uses_xpath
 from pcsx.cib.subject import DAEMON, AskingNode, Subject
 from pcsx.daemon import events
 from pcsx.daemon.border import reading_input
@@ -25,10 +27,11 @@ from pcsx.daemon.requests.remote_rights import (
     remote_node,
     require_served,
 )
+from pcsx.daemon.requests.rights_queue import RightsQueue, UncheckedRequest
 from pcsx.daemon.requests.story import record_when_done
 from pcsx.daemon.requests.table import TABLE
 from pcsx.daemon.requests.tool_rights import ReadableParts
-from pcsx.daemon.rights import require_right
+from pcsx.daemon.rights import OPEN, Right, require_right
 from pcsx.daemon.services.interface import Answerer
 from pcsx.errors import Failed, NoCluster, NotAuthorised, PcsxError
 from pcsx.group_wire import NO_ANSWER, Arrived, Placed
@@ -74,10 +77,16 @@ def answerer_of(sent: events.Requested) -> Answerer:
     return answer
 
 
-def require_right_to_send(member: Member, caller: events.Caller) -> None:
-    """Raise `NotAuthorised` if *caller* may not send messages to groups."""
+def surely_may_send(member: Member, caller: events.Caller) -> bool:
+    """Return whether *caller* may send messages to groups, as far as that needs no XPath."""
     cib, subject = member.ledger.replica.cib, Subject.of_account(caller.user, caller.groups)
-    require_right(cib, member.cluster_state.document, _SEND_RIGHT, GroupSend.do, subject)
+    if uses_xpath(cib, subject):
+        return False
+    try:
+        require_right(cib, member.cluster_state.document, _SEND_RIGHT, GroupSend.do, subject)
+    except NotAuthorised:
+        return False
+    return True
 
 
 class RequestDispatch:
@@ -92,6 +101,7 @@ class RequestDispatch:
         )
         self._open: dict[tuple[int, int], RequestContext] = {}
         """Requests of local clients without a last answer, by client and number."""
+        self.unchecked = RightsQueue(life_cycle.owners, self._require)
 
     def requested(self, event: events.Requested, now: Now) -> list[Effect]:
         """Serve a request of a local client."""
@@ -150,15 +160,20 @@ class RequestDispatch:
     ) -> list[Effect]:
         """Serve a message to a group, which needs no `RequestContext`."""
         answer, effects = answerer_of(event), member.follow(now)
-        try:
-            require_right_to_send(member, event.caller)
-            return effects + member.services.ask(event.client, event.caller.pid, request, answer)
-        except PcsxError as error:
-            return effects + answer(error, True)
+        subject = Subject.of_account(event.caller.user, event.caller.groups)
+
+        def send(_: Now) -> list[Effect]:
+            return member.services.ask(event.client, event.caller.pid, request, answer)
+
+        unchecked = UncheckedRequest(
+            event.client, _SEND_RIGHT, GroupSend.do, send, lambda error: answer(error, True)
+        )
+        return effects + self._if_allowed(subject, unchecked, now)
 
     def client_gone(self, event: events.ClientGone, _now: Now) -> list[Effect]:
         """End the requests of a client whose connection has closed."""
         effects: list[Effect] = []
+        self.unchecked.client_gone(event.client)
         for key in [key for key in self._open if key[0] == event.client]:
             effects += self.node_port.formation.client_gone(self._open.pop(key).request)
         member = self._life_cycle.member
@@ -238,16 +253,43 @@ class RequestDispatch:
                 effects += member.follow(now)
             context.request = request
             with reading_input():
-                self.check(request, context.subject)
-            record_when_done(context)
-            handle, _ = TABLE[type(request)]
-            effects += handle(context, request, now)
+                right = self._right_for(request, context.subject)
         except PcsxError as error:
-            effects += context.answer(error, True)
-        return effects
+            return effects + context.fail(error)
+
+        def handle(later: Now) -> list[Effect]:
+            record_when_done(context)
+            return TABLE[type(request)][0](context, request, later)
+
+        unchecked = UncheckedRequest(context.client, right, request.do, handle, context.fail)
+        return effects + self._if_allowed(context.subject, unchecked, now)
+
+    def _if_allowed(self, subject: Subject, request: UncheckedRequest, now: Now) -> list[Effect]:
+        """Serve *request* if *subject* has its right: at once, or after a child has checked it."""
+        cib, member = self._life_cycle.last_cib, self._life_cycle.member
+
+        def serve(later: Now, *, is_checked: bool = True) -> list[Effect]:
+            try:
+                if self._life_cycle.member is not member:
+                    raise NoCluster("this node left or entered the cluster before it answered")
+                if not is_checked:
+                    with reading_input():
+                        self._require(request.right, request.do, subject)
+                return request.serve(later)
+            except PcsxError as error:
+                return request.fail(error)
+
+        needs_child = request.right is not OPEN and cib is not None and uses_xpath(cib, subject)
+        if needs_child or self.unchecked.has(subject):
+            return self.unchecked.add(subject, replace(request, serve=serve))
+        return serve(now, is_checked=False)
 
     def check(self, request: Request, subject: Subject) -> None:
-        """Raise `NotAuthorised` if *subject* lacks the right for *request*.
+        """Raise `NotAuthorised` if *subject* lacks the right for *request*."""
+        self._require(self._right_for(request, subject), request.do, subject)
+
+    def _right_for(self, request: Request, subject: Subject) -> Right:
+        """Return the right that *request* needs; raise `NotAuthorised` if none would do.
 
         A stopped node goes by its last configuration. The lobby has no access lists.
         """
@@ -256,8 +298,10 @@ class RequestDispatch:
         _, right = TABLE[type(request)]
         member, cib = self._life_cycle.member, self._life_cycle.last_cib
         if member is None and not self._life_cycle.cluster:
-            return
-        if cib is not None and is_own_business(request, subject, cib):
-            return
+            return OPEN
+        return OPEN if cib is not None and is_own_business(request, subject, cib) else right
+
+    def _require(self, right: Right, do: str, subject: Subject) -> None:
+        member = self._life_cycle.member
         document = member.cluster_state.document if member is not None else None
-        require_right(cib, document, right, request.do, subject)
+        require_right(self._life_cycle.last_cib, document, right, do, subject)

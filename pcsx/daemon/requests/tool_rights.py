@@ -16,6 +16,7 @@ from pcsx.cib.subject import Subject
 from pcsx.cib.transient import PRIVATE, Delay, Update
 from pcsx.daemon.executor.attributes import AttributeEvent
 from pcsx.errors import NotAuthorised
+from pcsx.lean import dataclass
 from pcsx.tools.port import NodeFacts, ToolFacts
 
 _OF_THE_RING: Final = ("crm_node", "pacemakerd")
@@ -34,9 +35,7 @@ class ReadableParts:
         self._parts: dict[Subject, Cib] = {}
 
     def of(self, cib: Cib, subject: Subject) -> Cib:
-        """Return the part of *cib* that *subject* may read; raise `NotAuthorised` if none."""
-        if not _is_only_agent(cib, subject):
-            return readable(cib, subject)
+        """Return the part of *cib* for *subject*, which has only the rights of agents."""
         assert subject.node is not None
         # Without roles, the part depends only on the node's resources.
         key = Subject("root", node=replace(subject.node, name=""))
@@ -47,43 +46,68 @@ class ReadableParts:
         return self._parts[key]
 
 
-def visible(facts: ToolFacts, tool: str, subject: Subject, parts: ReadableParts) -> ToolFacts:
-    """Return the *facts* that *subject* may read with *tool*; raise `NotAuthorised` if none."""
-    if not is_limited(facts.cib, subject) or tool in _OF_THE_RING:
-        return facts
-    document = cache(lambda: readable(facts.document(), subject))
-    if _is_only_agent(facts.cib, subject):
-        assert subject.node is not None
-        fencings = tuple if subject.node.is_container else facts.fencings
-        return replace(
-            facts, cib=parts.of(facts.cib, subject), document=document, fencings=fencings
-        )
+@dataclass(frozen=True, slots=True)
+class RoleView:
+    """The configuration and the whole CIB, as far as the roles of a subject show them."""
+
+    cib: Cib
+    document: Cib
+    has_whole_status: bool
+
+
+def role_view(facts: ToolFacts, tool: str, subject: Subject) -> RoleView | None:
+    """Return the view of *subject*; None if no role matters. Raise `NotAuthorised` if empty."""
+    if not _is_filtered(facts, tool, subject) or _is_only_agent(facts.cib, subject):
+        return None
+    whole = facts.document()
+    document = readable(whole, subject)
     try:
-        cib = parts.of(facts.cib, subject)
+        cib = readable(facts.cib, subject)
     except NotAuthorised:  # a role may show only the status section
-        cib = document()
+        cib = document
+    return RoleView(cib, document, can(whole, subject, "/cib/status | /cib/status//*", Mode.READ))
+
+
+def _is_filtered(facts: ToolFacts, tool: str, subject: Subject) -> bool:
+    return is_limited(facts.cib, subject) and tool not in _OF_THE_RING
+
+
+def visible(
+    facts: ToolFacts, tool: str, subject: Subject, parts: ReadableParts, view: RoleView | None
+) -> ToolFacts:
+    """Return the *facts* that *subject* may read with *tool*. *view* is their `role_view`."""
+    if not _is_filtered(facts, tool, subject):
+        return facts
+    if view is None:
+        assert subject.node is not None
+        return replace(
+            facts,
+            cib=parts.of(facts.cib, subject),
+            document=cache(lambda: readable(facts.document(), subject)),
+            fencings=tuple if subject.node.is_container else facts.fencings,
+        )
+    cib, document = view.cib, view.document
     shown = set(primitives(cib))
     histories = {
         (state.get("uname"), each.get("id", "").partition(":")[0])
-        for state in document().tree.iterfind("status/node_state")
+        for state in document.tree.iterfind("status/node_state")
         for each in state.iterfind("lrm/lrm_resources/lrm_resource")
     }
-    sees_status = can(facts.document(), subject, "/cib/status | /cib/status//*", Mode.READ)
 
     def is_shown(node: str, resource: str) -> bool:
         id = resource.partition(":")[0]
         return id in shown and (node, id) in histories
 
     def of_node(node: NodeFacts) -> NodeFacts:
-        if sees_status:
+        if view.has_whole_status:
             return node
-        names = transient_attributes(document(), node.name)
+        names = transient_attributes(document, node.name)
         return replace(node, attributes={n: v for n, v in node.attributes.items() if n in names})
 
     return replace(
         facts,
         cib=cib,
-        document=document,
+        document=lambda: document,
         nodes=tuple(map(of_node, facts.nodes)),
         remotes=tuple(map(of_node, facts.remotes)),
         running=lambda: tuple(e for e in facts.running() if is_shown(e.node, e.resource)),

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
 from typing import Any, Final
@@ -14,8 +13,7 @@ from pcsx.cib.secrets import with_secrets
 from pcsx.cib.status import placed
 from pcsx.cib.transient import PRIVATE, Update
 from pcsx.daemon.border import reading_input
-from pcsx.daemon.effects import Effect, Search
-from pcsx.daemon.events import Searched
+from pcsx.daemon.effects import Effect
 from pcsx.daemon.executor.attributes import merged
 from pcsx.daemon.executor.running import running_on
 from pcsx.daemon.fencing.case_json import fencing_of
@@ -24,10 +22,10 @@ from pcsx.daemon.member.message_size import check_attributes
 from pcsx.daemon.requests.cib import commit
 from pcsx.daemon.requests.context import RequestContext
 from pcsx.daemon.requests.newest import when_newest
-from pcsx.daemon.requests.tool_rights import require_attributes, visible
+from pcsx.daemon.requests.tool_rights import RoleView, require_attributes, role_view, visible
 from pcsx.daemon.state.remote_registry import RemoteEntry
 from pcsx.daemon.state.reserve_reports import OF_DAEMONS
-from pcsx.errors import NoCluster, PcsxError
+from pcsx.errors import PcsxError
 from pcsx.plain_text import command_line
 from pcsx.protocol import Commit, Request, Tool
 from pcsx.redact import redacted_words
@@ -38,9 +36,7 @@ from pcsx.tools.call import (
     ToolCall,
     answer,
     followed,
-    packed,
     program_of,
-    unpacked,
 )
 from pcsx.tools.exits import UNSUPPORTED
 from pcsx.tools.port import NodeFacts, Running, ToolFacts, ToolResult
@@ -60,11 +56,18 @@ def tool(
     A write that changes nothing is tried again on the newest configuration, so it needs quorum. An
     agent's is not: agents repeat their writes, and a stop must not fail for the lack of quorum.
     """
-    member, subject = context.member, context.subject
-    whole = replace(facts_of(member), wall=now.wall)
+    whole = replace(facts_of(context.member), wall=now.wall)
     if context.origin:  # a remote node, whose tools speak of that node
         whole = replace(whole, me=context.origin)
-    facts = visible(whole, request.tool, subject, context.node.readable_parts)
+    view = partial(role_view, whole, request.tool, context.subject)
+    return context.with_rights(view, partial(_run, context, request, whole, is_newest), now)
+
+
+def _run(
+    context: RequestContext, request: Tool, whole: ToolFacts, is_newest: bool,
+    view: RoleView | None, now: Now,
+) -> list[Effect]:  # fmt: skip
+    facts = visible(whole, request.tool, context.subject, context.node.readable_parts, view)
 
     def call(*, in_child: bool) -> ToolResult:
         if request.tool not in _PROGRAMS:
@@ -80,50 +83,42 @@ def tool(
         try:
             result = call(in_child=False)
         except NeedsChild:
-            return _in_a_child(context, partial(call, in_child=True), then)
+            return context.in_child(partial(call, in_child=True), then)
         except NeedsCaller:
             refusal = ToolResult(UNSUPPORTED, stderr=f"{request.tool}: {_ELSEWHERE}\n")
             return context.ok(_reply(refusal) | {"local": True})
     return then(result, now)
 
 
-def _in_a_child(
-    context: RequestContext,
-    call: Callable[[], ToolResult],
-    then: Callable[[ToolResult, Now], list[Effect]],
-) -> list[Effect]:
-    """Have a child process make the *call*, which may take long; pass its result to *then*."""
-    member = context.member
-
-    def searched(event: Searched, now: Now) -> list[Effect]:
-        try:
-            if isinstance(event.result, PcsxError):
-                raise event.result
-            if context.life_cycle.member is not member:
-                raise NoCluster("this node left the cluster before it answered")
-            return then(unpacked(*event.result), now)
-        except PcsxError as error:
-            return context.fail(error)
-
-    job = context.life_cycle.owners.number(searched)
-    return [Search(job, context.user, lambda: packed(call()))]
-
-
 def _carry_out(
     context: RequestContext, request: Tool, whole: ToolFacts, base: Cib, result: ToolResult,
     now: Now, *, is_newest: bool,
 ) -> list[Effect]:  # fmt: skip
-    """Make the changes in *result*, which the tool has made from *base*, and answer."""
-    member, subject = context.member, context.subject
+    """Check the rights for *result*, which the tool has made from *base*, and apply it."""
     with reading_input():
         is_unchanged = result.cib is not None and result.cib == base
     if is_unchanged:
         if not (is_newest or is_agent(dict(request.env))):
             return when_newest(context, partial(tool, context, request, is_newest=True), now)
         result = replace(result, cib=None)
-    require_attributes(whole, result.transient, subject)
-    if result.then is not None:
-        context.node.check(result.then, subject)
+
+    def require() -> None:
+        require_attributes(whole, result.transient, context.subject)
+        if result.then is not None:
+            context.node.check(result.then, context.subject)
+
+    apply = partial(_apply, context, request, whole, base, result)
+    if result.transient or result.then is not None:
+        return context.with_rights(require, lambda _, later: apply(later), now)
+    return apply(now)
+
+
+def _apply(
+    context: RequestContext, request: Tool, whole: ToolFacts, base: Cib, result: ToolResult,
+    now: Now,
+) -> list[Effect]:  # fmt: skip
+    """Make the changes in *result*, and answer."""
+    member = context.member
     for node in (*whole.nodes, *whole.remotes) if result.transient else ():
         # All changes are checked before the first one is sent, because none can be undone.
         updates = (e for e in result.transient if isinstance(e, Update) and e.node == node.id)

@@ -25,7 +25,7 @@ from pcsx.redact import redacted_words
 from pcsx.shell.core.files import read_bytes, write_bytes, xml_of
 from pcsx.shell.sources import shadows
 from pcsx.shell.sources.file import FileSource
-from pcsx.tools.call import NeedsChild, NeedsDaemon, ToolCall, answer, finished, packed, unpacked
+from pcsx.tools.call import NeedsChild, NeedsDaemon, ToolCall, answer, finished
 from pcsx.tools.exits import CANNOT_CREATE, DISCONNECTED, ERROR, NO_INPUT, NO_SUCH, ToolError
 from pcsx.tools.local import launcher
 from pcsx.tools.local.files import changed_file, facts_of
@@ -65,7 +65,7 @@ class LocalHost:
             from pcsx.tools.local.limits import limited
 
             again = ToolCall(call.name, call.words, call.env, host=self, in_child=True)
-            result = unpacked(*limited(lambda: packed(answer(again))))
+            result = limited(lambda: answer(again))
         if result.cib is None and result.then is None and not result.transient:
             return result
         facts = self.facts()

@@ -1,0 +1,74 @@
+"""Has a child process match the patterns of fencing levels with the nodes' names, in advance."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping
+from functools import partial
+from itertools import product
+from typing import Final
+
+from pcsx.cib import Cib
+from pcsx.cib.fencing import pattern_matches
+from pcsx.cib.pattern_checks import level_patterns
+from pcsx.daemon.effects import Effect, Search
+from pcsx.daemon.events import Searched
+from pcsx.daemon.fencing.known_devices import KnownDevices
+from pcsx.daemon.owners import Take
+from pcsx.daemon.state.cluster_state import ClusterState
+from pcsx.errors import PcsxError
+from pcsx.ring.port import Note
+from pcsx.values import Now
+
+RETRY_MS: Final = 10_000
+"""Delay before a child that failed is started again, in ms."""
+_USER: Final = "fencing levels"
+"""The owner of the searches. It is not an account, so no user's searches delay these."""
+
+
+class LevelPatterns:
+    """Keeps `KnownDevices.matches` up to the configuration and the nodes."""
+
+    def __init__(
+        self,
+        cluster_state: ClusterState,
+        known: KnownDevices,
+        numbers: Callable[[Take], Iterator[int]],
+    ) -> None:
+        self._cluster_state, self._known = cluster_state, known
+        self._jobs = numbers(self._matched)
+        self._cib: Cib | None = None
+        self._patterns: list[str] = []
+        self._asked: tuple[list[str], list[str]] | None = None
+        self._is_running = False
+        self.deadline_ms: int | None = None
+        """When to `look` again after a failure."""
+
+    def look(self, now: Now) -> list[Effect]:
+        """Start a child if a pattern or a node is new."""
+        if self._is_running or now.ms < (self.deadline_ms or 0):
+            return []
+        self.deadline_ms, state = None, self._cluster_state
+        if (cib := state.ledger.replica.cib) is not self._cib:
+            self._cib, self._patterns = cib, sorted({pattern for _, pattern in level_patterns(cib)})
+        if not self._patterns:
+            return []
+        names = [str(node.name) for node in state.config.nodes]
+        names += [remote.name for remote in state.ledger.remotes.entries]
+        if (self._patterns, names) == self._asked:
+            return []
+        self._asked, self._is_running = (self._patterns, names), True
+        return [Search(next(self._jobs), _USER, partial(_matches, self._patterns, names))]
+
+    def _matched(self, event: Searched, now: Now) -> list[Effect]:
+        self._is_running = False
+        if not isinstance(event.result, PcsxError):
+            self._known.matches.clear()
+            self._known.matches.update(event.result)
+            return []
+        self._asked, self.deadline_ms = None, now.ms + RETRY_MS
+        text = "the patterns of fencing levels are not matched, so all devices fence together"
+        return [Note("fencer", f"{text}: {event.result}")]
+
+
+def _matches(patterns: list[str], names: list[str]) -> Mapping[tuple[str, str], bool]:
+    return {pair: pattern_matches(*pair) for pair in product(patterns, names)}

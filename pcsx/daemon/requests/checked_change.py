@@ -1,0 +1,53 @@
+"""The leader's check of a change, in a child process if it needs the XPath of access lists."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+from typing import Final
+
+from pcsx.cib import Cib
+from pcsx.cib.access import uses_xpath
+from pcsx.cib.acl_checks import check_permissions
+from pcsx.cib.replica import Change, ChangeCommitted, Proposal
+from pcsx.daemon.border import reading_input
+from pcsx.daemon.effects import Effect
+from pcsx.daemon.ports.member import NotLeading
+from pcsx.daemon.requests.context import RequestContext
+from pcsx.errors import Failed
+from pcsx.values import Now
+
+TRIES_MAX: Final = 200
+"""Most checks of one change. Each is repeated if another change was accepted meanwhile."""
+
+
+def when_checked(
+    context: RequestContext,
+    proposal: Proposal,
+    then: Callable[[Cib, Change | ChangeCommitted, Now], list[Effect]],
+    now: Now,
+    tries: int = 1,
+) -> list[Effect]:
+    """Pass the configuration before *proposal* and the result of `Replica.judge` to *then*."""
+    member, subject = context.member, context.subject
+    old = member.ledger.replica.tip
+    if not (uses_xpath(old, subject) or b"xpath" in proposal.patch):
+        with reading_input():  # `judge` changes the replica only in its last step
+            result = member.ledger.replica.judge(proposal, subject.node)
+        return then(old, result, now)
+
+    def checked(result: Change | ChangeCommitted, later: Now) -> list[Effect]:
+        replica = member.ledger.replica
+        if not member.cluster_state.leading:
+            raise NotLeading(f"{member.cluster_state.name} does not lead any more")
+        if replica.tip is not old:
+            if tries >= TRIES_MAX:
+                text = "the configuration changes faster than rights are checked; nothing was saved"
+                raise Failed(text, "Try again in a moment.")
+            return when_checked(context, proposal, then, later, tries + 1)
+        if isinstance(result, Change):
+            replica.accept(result)
+        return then(old, result, later)
+
+    copy = member.ledger.replica.copy(lambda before, new, *_: check_permissions(new, before))
+    return context.in_child(partial(copy.judge, proposal, subject.node), checked)

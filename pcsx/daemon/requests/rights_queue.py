@@ -1,0 +1,97 @@
+"""Requests that wait while a child process evaluates the XPath in their subject's roles.
+
+The requests of one subject are served in the order of their arrival. Each is checked against the
+state at some moment between its arrival and its service.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from functools import partial
+from typing import Any, Final
+
+from pcsx.cib.subject import Subject
+from pcsx.daemon.effects import Effect, Search
+from pcsx.daemon.events import Searched
+from pcsx.daemon.owners import Owners
+from pcsx.daemon.rights import Right
+from pcsx.errors import Failed, PcsxError, from_json
+from pcsx.lean import dataclass
+from pcsx.values import Now
+
+WAITING_MAX: Final = 4096
+"""Most requests of one subject that wait for the next check."""
+
+
+@dataclass(frozen=True, slots=True)
+class UncheckedRequest:
+    """A request *do* of *client* that needs *right*. Either *serve* or *fail* is called."""
+
+    client: int
+    right: Right
+    do: str
+    serve: Callable[[Now], list[Effect]]
+    fail: Callable[[PcsxError], list[Effect]]
+
+
+class RightsQueue:
+    """The waiting requests. *require* raises if a subject lacks a right; only children call it."""
+
+    def __init__(self, owners: Owners, require: Callable[[Right, str, Subject], None]) -> None:
+        self._owners, self._require = owners, require
+        self._checked: dict[Subject, list[UncheckedRequest]] = {}
+        """The requests whose rights a child checks now."""
+        self._later: dict[Subject, list[UncheckedRequest]] = {}
+
+    @property
+    def is_empty(self) -> bool:
+        """Return whether no request waits."""
+        return not self._checked
+
+    def has(self, subject: Subject) -> bool:
+        """Return whether requests of *subject* wait."""
+        return subject in self._checked
+
+    def add(self, subject: Subject, request: UncheckedRequest) -> list[Effect]:
+        """Serve or fail *request* after the earlier ones of *subject*."""
+        later = self._later.setdefault(subject, [])
+        if len(later) >= WAITING_MAX:
+            text = f"this node is busy: {WAITING_MAX} requests of {subject.name} wait"
+            return request.fail(Failed(text, "Try again in a moment."))
+        later.append(request)
+        return self._check_next(subject)
+
+    def client_gone(self, client: int) -> None:
+        """Drop the requests of *client*, so that it gets no lock or membership after its end."""
+        for requests in (*self._checked.values(), *self._later.values()):
+            requests[:] = [each for each in requests if each.client != client]
+
+    def _check_next(self, subject: Subject) -> list[Effect]:
+        if self.has(subject) or not (requests := self._later.pop(subject, None)):
+            return []
+        self._checked[subject] = requests
+        wanted = {(each.right, each.do) for each in requests}
+        job = self._owners.number(partial(self._answered, subject))
+        return [Search(job, subject.name, partial(self._refusals, subject, wanted))]
+
+    def _refusals(
+        self, subject: Subject, wanted: set[tuple[Right, str]]
+    ) -> dict[tuple[str, str], dict[str, Any]]:
+        refusals = {}
+        for right, do in wanted:
+            try:
+                self._require(right, do, subject)
+            except PcsxError as error:
+                refusals[right.what, do] = error.to_json()
+        return refusals
+
+    def _answered(self, subject: Subject, event: Searched, now: Now) -> list[Effect]:
+        effects: list[Effect] = []
+        for request in self._checked.pop(subject):
+            if isinstance(event.result, PcsxError):
+                effects += request.fail(event.result)
+            elif refusal := event.result.get((request.right.what, request.do)):
+                effects += request.fail(from_json(refusal))
+            else:
+                effects += request.serve(now)
+        return effects + self._check_next(subject)
