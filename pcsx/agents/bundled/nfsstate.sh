@@ -24,6 +24,12 @@ DIRECTORY/nfs. The recipe nfs does so.
 <shortdesc lang="en">Directory of the state</shortdesc>
 <content type="string"/>
 </parameter>
+<parameter name="ip" required="1">
+<longdesc lang="en">The address of the service. ocf:heartbeat:nfsnotify then reports the server's start
+to the clients of NFS 3 under this address. Its source_host would need a name for the address.</longdesc>
+<shortdesc lang="en">Address of the service</shortdesc>
+<content type="string"/>
+</parameter>
 <parameter name="export">
 <longdesc lang="en">A directory that will be exported. It is made if it does not exist.</longdesc>
 <shortdesc lang="en">Exported directory</shortdesc>
@@ -57,23 +63,30 @@ validate() {
         /*[!/]*) ;;
         *) fail 6 "directory must be an absolute path, and not /" ;;
     esac
+    case $OCF_RESKEY_ip in
+        '' | *[!0-9a-fA-F.:]*) fail 6 "ip must be an IP address" ;;
+    esac
 }
 
 # nfsserver unmounts the state as soon as the unit has stopped, so that stop must wait for the daemons.
 # It would wait for itself without the job mode. After a failed start, only the first line acts.
-tie_daemons() {
+# The last word of a record of an NFS 3 client is the name under which sm-notify reports the server's
+# start. The kernel has written the node's name, which the client does not know.
+extend_unit() {
     dropin=$units/nfs-server.service.d/50-pcsx-nfsstate.conf
     text="[Unit]
 PropagatesStopTo=$daemons
 [Service]
+ExecStartPost=-find /var/lib/nfs/statd/sm /var/lib/nfs/statd/sm.bak -type f \\
+    -exec sed -i 's/[^ ]*\$\$/$OCF_RESKEY_ip/' {} +
 ExecStopPost=-systemctl stop --job-mode=ignore-dependencies $daemons"
     [ "$(cat "$dropin" 2> /dev/null)" != "$text" ] || return 0
-    mkdir -p "${dropin%/*}" && echo "$text" > "$dropin" || return 1
+    mkdir -p "${dropin%/*}" && printf '%s\n' "$text" > "$dropin" || return 1
     systemctl daemon-reload || { rm -f "$dropin"; return 1; }
 }
 
 # nfsnotify reads the clients of NFS 3 from statd/, where Red Hat's statd has them. Debian's has them one
-# level up, and uses them up at its start, from the wrong address. Before that, nfsserver copies them to
+# level up, and uses them up at its start, before the address is there. Before that, nfsserver copies them to
 # sm.ha/; so that becomes statd/.
 link_clients() {
     [ -d /var/lib/nfs/statd ] || [ -e "$directory/nfs/sm.ha" ] ||
@@ -90,7 +103,7 @@ start() {
     chmod 700 "$directory" && mkdir -p "$directory/nfs" ${OCF_RESKEY_export:+"$OCF_RESKEY_export"} &&
         link_clients || fail 1 "cannot prepare $directory"
     if [ -d "$units" ]; then
-        tie_daemons || fail 1 "cannot add settings to nfs-server.service"
+        extend_unit || fail 1 "cannot add settings to nfs-server.service"
         # Daemons that run already have the node's own records open. Not every release has them all.
         # shellcheck disable=SC2086
         mountpoint -q /var/lib/nfs || systemctl stop $daemons rpc-statd.service 2> /dev/null

@@ -25,7 +25,7 @@ def ask(tmp_path: Path):
     )
 
     def call(task: str, **given: str) -> Outcome:
-        params = {"directory": f"{tmp_path}/disk/.nfsinfo"} | given
+        params = {"directory": f"{tmp_path}/disk/.nfsinfo", "ip": "192.0.2.82"} | given
         made = invocation_of(Call(("ocf", "pcsx", "nfsstate"), task, "r", (*params.items(),)), host)
         return outcome_of("ocf", task, run(made))
 
@@ -53,7 +53,7 @@ def test_a_link_in_place_of_the_state_is_not_followed(ask, tmp_path: Path):
     assert not list((tmp_path / "units").iterdir())
 
 
-@pytest.mark.parametrize("directory", ["", "/", "state"])
-def test_a_wrong_directory_is_refused_and_stops_without_failure(ask, directory: str):
-    rcs = [ask(task, directory=directory).rc for task in ("validate-all", "start", "stop")]
+@pytest.mark.parametrize("wrong", [{"directory": "/"}, {"directory": "state"}, {"ip": "1/e"}])
+def test_a_wrong_parameter_is_refused_and_stops_without_failure(ask, wrong: dict[str, str]):
+    rcs = [ask(task, **wrong).rc for task in ("validate-all", "start", "stop")]
     assert rcs == [6, 6, 0]
