@@ -26,8 +26,14 @@ UNIMPLEMENTED: Final = 3
 
 QUERIES: Final = {
     "addresses": ("ip", "-json", "address", "show"),
+    "drbd-configuration": ("drbdadm", "dump-xml"),
+    "drbd-disk": ("drbdadm", "dstate", "{}"),
+    "drbd-version": ("drbdadm", "--version"),
     "file-system": ("blkid", "--probe", "--output", "export", "{}"),
+    "mysql-options": ("my_print_defaults", "mysqld", "server", "mariadb", "mariadbd"),
     "unit": ("systemctl", "show", "--property=LoadState,UnitFileState,ActiveState,ExecStart", "{}"),
+    "unit-places": ("systemctl", "show", "--property=User,StateDirectory,Environment", "{}"),
+    "user": ("getent", "passwd", "{}"),
 }
 """Commands that only read, by name. `{}` stands for the caller's argument."""
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 import ipaddress
 import json
 from collections.abc import Iterator
+from pathlib import PurePosixPath
 from typing import Final, NamedTuple
 
 from pcsx.shell.crm.recipes.facts import DEBIAN, RED_HAT, SUSE, MachineFacts
@@ -27,6 +28,11 @@ def install(node: MachineFacts, package: str, *, red_hat: str = "", suse: str = 
     """Return the command that installs Debian's *package*, which others may name otherwise."""
     name = {RED_HAT: red_hat, SUSE: suse}.get(node.distribution) or package
     return f"{_INSTALL[node.distribution]} {name}" if node.distribution else ""
+
+
+def is_within(path: str, directory: str) -> bool:
+    """Return whether *path* is *directory* or lies below it, by their names alone."""
+    return PurePosixPath(path).is_relative_to(directory)
 
 
 def program(node: MachineFacts, name: str, cure: str) -> Iterator[Unmet]:

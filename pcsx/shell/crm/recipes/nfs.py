@@ -1,33 +1,100 @@
-"""The recipe `nfs`."""
+"""The recipe `nfs`: a server whose clients keep their open files and locks when it moves."""
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from itertools import takewhile
+from posixpath import join, normpath
 from typing import Final
 
-from pcsx.shell.crm.recipes.recipe import Recipe, service_values
+from pcsx.cib.document import Cib
+from pcsx.errors import Finding, Refused
+from pcsx.shell.crm.recipes import needs
+from pcsx.shell.crm.recipes.facts import MachineFacts
+from pcsx.shell.crm.recipes.needs import Unmet
+from pcsx.shell.crm.recipes.recipe import Recipe, Values, service_values
 
 _VALUES: Final = """ip: the address
     device: the block device
-    directory: where it is mounted, and what is exported
+    directory: where it is mounted
+    export=: the directory in it that is exported; by default all, where clients see .nfsinfo
     fstype=xfs: the type of the file system
     clients=*: who may mount it
     fsid=1: the number of the export, as on no other"""
 
+# The address comes after the export, or clients would find their files gone. Clients of NFS 3
+# are asked to take their locks again when they can reach it.
 _TEXT: Final = """
 primitive ${id}-fs ocf:heartbeat:Filesystem params device=$device directory=$directory \\
   fstype=$fstype op start timeout=60s op stop timeout=60s op monitor interval=20s timeout=40s
-primitive ${id}-server ocf:heartbeat:nfsserver params nfs_shared_infodir=$directory/.nfsinfo \\
-  op start timeout=40s op stop timeout=20s op monitor interval=10s timeout=20s
-primitive ${id}-export ocf:heartbeat:exportfs params clientspec="$clients" directory=$directory \\
-  fsid=$fsid options="rw,sync" op start timeout=40s op stop timeout=120s \\
-  op monitor interval=10s timeout=20s
+primitive ${id}-state ocf:pcsx:nfsstate params directory=$state ip=$ip export=$exported \\
+  op start timeout=60s op stop timeout=20s op monitor interval=60s timeout=20s
+primitive ${id}-server ocf:heartbeat:nfsserver params nfs_shared_infodir=$state/nfs \\
+  nfs_server_scope=$scope nfs_no_notify=true \\
+  meta pcsx-check-1="interval=5s timeout=10s -- rpcinfo -a 127.0.0.1.8.1 -T tcp 100003 4" \\
+  op start timeout=120s op stop timeout=120s op monitor interval=30s timeout=60s
+primitive ${id}-export ocf:heartbeat:exportfs params clientspec="$clients" directory=$exported \\
+  fsid=$fsid options="rw,sync" rmtab_backup=none unlock_on_stop=false \\
+  op start timeout=40s op stop timeout=120s op monitor interval=30s timeout=40s
 primitive ${id}-ip ocf:heartbeat:IPaddr2 params ip=$ip op monitor interval=10s timeout=20s
-group $id ${id}-fs ${id}-server ${id}-export ${id}-ip
+primitive ${id}-notify ocf:heartbeat:nfsnotify meta critical=false \\
+  op start timeout=90s op stop timeout=90s op monitor interval=60s timeout=90s
+group $id ${id}-fs ${id}-state ${id}-server ${id}-export ${id}-ip ${id}-notify
+?apart $apart
 """
+
+
+def _chosen(values: Values, cib: Cib) -> Values:
+    """Return constraints against each earlier NFS server, because a kernel runs only one."""
+    servers = cib.tree.iterfind("configuration/resources//primitive[@type='nfsserver']")
+    id, ids = values["id"], (server.get("id", "") for server in servers)
+    earlier = takewhile(f"{id}-server".__ne__, ids)
+    lines = (f"colocation {id}-apart-from-{other} -inf: {id} {other}" for other in earlier)
+    return {"apart": "\n".join(lines)}
+
+
+def _derived(values: Values) -> Values:
+    directory = normpath(values["directory"])
+    exported, state = normpath(join(directory, values["export"])), join(directory, ".nfsinfo")
+    if not needs.is_within(exported, directory) or needs.is_within(exported, state):
+        fault = f"export={values['export']} must be a directory in {directory}, other than .nfsinfo"
+        raise Refused([Finding.error("recipe-value", "export", fault)])
+    return {
+        "exported": exported,
+        "state": state,
+        "scope": values["ip"].replace(":", "x"),  # it must be a valid host name
+        "apart": values.get("apart", ""),
+    }
+
+
+def _needs(values: Values, node: MachineFacts) -> Iterator[Unmet]:
+    server = needs.install(node, "nfs-kernel-server", red_hat="nfs-utils")
+    yield from needs.program(node, "exportfs", server)
+    yield from needs.program(node, "killall", needs.install(node, "psmisc"))
+    if not values["apart"]:  # else the unit may run for the other server
+        yield from needs.left_to_cluster(node, "nfs-server")
+    yield from needs.file_system(node, values["device"], values["directory"], values["fstype"])
+    lines = (*node.lines("/etc/exports"), *node.lines("/etc/exports.d/*.exports"))
+    for path in (line.split()[0].strip('"') for line in lines):
+        if needs.is_within(path, values["directory"]):
+            yield Unmet(f"/etc/exports has {path}, which only the cluster may export; remove it")
+        elif path.startswith("/"):
+            text = f"/etc/exports has {path}, which is served only while {values['id']} runs there"
+            yield Unmet(text, is_risk=True)
+
+
+def _advice(values: Values) -> str:
+    source = f"{values['host']}:{'/' if values['fsid'] in ('0', 'root') else values['exported']}"
+    return f"On a client: mount -t nfs {source} /mnt"
+
 
 RECIPE: Final = Recipe(
     "nfs",
     "An NFS server: file system, exports and an address, in this order",
     service_values(_VALUES),
     _TEXT,
+    chosen=_chosen,
+    derived=_derived,
+    needs=_needs,
+    advice=_advice,
 )

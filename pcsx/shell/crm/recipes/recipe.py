@@ -45,6 +45,8 @@ class Recipe:
     """Returns further names for the text, which follow from the values; may raise `Refused`."""
     needs: Callable[[Values, MachineFacts], Iterable[Unmet]] | None = None
     """Yields what one node lacks. The address `ip` is checked without it."""
+    alike: Callable[[Values, MachineFacts], Values] | None = None
+    """Returns the facts of one node that must be the same on all, by their descriptions."""
     advice: Callable[[Values], str] | None = None
     """Returns how to use the new service."""
     is_shape: bool = False

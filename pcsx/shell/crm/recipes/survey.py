@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from typing import Any, Final, TypeVar
@@ -16,7 +16,7 @@ from pcsx.shell.agent_runs import run_without_daemon
 from pcsx.shell.crm.recipes import needs
 from pcsx.shell.crm.recipes.facts import MachineFacts
 from pcsx.shell.crm.recipes.needs import Unmet
-from pcsx.shell.crm.recipes.recipe import Recipe, Values
+from pcsx.shell.crm.recipes.recipe import Recipe, Values, nodes_in
 
 _AGENT: Final = "ocf:pcsx:facts"
 _TIMEOUT_S: Final = 30
@@ -54,6 +54,15 @@ def _ask(call: Callable[[RunAgent], dict[str, Any]], node: str, question: str, a
         raise Failed(f"the answer about {about} is too long") from None
 
 
+def _differences(answers: Mapping[str, Values]) -> Iterator[tuple[str, str]]:
+    """Yield each name whose value differs between the *answers* of the nodes, with a message."""
+    for name in sorted({name for each in answers.values() for name in each}):
+        found = {node: each[name] for node, each in answers.items() if name in each}
+        if len(set(found.values())) > 1:
+            each = ", ".join(f"{value or 'none'} on {node}" for node, value in found.items())
+            yield name, f"the nodes differ in {name}: {each}"
+
+
 class NodeSurvey:
     """The answers of *nodes* about one *recipe*. A node that cannot answer is left out."""
 
@@ -68,13 +77,11 @@ class NodeSurvey:
         if choose is None:
             return values, []
         answers = self._of_each(partial(choose, dict(values)))
+        for answer in reversed(answers.values()):
+            values |= {name: value for name, value in answer.items() if name not in given}
         findings = []
-        for name in sorted({name for each in answers.values() for name in each} - given.keys()):
-            found = {node: each[name] for node, each in answers.items() if name in each}
-            values[name] = next(iter(found.values()))
-            if len(set(found.values())) > 1:
-                each = ", ".join(f"{value or 'none'} on {node}" for node, value in found.items())
-                text = f"the nodes differ in {name}: {each}"
+        for name, text in _differences(answers):
+            if name not in given:
                 hint = f"Make the nodes alike, or give {name}= or nodes=."
                 findings.append(
                     Finding.error("recipe-value", name, text, hint=hint, force="recipe-value")
@@ -83,6 +90,8 @@ class NodeSurvey:
 
     def findings(self, values: Values) -> Iterator[Finding]:
         """Yield what the nodes lack for *values*, and a note for the nodes that cannot answer."""
+        if named := [name.lower() for name in nodes_in(values)]:  # they may be a default
+            self._nodes = [node for node in self._nodes if node.name.lower() in named]
         lacking: dict[Unmet, list[str]] = {}
         for node, found in self._of_each(partial(self._unmet, values)).items():
             for unmet in dict.fromkeys(found):
@@ -95,6 +104,11 @@ class NodeSurvey:
             if unmet.is_risk:
                 yield Finding.warning("start-risk", id, f"{text}. {hint}" if hint else text)
             else:
+                yield Finding.error("cannot-start", id, text, hint=hint, force="cannot-start")
+        if self._recipe.alike is not None:
+            answers = self._of_each(partial(self._recipe.alike, values))
+            for _, text in _differences(answers):
+                hint = "Make the nodes alike."
                 yield Finding.error("cannot-start", id, text, hint=hint, force="cannot-start")
         for node, why in sorted(self._silent.items()):
             yield Finding.info("not-checked", node, f"The recipe cannot check {node}: {why}")
