@@ -107,11 +107,18 @@ def test_four_steps_reach_any_wanted_replicas(seed: int):
     [
         DatabaseRecord("7", "n1"),
         DatabaseRecord("7", "a.b", frozenset("xy")),
-        DatabaseRecord("7", "n1", NOBODY, True),
+        DatabaseRecord("7", "n1", NOBODY, True, 12),
     ],
 )
 def test_a_record_is_read_as_it_was_written(record: DatabaseRecord):
     assert rules.record_of(record.text()) == record
+
+
+def test_a_promotion_passes_the_timeline_that_only_a_lost_primary_may_have():
+    seen = [Standing("7", False, 4, 9, 9, True)]
+    assert rules.next_timeline(DatabaseRecord("7", "lost", timeline=5), seen) == 6
+    assert rules.next_timeline(DatabaseRecord("7", "lost", timeline=2), seen) == 5
+    assert rules.next_timeline(None, seen) == 5
 
 
 def test_a_setting_that_somebody_else_made_promises_nothing():

@@ -31,10 +31,6 @@ from .server import LocalServer, wait
 OPEN_S: Final = 10
 """Longest wait for a server to open. A longer recovery goes on, and health shows it."""
 
-_DROP_SLOTS: Final = """
-SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots
-WHERE slot_name LIKE 'pcsx\\_%' AND NOT active"""
-
 
 class Agent:
     """One call of the agent. Each action returns its exit code, or raises `ActionFailed`."""
@@ -79,17 +75,12 @@ class Agent:
             if record is None and parameters.node == parameters.first:
                 found(server, self.cluster)
             if server.has_data():
-                self._start_replica()
+                server.configure()
+                server.start(OPEN_S)
+            if server.is_open():
+                wait(lambda: server.sql("SELECT pg_last_wal_receive_lsn()") != [[""]], 2)
         self.cluster.report(*self.replica.look(), anew=True)
         return OK
-
-    def _start_replica(self) -> None:
-        server = self.server
-        server.configure()
-        server.start(OPEN_S)
-        if server.is_open():
-            server.sql(_DROP_SLOTS)  # on a replica they would keep the log for nobody
-            wait(lambda: server.sql("SELECT pg_last_wal_receive_lsn()") != [[""]], 2)
 
     def stop(self) -> int:
         """End the server and a rebuild. This succeeds whenever no process runs."""
@@ -138,7 +129,7 @@ class Agent:
         """Become the primary, if no acknowledged commit is lost by that."""
         if self._is_primary():
             return OK
-        if self.rebuild.is_running() or not self.server.is_open():
+        if self.rebuild.is_running() or not wait(self.server.is_open, OPEN_S):
             self.cluster.report(None, self.rebuild.progress() or "replays its log")
             raise ActionFailed("this replica is not ready")
         self.cluster.report(*self.primary.promote())
@@ -150,7 +141,8 @@ class Agent:
             return NOT_RUNNING
         if self._is_primary():
             self.server.stop(self.parameters.timeout_s - OPEN_S)
-            self._start_replica()
+            self.server.configure()
+            self.server.start(0)  # the successor's promotion need not wait until it is open
             self.cluster.report(SCORE, "replica, demoted")
         return OK
 
@@ -163,11 +155,14 @@ class Agent:
         return OK
 
     def after_promote(self) -> int:
-        """Follow the new primary at once."""
+        """Follow the new primary at once. Its address waits for this, so a monitor checks later."""
         promoted = given("CRM_meta_notify_promote_uname").split()
         is_idle = self.cluster.is_started() and not self.rebuild.is_running()
-        is_follower = promoted and is_idle and not self._is_primary()
-        if is_follower and (report := self.replica.follow(promoted[0])):
+        if not promoted or not is_idle or self._is_primary():
+            return OK
+        if self.server.postmaster() and not self.rebuild.progress():
+            self.replica.connect_to(promoted[0])
+        elif report := self.replica.follow(promoted[0]):
             self.cluster.report(*report)
         return OK
 

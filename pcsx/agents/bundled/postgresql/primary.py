@@ -62,9 +62,8 @@ class PrimaryRole:
         seen, obstacle = self._wait_until_certain(record)
         if not obstacle:
             self._catch_up(seen)
-        self._cluster.store(
-            DatabaseRecord(seen[self._me].system, self._me, NOBODY, mode == "async")
-        )
+        system, timeline = seen[self._me].system, rules.next_timeline(record, seen.values())
+        self._cluster.store(DatabaseRecord(system, self._me, NOBODY, mode == "async", timeline))
         if obstacle:
             self._cluster.end_force()
         followers = frozenset(
@@ -77,8 +76,9 @@ class PrimaryRole:
         write(f"{server.own}/promoted", "")
         remove(f"{server.own}/password-set")
         # Slots keep the log for the former primary and replicas, which may be away for long.
-        away = {record.primary, *record.replicas} - {self._me} if record else set()
-        slots = ",".join(literal(rules.slot_of(node)) for node in sorted(away))
+        known = {*seen, *((record.primary, *record.replicas) if record else ())} - {self._me}
+        slots = ",".join(literal(rules.slot_of(node)) for node in sorted(known))
+        server.skip_timelines(range(seen[self._me].timeline + 1, timeline))
         server.sql(
             f"SELECT pg_create_physical_replication_slot(name, true) "
             f"FROM unnest(ARRAY[{slots}]::text[]) AS name "
@@ -172,10 +172,12 @@ class PrimaryRole:
         is_async = mode == "async"
         if record is not None and record.primary != self._me:
             record = self._cluster.newest_record()
+        timeline = max(senders.timeline, record.timeline if record else 0)
         if record is None or record.primary != self._me or record.is_async != is_async:
-            self._cluster.store(
-                record := DatabaseRecord(self._server.system(), self._me, NOBODY, is_async)
-            )
+            record = DatabaseRecord(self._server.system(), self._me, NOBODY, is_async, timeline)
+            self._cluster.store(record)
+        elif record.timeline != timeline:
+            self._cluster.store(record := record._replace(timeline=timeline))
         mark = f"{self._server.own}/promoted"
         is_new = os.path.exists(mark) and 0 <= time.time() - os.stat(mark).st_mtime < FOLLOW_S
         may_be_alone = mode == "sync" and not (is_new and senders.setting)

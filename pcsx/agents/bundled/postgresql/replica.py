@@ -21,6 +21,9 @@ Report = tuple[int | None, str]
 """A promotion score, or None if the server must not be promoted, and a line of health."""
 
 _RECEIVER: Final = """
+-- On a former primary, these slots would keep the log for nobody.
+DO $$BEGIN PERFORM pg_drop_replication_slot(slot_name) FROM pg_replication_slots
+WHERE slot_name LIKE 'pcsx\\_%' AND NOT active; END$$;
 SELECT sender_host, received_tli, greatest(0, latest_end_lsn - pg_last_wal_replay_lsn())
 FROM pg_stat_wal_receiver WHERE status = 'streaming'"""
 _RENEW_SLOT: Final = (
@@ -80,6 +83,10 @@ class ReplicaRole:
                 return SCORE, f"replica, timeline {timeline}, {rules.lag_text(int(behind))}"
         return None
 
+    def connect_to(self, primary: str) -> None:
+        """Have the server ask *primary* for the log; it refuses a log that does not fit its own."""
+        self._server.configure(source=self._peers.source(primary), has_slot=True)
+
     def follow(self, primary: str) -> Report | None:
         """Follow *primary*, after a rebuild if that is needed; return None if it is not there."""
         server, is_open = self._server, self._server.is_open()
@@ -102,7 +109,7 @@ class ReplicaRole:
         if has_forked or is_cut_off or not server.has_data() or self._rebuild.progress():
             self._rebuild.begin(primary, source.timeline, may_rewind=has_forked)
             return None, self._rebuild.progress()
-        server.configure(source=self._peers.source(primary), has_slot=True)
+        self.connect_to(primary)
         if own is None:
             return None, f"replays the log of {primary}"
         record = DatabaseRecord(source.system, primary)

@@ -26,20 +26,23 @@ class DatabaseRecord(NamedTuple):
     replicas: Nodes = NOBODY
     is_async: bool = False
     """Whether commits are acknowledged without a replica, and a failover may lose them."""
+    timeline: int = 0
+    """The newest timeline that a primary may have begun, also if no other server knows it."""
 
     def text(self) -> str:
         """Return the record as the value of a property."""
         replicas = "async" if self.is_async else f"replicas={','.join(sorted(self.replicas))}"
-        return f"system={self.system} primary={self.primary} {replicas}"
+        return f"system={self.system} primary={self.primary} timeline={self.timeline} {replicas}"
 
 
 def record_of(text: str) -> DatabaseRecord | None:
     """Return the record in *text*, or None."""
-    match = re.fullmatch(r"system=(\d+) primary=(\S+) (?:(async)|replicas=(\S*))", text.strip())
+    form = r"system=(\d+) primary=(\S+) timeline=(\d+) (?:(async)|replicas=(\S*))"
+    match = re.fullmatch(form, text.strip())
     if match is None:
         return None
-    replicas = frozenset(filter(None, (match[4] or "").split(",")))
-    return DatabaseRecord(match[1], match[2], replicas, bool(match[3]))
+    replicas = frozenset(filter(None, (match[5] or "").split(",")))
+    return DatabaseRecord(match[1], match[2], replicas, bool(match[4]), int(match[3]))
 
 
 class Standing(NamedTuple):
@@ -90,6 +93,11 @@ def can_follow(own: Standing, source: Standing, forks: Mapping[int, int]) -> boo
     if own.timeline == source.timeline:
         return own.replayed <= source.end
     return own.replayed <= forks.get(own.timeline, -1)
+
+
+def next_timeline(record: DatabaseRecord | None, seen: Iterable[Standing]) -> int:
+    """Return a timeline that no server has. Two logs of one timeline could not be told apart."""
+    return 1 + max([record.timeline if record else 0, *(each.timeline for each in seen)])
 
 
 def wanted_replicas(

@@ -18,6 +18,8 @@ from .rules import NOBODY, Nodes, setting_text, slot_of
 NO_SOURCE: Final = "host=/no-primary"
 """A replica without a source still tries to connect, which shows that it has read its own log."""
 
+_SKIPPED: Final = "# Written by pcsx: another node may have begun this timeline.\n"
+
 _SETTINGS: Final = """\
 # Written by pcsx at each start. Make your settings in the file that is included below.
 listen_addresses = '*'
@@ -138,6 +140,20 @@ class LocalServer:
         write(f"{self.own}/{name}", text)
         sync(f"{self.own}/{name}", self.own)
 
+    def skip_timelines(self, timelines: range) -> None:
+        """Keep a promotion from these timelines: it takes the first one without a history file."""
+        for timeline in timelines:
+            if not os.path.exists(file := f"{self.data}/pg_wal/{timeline:08X}.history"):
+                write(file, _SKIPPED)
+                sync(file, os.path.dirname(file))
+
+    def _forget_skipped_timelines(self) -> None:
+        """Undo `skip_timelines` if no promotion has followed; a replica would not start."""
+        for file in sorted(glob.glob(f"{glob.escape(self.data)}/pg_wal/*.history"), reverse=True):
+            if read(file) != _SKIPPED:
+                break
+            remove(file)
+
     def prepare(self) -> None:
         """Make the agent's directory, and write the password of the replication there."""
         os.makedirs(self.own, mode=0o700, exist_ok=True)
@@ -194,6 +210,7 @@ class LocalServer:
         sync(f"{self.data}/standby.signal", self.data)
         if not self.processes():  # another process may have the id from before a reboot
             remove(f"{self.data}/postmaster.pid")
+        self._forget_skipped_timelines()
         words = ("-D", self.data, f"--config-file={self.settings}")
         with open(f"{self.own}/start.log", "w") as log:
             child = subprocess.Popen(
@@ -201,6 +218,7 @@ class LocalServer:
                 env=self.environment, cwd=self.data, start_new_session=True,
                 stdin=subprocess.DEVNULL, stdout=log, stderr=log,
             )  # fmt: skip
+        wait(lambda: child.poll() is not None or self.postmaster(), self.parameters.timeout_s)
         wait(lambda: child.poll() is not None or self.is_open(), seconds)
         if child.poll() is not None:
             raise ActionFailed(f"PostgreSQL did not start: {self.last_error()}")
