@@ -20,6 +20,7 @@ from pcsx.pe.checks import check_objects, check_problems, is_checker
 from pcsx.pe.fence_limits import limit_problems, limits_object
 from pcsx.pe.hints import is_small, not_meant_to_run
 from pcsx.pe.model import Bundle, Clone, Collective, Node, Primitive, Resource, Role, WorkingSet
+from pcsx.pe.pgsql_health import add_replica_health, with_safe_advice
 from pcsx.pe.promotion_waits import promotion_wait
 from pcsx.pe.report import (
     StatusReport,
@@ -134,6 +135,7 @@ def status_object(cib: Cib, live: Json | None, wall: datetime) -> tuple[dict[str
         "last_drill": last_drill(cib),
         "rolling": [turn._asdict() for turn in turns(cib)],
     }
+    add_replica_health(leaves(value["resources"]), work)
     add_health(leaves(value["resources"]), (live or {}).get("nodes", ()))
     value["problems"] = list(problems(value))
     return value, work
@@ -558,7 +560,7 @@ def _what_failed(id: str, failed: Sequence[Json]) -> str:
     last = max(failed, key=lambda one: str(one["at"]))
     nodes = ", ".join(dict.fromkeys(one["node"] for one in failed))
     at = f" at {last['at'][11:19]}" if last["at"] else ""
-    reason = f" ({last['reason']})" if last["reason"] else ""
+    reason = f" ({with_safe_advice(last['reason'])})" if last["reason"] else ""
     if last["task"] == "monitor" and last["exit_code"] == _NOT_RUNNING:
         return f"{id} had stopped on {nodes}{at}{reason}"
     what = "its check" if last["task"] in _CHECKS else f"its {last['task']}"

@@ -31,6 +31,7 @@ QUERIES: Final = {
     "drbd-version": ("drbdadm", "--version"),
     "file-system": ("blkid", "--probe", "--output", "export", "{}"),
     "mysql-options": ("my_print_defaults", "mysqld", "server", "mariadb", "mariadbd"),
+    "haproxy": ("haproxy", "-c", "-f", "/etc/haproxy/haproxy.cfg"),
     "unit": ("systemctl", "show", "--property=LoadState,UnitFileState,ActiveState,ExecStart", "{}"),
     "unit-places": ("systemctl", "show", "--property=User,StateDirectory,Environment", "{}"),
     "user": ("getent", "passwd", "{}"),
@@ -64,6 +65,14 @@ def lines(pattern: str) -> list[str]:
     return [line for line in found if line and not line.startswith(("#", ";"))]
 
 
+def head(name: str) -> str:
+    """Return the first eight bytes of the file *name* in hexadecimal, or an empty string."""
+    if os.path.isfile(name):
+        with contextlib.suppress(OSError), open(name, "rb") as file:
+            return file.read(8).hex()
+    return ""
+
+
 def program(name: str) -> str:
     """Return the path of the program *name*, or an empty string."""
     return shutil.which(name, path=PATH) or ""
@@ -88,7 +97,7 @@ def query(text: str) -> dict[str, Any]:
 
 
 QUESTIONS: Final[dict[str, Callable[[str], Any]]] = {
-    each.__name__: each for each in (path, paths, lines, program, query)
+    each.__name__: each for each in (path, paths, lines, head, program, query)
 }
 
 if __name__ == "__main__":

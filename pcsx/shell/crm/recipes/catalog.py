@@ -11,6 +11,7 @@ from pcsx.shell.crm.recipes import (
     filesystem,
     galera,
     gfs2,
+    haproxy,
     nfs,
     pgsql,
     postgresql,
@@ -23,6 +24,7 @@ from pcsx.shell.crm.recipes.recipe import Recipe, parse_values
 _SERVICES: Final = (
     virtual_ip.RECIPE,
     web.RECIPE,
+    haproxy.RECIPE,
     filesystem.RECIPE,
     nfs.RECIPE,
     drbd.RECIPE,

@@ -74,6 +74,10 @@ class MachineFacts:
         found = (re.fullmatch(form, line, re.IGNORECASE) for line in self.lines(pattern))
         return [match[1].strip("'\"") for match in found if match]
 
+    def head(self, path: str) -> str:
+        """Return the first eight bytes of a file in hexadecimal, or an empty string."""
+        return str(self._ask("head", path))
+
     def program(self, name: str) -> str:
         """Return the path of the program *name*, or an empty string if it is not installed."""
         return str(self._ask("program", name))

@@ -2,9 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import Final
 
-from pcsx.shell.crm.recipes.recipe import Recipe, service_values
+from pcsx.shell.crm.recipes import needs
+from pcsx.shell.crm.recipes.facts import MachineFacts
+from pcsx.shell.crm.recipes.needs import Unmet
+from pcsx.shell.crm.recipes.recipe import Recipe, Values, service_values
 
 _VALUES: Final = """device: the block device
     directory: where it is mounted
@@ -15,9 +19,23 @@ primitive $id ocf:heartbeat:Filesystem params device=$device directory=$director
   op start timeout=60s op stop timeout=60s op monitor interval=20s timeout=40s
 """
 
+
+def _needs(values: Values, node: MachineFacts) -> Iterator[Unmet]:
+    return needs.file_system(node, values["device"], values["directory"], values["fstype"])
+
+
+def _advice(values: Values) -> str:
+    return (
+        f"pcsx status shows the node that has {values['directory']} mounted. To run a service "
+        f"there: pcsx resource group add GROUP {values['id']} SERVICE"
+    )
+
+
 RECIPE: Final = Recipe(
     "filesystem",
     "A file system that one node at a time has mounted",
     service_values(_VALUES),
     _TEXT,
+    needs=_needs,
+    advice=_advice,
 )

@@ -6,6 +6,9 @@ from collections.abc import Iterator
 from typing import Final
 
 from pcsx.errors import Finding, Refused
+from pcsx.shell.crm.recipes import needs
+from pcsx.shell.crm.recipes.facts import MachineFacts
+from pcsx.shell.crm.recipes.needs import Unmet
 from pcsx.shell.crm.recipes.recipe import Recipe, Values, service_values
 
 _VALUES: Final = """directory: where it is mounted
@@ -49,9 +52,29 @@ def _lines(values: Values) -> Iterator[str]:
     yield f"colocation {id}-with-locks inf: {id} {id}-locks"
 
 
+def _needs(values: Values, node: MachineFacts) -> Iterator[Unmet]:
+    manager = needs.install(node, "dlm-controld", red_hat="dlm", suse="libdlm")
+    yield from needs.program(node, "dlm_controld", manager)
+    yield from needs.program(node, "mkfs.gfs2", needs.install(node, "gfs2-utils"))
+    yield from needs.left_to_cluster(node, "dlm", "corosync")
+    if values["vg"]:  # the volume can only be made while the lock manager runs
+        locks = needs.install(node, "lvm2-lockd")
+        yield from needs.program(node, "lvmlockd", locks)
+        yield from needs.left_to_cluster(node, "lvmlockd")
+        yield from needs.not_mounted(node, values["directory"])
+    else:
+        yield from needs.file_system(node, values["device"], values["directory"], "gfs2")
+
+
+def _advice(values: Values) -> str:
+    return f"pcsx status shows the nodes that have {values['directory']} mounted."
+
+
 RECIPE: Final = Recipe(
     "gfs2",
     "A file system that all nodes have mounted: the lock manager, and gfs2 on it",
     service_values(_VALUES),
     lines=_lines,
+    needs=_needs,
+    advice=_advice,
 )

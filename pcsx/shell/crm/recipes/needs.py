@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ipaddress
 import json
+import re
 from collections.abc import Iterator
 from pathlib import PurePosixPath
 from typing import Final, NamedTuple
@@ -85,6 +86,13 @@ def address(node: MachineFacts, ip: str, nic: str = "") -> Iterator[Unmet]:
         yield Unmet(f"{ip} is the node's own address; the service needs a free one")
 
 
+def port_at(ip: str, listener: str) -> str:
+    """Return the port of a server's `[ADDRESS:]PORT` if it also answers at *ip*, or else ""."""
+    match = re.fullmatch(r"(?:\[?(.*?)\]?:)?(\d+)", listener)
+    everywhere = ("::",) if ":" in ip else ("", "*", "0.0.0.0")
+    return match[2] if match and (match[1] or "") in (*everywhere, ip) else ""
+
+
 def file_system(node: MachineFacts, device: str, directory: str, fstype: str) -> Iterator[Unmet]:
     """Need a file system of *fstype* on *device*, which only the cluster mounts at *directory*.
 
@@ -96,7 +104,7 @@ def file_system(node: MachineFacts, device: str, directory: str, fstype: str) ->
         found = dict(line.partition("=")[::2] for line in output.out.splitlines())
         if found.get("TYPE", fstype) != fstype:
             yield Unmet(f"{device} has the type {found['TYPE']}, not {fstype}")
-        elif "TYPE" not in found:
+        elif "TYPE" not in found and not output.err:  # a passive mirror cannot be read
             yield Unmet(f"{device} has no file system; make it once, on one node (mkfs.{fstype})")
     yield from not_mounted(node, directory)
 

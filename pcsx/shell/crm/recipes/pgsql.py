@@ -1,32 +1,153 @@
-"""The recipe `pgsql`."""
+"""The recipe `pgsql`: PostgreSQL by the agent of resource-agents, on data that a person copies."""
 
 from __future__ import annotations
 
+import os
+import re
+from collections.abc import Iterator
 from typing import Final
 
-from pcsx.shell.crm.recipes.recipe import Recipe, service_values
+from pcsx.shell.crm.recipes import needs
+from pcsx.shell.crm.recipes.facts import DEBIAN, MachineFacts
+from pcsx.shell.crm.recipes.needs import Unmet
+from pcsx.shell.crm.recipes.recipe import Recipe, Values, service_values
 
-_VALUES: Final = """ip: the address of the primary
-    pgdata=/var/lib/pgsql/data: the directory of the data
-    bindir=/usr/bin: where psql and pg_ctl are
-    nodes: the names of the nodes, with a comma between"""
+_DATA: Final = "/var/lib/pgsql/data"
+_LOCK: Final = "/var/lib/pgsql/tmp/PGSQL.lock"
 
+_VALUES: Final = f"""ip: the address of the primary
+    pgdata={_DATA}: the directory of the data; by default the distribution's, or else
+    bindir=/usr/bin: where psql and pg_ctl are; by default the distribution's place, or else
+    nodes: the names of the nodes, with a comma between
+    config=: postgresql.conf, if it is not in the directory of the data; Debian's is found
+    socketdir=: the directory of the socket; by default that of the configuration
+    port=5432: the port; by default that of the configuration, or else
+    logfile=: the server's log; by default Debian's, or a file beside the data
+    repuser=postgres: the role that replicates"""
+
+# The agent's validation appends to postgresql.conf, so it must not run for a plan.
 _TEXT: Final = """
 primitive ${id}-server ocf:heartbeat:pgsql params pgdata=$pgdata pgctl=$bindir/pg_ctl \\
-  psql=$bindir/psql rep_mode=sync node_list="$nodes" master_ip=$ip restart_on_promote=true \\
+  psql=$bindir/psql rep_mode=sync node_list="$node_list" master_ip=$ip repuser=$repuser \\
+  pgport=$port logfile=$log \\
+?config  config=$config \\
+?socketdir  socketdir=$socketdir \\
+  primary_conninfo_opt="keepalives_idle=10 keepalives_interval=5 keepalives_count=3" \\
+  meta pcsx-skip-checks=agent \\
+  pcsx-check-1="interval=5s timeout=20s -- $bindir/pg_isready -t 15 -h localhost -p $port" \\
   op start timeout=120s op stop timeout=120s op promote timeout=120s op demote timeout=120s \\
   op monitor interval=7s timeout=60s op monitor interval=4s role=Promoted timeout=60s \\
   op notify timeout=90s
-clone $id ${id}-server meta promotable=true notify=true interleave=true
+clone $id ${id}-server meta promotable=true notify=true interleave=true clone-max=$node_count
 primitive ${id}-ip ocf:heartbeat:IPaddr2 params ip=$ip op monitor interval=10s timeout=20s
 colocation ${id}-ip-with-primary inf: ${id}-ip ${id}:Promoted
 order ${id}-ip-after-promote Mandatory: ${id}:promote ${id}-ip:start symmetrical=false
 order ${id}-ip-till-demote Optional: ${id}:demote ${id}-ip:stop symmetrical=false
 """
 
+
+def _debian_cluster(data: str) -> tuple[str, str] | None:
+    """Return the version and the name of the database in *data*, if it has Debian's layout."""
+    match = re.fullmatch(r"/var/lib/postgresql/(\d+)/([\w.-]+)/?", data)
+    return (match[1], match[2]) if match else None
+
+
+def _defaults(values: Values, node: MachineFacts) -> Values:
+    found, data = {}, values["pgdata"]
+    if node.distribution == DEBIAN:
+        if data == _DATA and not node.kind(data):
+            names = [path.split("/")[3] for path in node.paths("/etc/postgresql/*/main")]
+            if versions := [int(name) for name in names if name.isdecimal()]:
+                data = found["pgdata"] = f"/var/lib/postgresql/{max(versions)}/main"
+        cluster = _debian_cluster(data)
+        version = cluster[0] if cluster else "".join(node.lines(f"{data}/PG_VERSION"))
+        if version.isdecimal():
+            found["bindir"] = f"/usr/lib/postgresql/{version}/bin"
+        if cluster and not node.kind(f"{data}/postgresql.conf"):
+            found["config"] = "/etc/postgresql/{}/{}/postgresql.conf".format(*cluster)
+            found["logfile"] = "/var/log/postgresql/postgresql-{}-{}.log".format(*cluster)
+    config = _config({"pgdata": data, "config": values["config"] or found.get("config", "")})
+    if match := re.match(r"/[\w./-]+", _setting(node, config, "unix_socket_directories")):
+        found["socketdir"] = match[0]
+    if (port := _setting(node, config, "port")).isdecimal():
+        found["port"] = port
+    return found
+
+
+def _derived(values: Values) -> Values:
+    beside = f"{os.path.dirname(values['pgdata'].rstrip('/'))}/{values['id']}.log"
+    return {"log": values["logfile"] or beside}
+
+
+def _config(values: Values) -> str:
+    return values["config"] or f"{values['pgdata']}/postgresql.conf"
+
+
+def _setting(node: MachineFacts, config: str, name: str) -> str:
+    """Return the last value of *name* in *config* and in the files that it includes."""
+    files = [
+        config,
+        *node.settings(config, "include"),
+        *(f"{place}/*.conf" for place in node.settings(config, "include_dir")),
+    ]
+    paths = (os.path.join(os.path.dirname(config), file) for file in files)
+    return ["", *(value for path in paths for value in node.settings(path, name))][-1]
+
+
+def _needs(values: Values, node: MachineFacts) -> Iterator[Unmet]:
+    data, config = values["pgdata"], _config(values)
+    if not node.program(f"{values['bindir']}/pg_ctl"):
+        servers = {"red_hat": "postgresql-server", "suse": "postgresql-server"}
+        cure = needs.install(node, "postgresql", **servers)
+        yield Unmet(f"{values['bindir']}/pg_ctl is not installed", cure)
+    if not node.kind(f"{data}/PG_VERSION"):
+        yield Unmet(f"{data} has no database; copy the primary's with pg_basebackup")
+        return
+    yield from needs.path(node, config, "file")
+    cluster = _debian_cluster(data)
+    own_units = ["postgresql@{}-{}".format(*cluster)] if cluster else []
+    yield from needs.left_to_cluster(node, "postgresql", *own_units)
+    if not re.search(r"\*|0\.0\.0\.0|::(?!\w)", _setting(node, config, "listen_addresses")):
+        cure = f"echo \"listen_addresses = '*'\" >>{config}"
+        yield Unmet("PostgreSQL does not listen at every address", cure)
+    rules = _setting(node, config, "hba_file") or f"{data}/pg_hba.conf"
+    if not any(map(_lets_replicate, node.lines(rules))):
+        cure = f"echo 'host replication {values['repuser']} samenet scram-sha-256' >>{rules}"
+        yield Unmet(f"{rules} lets no other node replicate", cure)
+    if node.kind(_LOCK):
+        yield Unmet(f"{_LOCK} marks its data as a former primary's; copy the data anew")
+
+
+def _lets_replicate(rule: str) -> bool:
+    """Return whether a line of pg_hba.conf may admit a replica of another machine."""
+    kind, databases, _, address, *_ = (*rule.split(), "", "", "")
+    is_local = address.startswith(("127.", "::1", "localhost", "samehost"))
+    is_remote = kind.startswith("host") and "replication" in databases.split(",") and not is_local
+    return is_remote or kind.startswith("include")
+
+
+def _identity(values: Values, node: MachineFacts) -> Values:
+    """Return the system identifier, which is the same in all copies of one database."""
+    found = node.head(f"{values['pgdata']}/global/pg_control")
+    return {"the database's identifier, so they are not copies of one": found} if found else {}
+
+
+def _advice(values: Values) -> str:
+    return (
+        f"The primary answers at {values['host']}:{values['port']}; pcsx status shows its node.\n"
+        "A former primary does not rejoin by itself: it needs a new copy by pg_basebackup. The "
+        "recipe postgresql does that work for you."
+    )
+
+
 RECIPE: Final = Recipe(
     "pgsql",
     "PostgreSQL with streaming replication, and an address of the primary",
     service_values(_VALUES),
     _TEXT,
+    defaults=_defaults,
+    derived=_derived,
+    needs=_needs,
+    alike=_identity,
+    advice=_advice,
 )

@@ -22,4 +22,5 @@ RECIPE: Final = Recipe(
     "An address that moves to a node that lives",
     service_values(_VALUES),
     _TEXT,
+    advice=lambda values: f"pcsx status shows the node that has {values['ip']}.",
 )

@@ -2,9 +2,16 @@
 
 from __future__ import annotations
 
+import html
+import re
+import shlex
+from collections.abc import Iterator
 from typing import Final
 
-from pcsx.shell.crm.recipes.recipe import Recipe, service_values
+from pcsx.shell.crm.recipes import needs
+from pcsx.shell.crm.recipes.facts import MachineFacts
+from pcsx.shell.crm.recipes.needs import Unmet
+from pcsx.shell.crm.recipes.recipe import Recipe, Values, service_values
 
 _VALUES: Final = """config: the XML file of the machine, the same on every node
     hypervisor=qemu:///system: the hypervisor's address"""
@@ -15,9 +22,55 @@ primitive $id ocf:heartbeat:VirtualDomain params config=$config hypervisor="$hyp
   op migrate_to timeout=120s op migrate_from timeout=60s op monitor interval=10s timeout=30s
 """
 
+_DAEMONS: Final = ("libvirtd.socket", "virtqemud.socket", "libvirtd", "virtqemud")
+
+
+def _needs(values: Values, node: MachineFacts) -> Iterator[Unmet]:
+    servers = needs.install(node, "libvirt-daemon-system", red_hat="libvirt", suse="libvirt")
+    yield from needs.program(node, "virsh", servers)
+    yield from needs.path(node, values["config"], "file")
+    yield from _of_guest(node, " ".join(node.lines(values["config"])))
+    if not node.program("virsh"):
+        return
+    units = {name: node.unit(name) for name in _DAEMONS}
+    present = [name for name, unit in units.items() if unit.exists]
+    is_running = any(unit.is_active for unit in units.values())
+    if values["hypervisor"] == "qemu:///system" and present and not is_running:
+        yield Unmet("libvirt does not run", f"systemctl enable --now {present[0]}")
+    if node.unit("libvirt-guests").is_enabled:
+        text = "the unit libvirt-guests may resume the guest at boot, while it runs elsewhere"
+        yield Unmet(text, "systemctl disable libvirt-guests", is_risk=True)
+    if not node.paths("/root/.ssh/id_*") and not node.kind("/root/.ssh/config"):
+        text = "root has no key for ssh, so the guest is restarted instead of moved"
+        yield Unmet(text, "ssh-keygen; ssh-copy-id root@EACH-OTHER-NODE", is_risk=True)
+
+
+def _of_guest(node: MachineFacts, xml: str) -> Iterator[Unmet]:
+    """Need the disks of the guest that *xml* defines, and that libvirt does not start it."""
+    xml = re.sub("<!--.*?-->", "", xml)
+    name = re.search(r"<name>([^</]+)</name>", xml)
+    if name and node.kind(f"/etc/libvirt/qemu/autostart/{name[1]}.xml"):
+        text = f"libvirt starts {name[1]} at boot, but only the cluster may start it"
+        yield Unmet(text, f"virsh autostart --disable {shlex.quote(name[1])}")
+    for disk in re.findall(r"<disk\b.*?</disk>", xml):
+        source = re.search(r"""<source\b[^>]*\b(?:file|dev)=(["'])(/.*?)\1""", disk)
+        if source is None or "startupPolicy" in disk:
+            continue
+        if not node.kind(path := html.unescape(source[2])):
+            yield Unmet(f"the guest's disk {path} does not exist")
+        elif node.kind(path) == "file" and node.mount_of(path) == "/" and "<readonly" not in disk:
+            yield Unmet(f"the guest's disk {path} is on the node's own disk, and is not shared")
+
+
+def _advice(values: Values) -> str:
+    return f"To move the guest while it runs: pcsx resource move {values['id']} NODE --wait"
+
+
 RECIPE: Final = Recipe(
     "vm",
     "A virtual machine that moves while it runs",
     service_values(_VALUES),
     _TEXT,
+    needs=_needs,
+    advice=_advice,
 )

@@ -1,26 +1,77 @@
-"""The recipe `web`."""
+"""The recipe `web`: Apache, and its address."""
 
 from __future__ import annotations
 
+import os
+from collections.abc import Iterator
 from typing import Final
 
-from pcsx.shell.crm.recipes.recipe import Recipe, service_values
+from pcsx.shell.crm.recipes import needs
+from pcsx.shell.crm.recipes.facts import DEBIAN, RED_HAT, SUSE, MachineFacts
+from pcsx.shell.crm.recipes.needs import Unmet
+from pcsx.shell.crm.recipes.recipe import Recipe, Values, service_values
 
-_VALUES: Final = """ip: the address
-    configfile=/etc/httpd/conf/httpd.conf: apache's configuration
-    statusurl=: the URL of its status page"""
+_CONFIGS: Final = {
+    RED_HAT: "/etc/httpd/conf/httpd.conf",
+    SUSE: "/etc/apache2/httpd.conf",
+    DEBIAN: "/etc/apache2/apache2.conf",
+}
+_LISTEN_FILES: Final = ("ports.conf", "listen.conf")
+"""The files beside the configuration in which Debian and SUSE have `Listen`."""
 
+_VALUES: Final = f"""ip: the address
+    configfile={_CONFIGS[RED_HAT]}: apache's configuration; by default the distribution's, or else
+    statusurl=: the URL of its status page
+    port=: the port that is checked; by default that of the configuration. port= checks nothing"""
+
+# Any answer passes, because a restart of the server does not repair an application behind it.
 _TEXT: Final = """
 primitive ${id}-ip ocf:heartbeat:IPaddr2 params ip=$ip op monitor interval=10s timeout=20s
 primitive ${id}-server ocf:heartbeat:apache params configfile=$configfile \\
 ?statusurl  statusurl=$statusurl \\
+?port  meta pcsx-check-1="http://$host:$port/server-status interval=2s timeout=5s status=200-599" \\
   op start timeout=40s op stop timeout=60s op monitor interval=10s timeout=20s
 group $id ${id}-ip ${id}-server
 """
+
+
+def _defaults(values: Values, node: MachineFacts) -> Values:
+    config = values["configfile"]
+    if config == _CONFIGS[RED_HAT] and not node.kind(config):
+        config = _CONFIGS.get(node.distribution, config)
+    files = (config, *(f"{os.path.dirname(config)}/{name}" for name in _LISTEN_FILES))
+    ports = (
+        needs.port_at(values["ip"], listen.split()[0])
+        for file in files
+        for listen in node.settings(file, "Listen")
+        if listen
+    )
+    return {"configfile": config, "port": next(filter(None, ports), "")}
+
+
+def _needs(values: Values, node: MachineFacts) -> Iterator[Unmet]:
+    if not any(map(node.program, ("apache2", "httpd", "httpd2"))):
+        yield Unmet("Apache is not installed", needs.install(node, "apache2", red_hat="httpd"))
+    else:
+        yield from needs.path(node, values["configfile"], "file")
+    if not node.program("wget"):
+        yield from needs.program(node, "curl", needs.install(node, "curl"))
+    if values["configfile"] in _CONFIGS.values():
+        unit = "httpd" if node.distribution == RED_HAT else "apache2"
+        yield from needs.left_to_cluster(node, unit)
+
+
+def _advice(values: Values) -> str:
+    port = "" if values["port"] in ("", "80") else f":{values['port']}"
+    return f"The server answers at http://{values['host']}{port}/; pcsx status shows its node."
+
 
 RECIPE: Final = Recipe(
     "web",
     "A web server behind an address, side by side on one node",
     service_values(_VALUES),
     _TEXT,
+    defaults=_defaults,
+    needs=_needs,
+    advice=_advice,
 )

@@ -1,0 +1,40 @@
+"""Reports what the agent `ocf:heartbeat:pgsql` only notes in an attribute, or advises unsafely."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import Any, Final
+
+from pcsx.pe.model import WorkingSet
+
+_AGENT: Final = "ocf:heartbeat:pgsql"
+_STATES: Final = {
+    "STREAMING|SYNC": "replica, synchronous",
+    "STREAMING|ASYNC": "replica, asynchronous, so it is not promoted",
+}
+_CUT_OFF: Final = (
+    "does not replicate, so its rows may differ from the primary's. If that lasts, see its log, "
+    "and copy the data anew with pg_basebackup"
+)
+
+
+def add_replica_health(primitives: Iterable[Any], work: WorkingSet) -> None:
+    """Give each replica in the status its `health`, while it has a primary to follow."""
+    own = [one for one in primitives if one.get("agent") == _AGENT and one["nodes"]]
+    led = {one["id"].partition(":")[0] for one in own if one["role"] == "Promoted"}
+    for one in own:
+        id, node = one["id"].partition(":")[0], work.nodes_by_name.get(one["nodes"][0].lower())
+        if node is None or id not in led or one["role"] != "Unpromoted":
+            continue
+        state = node.attrs.get(f"{id}-data-status", "")
+        if state == "DISCONNECT":
+            one |= {"health": _CUT_OFF, "health_severity": "warning"}
+        elif state in _STATES:
+            one["health"] = _STATES[state]
+
+
+def with_safe_advice(reason: str) -> str:
+    """Return the *reason* of a failure. Removing the agent's lock alone would keep wrong rows."""
+    if "PGSQL.lock file to force start" not in reason:
+        return reason
+    return "a former primary may have rows of its own: copy the data anew, then remove PGSQL.lock"

@@ -1,0 +1,92 @@
+"""The recipe `haproxy`: the load balancer by its unit, and its address."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from typing import Final
+
+from pcsx.shell.crm.recipes import needs
+from pcsx.shell.crm.recipes.facts import MachineFacts
+from pcsx.shell.crm.recipes.needs import Unmet
+from pcsx.shell.crm.recipes.recipe import Recipe, Values, service_values
+
+_CONFIG: Final = "/etc/haproxy/haproxy.cfg"
+_SECTIONS: Final = ("frontend", "listen", "backend", "defaults", "global", "peers")
+
+_VALUES: Final = """ip: the address
+    port=: the port that is checked; by default the first one in haproxy.cfg. port= checks nothing
+    uri=: the path that is checked; by default the monitor-uri. Without one, the check only connects
+    prefix=: the length of the network's prefix, as 24
+    nic=: the interface of the address"""
+
+_TEXT: Final = """
+primitive ${id}-ip ocf:heartbeat:IPaddr2 params ip=$ip \\
+?prefix  cidr_netmask=$prefix \\
+?nic  nic=$nic \\
+  op monitor interval=10s timeout=20s
+primitive ${id}-server systemd:haproxy \\
+?port  meta pcsx-check-1="$scheme://$host:$port$uri interval=2s timeout=3s" \\
+  op start timeout=100s op stop timeout=100s op monitor interval=10s timeout=60s
+group $id ${id}-ip ${id}-server
+"""
+
+
+def _frontends(node: MachineFacts, ip: str) -> Iterator[tuple[str, str]]:
+    """Yield each port at which HAProxy answers at *ip*, with a path that it answers by itself."""
+    sections: list[list[list[str]]] = [[[""]]]
+    for words in map(str.split, node.lines(_CONFIG)):
+        if words[0] in _SECTIONS:
+            sections.append([])
+        sections[-1].append(words)
+    for lines in (lines for lines in sections if lines[0][0] in _SECTIONS[:2]):
+        settings = [words for words in lines if len(words) > 1]
+        uri = next((words[1] for words in settings if words[0] == "monitor-uri"), "")
+        # With `monitor fail`, the path reports dead backends, which a restart does not repair.
+        is_own = re.fullmatch(r"/[\w./-]*", uri) and all(w[0] != "monitor" for w in settings)
+        for _, places, *options in (words for words in settings if words[0] == "bind"):
+            is_plain = not {"ssl", "accept-proxy", "proto"} & {*options}
+            for port in filter(None, (needs.port_at(ip, place) for place in places.split(","))):
+                yield port, uri if is_own and is_plain else ""
+
+
+def _defaults(values: Values, node: MachineFacts) -> Values:
+    found = [each for each in _frontends(node, values["ip"]) if values["port"] in ("", each[0])]
+    port, uri = next((each for each in found if each[1]), found[0] if found else ("", ""))
+    return {"port": port, "uri": uri}
+
+
+def _needs(values: Values, node: MachineFacts) -> Iterator[Unmet]:
+    if not node.program("haproxy"):
+        yield Unmet("HAProxy is not installed", needs.install(node, "haproxy"))
+        return
+    yield from needs.left_to_cluster(node, "haproxy")
+    output = node.query("haproxy")
+    if alert := re.search(
+        r"\[ALERT\][^:]*: (?:config : )?(.*)", output.err if output.status else ""
+    ):
+        yield Unmet(f"HAProxy rejects its configuration: {alert[1].rstrip('. ')}")
+    elif not any(_frontends(node, values["ip"])):
+        # Further files or variables may have the address.
+        has_others = bool(node.settings(_CONFIG, "bind") or node.paths("/etc/haproxy/conf.d/*"))
+        yield Unmet(f"{_CONFIG} has no frontend that binds {values['ip']}", is_risk=has_others)
+
+
+def _advice(values: Values) -> str:
+    place = f"{values['host']}:{values['port']}" if values["port"] else values["ip"]
+    return (
+        f"HAProxy answers at {place}; pcsx status shows its node. After you have changed "
+        f"{_CONFIG} on all nodes, run there: systemctl reload haproxy"
+    )
+
+
+RECIPE: Final = Recipe(
+    "haproxy",
+    "The load balancer HAProxy behind an address",
+    service_values(_VALUES),
+    _TEXT,
+    defaults=_defaults,
+    derived=lambda values: {"scheme": "http" if values["uri"] else "tcp"},
+    needs=_needs,
+    advice=_advice,
+)

@@ -1,0 +1,32 @@
+"""Status shows what the agent pgsql knows of its replicas, and the safe cure for its lock."""
+
+from __future__ import annotations
+
+from types import SimpleNamespace
+
+from pcsx.pe.agent_health import health_problems
+from pcsx.pe.pgsql_health import add_replica_health, with_safe_advice
+
+
+def problems_with(first_role: str) -> list[str]:
+    states = {"n1": "LATEST", "n2": "STREAMING|SYNC", "n3": "DISCONNECT"}
+    nodes = {name: SimpleNamespace(attrs={"db-data-status": each}) for name, each in states.items()}
+    instances = [
+        {"id": f"db:{at}", "agent": "ocf:heartbeat:pgsql", "nodes": [name], "role": "Unpromoted"}
+        for at, name in enumerate(states)
+    ]
+    instances[0]["role"] = first_role
+    add_replica_health(instances, SimpleNamespace(nodes_by_name=nodes))
+    return [problem["text"] for problem in health_problems(instances)]
+
+
+def test_a_replica_that_does_not_follow_its_primary_is_a_problem():
+    (text,) = problems_with("Promoted")
+    assert text.startswith("db on n3: does not replicate")
+    assert problems_with("Unpromoted") == []
+
+
+def test_the_advice_to_remove_the_lock_begins_with_a_new_copy():
+    reason = "My data may be inconsistent. You have to remove /a/PGSQL.lock file to force start."
+    assert "copy the data anew, then remove" in with_safe_advice(reason)
+    assert with_safe_advice("no space") == "no space"

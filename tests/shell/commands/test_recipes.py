@@ -1,0 +1,194 @@
+"""Recipes take their defaults from the nodes, and name what a node lacks, with the cure."""
+
+from __future__ import annotations
+
+import fnmatch
+import json
+
+import pytest
+
+from pcsx.errors import Failed, Severity
+from pcsx.protocol import RunAgent
+from pcsx.shell.agent_runs import run_without_daemon
+from pcsx.shell.crm.recipes.catalog import RECIPES
+from pcsx.shell.crm.recipes.facts import MachineFacts
+from pcsx.shell.crm.recipes.survey import NodeSurvey, local_facts
+from tests.shell.support import Shell
+
+DEBIAN = {"/etc/os-release": "ID=debian"}
+ADDRESSES = [{"ifname": "eth0", "addr_info": [{"local": "192.0.2.1", "prefixlen": 24}]}]
+DATA, ETC = "/var/lib/postgresql/17/main", "/etc/postgresql/17/main"
+POSTGRESQL = DEBIAN | {
+    ETC: "",
+    f"{ETC}/postgresql.conf": (
+        f"hba_file = '{ETC}/pg_hba.conf'  # rules\nport = 5433\ninclude_dir = 'conf.d'\n"
+        "unix_socket_directories = '/var/run/postgresql, /tmp'"
+    ),
+    f"{ETC}/conf.d/a.conf": "listen_addresses = '*'",
+    f"{ETC}/pg_hba.conf": "host replication all samenet scram-sha-256",
+    f"{DATA}/PG_VERSION": "17",
+    f"{DATA}/global/pg_control": "first",
+    "/usr/lib/postgresql/17/bin/pg_ctl": "",
+}
+
+
+def machine(name: str, files: dict[str, str], *, enabled: str = "", mount: str = "/"):
+    """Return a machine with *files*, among them its programs, and one *enabled* unit."""
+
+    def ask(question: str, about: str) -> object:
+        query, _, argument = about.partition(" ")
+        outputs = {
+            "addresses": json.dumps(ADDRESSES),
+            "unit": "UnitFileState=enabled" if argument == enabled else "",
+            "file-system": files.get(argument, ""),
+        }
+        kind = "" if about not in files else "device" if about.startswith("/dev/") else "file"
+        matches = fnmatch.filter(files, about)
+        return {
+            "path": {"kind": kind, "mount": mount, "real": about},
+            "paths": matches,
+            "lines": [line for path in matches for line in files[path].splitlines()],
+            "head": files.get(about, ""),
+            "program": about if about in files else "",
+            "query": {"status": 0, "out": outputs.get(query, ""), "err": ""},
+        }[question]
+
+    return MachineFacts(name, ask)
+
+
+def surveyed(words: str, *nodes: MachineFacts) -> tuple[str, list]:
+    """Return the text of the recipe in *words*, and the findings about *nodes*."""
+    name, *pairs = words.split()
+    recipe = RECIPES[name]
+    survey = NodeSurvey(recipe, nodes)
+    values, findings = survey.defaults({"id": "x"} | dict(pair.split("=") for pair in pairs))
+    values = recipe.extended(values)
+    return recipe.text_of(values), [*findings, *survey.findings(values)]
+
+
+@pytest.mark.parametrize(
+    ("release", "config", "cure"),
+    [
+        ("ID=ubuntu\nID_LIKE=debian", "/etc/apache2/apache2.conf", "apt install apache2"),
+        ('ID="rocky"\nID_LIKE="rhel centos"', "/etc/httpd/conf/httpd.conf", "dnf install httpd"),
+        ('ID="opensuse-leap"', "/etc/apache2/httpd.conf", "zypper install apache2"),
+    ],
+)
+def test_paths_and_cures_are_those_of_the_distribution(release: str, config: str, cure: str):
+    nodes = [machine(name, {"/etc/os-release": release, "curl": ""}) for name in ("n1", "n2")]
+    text, (finding,) = surveyed("web ip=192.0.2.80", *nodes)
+    assert f"configfile={config} " in text
+    assert (finding.text, finding.force) == (
+        "on n1 and n2, Apache is not installed",
+        "cannot-start",
+    )
+    assert finding.hint == f"Run on n1, n2:\n    {cure}"
+
+
+def test_nodes_that_differ_in_a_default_are_refused_unless_the_value_is_given():
+    nodes = [machine("n1", DEBIAN), machine("n2", {"/etc/os-release": "ID=fedora"})]
+    assert "differ in configfile" in surveyed("web ip=192.0.2.80", *nodes)[1][0].text
+    assert "differ" not in str(surveyed("web ip=192.0.2.80 configfile=/a", *nodes))
+
+
+def test_a_node_that_cannot_answer_gets_a_note():
+    def refuse(*_: str) -> None:
+        raise Failed("its pcsx is older than 0.3")
+
+    _, (finding,) = surveyed("web ip=192.0.2.80", MachineFacts("n1", refuse))
+    assert (finding.severity, finding.subject) == (Severity.INFO, "n1")
+
+
+@pytest.mark.parametrize(
+    ("listen", "port"),
+    [("80", "80"), ("127.0.0.1:81\nListen 192.0.2.80:443 https", "443"), ("192.0.2.1:80", "")],
+)
+def test_apache_is_checked_only_where_it_listens(listen: str, port: str):
+    node = machine("n1", DEBIAN | {"/etc/apache2/ports.conf": f"Listen {listen}"})
+    text, _ = surveyed("web ip=192.0.2.80", node)
+    assert f"http://192.0.2.80:{port}/" in text if port else "pcsx-check" not in text
+
+
+@pytest.mark.parametrize(
+    ("frontend", "check"),
+    [
+        ("bind :81\nmonitor-uri /up", "http://192.0.2.80:81/up "),
+        ("bind *:443 ssl crt x\nmonitor-uri /up", "tcp://192.0.2.80:443 "),
+        ("bind :81\nmonitor-uri /up\nmonitor fail if dead", "tcp://192.0.2.80:81 "),
+        ("bind 127.0.0.1:9\nmonitor-uri /up\nlisten b\nbind 192.0.2.80:25", "tcp://192.0.2.80:25 "),
+    ],
+)
+def test_the_check_of_haproxy_does_not_depend_on_its_backends(frontend: str, check: str):
+    files = {"haproxy": "", "/etc/haproxy/haproxy.cfg": f"global\nfrontend a\n{frontend}"}
+    text, findings = surveyed("haproxy ip=192.0.2.80", machine("n1", files))
+    assert check in text and not findings
+
+
+def test_pgsql_gets_debian_s_layout_and_stays_on_its_nodes():
+    text, findings = surveyed("pgsql ip=192.0.2.81 nodes=n1,n2", machine("n1", POSTGRESQL))
+    assert not findings
+    for part in (
+        f"pgdata={DATA} ", f"config={ETC}/postgresql.conf ", "socketdir=/var/run/postgresql ",
+        'node_list="n1 n2"', "pgport=5433", "logfile=/var/log/postgresql/", "clone-max=2",
+        "location x-nodes x resource-discovery=never", "pcsx-skip-checks=agent",
+    ):  # fmt: skip
+        assert part in text
+
+
+GUEST = {"virsh": "", "/g.xml": "<name>g</name><disk><source file='/a'/></disk>", "/a": ""}
+
+
+@pytest.mark.parametrize(
+    ("words", "files", "options", "fault"),
+    [
+        ("virtual-ip ip=192.0.2.1", {}, {}, "own address"),
+        ("virtual-ip ip=198.51.100.1", {}, {}, "no interface is in the network"),
+        ("virtual-ip ip=192.0.2.300", {}, {}, "not an IP address"),
+        ("filesystem device=/dev/a directory=/srv", {}, {}, "/dev/a does not exist"),
+        ("filesystem device=/dev/a directory=/srv", {"/dev/a": "TYPE=ext4"}, {}, "ext4, not xfs"),
+        ("filesystem device=a:/b directory=/srv", {"/etc/fstab": "a /srv/ xfs rw"}, {}, "at boot"),
+        ("gfs2 device=/dev/a directory=/srv", {"/dev/a": ""}, {}, "has no file system"),
+        ("gfs2 vg=a lv=b directory=/srv", {}, {"enabled": "dlm"}, "disable --now dlm"),
+        ("gfs2 vg=a lv=b directory=/srv", {}, {"mount": "/srv"}, "umount /srv"),
+        ("vm config=/g.xml", GUEST, {}, "/a is on the node's own disk"),
+        ("vm config=/g.xml", GUEST | {"/etc/libvirt/qemu/autostart/g.xml": ""}, {}, "--disable g"),
+        ("pgsql ip=192.0.2.81 nodes=n1", POSTGRESQL | {f"{ETC}/pg_hba.conf": ""}, {}, "replicate"),
+    ],
+)
+def test_a_recipe_names_what_a_node_lacks(words: str, files: dict, options: dict, fault: str):
+    _, findings = surveyed(words, machine("n1", files, **options))
+    assert any(fault in f"{f.text} {f.hint}" for f in findings if f.severity is Severity.ERROR)
+
+
+def test_pgsql_refuses_databases_that_are_not_copies_of_one():
+    other = machine("n2", POSTGRESQL | {f"{DATA}/global/pg_control": "second"})
+    _, (finding,) = surveyed("pgsql ip=192.0.2.81 nodes=n1,n2", machine("n1", POSTGRESQL), other)
+    assert finding.text.endswith("not copies of one: first on n1, second on n2")
+
+
+def test_the_agent_reads_facts_and_runs_nothing_that_the_caller_names(tmp_path):
+    (tmp_path / "a.conf").write_text("# port = 1\n Port = '2' # two\n")
+    node = local_facts()
+    assert node.settings(f"{tmp_path}/*.conf", "port") == ["2"]
+    for query in (("touch", f"{tmp_path}/made"), ("unit", "--version")):
+        with pytest.raises(Failed, match="invalid query"):
+            node.query(*query)
+    params = (("question", "lines"), ("about", f"{tmp_path}/a.conf"))
+    assert not run_without_daemon(RunAgent("ocf:pcsx:facts", "monitor", "x", params))["stdout"]
+
+
+@pytest.mark.parametrize("words", ["virtual-ip id=a ip=192.0.2.9", "active-passive services=a"])
+def test_a_recipe_refuses_unknown_nodes(shell: Shell, words: str):
+    ran = shell(f"recipe run {words} nodes=n1,n77")
+    assert ran.status == 1 and "n77" in ran.err
+
+
+@pytest.mark.slow
+def test_a_repeated_recipe_leaves_out_a_check_that_is_not_there(shell: Shell):
+    recipe = "recipe run web id=a ip=192.0.2.80 port=80 --idempotent --force"
+    shell.must(recipe, "resource check remove a-server 1")
+    before = shell.path.read_bytes()
+    shell.must(recipe)
+    assert shell.path.read_bytes() == before
+    shell.must(f"{recipe} --update")
+    assert "pcsx-check-1" in shell("configure show").out
