@@ -6,13 +6,10 @@ import contextlib
 import subprocess
 import threading
 import time
-from collections.abc import Iterator
 from glob import glob
 from itertools import count, pairwise
-from pathlib import Path
 from typing import Final
 
-from tests.machines import readme
 from tests.machines.cluster import Cluster
 from tests.machines.rig import NET, Machines, until
 
@@ -137,18 +134,3 @@ class Writer:
         """Return the longest time without an acknowledged row that ended after *since*."""
         times = sorted(self.acknowledged.values())
         return max(later - earlier for earlier, later in pairwise(times) if later > since)
-
-
-@contextlib.contextmanager
-def cluster_for_postgresql(package: Path, name: str) -> Iterator[Cluster]:
-    """Yield the README's cluster without its web service, on machines with Debian's PostgreSQL."""
-    with Machines(3, name, light=True, packages="postgresql") as machines:
-        cluster = Cluster(machines)
-        if not machines.kept:
-            cluster.install(package)
-            cluster.share_key()
-            cluster.start()
-            for command in readme.cluster_commands():
-                if command.startswith(("pcsx cluster setup", "pcsx stonith")):
-                    cluster.run(command)
-        yield cluster

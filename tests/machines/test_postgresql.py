@@ -11,7 +11,8 @@ from pathlib import Path
 import pytest
 
 from tests.machines import readme
-from tests.machines.postgresql import PATIENCE_S, Database, Writer, cluster_for_postgresql
+from tests.machines.pages import fenced_cluster
+from tests.machines.postgresql import PATIENCE_S, Database, Writer
 from tests.machines.rig import until
 from tests.machines.scenario import Took
 
@@ -23,7 +24,7 @@ DATA = "/var/lib/postgresql/db"
 @pytest.fixture(scope="module")
 def database(deb: Path, took: Took) -> Iterator[Database]:
     """Three machines that only had Debian's package, after the page's commands."""
-    with cluster_for_postgresql(deb, "postgresql") as cluster:
+    with fenced_cluster(deb, "postgresql", light=True, packages="postgresql") as cluster:
         made = Database(cluster)
         if "db-server" not in cluster.run("pcsx status --full"):
             commands = readme.page("24-postgresql")
@@ -69,6 +70,7 @@ def test_the_recipe_is_repeated_without_a_change_and_shows_no_password(database:
     assert len(password) > 20 and password not in cluster.run(shown)
 
 
+@pytest.mark.gate
 def test_a_switchover_keeps_the_former_primary_as_a_replica(
     database: Database, writer: Writer, took: Took
 ):
@@ -82,6 +84,7 @@ def test_a_switchover_keeps_the_former_primary_as_a_replica(
     assert database.cluster.machines.run(before, f"ls -d {DATA}.old*", check=False).status
 
 
+@pytest.mark.gate
 def test_a_primary_that_lost_power_is_replaced_and_rejoins(
     database: Database, writer: Writer, took: Took
 ):
@@ -180,6 +183,7 @@ def test_strict_writes_wait_for_a_replica_and_force_promotes_one_that_is_behind(
     insert = "cd /; timeout 2 runuser -u postgres -- psql app -c 'INSERT INTO seen VALUES (-2)'"
     assert database.machines.run(alone, insert, check=False).status == 124
     cluster.run("pcsx resource update db-server mode=sync --wait")
+    cluster.run("pcsx resource restart db --wait")  # a timeline that the replicas never see
     assert database.sql(alone, "INSERT INTO seen VALUES (-3) RETURNING id") == "-3"
     with database.machines.unplugged(alone):
         until(lambda: cluster.online() == replicas, PATIENCE_S, "it is lost")
@@ -189,6 +193,7 @@ def test_strict_writes_wait_for_a_replica_and_force_promotes_one_that_is_behind(
         until(lambda: database.primary() == replicas[1], PATIENCE_S, "it is promoted")
     database.wait_until_whole()
     assert -3 not in database.rows(alone)
+    assert database.machines.run(alone, f"ls -d {DATA}.old*", check=False).status, "it is rewound"
     assert "force" not in cluster.run("pcsx node attribute")
 
 

@@ -51,7 +51,7 @@ def _lines(values: Values) -> Iterator[str]:
     address = {"ip": values["ip"], "cidr_netmask": values["prefix"], "nic": values["nic"]}
     yield (
         f"primitive {id}-server ocf:pcsx:postgresql params {_words(server)} "
-        "meta failure-timeout=10min op start timeout=120s op stop timeout=120s "
+        "meta failure-timeout=1min op start timeout=120s op stop timeout=120s "
         "op promote timeout=300s op demote timeout=120s op notify timeout=60s "
         "op monitor interval=2s role=Promoted timeout=30s "
         "op monitor interval=3s role=Unpromoted timeout=30s"
@@ -62,7 +62,9 @@ def _lines(values: Values) -> Iterator[str]:
         "op monitor interval=10s timeout=20s"
     )
     yield f"colocation {id}-ip-with-primary inf: {id}-ip {id}:Promoted"
-    yield f"order {id}-ip-after-promote Mandatory: {id}:promote {id}-ip:start"
+    yield f"order {id}-ip-after-promote Mandatory: {id}:promote {id}-ip:start symmetrical=false"
+    # Clients hear that their connections end only while the address is still there.
+    yield f"order {id}-ip-till-demote Optional: {id}:demote {id}-ip:stop symmetrical=false"
 
 
 def _advice(values: Values) -> str:
