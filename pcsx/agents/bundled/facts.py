@@ -30,8 +30,9 @@ QUERIES: Final = {
     "drbd-disk": ("drbdadm", "dstate", "{}"),
     "drbd-version": ("drbdadm", "--version"),
     "file-system": ("blkid", "--probe", "--output", "export", "{}"),
-    "mysql-options": ("my_print_defaults", "mysqld", "server", "mariadb", "mariadbd"),
     "haproxy": ("haproxy", "-c", "-f", "/etc/haproxy/haproxy.cfg"),
+    "host": ("getent", "ahosts", "{}"),
+    "mysql-options": ("my_print_defaults", "--mysqld"),
     "unit": ("systemctl", "show", "--property=LoadState,UnitFileState,ActiveState,ExecStart", "{}"),
     "unit-places": ("systemctl", "show", "--property=User,StateDirectory,Environment", "{}"),
     "user": ("getent", "passwd", "{}"),
@@ -40,15 +41,16 @@ QUERIES: Final = {
 
 
 def path(name: str) -> dict[str, Any]:
-    """Return the kind of the file *name*, and the mount point below which it is or would be."""
+    """Return kind and size of the file *name*, and the mount point that it is or would be on."""
     mount = os.path.realpath(name)
     while not os.path.ismount(mount):
         mount = os.path.dirname(mount)
     kinds = {stat.S_IFREG: "file", stat.S_IFDIR: "directory", stat.S_IFBLK: "device"}
-    kind = ""
+    kind, size = "", 0
     with contextlib.suppress(OSError):
-        kind = kinds.get(stat.S_IFMT(os.stat(name).st_mode), "other")
-    return {"kind": kind, "mount": mount, "real": os.path.realpath(name)}
+        found = os.stat(name)
+        kind, size = kinds.get(stat.S_IFMT(found.st_mode), "other"), found.st_size
+    return {"kind": kind, "size": size, "mount": mount, "real": os.path.realpath(name)}
 
 
 def paths(pattern: str) -> list[str]:

@@ -137,6 +137,8 @@ def run_recipe(run: Run, words: list[str]) -> None:
     is_live_service = run.is_live and not recipe.is_shape
     if is_live_service and not there:  # a running service would fail the needs, by its own unit
         findings += survey.findings(values)
+    elif is_live_service and session.changed and (serving := _kept_to(run.cib(), values["id"])):
+        findings += survey.findings(values, serving)
     if is_live_service and session.changed:
         findings += could_run(session.document(), names)
     run.judge(findings)
@@ -167,6 +169,13 @@ def _survey(run: Run, recipe: Recipe, given: Values) -> NodeSurvey:
     )
     nodes = [name for name in known if not named or name.lower() in map(str.lower, named)]
     return NodeSurvey(recipe, [*map(facts_of, nodes)] if run.is_live else [local_facts()])
+
+
+def _kept_to(cib: Cib, id: str) -> set[str]:
+    """Return the `nodes` of the recipe's earlier run; none if it had all nodes."""
+    location = cib.tree.find(f"configuration/constraints/rsc_location[@id='{id}-nodes']")
+    names = () if location is None else location.iter("expression")
+    return {each.get("value", "") for each in names}
 
 
 def _repeated(run: Run, wished: Cib, there: list[str]) -> Cib:

@@ -15,6 +15,7 @@ from pcsx.shell.crm.recipes import (
     nfs,
     pgsql,
     postgresql,
+    redis,
     virtual_ip,
     vm,
     web,
@@ -32,6 +33,7 @@ _SERVICES: Final = (
     pgsql.RECIPE,
     gfs2.RECIPE,
     galera.RECIPE,
+    redis.RECIPE,
     vm.RECIPE,
 )
 _SHAPES: Final = tuple(

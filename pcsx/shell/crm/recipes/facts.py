@@ -52,6 +52,10 @@ class MachineFacts:
         """Return `file`, `directory`, `device` or `other`; an empty string if *path* is absent."""
         return str(self._ask("path", path)["kind"])
 
+    def size(self, path: str) -> int:
+        """Return the size of the file *path* in bytes; 0 if it is absent."""
+        return int(self._ask("path", path)["size"])
+
     def mount_of(self, path: str) -> str:
         """Return the mount point below which *path* is, or would be."""
         return str(self._ask("path", path)["mount"])

@@ -1,26 +1,163 @@
-"""The recipe `galera`."""
+"""The recipe `galera`: MariaDB servers that all take writes, and an address on a synced one."""
 
 from __future__ import annotations
 
+import posixpath
+from collections.abc import Iterator, Sequence
 from typing import Final
 
-from pcsx.shell.crm.recipes.recipe import Recipe, service_values
+from pcsx.pe.reserve.wording import listed
+from pcsx.shell.crm.recipes import needs
+from pcsx.shell.crm.recipes.facts import DEBIAN, MachineFacts
+from pcsx.shell.crm.recipes.needs import Unmet
+from pcsx.shell.crm.recipes.recipe import Recipe, Values, nodes_in, service_values
 
-_VALUES: Final = """nodes: the names of the nodes, with a comma between
+_VALUES: Final = """nodes: the names of the nodes, with a comma between; the last one founds it
+    ip=: an address for clients, on a node that is synced
+    prefix=: the length of the network's prefix, as 24
+    nic=: the interface of the address
+    data=: the data directory; by default that of the server's settings
     user=mysql: who runs it"""
 
+# A ping needs no password and no lock, so a donor passes. A joiner is not promoted yet.
 _TEXT: Final = """
 primitive ${id}-server ocf:heartbeat:galera params wsrep_cluster_address="gcomm://$nodes" \\
-  user=$user op start timeout=120s op stop timeout=120s op promote timeout=300s \\
+?data  datadir=$data \\
+  user=$user \\
+  meta pcsx-check-1="interval=5s misses=6 role=Promoted timeout=5s -- mysqladmin ping" \\
+  op start timeout=120s op stop timeout=120s op promote timeout=300s \\
   op demote timeout=120s op monitor interval=20s timeout=30s \\
   op monitor interval=10s role=Promoted timeout=30s op monitor interval=30s role=Unpromoted \\
   timeout=30s
-clone $id ${id}-server meta promotable=true promoted-max=3 interleave=true
+clone $id ${id}-server meta promotable=true promoted-max=$node_count interleave=true
+?ip primitive ${id}-ip ocf:heartbeat:IPaddr2 params ip=$ip \\
+?ip_options  $ip_options \\
+?ip   meta resource-stickiness=100 op monitor interval=10s timeout=20s
+?ip colocation ${id}-ip-with-server inf: ${id}-ip ${id}:Promoted
+?ip order ${id}-ip-after-promote Mandatory: ${id}:promote ${id}-ip:start
 """
+
+_DATA: Final = "/var/lib/mysql"
+"""The agent's data directory, which overrides that of the server's settings."""
+_DEBIAN_LOGS: Final = "/var/log/mysql"
+_OWN_DATABASES: Final = ("mysql", "performance_schema", "sys", "test")
+_PROVIDERS: Final = ("/usr/lib*/galera*/libgalera_smm.so", "/usr/lib*/libgalera_smm.so")
+
+
+def _options(node: MachineFacts) -> dict[str, str]:
+    """Return the server's settings as it reads them; names have `_`, and the last value counts."""
+    lines = (line.removeprefix("--") for line in node.query("mysql-options").out.splitlines())
+    pairs = (line.partition("=") for line in lines)
+    return {
+        name.replace("-", "_").removeprefix("loose_"): value if equals else "ON"
+        for name, equals, value in pairs
+    }
+
+
+def _is_on(value: str) -> bool:
+    return value.lower() in ("on", "1", "true")
+
+
+def _defaults(values: Values, node: MachineFacts) -> Values:
+    data = _options(node).get("datadir", _DATA).rstrip("/")
+    return {"data": "" if data == _DATA else data}
+
+
+def _derived(values: Values) -> Values:
+    pairs = {"cidr_netmask": values["prefix"], "nic": values["nic"]} if values["ip"] else {}
+    return {"ip_options": " ".join(f"{name}={value}" for name, value in pairs.items() if value)}
+
+
+def _needs(values: Values, node: MachineFacts) -> Iterator[Unmet]:
+    install = needs.install(
+        node, "mariadb-server galera-4", red_hat="mariadb-server-galera", suse="mariadb-galera"
+    )
+    provider = next((path for pattern in _PROVIDERS for path in node.paths(pattern)), "")
+    options = _options(node)
+    if node.kind(options.get("wsrep_provider", "")) == "file":
+        provider = options["wsrep_provider"]
+    if not (provider and node.program("mysqld_safe")):
+        yield Unmet("MariaDB with Galera is not installed", install)
+        return
+    yield from needs.left_to_cluster(node, "mariadb")
+    yield from needs.names_resolve(node, nodes_in(values))
+    yield from _settings(values, node, provider)
+    user, data = values["user"], values["data"] or _DATA
+    if node.distribution == DEBIAN:
+        cure = f"install -d -o {user} -g adm {_DEBIAN_LOGS}"
+        yield from needs.path(node, _DEBIAN_LOGS, "directory", cure)
+    cure = f"mysql_install_db --user={user} --datadir={data}"
+    yield from needs.path(node, f"{data}/mysql", "directory", cure)
+    method = options.get("wsrep_sst_method", "rsync")
+    if method in ("mariabackup", "rsync"):
+        package = method.replace("mariabackup", "mariadb-backup")
+        yield from needs.program(node, method, needs.install(node, package))
+    if len(nodes_in(values)) == 2:
+        yield Unmet("Galera has two servers, so a crash of one also stops the other", is_risk=True)
+
+
+def _settings(values: Values, node: MachineFacts, provider: str) -> Iterator[Unmet]:
+    """Need the settings without which a server does not replicate, or no client reaches it."""
+    options, ip = _options(node), values["ip"]
+    bound = options.get("bind_address", "*").split(",")
+    everywhere = "::" if ":" in ip else "0.0.0.0"
+    is_reached = (
+        {everywhere, "*", "::"} & {*bound} if ip else not all(map(needs.is_loopback, bound))
+    )
+    lacking = {
+        "wsrep_on=ON": not _is_on(options.get("wsrep_on", "")),
+        f"wsrep_provider={provider}": options.get("wsrep_provider") != provider,
+        f"wsrep_cluster_address=gcomm://{values['nodes']}": "wsrep_cluster_address" not in options,
+        "binlog_format=row": options.get("binlog_format", "").lower() != "row",
+        f"bind_address={everywhere}": not is_reached,
+    }
+    if lines := [line for line, lacks in lacking.items() if lacks]:
+        folder = "/etc/mysql/mariadb.conf.d" if node.distribution == DEBIAN else "/etc/my.cnf.d"
+        cure = f"printf '%s\\n' '[galera]' {' '.join(lines)} >>{folder}/zz-galera.cnf"
+        yield Unmet(f"the server's settings lack {', '.join(lines)}", cure)
+
+
+def _alike(values: Values, node: MachineFacts) -> Values:
+    return {"wsrep_cluster_name": _options(node).get("wsrep_cluster_name", "my_wsrep_cluster")}
+
+
+def _conflicts(values: Values, nodes: Sequence[MachineFacts]) -> Iterator[str]:
+    """Yield the databases that a copy from the founder would overwrite.
+
+    A server that has been in a Galera cluster founds the new one, or else the last of `nodes`.
+    """
+    data = values["data"] or _DATA
+    members = [node.name for node in nodes if node.kind(f"{data}/grastate.dat")]
+    founders = members or nodes_in(values)[-1:]
+    for node in nodes:
+        folders = (posixpath.dirname(path) for path in node.paths(f"{data}/*/db.opt"))
+        own = [name for name in map(posixpath.basename, folders) if name not in _OWN_DATABASES]
+        if own and node.name not in founders:
+            cure = "" if members else f"name {node.name} last in nodes=, or "
+            yield (
+                f"{node.name} has data ({listed(own)}), which a copy from {listed(founders, 'or')} "
+                f"would overwrite: {cure}dump and drop those databases"
+            )
+
+
+def _advice(values: Values) -> str:
+    return (
+        "On one of the nodes, make a user and a database:\n"
+        '    sudo mariadb -e "CREATE DATABASE app; GRANT ALL ON app.* TO app '
+        "IDENTIFIED BY 'PASSWORD'\"\n"
+        f"Then connect: mariadb -h {values['ip'] or nodes_in(values)[0]} -u app -p app"
+    )
+
 
 RECIPE: Final = Recipe(
     "galera",
     "A Galera cluster of MariaDB: every node may write",
     service_values(_VALUES),
     _TEXT,
+    defaults=_defaults,
+    derived=_derived,
+    needs=_needs,
+    alike=_alike,
+    conflicts=_conflicts,
+    advice=_advice,
 )

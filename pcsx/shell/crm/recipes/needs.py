@@ -5,7 +5,7 @@ from __future__ import annotations
 import ipaddress
 import json
 import re
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from pathlib import PurePosixPath
 from typing import Final, NamedTuple
 
@@ -58,6 +58,21 @@ def left_to_cluster(node: MachineFacts, *units: str) -> Iterator[Unmet]:
             state = "starts at boot" if unit.is_enabled else "is running"
             text = f"the unit {name} {state}, but only the cluster may start the service"
             yield Unmet(text, f"systemctl disable --now {name}")
+
+
+def is_loopback(host: str) -> bool:
+    """Return whether no other machine reaches the address or name *host*."""
+    return host.startswith("127.") or host in ("::1", "localhost")
+
+
+def names_resolve(node: MachineFacts, names: Iterable[str]) -> Iterator[Unmet]:
+    """Need an address for each other node of *names*, because the service connects by name."""
+    for name in names:
+        if name.lower() != node.name.lower():
+            output = node.query("host", name)
+            found = [line.split()[0] for line in output.out.splitlines() if line.strip()]
+            if output.status != 127 and all(map(is_loopback, found)):
+                yield Unmet(f"the name {name} has no address; add that node to /etc/hosts or DNS")
 
 
 def address(node: MachineFacts, ip: str, nic: str = "") -> Iterator[Unmet]:

@@ -7,7 +7,7 @@ not empty. A recipe may generate its lines by a function instead.
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
 from pcsx.cib.document import Cib
@@ -47,6 +47,8 @@ class Recipe:
     """Yields what one node lacks. The address `ip` is checked without it."""
     alike: Callable[[Values, MachineFacts], Values] | None = None
     """Returns the facts of one node that must be the same on all, by their descriptions."""
+    conflicts: Callable[[Values, Sequence[MachineFacts]], Iterable[str]] | None = None
+    """Yields the errors that only a comparison of the nodes shows."""
     advice: Callable[[Values], str] | None = None
     """Returns how to use the new service."""
     is_shape: bool = False

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from typing import Any, Final, TypeVar
@@ -88,12 +88,15 @@ class NodeSurvey:
                 )
         return values, findings
 
-    def findings(self, values: Values) -> Iterator[Finding]:
-        """Yield what the nodes lack for *values*, and a note for the nodes that cannot answer."""
+    def findings(self, values: Values, serving: Collection[str] = ()) -> Iterator[Finding]:
+        """Yield what the nodes lack for *values*, and a note for the nodes that cannot answer.
+
+        The nodes *serving* have the service already, and are only compared with the others.
+        """
         if named := [name.lower() for name in nodes_in(values)]:  # they may be a default
             self._nodes = [node for node in self._nodes if node.name.lower() in named]
         lacking: dict[Unmet, list[str]] = {}
-        for node, found in self._of_each(partial(self._unmet, values)).items():
+        for node, found in self._of_each(partial(self._unmet, values, serving)).items():
             for unmet in dict.fromkeys(found):
                 lacking.setdefault(unmet, []).append(node)
         id = values["id"]
@@ -110,10 +113,22 @@ class NodeSurvey:
             for _, text in _differences(answers):
                 hint = "Make the nodes alike."
                 yield Finding.error("cannot-start", id, text, hint=hint, force="cannot-start")
+        yield from self._conflicts(values)
         for node, why in sorted(self._silent.items()):
             yield Finding.info("not-checked", node, f"The recipe cannot check {node}: {why}")
 
-    def _unmet(self, values: Values, node: MachineFacts) -> list[Unmet]:
+    def _conflicts(self, values: Values) -> Iterator[Finding]:
+        id, compare = values["id"], self._recipe.conflicts
+        nodes = [node for node in self._nodes if node.name not in self._silent]
+        try:
+            for text in compare(values, nodes) if compare else ():
+                yield Finding.error("cannot-start", id, text, force="cannot-start")
+        except PcsxError as error:
+            yield Finding.info("not-checked", id, f"The recipe cannot compare the nodes: {error}")
+
+    def _unmet(self, values: Values, serving: Collection[str], node: MachineFacts) -> list[Unmet]:
+        if node.name in serving:
+            return []
         own = list(self._recipe.needs(values, node)) if self._recipe.needs else []
         if values.get("ip"):
             own += needs.address(node, values["ip"], values.get("nic", ""))

@@ -1,0 +1,193 @@
+"""The recipe `redis`: a primary with replicas, and the primary's address.
+
+The password stays in each node's redis.conf, where the agent and the checks read it.
+"""
+
+from __future__ import annotations
+
+import posixpath
+from collections.abc import Iterator, Sequence
+from typing import Final
+
+from pcsx.cib.document import Cib
+from pcsx.cib.edit.properties import properties
+from pcsx.shell.crm.recipes import needs
+from pcsx.shell.crm.recipes.facts import DEBIAN, MachineFacts
+from pcsx.shell.crm.recipes.needs import Unmet
+from pcsx.shell.crm.recipes.recipe import Recipe, Values, nodes_in, service_values
+
+_VALUES: Final = """ip: the address of the primary
+    prefix=: the length of the network's prefix, as 24
+    nic=: the interface of the address
+    config=/etc/redis/redis.conf: the server's settings; by default the distribution's file
+    program=/usr/bin/redis-server: the server; by default the one that is installed
+    port=6379: the port; by default that of the settings"""
+
+# A primary that crashed has lost what was only in its memory, so a replica must take over
+# (migration-threshold). The address does not wait for the promotion, which ends only when all
+# replicas have their copy: a replica refuses writes. The agent never checks a replica's link.
+_TEXT: Final = """
+primitive ${id}-server ocf:heartbeat:redis params config=$config bin=$program port=$port \\
+  wait_last_known_master=true meta migration-threshold=1 failure-timeout=1min \\
+  pcsx-check-1="interval=5s misses=6 timeout=5s -- $client ping" \\
+  pcsx-check-2="interval=10s misses=12 role=Unpromoted timeout=10s -- '$link_check'" \\
+  op start timeout=300s op stop timeout=120s op promote timeout=120s op demote timeout=120s \\
+  op notify timeout=90s op monitor interval=5s role=Promoted timeout=60s \\
+  op monitor interval=10s role=Unpromoted timeout=60s
+clone $id ${id}-server meta promotable=true notify=true
+primitive ${id}-ip ocf:heartbeat:IPaddr2 params ip=$ip \\
+?prefix  cidr_netmask=$prefix \\
+?nic  nic=$nic \\
+  op monitor interval=10s timeout=20s
+colocation ${id}-ip-with-primary inf: ${id}-ip ${id}:Promoted
+order ${id}-ip-before-demote Optional: ${id}-ip:stop ${id}:demote symmetrical=false
+"""
+
+_CONFIGS: Final = ("/etc/redis/redis.conf", "/etc/redis.conf", "/etc/redis/default.conf")
+_CLIENT: Final = "redis-cli -s /var/run/redis/redis.sock"
+"""The client, with the socket that the agent gives the server."""
+_EMPTY_DUMP_SIZE: Final = 100
+"""Largest size of the dump of a server that never had data, in bytes."""
+
+
+def _settings(node: MachineFacts, config: str, *, with_included: bool = True) -> dict[str, str]:
+    """Return the last value of each setting as it is written, with its quotes."""
+    found: dict[str, str] = {}
+    for name, *rest in (line.split(maxsplit=1) for line in node.lines(config)):
+        found[name.lower()] = value = "".join(rest)
+        if name.lower() == "include" and with_included:
+            found |= _settings(node, value.strip("'\""), with_included=False)
+    return found
+
+
+def _defaults(values: Values, node: MachineFacts) -> Values:
+    present = (path for path in (values["config"], *_CONFIGS) if node.kind(path) == "file")
+    config, program = next(present, ""), node.program("redis-server")
+    found = {
+        "config": config,
+        "program": program,
+        "port": _settings(node, config).get("port", "6379"),
+    }
+    return {name: value for name, value in found.items() if value}
+
+
+def _chosen(values: Values, cib: Cib) -> Values:
+    nodes = cib.tree.iterfind("configuration/nodes/node")
+    return {
+        "members": " ".join(n.get("uname", "") for n in nodes if n.get("type") != "remote"),
+        "last_primary": properties(cib).get(f"{values['id']}-server_REPL_INFO", ""),
+    }
+
+
+def _derived(values: Values) -> Values:
+    login = f"sed -n s/^[[:blank:]]*requirepass/auth/p {values['config']}"
+    states = "-e link_status:up -e sync_in_progress:1 -e master_host:no-such-master"
+    return {
+        "client": _CLIENT,
+        "link_check": f"({login}; echo info replication) | {_CLIENT} | grep -q {states} "
+        "|| ! echo the replica is not connected to its primary",
+    }
+
+
+def _needs(values: Values, node: MachineFacts) -> Iterator[Unmet]:
+    config = values["config"]
+    if not node.program(values["program"]):
+        install = needs.install(node, "redis-server", red_hat="redis", suse="redis")
+        yield Unmet(f"the program {values['program']} is not installed", install)
+        return
+    yield from needs.left_to_cluster(
+        node, "redis-server" if node.distribution == DEBIAN else "redis"
+    )
+    yield from needs.names_resolve(node, nodes_in(values) or values.get("members", "").split())
+    yield from needs.path(node, config, "file")
+    if node.kind(config) != "file":
+        return
+    settings = _settings(node, config)
+    bound = {word.lstrip("-") for word in settings.get("bind", "* ::*").split()}
+    if not bound & ({"::*", "::"} if ":" in values["ip"] else {"*", "0.0.0.0"}):
+        yield Unmet("redis does not listen on all addresses", f"echo 'bind * -::*' >>{config}")
+    if settings.get("port", "6379") != values["port"]:
+        text = f"redis does not listen on port {values['port']}"
+        yield Unmet(text, f"echo 'port {values['port']}' >>{config}")
+    yield from _password(node, config)
+    yield from _data(values, node, settings)
+
+
+def _password(node: MachineFacts, config: str) -> Iterator[Unmet]:
+    """Need a password that the agent can read, and that a replica gives its primary."""
+    settings = _settings(node, config)
+    password = settings.get("requirepass", "")
+    if not password and settings.get("protected-mode", "yes") != "no":
+        yield Unmet(
+            "redis has no password, so it refuses all other machines. "
+            f"Add the same line `requirepass PASSWORD` to {config} on each node"
+        )
+    elif password == "PASSWORD":
+        yield Unmet(f"{config} has the manual's example as its password; choose your own")
+    elif password[:1] in ("'", '"') or (password and not _has_own_password(node, config)):
+        yield Unmet(f"the agent reads requirepass only without quotes, and only in {config}")
+    elif password and settings.get("masterauth", "").strip("'\"") != password:
+        cure = f"sed -n 's/^ *requirepass/masterauth/p' {config} | tail -n1 >>{config}"
+        yield Unmet("masterauth differs from requirepass, so a replica cannot log in", cure)
+
+
+def _has_own_password(node: MachineFacts, config: str) -> bool:
+    own = _settings(node, config, with_included=False)
+    return own.get("requirepass") == _settings(node, config)["requirepass"]
+
+
+def _data(values: Values, node: MachineFacts, settings: Values) -> Iterator[Unmet]:
+    """Need that the start loses no data which the node has, and warn if a blackout would."""
+    dump = _file(settings, "dbfilename", "dump.rdb")
+    logs = (
+        _file(settings, "appenddirname", "appendonlydir"),
+        _file(settings, "appendfilename", "appendonly.aof"),
+    )
+    has_dump, has_log = node.size(dump) > _EMPTY_DUMP_SIZE, any(map(node.kind, logs))
+    if settings.get("appendonly") != "yes":
+        text = "appendonly is off, so a blackout loses all writes since the last snapshot"
+        yield Unmet(text, is_risk=True)
+    elif has_dump and not has_log:
+        yield Unmet(
+            f"redis would start empty: with appendonly it does not read {dump}. Start it "
+            "without that setting, send CONFIG SET appendonly yes, and stop it when that is done"
+        )
+    if has_dump and not values.get("last_primary") and len(nodes_in(values)) != 1:
+        yield Unmet(
+            f"{dump} has data, which a copy from the first primary may overwrite. To keep it, run "
+            "the recipe with this node alone in nodes=, and then with all and --idempotent --update"
+        )
+
+
+def _file(settings: Values, name: str, default: str) -> str:
+    parts = (settings.get("dir", "/var/lib/redis"), settings.get(name, default))
+    return posixpath.join(*(part.strip("'\"") for part in parts))
+
+
+def _conflicts(values: Values, nodes: Sequence[MachineFacts]) -> Iterator[str]:
+    groups: dict[str, list[str]] = {}
+    for node in nodes:
+        if password := _settings(node, values["config"]).get("requirepass"):
+            groups.setdefault(password, []).append(node.name)
+    if len(groups) > 1:
+        places = ", another on ".join(" and ".join(names) for names in groups.values())
+        yield f"requirepass in {values['config']} must be the same on all nodes; one is on {places}"
+
+
+def _advice(values: Values) -> str:
+    port = "" if values["port"] == "6379" else f" -p {values['port']}"
+    return f"Connect to the primary: redis-cli -h {values['ip']}{port} --askpass"
+
+
+RECIPE: Final = Recipe(
+    "redis",
+    "Redis with asynchronous replicas, and an address of the primary",
+    service_values(_VALUES),
+    _TEXT,
+    defaults=_defaults,
+    chosen=_chosen,
+    derived=_derived,
+    needs=_needs,
+    conflicts=_conflicts,
+    advice=_advice,
+)

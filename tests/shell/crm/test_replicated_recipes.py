@@ -1,0 +1,115 @@
+"""The recipes galera and redis find what a node lacks, and the data that they would overwrite."""
+
+from __future__ import annotations
+
+from fnmatch import fnmatch
+
+import pytest
+
+from pcsx.shell.crm.recipes.catalog import RECIPES
+from pcsx.shell.crm.recipes.facts import MachineFacts
+from pcsx.shell.crm.recipes.survey import NodeSurvey
+
+PROVIDER = "/usr/lib/galera/libgalera_smm.so"
+GALERA = {
+    PROVIDER: "",
+    "/var/log/mysql/error.log": "",
+    "/var/lib/mysql/mysql/db.opt": "",
+    "mysql-options": f"--bind-address=127.0.0.1\n--wsrep-on\n--wsrep_provider={PROVIDER}\n"
+    "--wsrep_cluster_address=gcomm://n1\n--binlog_format=ROW\n--bind_address=0.0.0.0",
+}
+CONFIG, DUMP = "/etc/redis/redis.conf", "/var/lib/redis/dump.rdb"
+SETTINGS = "bind 127.0.0.1\nbind * -::*\nappendonly yes\nrequirepass s3cret\nmasterauth s3cret\n"
+REDIS = {CONFIG: SETTINGS}
+SHOP = {"/var/lib/mysql/shop/db.opt": ""}
+
+
+def machine(name: str, files: dict[str, str | None]) -> MachineFacts:
+    """Return a Debian with *files*, which also has the output of queries by their names."""
+    files = {"/etc/os-release": "ID=debian", "host": "192.0.2.1 STREAM"} | files
+    texts = {path: text for path, text in files.items() if text is not None}
+
+    def ask(question: str, about: str):
+        is_directory = any(path.startswith(f"{about}/") for path in texts)
+        kind = "file" if about in texts else "directory" if is_directory else ""
+        return {
+            "path": {"kind": kind, "size": len(texts.get(about, ""))},
+            "paths": [path for path in texts if fnmatch(path, about)],
+            "lines": texts.get(about, "").splitlines(),
+            "program": about,
+            "query": {"status": 0, "out": texts.get(about.partition(" ")[0], ""), "err": ""},
+        }[question]
+
+    return MachineFacts(name, ask)
+
+
+def found(recipe: str, n1: dict, serving: tuple[str, ...] = (), **given: str) -> str:
+    """Return the findings for three ready nodes, of which *n1* differs."""
+    ready = GALERA if recipe == "galera" else REDIS
+    nodes = [machine("n1", ready | n1), machine("n2", ready), machine("n3", ready)]
+    survey = NodeSurvey(RECIPES[recipe], nodes)
+    given = {"id": "db", "nodes": "n1,n2,n3", "ip": "192.0.2.9"} | given
+    values, findings = survey.defaults(given)
+    findings += survey.findings(values | {"ip": ""}, serving)
+    return "\n".join(f"{each.text} {each.hint}" for each in findings)
+
+
+@pytest.mark.parametrize(
+    ("recipe", "n1", "given"),
+    [
+        ("galera", {}, {}),
+        ("galera", SHOP, {"nodes": "n2,n3,n1"}),
+        ("galera", SHOP | {"/var/lib/mysql/grastate.dat": ""}, {}),
+        ("redis", {}, {}),
+        ("redis", {DUMP: "x" * 88}, {}),
+    ],
+)
+def test_ready_nodes_pass(recipe: str, n1: dict, given: dict):
+    assert found(recipe, n1, **given) == ""
+
+
+@pytest.mark.parametrize(
+    ("recipe", "n1", "expected"),
+    [
+        ("galera", {PROVIDER: None}, "apt install mariadb-server galera-4"),
+        ("galera", {"mysql-options": ""}, f"'[galera]' wsrep_on=ON wsrep_provider={PROVIDER} wsr"),
+        ("galera", {"mysql-options": "--bind-address=::1"}, "bind_address=0.0.0.0 >>/etc/mysql/"),
+        ("galera", {"mysql-options": "--datadir=/srv/db"}, "the nodes differ in data"),
+        ("galera", {"mysql-options": "--wsrep-cluster-name=a"}, "differ in wsrep_cluster_name"),
+        ("galera", {"/var/log/mysql/error.log": None}, "install -d -o mysql -g adm /var/log/mysql"),
+        ("galera", {"unit": "UnitFileState=enabled"}, "systemctl disable --now mariadb"),
+        ("galera", {"host": "127.0.1.1 STREAM"}, "on n1, the name n2 has no address"),
+        ("galera", SHOP, "n1 has data (shop), which a copy from n3 would overwrite"),
+        ("redis", {"unit": "ActiveState=active"}, "systemctl disable --now redis-server"),
+        ("redis", {"host": ""}, "on n1, the name n3 has no address"),
+        ("redis", {CONFIG: f"{SETTINGS}bind 127.0.0.1 -::1"}, "echo 'bind * -::*' >>"),
+        ("redis", {CONFIG: "bind *"}, "redis has no password"),
+        ("redis", {CONFIG: f"{SETTINGS}masterauth other"}, "masterauth differs"),
+        ("redis", {CONFIG: f'{SETTINGS}requirepass "s3cret"'}, "only without quotes"),
+        ("redis", {CONFIG: "include /more", "/more": SETTINGS}, f"only in {CONFIG}"),
+        ("redis", {CONFIG: SETTINGS.replace("s3cret", "s3cret2")}, "n1, another on n2 and n3"),
+        ("redis", {CONFIG: SETTINGS.replace("s3cret", "PASSWORD")}, "choose your own"),
+        ("redis", {CONFIG: f"{SETTINGS}port 7000"}, "the nodes differ in port"),
+        ("redis", {CONFIG: f"{SETTINGS}appendonly no"}, "a blackout loses"),
+        ("redis", {DUMP: "x" * 200}, "redis would start empty"),
+        ("redis", {DUMP: "x" * 200}, "a copy from the first primary may overwrite"),
+    ],
+)
+def test_a_fault_is_named_with_its_cure_and_without_the_password(recipe, n1, expected):
+    text = found(recipe, n1)
+    assert expected in text and "s3cret" not in text
+
+
+def test_only_new_nodes_are_checked_when_a_service_grows():
+    running = {"unit": "ActiveState=active"}
+    assert found("galera", running, ("n1", "n2")) == ""
+    assert "on n1, the unit mariadb" in found("galera", running, ("n2", "n3"))
+
+
+@pytest.mark.parametrize("ip", ["", "192.0.2.9"])
+def test_galera_promotes_all_its_nodes_and_has_an_address_only_if_one_is_given(ip: str):
+    recipe = RECIPES["galera"]
+    values = recipe.completed({"id": "db", "nodes": "a,b,c,d,e", "ip": ip, "nic": "eth1"})
+    text = recipe.text_of(recipe.extended(values))
+    assert "promoted-max=5" in text and "location db-nodes db " in text
+    assert ("db-ip db:Promoted" in text) == ("nic=eth1" in text) == bool(ip)
