@@ -120,7 +120,8 @@ class Commit(Request):
     *seq* identify the request, so that it is carried out only once if it is repeated. *force* has
     the codes of findings to accept. With *confirm_ms*, the cluster undoes the change after that
     time unless `Confirm` is sent. Answers `version`, `digest` and `changed` once a quorum has
-    stored the change on disk and this node has applied it.
+    stored the change on disk and this node has applied it. With *exact*, any other change since
+    *base* is a conflict; release 0.2.0 ignores that.
     """
 
     base: tuple[int, int, int]
@@ -131,6 +132,7 @@ class Commit(Request):
     seq: int
     force: tuple[str, ...] = ()
     confirm_ms: int = 0
+    exact: bool = False
     do: ClassVar[str] = "commit"
 
 

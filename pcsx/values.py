@@ -216,6 +216,24 @@ def parse_count(text: str) -> int | None:
     return int(text) if len(text) <= 18 and text.isascii() and text.isdigit() else None
 
 
+def split_address(text: str, port: int) -> tuple[str, int] | None:
+    """Return (host, port) of `HOST`, `HOST:PORT`, `[V6]:PORT` or a bare IPv6, or None."""
+    if match := re.fullmatch(r"\[([0-9A-Fa-f:.%a-z]+)\](?::(\d{1,5}))?", text):
+        host, number = match[1], match[2]
+    elif text.count(":") > 1:
+        host, number = text, None
+    else:
+        host, _, rest = text.partition(":")
+        number = rest or None
+        if text.endswith(":"):
+            return None
+    if number is not None and not 0 < count_of(number) < 65536:
+        return None
+    if not host or re.search(r"[\s/=,]", host):
+        return None
+    return host, int(number) if number else port
+
+
 def count_of(text: str, default: int = 0) -> int:
     """Return the number in *text* as `parse_count` does, or *default*."""
     number = parse_count(text)

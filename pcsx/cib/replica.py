@@ -50,6 +50,8 @@ class Proposal:
     groups: tuple[str, ...] = ()
     origin: str = ""
     force: tuple[str, ...] = ()
+    exact: bool = False
+    """Whether any other change since *base* is a conflict."""
 
     def to_json(self) -> dict[str, Any]:
         """Return the proposal as plain JSON, for the network."""
@@ -329,6 +331,9 @@ def _wished(tip: Cib, proposal: Proposal, subject: Subject) -> tuple[Cib, Edit |
     """Return the requested CIB, and the edit to it if that is already known."""
     patch = Patch.from_bytes(proposal.patch)
     require_places(tip, patch, subject)
+    base, present = proposal.base, tip.version
+    if proposal.exact and (base.admin_epoch, base.epoch) != (present.admin_epoch, present.epoch):
+        raise Conflict(str(base), str(present))
     if proposal.base_digest == tip.digest:
         new, edit = apply(tip, patch), patch.root
     else:

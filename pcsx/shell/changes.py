@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from pcsx.cib.history import REMARK
+from pcsx.cib.subject import DAEMON
 from pcsx.errors import Failed, Finding
 from pcsx.redact import redacted_command
 from pcsx.shell.core import args
@@ -60,11 +61,37 @@ def keep(run: Run, words: list[str]) -> None:
             f"{words[0]} is a node, but this command confirms a change of the configuration",
             f"To confirm that the node is powered off: pcsx stonith confirm {words[0]}",
         )
-    answer = run.source.call(Confirm(words[0] if words else ""))
+    name = words[0] if words else ""
+    try:
+        answer = run.source.call(Confirm(name))
+    except Failed as error:
+        if not (run.flag("idempotent") and str(error).endswith("waiting for confirmation")):
+            raise
+        _require_kept(run, name)
+        run.give({"kept": []})
+        run.is_settled(str(error))
+        return
     run.changed = True
     run.give(answer)
     for name in answer["kept"]:
         run.print(f"Change {name} is kept.")
+
+
+def _require_kept(run: Run, name: str) -> None:
+    """Raise `Failed` if the change *name* was undone; without a name, one since the last change."""
+    from pcsx.protocol import Changes
+
+    history = history_of(run)
+    wanted = history.find(name).name if name else ""
+    if wanted in run.source.call(Changes())["trials"]:
+        raise Failed(f"change {wanted} waits for confirmation", f"pcsx config keep {wanted}")
+    for record in history.newest():
+        turn, of = record.turns
+        if turn == "undo" and (of == wanted or (not name and record.change.user == DAEMON)):
+            text = f"change {of} was undone, so it cannot be kept"
+            raise Failed(text, f"To make it again: pcsx redo {of}")
+        if (of == wanted) if name else record.is_by_person:
+            return
 
 
 def option_names(run: Run) -> dict[str, str]:

@@ -177,9 +177,9 @@ LINES = {
 NEVER_DONE = (
     "alert test", "cluster node add", "cluster nodekey rotate", "cluster token", "resource cleanup",
     "resource failcount reset", "resource refresh", "resource restart", "redo", "stonith confirm",
-    "undo", "config keep", "confirm", "configure modgroup", "configure rename",
+    "undo",
 )  # fmt: skip
-"""Commands that act again at each call, or cannot know that an earlier call did their work."""
+"""Commands that act again at each call."""
 ONLY_DRY = (
     "cluster link update", "quorum device add", "quorum witness add", "resource debug-promote",
     "resource debug-start",

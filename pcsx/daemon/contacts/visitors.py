@@ -24,7 +24,7 @@ from pcsx.daemon.joining.lobby import Lobby
 from pcsx.daemon.joining.moved_addresses import addresses_as_json, moved
 from pcsx.daemon.joining.snapshot_transfer import snapshot_as, spelled
 from pcsx.daemon.joining.start_stop import answer_of, as_answer
-from pcsx.daemon.joining.survey import is_numeric, split_address
+from pcsx.daemon.joining.survey import is_numeric
 from pcsx.daemon.life_cycle import LifeCycle
 from pcsx.daemon.member.member import Member
 from pcsx.daemon.state.tokens import TokenMade
@@ -32,7 +32,7 @@ from pcsx.errors import Failed, PcsxError
 from pcsx.protocol import NodeAdmit
 from pcsx.ring.port import Note, Priority, Snapshot
 from pcsx.ring.transport.first_trust import public_of, vouched
-from pcsx.values import Now
+from pcsx.values import Now, split_address
 
 
 class Visitors:

@@ -14,7 +14,7 @@ from pcsx.daemon.effects import Effect, Forget, StoreFounding
 from pcsx.daemon.events import Stored, StreamClosed, StreamData, StreamOpened
 from pcsx.daemon.joining.first_state import state_in
 from pcsx.daemon.joining.port import VERSION, Founded, Ignite, Outcome, ProgressLine, Ruined
-from pcsx.daemon.joining.survey import SKEW_REFUSE_MS, split_address, survey_of
+from pcsx.daemon.joining.survey import SKEW_REFUSE_MS, survey_of
 from pcsx.daemon.ports.dialogue import Credentials, Dialogue, DialogueEnd, StreamEvent
 from pcsx.errors import Failed, Finding, PcsxError, Refused, TimedOut
 from pcsx.json_input import natural
@@ -22,7 +22,7 @@ from pcsx.protocol import ClusterJoin
 from pcsx.ring.config import RingConfig
 from pcsx.ring.port import Snapshot
 from pcsx.ring.transport.first_trust import Token, digest_of, public_of
-from pcsx.values import Now, Tick
+from pcsx.values import Now, Tick, split_address
 
 AGAIN: Final = "Nothing was changed on this node: try again."
 

@@ -11,13 +11,13 @@ from pcsx.daemon.effects import Discover, Effect, Resolve
 from pcsx.daemon.events import LobbyFound, Resolved
 from pcsx.daemon.joining.networks import Choices, in_one_network, is_reachable, without_shared
 from pcsx.daemon.joining.port import Outcome, ProgressLine
-from pcsx.daemon.joining.survey import is_numeric, only_loopback, split_address
+from pcsx.daemon.joining.survey import is_numeric, only_loopback
 from pcsx.daemon.ports.dialogue import Me
 from pcsx.daemon.settings import ALL_ADDRESSES
 from pcsx.errors import Finding
 from pcsx.protocol import ClusterSetup
 from pcsx.ring.config import Address
-from pcsx.values import Now, Tick
+from pcsx.values import Now, Tick, split_address
 
 DISCOVER_MS: Final = 2_000
 """One round of listening, in ms. It is never cut short: a second machine may have the same name."""

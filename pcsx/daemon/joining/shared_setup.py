@@ -14,11 +14,11 @@ from pcsx.daemon.joining.founder import Founder
 from pcsx.daemon.joining.lobby import Lobby, LobbyAdoption
 from pcsx.daemon.joining.port import Founded, Outcome, ProgressLine, Ruined
 from pcsx.daemon.joining.ring_wait import RingWait
-from pcsx.daemon.joining.survey import is_numeric, split_address, taken
+from pcsx.daemon.joining.survey import is_numeric, taken
 from pcsx.errors import Failed
 from pcsx.protocol import ClusterSetup
 from pcsx.ring.config import RingConfig
-from pcsx.values import Now, Tick
+from pcsx.values import Now, Tick, split_address
 
 LOOK_MS: Final = 500
 """Interval in ms at which a waiting setup looks at this node's lobby, or tries again."""

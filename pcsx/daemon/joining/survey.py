@@ -17,7 +17,7 @@ from pcsx.protocol import ClusterSetup
 from pcsx.ring.config import MAX_NODES, PROFILES, Address
 from pcsx.ring.feature_levels import Range
 from pcsx.ring.transport.first_trust import public_of
-from pcsx.values import Now, count_of
+from pcsx.values import Now, split_address
 
 SKEW_WARN_MS: Final = 1_000
 SKEW_REFUSE_MS: Final = 60_000
@@ -69,24 +69,6 @@ def check_request(request: ClusterSetup, me: Me) -> Iterator[Finding]:
             "not-among-them", me.name, f"this node, {me.name}, is not among the nodes named",
             hint=f"Run it on one of them, or name {me.name} too.",
         )  # fmt: skip
-
-
-def split_address(text: str, port: int) -> tuple[str, int] | None:
-    """Return (host, port) of `HOST`, `HOST:PORT`, `[V6]:PORT` or a bare IPv6, or None."""
-    if match := re.fullmatch(r"\[([0-9A-Fa-f:.%a-z]+)\](?::(\d{1,5}))?", text):
-        host, number = match[1], match[2]
-    elif text.count(":") > 1:
-        host, number = text, None
-    else:
-        host, _, rest = text.partition(":")
-        number = rest or None
-        if text.endswith(":"):
-            return None
-    if number is not None and not 0 < count_of(number) < 65536:
-        return None
-    if not host or re.search(r"[\s/=,]", host):
-        return None
-    return host, int(number) if number else port
 
 
 def is_numeric(host: str) -> bool:

@@ -26,6 +26,8 @@ from pcsx.values import Now
 
 LEADER_WAIT_MS: Final = 30_000
 """Longest time in ms for which the policy waits for a leader."""
+FIRST_QUORUM_MS: Final = 10_000
+"""Time in ms after a boot's first view in which quorum is still expected."""
 
 
 class LeaderWait(Part):
@@ -37,6 +39,9 @@ class LeaderWait(Part):
         self._due_ms: int | None = None
         self._young_ms: int | None = None
         """Until when this boot may lack votes; None before its first view."""
+        self._first_quorum_ms = 0
+        self.quorum_expected_ms = 0
+        """Until when quorum is about to come, so that the cluster does not count as at rest."""
 
     @property
     def deadline_ms(self) -> int | None:
@@ -52,11 +57,16 @@ class LeaderWait(Part):
         has_votes, had_votes = _has_only_votes(quorum), _has_only_votes(before)
         may_wait = self._cluster_state.fencing or not before.quorate
         if self._young_ms is None:
+            self._first_quorum_ms = now.ms + FIRST_QUORUM_MS
             self._young_ms = now.ms + self._cluster_state.config.timers.down_ms
         if not self._cluster_state.fencing:
             self._young_ms = min(self._young_ms, stop_at_ms or 0)
         if quorum.quorate:
-            self._young_ms = 0
+            self._young_ms = self._first_quorum_ms = 0
+        if not has_votes:
+            self.quorum_expected_ms = self._first_quorum_ms
+        elif not had_votes:
+            self.quorum_expected_ms = now.ms + LEADER_WAIT_MS
         if has_votes and not had_votes and may_wait:
             self._due_ms = now.ms + LEADER_WAIT_MS
         elif not has_votes:

@@ -237,7 +237,7 @@ class Member:
         self.timed_undo = add(TimedUndo(state, proposals))
         rotation = Rotation(self.me, psks)
         self.keys = add(Keys(rekeying, rotation, state, ring, proposals, member_port, own.entropy))
-        self.rest_waiters = add(RestWaiters(state, controller))
+        self.rest_waiters = add(RestWaiters(state, controller, self.leader_wait))
         self.received_orders = add(ReceivedOrders(writer, local, self.remotes, member_port))
         add(BrokenPaths(writer, ring.views.peers, own_report))
         self._add_story(numbers)

@@ -6,6 +6,7 @@ from pcsx.daemon.controller.controller import Controller
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.member.answers import rest_of
 from pcsx.daemon.member.change_waiters import ChangeWaiters
+from pcsx.daemon.member.leader_wait import LeaderWait
 from pcsx.daemon.ports.member import Answerer
 from pcsx.daemon.ports.part import (
     Part,
@@ -28,8 +29,11 @@ class RestWaiter:
 class RestWaiters(Part):
     """Answers the clients that wait until the cluster is at rest."""
 
-    def __init__(self, cluster_state: ClusterState, controller: Controller) -> None:
+    def __init__(
+        self, cluster_state: ClusterState, controller: Controller, leader_wait: LeaderWait
+    ) -> None:
         self._cluster_state, self._controller = cluster_state, controller
+        self._leader_wait = leader_wait
         self._all: list[RestWaiter] = []
         self.changes = ChangeWaiters(cluster_state, controller)
 
@@ -38,9 +42,15 @@ class RestWaiters(Part):
         """Return when the next wait ends without another event."""
         due_ms = self.changes.deadline_ms
         for waiter in self._all:
-            at_rest = self._controller.at_rest
-            due_ms = earlier(due_ms, waiter.settled_ms if at_rest else waiter.until_ms)
+            last_ms = max(waiter.until_ms, waiter.settled_ms)
+            due_ms = earlier(due_ms, earlier(self._rest_ms(waiter), last_ms))
         return due_ms
+
+    def _rest_ms(self, waiter: RestWaiter) -> int | None:
+        """Return from when *waiter* may be answered with the rest; None: there is work to do."""
+        if not self._controller.at_rest:
+            return None
+        return max(waiter.settled_ms, self._leader_wait.quorum_expected_ms)
 
     def add(self, waiter: RestWaiter) -> None:
         """Answer *waiter* once the cluster is at rest or its time is up."""
@@ -61,11 +71,12 @@ class RestWaiters(Part):
             return effects
         left: list[RestWaiter] = []
         for waiter in self._all:
-            rested = self._controller.at_rest and now.ms >= waiter.settled_ms
+            rested = (rest_ms := self._rest_ms(waiter)) is not None and now.ms >= rest_ms
             if not self._cluster_state.in_charge or rested or now.ms >= waiter.until_ms:
-                effects += waiter.answer(
-                    rest_of(self._cluster_state, self._controller, rested=rested), True
-                )
+                rest = rest_of(self._cluster_state, self._controller, rested=rested)
+                if now.ms < self._leader_wait.quorum_expected_ms and not rest["waits_for"]:
+                    rest["waits_for"] = "waiting for quorum"
+                effects += waiter.answer(rest, True)
             else:
                 left.append(waiter)
         self._all = left

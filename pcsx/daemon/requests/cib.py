@@ -159,6 +159,7 @@ def _commit(context: RequestContext, request: Commit, now: Now) -> list[Effect]:
             client_id=request.client,
             seq=request.seq,
             force=request.force,
+            exact=request.exact,
             groups=subject.groups,
             origin=subject.node.name
             if subject.node
@@ -251,4 +252,6 @@ def wait(context: RequestContext, request: WaitIdle, now: Now) -> list[Effect]:
         member.rest_waiters.add(RestWaiter(context.answer, until_ms, settled_ms))
         return []
 
+    if now.ms < context.member.leader_wait.quorum_expected_ms:  # whatever the DC has to do
+        return here(context.member)
     return context.on_leader(here, now, dc=True, repeatable=True)

@@ -186,7 +186,8 @@ def at_boot(context: RequestContext, request: AtBoot, now: Now) -> list[Effect]:
 
         def then(event: ChildExited) -> list[Effect]:
             if event.exit.code == 0:
-                return context.ok({"node": name, "on": request.on})
+                changed = any(word in event.exit.stderr for word in (b"Created ", b"Removed "))
+                return context.ok({"node": name, "on": request.on, "changed": changed})
             why = event.exit.stderr.decode(errors="replace").strip() or "it cannot be run"
             return context.fail(Failed(f"systemctl {word} {SERVICE} on {name}: {why}", hint))
 

@@ -10,7 +10,7 @@ from pcsx.cib.edit import nodes
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.events import ChildExited
 from pcsx.daemon.joining.moved_addresses import attempt, tried
-from pcsx.daemon.joining.survey import is_numeric, split_address
+from pcsx.daemon.joining.survey import is_numeric
 from pcsx.daemon.member.member import Member
 from pcsx.daemon.member.quorum_words import require_quorum
 from pcsx.daemon.requests.context import RequestContext, reporting
@@ -35,7 +35,7 @@ from pcsx.ring.config import Address, RingConfig, RingNode
 from pcsx.ring.exposed_keys import with_exposed
 from pcsx.ring.port import Proposed
 from pcsx.ring.transport.first_trust import fingerprint, public_of
-from pcsx.values import Now
+from pcsx.values import Now, split_address
 
 Then = Callable[[Proposed, Now], list[Effect]]
 

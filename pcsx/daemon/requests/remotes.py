@@ -7,7 +7,6 @@ from typing import Any, Final
 
 from pcsx.cib.remote import NodeKind
 from pcsx.daemon.effects import Effect
-from pcsx.daemon.joining.survey import split_address
 from pcsx.daemon.member.member import Member
 from pcsx.daemon.remote.cluster_side.adopting import Adopted
 from pcsx.daemon.remote.cluster_side.bundle_nodes import with_remote_nodes
@@ -20,7 +19,7 @@ from pcsx.protocol import RemoteAdd, RemoteRecord, RemoteRemove
 from pcsx.ring.config import Address
 from pcsx.ring.feature_levels import REMOTE_NODES
 from pcsx.ring.port import Proposed
-from pcsx.values import Now
+from pcsx.values import Now, split_address
 
 _MORE_NODES: Final = (
     "Upgrade the other nodes first. To see what each node supports: pcsx ring status"

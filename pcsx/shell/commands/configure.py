@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Final
 
 import click
 
-from pcsx.errors import Finding, NotSupported, PcsxError, Refused, did_you_mean
+from pcsx.errors import Conflict, Finding, NotSupported, PcsxError, Refused, did_you_mean
 from pcsx.shell.core.called import is_called
 from pcsx.shell.core.wanted import WantedState
 from pcsx.shell.core.words import GLOBAL, Command, split
@@ -38,6 +38,8 @@ _HELP: Final = """Edit the configuration in crm's language. Without arguments, a
     """
 
 
+_TRIES_MAX: Final = 20
+"""Most tries of a commit that other changes overtake."""
 _OPTIONS: Final = {f"--{o.name}": o for o in GLOBAL if len(o.name) > 1 and o.name != "help"}
 
 
@@ -300,11 +302,16 @@ class ConfigureLevel:
         """Give an element another id."""
         if len(words) != 2:
             raise _usage("rename")
-        self.session.workspace.rename(*words)
+        old, new = map(self.session.workspace.find, words)
+        is_done = new is not None and (old is None or old is new)
+        if not (is_done and self.run.is_settled(f"{words[1]} has this id already")):
+            self.session.workspace.rename(*words)
 
     def modgroup(self, words: list[str]) -> None:
         """Add a resource to a group, or remove one."""
         workspace = self.session.workspace
+        if self.run.flag("idempotent") and self._is_grouped_as(words):
+            return
         match words:
             case [group, "add", member]:
                 workspace.add_to_group(group, member)
@@ -316,6 +323,32 @@ class ConfigureLevel:
                 workspace.remove_from_group(group, member)
             case _:
                 raise _usage("modgroup")
+
+    def _is_grouped_as(self, words: list[str]) -> bool:
+        """Return whether a group is as the *words* of `modgroup` ask, or `--update` made it so."""
+        from pcsx.shell.core.idempotence import require_update
+
+        group = self.session.workspace.find(words[0]) if words else None
+        if group is None or group.tag != "group":
+            return False
+        members = {each.id: each for each in group.all("primitive")}
+        match words[1:]:
+            case ["remove", member] if member not in members:
+                return self.run.is_settled(f"{member} is not in {group.id}")
+            case ["add", member] if member in members:
+                return self.run.is_settled(f"{member} is in {group.id} already")
+            case ["add", member, "after" | "before" as side, other] if (
+                member in members and other in members and member != other
+            ):
+                order = list(members)
+                if order.index(member) - order.index(other) == (1 if side == "after" else -1):
+                    return self.run.is_settled(f"{member} is in {group.id} already")
+                present, workspace = self.session.document(), self.session.workspace
+                workspace.remove_from_group(group.id, member)
+                workspace.add_to_group(group.id, member, **{side: other})
+                require_update(self.run, group.id, present, self.session.document())
+                return True
+        return False
 
     def erase(self, words: list[str]) -> None:
         """Delete the whole configuration; nodes stay unless they are named."""
@@ -391,9 +424,8 @@ class ConfigureLevel:
         was_changed = session.changed
         self.run.take({name: value for name, value in given.items() if name != "yes"})
         try:
-            if was_changed and confirm is not None and not confirm(session):
-                return
-            if session.commit(agreed=confirm is not None) and "confirmed" in given:
+            is_done = self._commit_agreed(confirm) if confirm is not None else session.commit()
+            if is_done and "confirmed" in given:
                 self.run.note(f"To keep the changes, type within {given['confirmed']}: config keep")
         except (PcsxError, KeyboardInterrupt):
             follow(session, quietly=True)
@@ -402,9 +434,23 @@ class ConfigureLevel:
             raise
         finally:
             self.run.end_progress()
-            self.run.given = before
+            self.run.given, session.agreement = before, None
             if not session.changed:  # a later --wait is about the later changes
                 self.run.wanted = WantedState()
+
+    def _commit_agreed(self, confirm: Callable[[Session], bool]) -> bool:
+        """Commit if the user agrees to the plan; plan again if another change comes first."""
+        from pcsx.shell.crm.other_authors import catch_up
+
+        session, tries = self.session, 0
+        while not session.changed or confirm(session):
+            try:
+                return session.commit(agreed=True)
+            except Conflict:
+                if (tries := tries + 1) >= _TRIES_MAX or not session.changed:
+                    raise
+            catch_up(session)
+        return False
 
     def merge(self, words: list[str]) -> None:
         """Decide which values stay where you and others changed the same ones."""

@@ -87,7 +87,9 @@ def release(run: Run, words: list[str]) -> None:
     me = run.source.call(GetStatus())["cluster"]["me"]
     holder = next((lock["holder"] for lock in locks if lock["name"] == words[0]), None)
     if holder is None:
-        raise Failed(f"no process holds the lock {words[0]}")
+        if run.is_settled(text := f"no process holds the lock {words[0]}"):
+            return
+        raise Failed(text)
     if holder["node"] != me:
         raise Failed(
             f"{words[0]} is held by process {holder['pid']} on {holder['node']}",

@@ -51,10 +51,12 @@ class Source(Protocol):
         *,
         force: tuple[str, ...] = (),
         confirm_s: float | None = None,
+        exact: bool = False,
     ) -> Version:
         """Replace the configuration *base* by *new*; changes that others made meanwhile are kept.
 
-        With *confirm_s*, the change is undone after that many seconds unless it is confirmed.
+        With *confirm_s*, the change is undone after that many seconds unless it is confirmed. With
+        *exact*, a running cluster raises `Conflict` if it has any other change since *base*.
         """
 
     def begin_command(self) -> None:

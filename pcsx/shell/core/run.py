@@ -47,11 +47,14 @@ class Run(CommandContext):
 
     # --- changes
 
-    def change(self, edit: Callable[[Cib], Cib], *, shape: bool = False) -> bool:
+    def change(
+        self, edit: Callable[[Cib], Cib], *, shape: bool = False, exact: bool = False
+    ) -> bool:
         """Change the configuration by *edit* and commit it; return whether anything changed.
 
         *shape* also checks the schema, for content that came from outside. If there is no cluster
         to wait for, `--wait` is refused before anything is changed; `waiting.py` does the waiting.
+        *exact* is as in `Source.commit`.
         """
         if self.wait_s is not None and not self.is_live:
             raise Failed("Cannot use '-f' together with '--wait'")
@@ -75,17 +78,17 @@ class Run(CommandContext):
         if self.flag("dry-run"):
             self._cib = new
         elif new != base:
-            self._commit(base, new)
+            self._commit(base, new, exact=exact)
             if old := self.source.old_schema:
                 self.note(
                     f"{self.file} was written for {old}; it was converted to the present schema"
                 )
         return new != base
 
-    def _commit(self, base: Cib, new: Cib) -> None:
+    def _commit(self, base: Cib, new: Cib, *, exact: bool) -> None:
         try:
             version = self.source.commit(
-                base, new, self.command, force=self.forced, confirm_s=self.confirm_s
+                base, new, self.command, force=self.forced, confirm_s=self.confirm_s, exact=exact
             )
         except (Conflict, Refused):
             if self.flag("idempotent"):
@@ -129,6 +132,13 @@ class Run(CommandContext):
         if self.flag("dry-run"):
             self.changed = True
         return super().acts(what)
+
+    def is_settled(self, why: str) -> bool:
+        """Return whether `--idempotent` makes it a success that there is nothing to do."""
+        if self.flag("idempotent"):
+            self.changed = bool(self.changed)
+            self.note(f"Nothing to do: {why}")
+        return self.flag("idempotent")
 
     def reread(self) -> None:
         """Drop the cached configuration, so that it is read again."""

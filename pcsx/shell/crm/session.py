@@ -78,6 +78,8 @@ class Session:
         self.base: Cib = run.cib()
         self.workspace = Workspace(unseal(self.base))
         self.findings: list[Finding] = []
+        self.agreement: object = None
+        """The changes and their effect, as the user has agreed to them for the present commit."""
         self._lines: list[tuple[str, Cib, Element]] = []
         """Lines that changed the copy, each with the base and the copy before it."""
         self._agents: Agents | None = None
@@ -134,8 +136,9 @@ class Session:
     def commit(self, *, agreed: bool = False, waits: bool = True) -> bool:
         """Commit the working copy; raises `Refused` with all errors.
 
-        *agreed* means that the user has just seen the findings, so they are not repeated. Unless
-        it *waits*, `--wait` is left to the next commit.
+        *agreed* means that the user has just seen the findings, so they are not repeated, and
+        the plan, so any newer change is a `Conflict`. Unless it *waits*, `--wait` is left to the
+        next commit.
         """
         if self.findings:
             findings, self.findings = self.findings, []
@@ -152,7 +155,12 @@ class Session:
         if not agreed:
             self.run.judge(self.findings_of(new))
         self.run.source.begin_command()
-        self.run.change(lambda present: new if present is base else patch.merge(base, new, present))
+        self.run.change(
+            lambda present: new if present is base else patch.merge(base, new, present),
+            exact=agreed,
+        )
+        if agreed and self.run.cib().version.epoch > base.version.epoch + 1:  # an older daemon
+            self.run.warn("Another change came just before yours, so the plan may differ: history")
         self.begin_with(self.run.cib())
         if waits:
             self._wait()

@@ -73,10 +73,13 @@ def show_plan(session: Session) -> list[str]:
 def ask_commit(session: Session) -> bool:
     """Show the changes and their effect; return whether the user wants to commit them.
 
-    The cluster is read again after the answer. If the effect differs by then, ask again.
+    The cluster is read again after the answer. If the effect differs by then, ask again. The
+    user is not asked again for what `Session.agreement` has.
     """
     proposal = _proposal(session)
-    while True:
+    while session.changed and proposal != session.agreement:
+        if session.agreement is not None:
+            print("The cluster has changed meanwhile, so nothing was committed yet.")
         print("Changes:")
         _print_lines(proposal.difference)
         sys.stdout.flush()
@@ -86,10 +89,17 @@ def ask_commit(session: Session) -> bool:
         if choice("Commit? [y]es [n]o", "yn") != "y":
             return False
         catch_up(session)
-        shown, proposal = proposal, _proposal(session)
-        if proposal == shown or not session.changed:
-            return True
-        print("The cluster has changed meanwhile, so nothing was committed yet.")
+        session.agreement, proposal = proposal, _proposal(session)
+    return True
+
+
+def _commit_as_planned(interpreter: Interpreter, plan: list[str]) -> None:
+    """Commit, and ask first only if the effect is not the *plan* that was shown."""
+    session = interpreter.fresh_session()
+    if (proposal := _proposal(session)).plan == plan:
+        session.run.judge(proposal.findings)
+        session.agreement = proposal
+    interpreter.commit()
 
 
 def ask_leave(interpreter: Interpreter) -> bool:
@@ -101,9 +111,10 @@ def ask_leave(interpreter: Interpreter) -> bool:
     while interpreter.pending():
         try:
             match choice(question, "yndpsc"):
+                case "y" if shown:
+                    _commit_as_planned(interpreter, shown)
                 case "y":
-                    is_outdated = shown and shown != _plan(interpreter.fresh_session())
-                    interpreter.commit([] if is_outdated else ["-y"])
+                    interpreter.commit(["-y"])
                 case "n":
                     interpreter.drop()
                 case "d":

@@ -88,6 +88,7 @@ class FileSource:
         *,
         force: tuple[str, ...] = (),
         confirm_s: float | None = None,
+        exact: bool = False,
     ) -> Version:
         """Replace the file by *new* with the next epoch; return the new version."""
         if confirm_s is not None:

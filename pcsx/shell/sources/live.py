@@ -112,6 +112,7 @@ class LiveSource:
         *,
         force: tuple[str, ...] = (),
         confirm_s: float | None = None,
+        exact: bool = False,
     ) -> Version:
         """Commit the difference between the two configurations."""
         before, after = bare(base), bare(new)
@@ -128,6 +129,7 @@ class LiveSource:
                 self._seq,
                 force=force,
                 confirm_ms=int((confirm_s or 0) * 1000),
+                exact=exact,
             )
         )
         committed = answer["version"]
@@ -148,7 +150,7 @@ class LiveSource:
         before: dict[str, int] | None = None
         while (left_s := until - time.monotonic()) > 0:
             part_s = min(left_s, LOOK_S)
-            answer = self.call(WaitIdle(int(part_s * 1000)), timeout_s=part_s + 5)
+            answer = self._rest(part_s, until)
             if answer["rested"]:
                 return
             waits_for = answer["waits_for"]
@@ -162,6 +164,17 @@ class LiveSource:
                 time.sleep(0.1)
         what = f"the cluster is {waits_for}" if waits_for else "the cluster is still busy"
         raise TimedOut(what, wait_s, "The cluster continues: pcsx status shows the progress.")
+
+    def _rest(self, wait_s: float, until: float) -> dict[str, Any]:
+        """Return the DC's answer to a wait. A node that has just started knows no DC yet."""
+        until = min(until, time.monotonic() + ELECTION_S)
+        while True:
+            try:
+                return self.call(WaitIdle(int(wait_s * 1000)), timeout_s=wait_s + ELECTION_S + 5)
+            except NoQuorum:
+                if time.monotonic() >= until:
+                    raise
+            time.sleep(0.1)
 
     def call(self, request: Request, timeout_s: float | None = None) -> dict[str, Any]:
         """Return the daemon's answer to *request*, and report progress meanwhile."""

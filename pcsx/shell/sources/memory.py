@@ -37,6 +37,7 @@ class MemorySource:
         *,
         force: tuple[str, ...] = (),
         confirm_s: float | None = None,
+        exact: bool = False,
     ) -> Version:
         """Replace the configuration by *new*."""
         self._cib = new

@@ -234,8 +234,8 @@ def _of_others(run: Run, words: list[str], word: str) -> None:
         if name == info["name"]:
             _at_boot_here(run, word)
         elif run.acts(f"{word} {SERVICE} on {name}"):
-            client.call(AtBoot(name, word == "enable"), timeout_s=60)
-            run.changed = True
+            answer = client.call(AtBoot(name, word == "enable"), timeout_s=60)
+            run.changed = run.changed or answer.get("changed", True)
 
 
 def _is_at_boot() -> bool | None:
@@ -444,6 +444,8 @@ def link_remove(run: Run, words: list[str]) -> None:
     numbers = sorted(set(map(_number, words)), reverse=True)
     client = _client(run)
     links = client.call(RingStatus())["links"]
+    if numbers[-1] >= links and run.is_settled(f"the link {numbers[-1]} does not exist"):
+        return
     if numbers[0] >= links:
         raise Failed(*unknown("link", str(numbers[0]), hint=f"Links: 0 to {links - 1}."))
     if len(numbers) == links:

@@ -129,6 +129,8 @@ def delete_remote(run: Run, words: list[str]) -> None:
     """
     found = _remotes(run.cib(), words[0])
     if not found and not _is_leftover(run, words[0]):
+        if run.is_settled(f"the remote node {words[0]} does not exist"):
+            return
         raise Failed(f"remote node '{words[0]}' does not appear to exist in configuration")
     if not found:
         run.note(f"If '{words[0]}' is not its address, run on the machine: pcsx cluster destroy")
@@ -184,6 +186,12 @@ def add_guest(run: Run, words: list[str]) -> None:
     if read.agent_of(run.cib(), id) is None:
         known = [name for name, _ in read.agents_everywhere(run.cib())]
         raise Failed(*unknown("primitive", id, known))
+    if run.flag("idempotent") and read.meta(run.cib(), id).get("remote-node") == name:
+        from pcsx.shell.core.idempotence import require_update
+
+        require_update(run, name, run.cib(), resources.set_meta(run.cib(), id, given))
+        run.change(lambda base: resources.set_meta(base, id, given))
+        return
     if name in read.node_names(run.cib()) or read.kind_of(run.cib(), name) is not None:
         raise exists(name)
     if read.meta(run.cib(), id).get("remote-node"):
@@ -203,6 +211,8 @@ def delete_guest(run: Run, words: list[str]) -> None:
     """
     found = read.guest_resources(run.cib(), words[0])
     if not found:
+        if run.is_settled(f"the guest node {words[0]} does not exist"):
+            return
         raise Failed(f"guest node '{words[0]}' does not appear to exist in configuration")
     known = read.meta(run.cib(), found[0])
     name, port = known["remote-node"], known.get("remote-port", "")

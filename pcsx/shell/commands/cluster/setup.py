@@ -77,32 +77,20 @@ def _found(run: Run, wanted: corosync_conf.Setup) -> None:
     from pcsx.protocol import QuorumUpdate, SetupNode
     from pcsx.shell.commands import cluster_live
     from pcsx.shell.commands.cluster.members import enable
+    from pcsx.shell.commands.cluster.repeated_setup import is_set_up
 
     run.live_only("pcsx cluster setup")
     for text in _without_effect(run, wanted):
         run.note(text)
-    if run.flag("idempotent") and _stands(run, wanted):
-        run.changed = False
-        run.note(f"Nothing to do: the cluster {wanted.name} exists with these nodes")
-        return
-    nodes = tuple(SetupNode(name, tuple(addresses)) for name, addresses in wanted.nodes)
-    cluster_live.found(run, wanted.name, nodes)
-    if wanted.quorum:
-        pairs = tuple(sorted(wanted.quorum.items()))
-        Client(timeout_s=run.request_timeout_s).call(QuorumUpdate(pairs))
+    if not (run.flag("idempotent") and is_set_up(run, wanted)):
+        nodes = tuple(SetupNode(name, tuple(addresses)) for name, addresses in wanted.nodes)
+        cluster_live.found(run, wanted.name, nodes)
+        if wanted.quorum:
+            pairs = tuple(sorted(wanted.quorum.items()))
+            Client(timeout_s=run.request_timeout_s).call(QuorumUpdate(pairs))
     if run.flag("enable"):
         run.given["all"] = True
         enable(run, [])
-
-
-def _stands(run: Run, wanted: corosync_conf.Setup) -> bool:
-    """Return whether this node is in the cluster that is *wanted*, with the same nodes."""
-    from pcsx.client import Client
-    from pcsx.protocol import LobbyInfo
-
-    info = Client(timeout_s=run.request_timeout_s).call(LobbyInfo())
-    same = set(info["nodes"]) == {name for name, _ in wanted.nodes}
-    return bool(info["cluster"] == wanted.name and same and "setup" not in info)
 
 
 def _without_effect(run: Run, wanted: corosync_conf.Setup) -> Iterator[str]:
