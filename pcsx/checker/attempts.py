@@ -76,6 +76,12 @@ def _left_s(until: float) -> float:
     return max(until - time.monotonic(), 0.001)
 
 
+def server_of(check: Check) -> tuple[str, int]:
+    """Return the host and the port that a check by HTTP or TCP asks."""
+    url = urlsplit(check.target)
+    return url.hostname or "", url.port or (443 if check.kind == "https" else 80)
+
+
 class _Host:
     """The addresses of a host. They are looked up again after a miss, and kept if that fails."""
 
@@ -110,8 +116,7 @@ class _Host:
 
 
 def _tcp(check: Check) -> _Attempt:
-    url = urlsplit(check.target)
-    host = _Host(url.hostname or "", url.port or 0)
+    host = _Host(*server_of(check))
 
     def connect(address: _Address, until: float) -> str:
         with socket.socket(address[0]) as link:
@@ -126,9 +131,9 @@ def _tcp(check: Check) -> _Attempt:
 
 
 def _http(check: Check) -> _Attempt:
-    url = urlsplit(check.target)
     context = _tls_context(check) if check.kind == "https" else None
-    host = _Host(url.hostname or "", url.port or (443 if context else 80))
+    name, port = server_of(check)
+    host = _Host(name, port)
     request, text = _request(check), check.option("contains")
     accepted = {b"%d" % status for status in range(200, 600) if check.accepts_status(status)}
 
@@ -139,7 +144,7 @@ def _http(check: Check) -> _Attempt:
             link.connect(address[1])
             if context is not None:
                 link.settimeout(_left_s(until))
-                link = context.wrap_socket(link, server_hostname=url.hostname)
+                link = context.wrap_socket(link, server_hostname=name)
             link.sendall(request)
             answer = _received(link, until, ANSWER_MAX if text else _CHUNK)
         finally:

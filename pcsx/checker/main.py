@@ -18,7 +18,8 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from pcsx.checker.attempts import attempt_of, running_commands
+from pcsx.checker.attempts import attempt_of, running_commands, server_of
+from pcsx.checker.orphans import Workers
 from pcsx.checker.verdict import CheckVerdict
 from pcsx.cib.checks import FAILS, RESULT_PREFIX, Check, configured
 from pcsx.cib.document import Cib
@@ -142,8 +143,12 @@ class Checker:
         for other, one in self._threads.items():
             one.is_wanted = one.is_wanted and other.resource != duty.resource
         reason = f"{duty.check.label[:200]}: {thread.verdict.reason}"
+        has_port = duty.check.kind in ("http", "https", "tcp")
+        workers = Workers(*server_of(duty.check)) if has_port else None
         with contextlib.suppress(Failed):  # it has stopped meanwhile
             self._client.call(FailResource(duty.resource, self._node, reason))
+            if workers is not None:
+                threading.Thread(target=workers.end_when_orphaned, daemon=True).start()
 
     def _publish(self) -> None:
         """Make the node's attributes equal to the results of the network checks."""

@@ -70,9 +70,7 @@ def freeze(cluster: Cluster) -> tuple[float, float]:
     assert not answers(cluster)
     until(lambda: answers(cluster), 240, "nginx answers again", 0.1)
     away_s = time.monotonic() - began
-    # Debian's agent kills only the master. The frozen workers keep the port, so nginx has moved.
-    for pid in {*ids} & {*map(str, machine.processes())}:
-        sh(["kill", "-KILL", pid], check=False)
+    assert holder(cluster) is machine and not {*ids} & {*map(str, machine.processes())}
     cluster.pcsx("status wait 120")
     stop_ms = log.read_text()[seen:].partition("web stop ok ")[2].split()[0]
     return away_s, int(stop_ms) / 1000
