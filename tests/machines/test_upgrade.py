@@ -16,17 +16,19 @@ from tests.machines.scenario import PATIENCE_S, Took, move_by
 from tests.machines.watch import Client
 from tests.released.tree import unpack_released
 
-pytestmark = [pytest.mark.live, pytest.mark.gate]
+pytestmark = pytest.mark.live
 
 
-@pytest.fixture(scope="module")
-def cluster(tmp_path_factory: pytest.TempPathFactory, took: Took) -> Iterator[Cluster]:
+@pytest.fixture(scope="module", params=[pytest.param("light", marks=pytest.mark.gate), "kernels"])
+def cluster(
+    request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory, took: Took
+) -> Iterator[Cluster]:
     """Three machines with the package of the last release, and a web service behind an address."""
     began = time.monotonic()
     sources = tmp_path_factory.mktemp("released")
     unpack_released(sources)
     released = package(sources, sources)
-    with Machines(3, "upgrade") as machines:
+    with Machines(3, "upgrade", light=request.param == "light") as machines:
         made = Cluster(machines)
         made.prepare_services()
         made.install(released)
