@@ -101,9 +101,12 @@ def test_pgsql_loses_no_row_and_its_former_primaries_come_back_by_the_page(
     machines, database = services.machines, Database(services)
     commands = section("32-pgsql", "Set it up")
     follow(services, commands[:1])
+    # The image has one database for all, and its unit belongs to another package.
+    services.run("pg_dropcluster 17 main && pg_createcluster 17 main -- --no-sync", "n3")
+    machines.everywhere("systemctl enable --now postgresql")
     refused = refusal(services, commands)
     for fault in ("disable --now postgresql", "listen_addresses", "host replication", "copies of"):
-        assert fault in refused
+        assert fault in refused, refused
     assert "pgsql RA" not in services.run("cat /etc/postgresql/17/main/postgresql.conf")
     assert "db-server on n1: promoted" in follow(services, commands[1:])
 

@@ -27,7 +27,7 @@ primitive ${id}-ip ocf:heartbeat:IPaddr2 params ip=$ip \\
   op monitor interval=10s timeout=20s
 primitive ${id}-server systemd:haproxy \\
 ?port  meta pcsx-check-1="$scheme://$host:$port$uri interval=2s timeout=3s" \\
-  op start timeout=100s op stop timeout=100s op monitor interval=10s timeout=60s
+  op start timeout=120s op stop timeout=120s op monitor interval=10s timeout=60s
 group $id ${id}-ip ${id}-server
 """
 
