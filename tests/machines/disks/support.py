@@ -2,9 +2,29 @@
 
 from __future__ import annotations
 
+import contextlib
+import os
+from pathlib import Path
+
 from lxml import etree
 
 from tests.machines.cluster import Cluster
+from tests.machines.rig import Machines
+
+
+def pin(machines: Machines) -> None:
+    """Keep the processes of each machine on one processor, until its next boot.
+
+    They hand over to each other at each system call. On a busy host, this is three times as fast.
+    """
+    processors = sorted(os.sched_getaffinity(0))
+    chosen = {
+        int((machines.folder(node) / "pid").read_text()): processors[at % len(processors)]
+        for at, node in enumerate(machines.nodes)
+    }
+    for task in Path("/proc").glob("[0-9]*/task/*"):
+        with contextlib.suppress(OSError, KeyError):
+            os.sched_setaffinity(int(task.name), {chosen[os.getsid(int(task.name))]})
 
 
 def calm(cluster: Cluster) -> None:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import subprocess
 import time
 from collections.abc import Iterator
@@ -76,7 +77,7 @@ def database(pair: Cluster) -> Iterator[MirroredDatabase]:
         calm(pair)
         pair.run(f'cd /; runuser -u postgres -- psql -c "{TABLE}"', made.wait_until_whole()[0])
     yield made
-    if not pair.machines.kept:
+    if not os.environ.get("PCSX_TEST_KEEP"):
         pair.run("pcsx resource disable crm-disk --wait")
 
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import shutil
 import time
 from collections.abc import Iterator
@@ -85,7 +86,7 @@ def share(pair: Cluster) -> Iterator[Share]:
             pair.run(f"{check} && systemd-run --unit=client{version} {program}", CLIENT)
     made.check_whole(made.server())
     yield made
-    if not pair.machines.kept:
+    if not os.environ.get("PCSX_TEST_KEEP"):
         pair.run("systemctl stop client3 client4.2", CLIENT)
         pair.run("pcsx resource disable files --wait")
 
