@@ -5,8 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator
 from typing import Final, NamedTuple
-
-from lxml import etree
+from xml.etree import ElementTree
 
 from pcsx.errors import Finding, Refused
 from pcsx.shell.crm.recipes import database_unit, needs
@@ -56,8 +55,8 @@ def _mirror(node: MachineFacts, name: str) -> _Mirror | None:
     # drbdadm does not escape the commands of handlers.
     text = re.sub(r'value="[^"]*"', lambda m: re.sub("[<>&]", " ", m[0]), output.out)
     try:
-        config = etree.fromstring(text.encode())
-    except etree.XMLSyntaxError:
+        config = ElementTree.fromstring(text)
+    except ElementTree.ParseError:
         return None
     for resource in config.iterfind("resource"):
         if resource.get("name") == name:
