@@ -26,6 +26,7 @@ DUMP = f"""<config><common>{HANDLERS}</common>
 <host name="n1">{VOLUME}</host><host name="n2">{VOLUME}</host></resource></config>"""
 READY = DEBIAN | {
     "exportfs": "", "killall": "", "drbdadm": "", "/usr/sbin/cibadmin": "", "/dev/sdb": "",
+    "my_print_defaults": "", "mariadb-admin": "",
     "file-system /dev/sdb": "TYPE=xfs", "addresses": json.dumps(ADDRESSES),
     "drbd-configuration": DUMP, "user postgres": "postgres:x:101:103::/:/bin/sh",
     CONF: "data_directory = '/srv/crm/main'  # moved\nport = 5433\nlisten_addresses = '*'",
@@ -100,6 +101,7 @@ FAULTS = [
     (POSTGRESQL, {"unit drbd": ENABLED}, "systemctl disable --now drbd"),
     (POSTGRESQL, {CONF: LOCAL}, "pg_conftool 17 main set data_directory /srv/crm/crm2"),
     (f"{DRBD}mariadb.service", {}, "keeps its data in /var/lib/mysql"),
+    (f"{DRBD}mysql", {"link /var/lib/mysql": "/srv/crm"}, "mysqladmin is not installed"),
     (f"{DRBD}db", {"unit-places db": "StateDirectory=db"}, "ln -s /srv/crm/db /var/lib/db"),
     (f"{DRBD}pg", {"unit-places pg": "Environment=A=1 PGDATA=/pg"}, "keeps its data in /pg,"),
     (POSTGRESQL, {"drbd-configuration": ""}, "write /etc/drbd.d/r0.res"),

@@ -37,7 +37,7 @@ def data_of(node: MachineFacts, unit: str) -> UnitData:
         return UnitData(postgresql_setting(node, unit, "data_directory"), "postgres", setting)
     if unit in _PING:
         given = re.findall("^--datadir=(.+)", node.query("mysql-options").out, re.MULTILINE)
-        folder = "/etc/mysql/conf.d" if node.kind("/etc/mysql/conf.d") else "/etc/my.cnf.d"
+        folder = next(iter(node.paths("/etc/mysql/*.conf.d")), "/etc/my.cnf.d")
         setting = f"printf '[mysqld]\\ndatadir={{}}\\n' >{folder}/zz-mirror.cnf"
         return UnitData(given[-1] if given else "/var/lib/mysql", "mysql", setting)
     lines = node.query("unit-places", unit).out.splitlines()
@@ -83,6 +83,9 @@ def unmet_by(node: MachineFacts, unit: str, directory: str) -> Iterator[Unmet]:
         yield Unmet(f"the unit {unit} runs no server, so a failure is not noticed; give {better}")
         return
     yield from needs.left_to_cluster(node, *(["postgresql"] if is_debian else []), unit)
+    if unit in _PING:
+        for name in ("my_print_defaults", _PING[unit]):
+            yield from needs.program(node, name, "")
     if not data.directory:
         text = f"the place of the data of {unit} is unknown; make sure that it is in {directory}"
         yield Unmet(text, is_risk=True)

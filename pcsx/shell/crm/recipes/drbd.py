@@ -88,6 +88,9 @@ def _defaults(values: Values, node: MachineFacts) -> Values:
 def _derived(values: Values) -> Values:
     if values["node_count"] == "1":
         raise Refused([Finding.error("recipe-value", "nodes", "a mirror needs two nodes")])
+    if not re.fullmatch("[0-9]{0,5}", values["port"]):
+        fault = f"port={values['port']} is not a port number"
+        raise Refused([Finding.error("recipe-value", "port", fault)])
     check = database_unit.check_of(_unit(values), values["port"])
     return {"copies": values["node_count"] or "2", "check": check}
 
