@@ -96,10 +96,12 @@ class NodeHistory:
         """Store *record* in its slot, and a failure in the slot for failures too.
 
         While a stop, demote or `migrate_to` runs, the previous record stays beside it, because the
-        resource keeps its old role until the operation has ended.
+        resource keeps its old role until the operation has ended. So it does while a promotion
+        runs after a failure: only that record shows that the resource has been recovered.
         """
         slots = self._slots.setdefault(record.resource, {})
         slot, before = _slot(record), f"{record.resource}_before_0"
+        failure = f"{record.resource}_last_failure_0"
         if not record.interval_ms:
             self.moves.pop(record.resource, None)
             earlier = self.stops.pop(record.resource, None)
@@ -110,13 +112,14 @@ class NodeHistory:
             if has_left or (record.status == PENDING and record.task in MOVES):
                 self.moves[record.resource] = record
             known = slots.get(slot)
+            keeps_known = record.task in _ENDS or (record.task == "promote" and failure in slots)
             if record.status != PENDING:
                 slots.pop(before, None)
-            elif record.task in _ENDS and known is not None and known.status != PENDING:
+            elif keeps_known and known is not None and known.status != PENDING:
                 slots[before] = known
         slots[slot] = record
         if failed(record):
-            slots[f"{record.resource}_last_failure_0"] = record
+            slots[failure] = record
         return slots
 
     def take(self, record: OpRecord) -> None:

@@ -5,12 +5,15 @@ from __future__ import annotations
 from dataclasses import replace
 
 import pytest
+from lxml import etree
 
 from pcsx.daemon.state.messages import LostNode, NodeStatus
 from pcsx.daemon.state.node_states import NodeHistory, NodeStatusTable, NodeTable, failed
 from pcsx.daemon.state.records import ActionOrder, OpRecord
+from pcsx.pe.state import leaves, status_object
 from pcsx.ring.transport.frames import Boot, ReachReason
 from pcsx.values import NodeName
+from tests.pe import small
 
 
 def record(task: str, rc: int, *, interval_ms: int = 0, wanted: int = 0, status: int = 0):
@@ -127,3 +130,17 @@ def test_of_a_lost_node_what_another_member_has_heard_later_is_taken_and_nothing
     probed = replace(record("monitor", 7, wanted=7), call=1)
     assert told([started], [], boot_of_theirs=Boot(8, 1)) == ["r"]
     assert told([started], [probed], boot_of_theirs=Boot(8, 1)) == []
+
+
+def test_a_recovered_instance_is_not_failed_while_it_is_promoted():
+    history = NodeHistory()
+    steps = (record("monitor", 1, interval_ms=10_000), record("stop", 0), record("start", 0))
+    for call, step in enumerate((*steps, record("promote", 193, status=-1)), 1):
+        history.take(replace(step, call=call, agent=("ocf", "pacemaker", "Dummy")))
+    (own,) = history.xml(NodeName("a"), "0" * 32)
+    entries = (etree.Element("lrm_rsc_op", dict(op.attributes), id=op.id) for op in own.operations)
+    text = small.history("r", *(etree.tostring(entry).decode() for entry in entries))
+    clone = small.clone("all", small.primitive("r"), "promotable=true")
+    cib = small.cluster(clone, nodes="a", histories={"a": text})
+    (instance,) = leaves(status_object(cib, None, small.NOON)[0]["resources"])
+    assert (instance["pending"], instance["failed"]) == ("promote", False)
