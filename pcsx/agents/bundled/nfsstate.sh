@@ -68,21 +68,29 @@ validate() {
     esac
 }
 
-# nfsserver unmounts the state as soon as the unit has stopped, so that stop must wait for the daemons.
-# It would wait for itself without the job mode. After a failed start, only the first line acts.
-# The last word of a record of an NFS 3 client is the name under which sm-notify reports the server's
-# start. The kernel has written the node's name, which the client does not know.
-extend_unit() {
-    dropin=$units/nfs-server.service.d/50-pcsx-nfsstate.conf
-    text="[Unit]
+extend() {  # extend UNIT TEXT
+    dropin=$units/$1.d/50-pcsx-nfsstate.conf
+    [ "$(cat "$dropin" 2> /dev/null)" != "$2" ] || return 0
+    is_changed=yes
+    mkdir -p "${dropin%/*}" && printf '%s\n' "$2" > "$dropin"
+}
+
+extend_units() {
+    is_changed=
+    # nfsserver starts statd itself where it finds an init script; the unit would then count as failed.
+    extend rpc-statd.service "[Service]
+ExecCondition=sh -c '! pgrep -x rpc.statd'" || return 1
+    # The last word of an NFS 3 client's record is the name under which sm-notify reports the server's
+    # start. The kernel has written the node's name, which the client does not know.
+    # nfsserver unmounts the state as soon as the unit has stopped, so that stop waits for the daemons;
+    # without the job mode they would wait for it. After a failed start, only PropagatesStopTo acts.
+    extend nfs-server.service "[Unit]
 PropagatesStopTo=$daemons
 [Service]
 ExecStartPost=-find /var/lib/nfs/statd/sm /var/lib/nfs/statd/sm.bak -type f \\
     -exec sed -i 's/[^ ]*\$\$/$OCF_RESKEY_ip/' {} +
-ExecStopPost=-systemctl stop --job-mode=ignore-dependencies $daemons"
-    [ "$(cat "$dropin" 2> /dev/null)" != "$text" ] || return 0
-    mkdir -p "${dropin%/*}" && printf '%s\n' "$text" > "$dropin" || return 1
-    systemctl daemon-reload || { rm -f "$dropin"; return 1; }
+ExecStopPost=-systemctl stop --job-mode=ignore-dependencies $daemons" || return 1
+    [ -z "$is_changed" ] || systemctl daemon-reload || { rm -f "$dropin"; return 1; }
 }
 
 # nfsnotify reads the clients of NFS 3 from statd/, where Red Hat's statd has them. Debian's has them one
@@ -103,7 +111,7 @@ start() {
     chmod 700 "$directory" && mkdir -p "$directory/nfs" ${OCF_RESKEY_export:+"$OCF_RESKEY_export"} &&
         link_clients || fail 1 "cannot prepare $directory"
     if [ -d "$units" ]; then
-        extend_unit || fail 1 "cannot add settings to nfs-server.service"
+        extend_units || fail 1 "cannot add settings to the units in $units"
         # Daemons that run already have the node's own records open. Not every release has them all.
         # shellcheck disable=SC2086
         mountpoint -q /var/lib/nfs || systemctl stop $daemons rpc-statd.service 2> /dev/null

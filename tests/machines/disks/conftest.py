@@ -5,7 +5,6 @@ from __future__ import annotations
 import copy
 import struct
 from collections.abc import Iterator
-from pathlib import Path
 
 import pytest
 
@@ -29,7 +28,7 @@ these machines only root can write to a new file; a database needs a real disk f
 
 
 @pytest.fixture(scope="package")
-def pair(deb: Path) -> Iterator[Cluster]:
+def pair(request: pytest.FixtureRequest) -> Iterator[Cluster]:
     """The cluster. Its `machines.nodes` leave the client out, so that `each` means its nodes."""
     with Machines(3, "disks", release=13, packages=PACKAGES, disk="1201M", memory="512M") as made:
         pin(made)
@@ -44,7 +43,7 @@ def pair(deb: Path) -> Iterator[Cluster]:
                 )
                 disk.write(b"".join(table).ljust(64, b"\0") + b"\x55\xaa")
             made.everywhere(PREPARE)
-            cluster.install(deb)
+            cluster.install(request.getfixturevalue("deb"))
             cluster.share_key()
             cluster.start()
             found(cluster, "disks", servers.nodes)

@@ -32,10 +32,10 @@ def calm(cluster: Cluster) -> None:
 
     An agent takes seconds on these machines, and the recipe's monitors would fill all their time.
     """
-    resources = etree.fromstring(cluster.run("cibadmin --query --scope resources"))
+    resources = etree.fromstring(cluster.run("pcsx cluster cib scope=resources"))
     for op in resources.xpath(".//primitive[@class!='stonith' and @type!='checker']//op"):
         op.set("timeout", "240s")
         if op.get("name") == "monitor":
             op.set("interval", "89s" if op.get("role") == "Unpromoted" else "300s")
     (cluster.machines.folder(cluster.first) / "calm.xml").write_bytes(etree.tostring(resources))
-    cluster.run("cibadmin --replace --scope resources --xml-file /host/calm.xml")
+    cluster.run("pcsx cluster cib-push /host/calm.xml scope=resources")

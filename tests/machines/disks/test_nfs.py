@@ -75,6 +75,7 @@ def share(pair: Cluster) -> Iterator[Share]:
         assert disable[1].removeprefix("sudo ") in refused.out
         follow(pair, [disable, mkfs])
         pair.machines.run("n1", f"{recipe} fsid=0", timeout_s=3 * PATIENCE_S)
+    if not made.acknowledged("3"):
         calm(pair)
         pair.run(f"chown nobody {SHARE}", made.server())
         follow(pair, section(PAGE, "A client"))
