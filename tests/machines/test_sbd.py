@@ -188,8 +188,11 @@ def test_the_commands_of_the_manual_set_sbd_up(cluster: Cluster):
 def test_of_two_nodes_without_a_link_one_is_reset_and_the_service_runs_once(cluster: Cluster):
     machines, winner = cluster.machines, cluster.dc()
     (loser,) = set(machines.nodes) - {winner}
+    earlier, is_there = starts(machines), cluster.place("beat") == loser
     cluster.run(f"pcsx constraint location beat prefers {loser}=100 --wait=300")
-    until(lambda: cluster.place("beat") == loser, 300, "the service runs on the other node", 2)
+    # The service notes its start some seconds after systemd has reported it.
+    until(lambda: is_there or starts(machines) != earlier, 300, "it runs on the other node", 1)
+    assert cluster.place("beat") == loser
     started, boot, count = starts(machines), boot_of(cluster, winner), resets(cluster, loser)
     machines.cut_cable(loser)
     until(lambda: starts(machines) != started, 300, "the service starts again", 1)
