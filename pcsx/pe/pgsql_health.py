@@ -27,7 +27,7 @@ def add_replica_health(primitives: Iterable[Any], work: WorkingSet) -> None:
         if node is None or id not in led or one["role"] != "Unpromoted":
             continue
         state = node.attrs.get(f"{id}-data-status", "")
-        if state == "DISCONNECT":
+        if state.startswith(("DISCONNECT", "STARTUP")):  # one with rows of its own alternates
             one |= {"health": _CUT_OFF, "health_severity": "warning"}
         elif state in _STATES:
             one["health"] = _STATES[state]

@@ -95,20 +95,25 @@ def test_apache_and_haproxy_serve_through_a_move_a_power_cut_and_a_freeze(
     services.run("pcsx resource delete shop balancer --wait")
 
 
-def test_pgsql_loses_no_row_and_its_former_primaries_come_back_by_the_page(
-    services: Cluster, took: Took
-):
-    machines, database = services.machines, Database(services)
+def set_up_pgsql(services: Cluster) -> None:
     commands = section("32-pgsql", "Set it up")
     follow(services, commands[:1])
     # The image has one database for all, and its unit belongs to another package.
     services.run("pg_dropcluster 17 main && pg_createcluster 17 main -- --no-sync", "n3")
-    machines.everywhere("systemctl enable --now postgresql")
+    services.machines.everywhere("systemctl enable --now postgresql")
     refused = refusal(services, commands)
     for fault in ("disable --now postgresql", "listen_addresses", "host replication", "copies of"):
         assert fault in refused, refused
     assert "pgsql RA" not in services.run("cat /etc/postgresql/17/main/postgresql.conf")
     assert "db-server on n1: promoted" in follow(services, commands[1:])
+
+
+def test_pgsql_loses_no_row_and_its_former_primaries_come_back_by_the_page(
+    services: Cluster, took: Took
+):
+    machines, database = services.machines, Database(services)
+    if "db-server" not in services.run("pcsx status --full || :"):
+        set_up_pgsql(services)
 
     def wait_until_whole() -> None:
         kinds = ["", "replica, asynchronous, so it is not promoted", "replica, synchronous"]

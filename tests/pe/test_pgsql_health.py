@@ -8,8 +8,8 @@ from pcsx.pe.agent_health import health_problems
 from pcsx.pe.pgsql_health import add_replica_health, with_safe_advice
 
 
-def problems_with(first_role: str) -> list[str]:
-    states = {"n1": "LATEST", "n2": "STREAMING|SYNC", "n3": "DISCONNECT"}
+def problems_with(first_role: str, last_state: str = "DISCONNECT") -> list[str]:
+    states = {"n1": "LATEST", "n2": "STREAMING|SYNC", "n3": last_state}
     nodes = {name: SimpleNamespace(attrs={"db-data-status": each}) for name, each in states.items()}
     instances = [
         {"id": f"db:{at}", "agent": "ocf:heartbeat:pgsql", "nodes": [name], "role": "Unpromoted"}
@@ -23,6 +23,7 @@ def problems_with(first_role: str) -> list[str]:
 def test_a_replica_that_does_not_follow_its_primary_is_a_problem():
     (text,) = problems_with("Promoted")
     assert text.startswith("db on n3: does not replicate")
+    assert problems_with("Promoted", "STARTUP|ASYNC") == [text]
     assert problems_with("Unpromoted") == []
 
 

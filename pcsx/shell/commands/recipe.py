@@ -141,7 +141,10 @@ def run_recipe(run: Run, words: list[str]) -> None:
         findings += survey.findings(values, serving)
     if is_live_service and session.changed:
         findings += could_run(session.document(), names)
+    if findings and run.flag("idempotent"):  # the same recipe on another node may have started it
+        run.was_overtaken = run.source.cib().version.epoch != session.base.version.epoch
     run.judge(findings)
+    run.was_overtaken = False
     is_awaited = is_live_service and run.wait_s is not None and not run.flag("dry-run")
     session.commit(waits=not is_awaited)
     run.changed = bool(run.changed)

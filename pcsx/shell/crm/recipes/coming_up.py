@@ -33,16 +33,21 @@ class ComingUp:
         self._began_s = self._moved_s = time.monotonic()
         self._shown: dict[tuple[str, str], str] = {}
         self._instances: list[Primitive] = []
-        self._has_failures = False
+        self._failures = 0
 
     def wait(self) -> None:
         """Return when the service is up; raise `Failed` or `TimedOut` if it does not come up."""
-        while not (self._look() and not self._unpromoted()) and not self._has_failures:
+        while not (self._look() and not self._unpromoted()) and not self._failures:
             self._go_on(self._unpromoted() or ["the service is still starting"])
         wait_for_wanted(self._run)
+        self._look()
+        failures = self._failures
         while True:
+            lacking = self._unpromoted() or list(self._misses())
             self._look()
-            if not (lacking := self._unpromoted() or list(self._misses())):
+            if self._failures > failures:
+                raise Failed("\n".join(["the service has failed", *lacking]), "pcsx status")
+            if not lacking:
                 return
             self._go_on(lacking)
 
@@ -53,7 +58,7 @@ class ComingUp:
         cib = source.cib()
         tops = (top for top in read_now(cib).resources if top.id in self._ids)
         self._instances = [each for top in tops for each in top.primitives() if each.active]
-        self._has_failures = any(n for id, n in fail_counts(cib).items() if id in self._ids)
+        self._failures = sum(n for id, n in fail_counts(cib).items() if id in self._ids)
         nodes = source.call(GetStatus())["nodes"]
         health = {node["name"]: node.get("agent_health", {}) for node in nodes}
         for each in self._instances:
@@ -63,7 +68,7 @@ class ComingUp:
             if self._shown.get((id, node)) != state and not each.pending_task:
                 self._shown[id, node], self._moved_s = state, time.monotonic()
                 self._run.progress({"text": f"{id} on {node}: {state}"})
-        if not is_at_rest and not self._has_failures:
+        if not is_at_rest and not self._failures:
             self._moved_s = time.monotonic()
         return is_at_rest
 

@@ -25,7 +25,8 @@ _VALUES: Final = f"""ip: the address of the primary
     logfile=: the server's log; by default Debian's, or a file beside the data
     repuser=postgres: the role that replicates"""
 
-# The agent's validation appends to postgresql.conf, so it must not run for a plan.
+# The agent's validation appends to postgresql.conf, so it must not run for a plan. Its monitors
+# call many tools, and a timeout costs the primary a new copy; the check notices a frozen server.
 _TEXT: Final = """
 primitive ${id}-server ocf:heartbeat:pgsql params pgdata=$pgdata pgctl=$bindir/pg_ctl \\
   psql=$bindir/psql rep_mode=sync node_list="$node_list" master_ip=$ip repuser=$repuser \\
@@ -35,9 +36,9 @@ primitive ${id}-server ocf:heartbeat:pgsql params pgdata=$pgdata pgctl=$bindir/p
   primary_conninfo_opt="keepalives_idle=10 keepalives_interval=5 keepalives_count=3" \\
   meta pcsx-skip-checks=agent \\
   pcsx-check-1="interval=5s timeout=20s -- $bindir/pg_isready -t 15 -h localhost -p $port" \\
-  op start timeout=120s op stop timeout=120s op promote timeout=120s op demote timeout=120s \\
-  op monitor interval=7s timeout=60s op monitor interval=4s role=Promoted timeout=60s \\
-  op notify timeout=90s
+  op start timeout=120s op stop timeout=120s op promote timeout=300s op demote timeout=120s \\
+  op monitor interval=7s timeout=180s op monitor interval=4s role=Promoted timeout=180s \\
+  op notify timeout=180s
 clone $id ${id}-server meta promotable=true notify=true interleave=true clone-max=$node_count
 primitive ${id}-ip ocf:heartbeat:IPaddr2 params ip=$ip op monitor interval=10s timeout=20s
 colocation ${id}-ip-with-primary inf: ${id}-ip ${id}:Promoted

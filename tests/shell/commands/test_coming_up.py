@@ -1,0 +1,43 @@
+"""A recipe's wait ends well only if the service passes its check."""
+
+from __future__ import annotations
+
+import pytest
+
+from pcsx.errors import Failed, TimedOut
+from pcsx.shell.core.run import Run
+from pcsx.shell.crm.recipes import coming_up
+
+
+class Scripted(coming_up.ComingUp):
+    """A cluster at rest. Each of its *states* has the fail count, and the checks that miss."""
+
+    def __init__(self, *states: tuple[int, list[str]], wait_s: float = 60) -> None:
+        super().__init__(Run([]), ["web"])
+        self.states, self._wait_s = [states[0], states[0], *states], wait_s
+
+    def _look(self) -> bool:
+        self._failures, self.missing = self.states.pop(0) if self.states[1:] else self.states[0]
+        return True
+
+    def _misses(self):
+        return iter(self.missing)
+
+
+@pytest.fixture(autouse=True)
+def at_once(monkeypatch):
+    monkeypatch.setattr(coming_up, "wait_for_wanted", lambda run: None)
+    monkeypatch.setattr(coming_up, "LOOK_S", 0)
+
+
+def test_the_wait_lasts_until_the_check_passes():
+    wait = Scripted((0, ["refused"]), (0, ["refused"]), (0, []))
+    wait.wait()
+    assert wait.missing == []
+    with pytest.raises(TimedOut, match="refused"):
+        Scripted((0, ["refused"]), wait_s=0).wait()
+
+
+def test_a_service_that_its_check_has_stopped_is_not_up():
+    with pytest.raises(Failed, match="has failed"):
+        Scripted((0, ["refused"]), (1, [])).wait()
