@@ -508,7 +508,7 @@ class Clone(Collective):
     """Instances of a primitive or group; `children` are the instances."""
 
     __slots__ = (
-        "clone_max", "clone_min", "clone_node_max", "inner", "interleave",
+        "clone_max", "clone_min", "clone_node_max", "inner", "interleave", "is_held",
         "notifications", "ordered", "promoted_max", "promoted_node_max", "promotion_sorted",
         "scores_added",
     )  # fmt: skip
@@ -525,6 +525,8 @@ class Clone(Collective):
         self.promoted_node_max = 0
         self.ordered = False
         self.interleave = False
+        self.is_held = False
+        """Whether a dependent that cannot be stopped blocks the stop or demote of an instance."""
         self.notifications: dict[str, Any] = {}
         """The pseudo actions of notifications, by task (`actions/notify.py`)."""
         self.inner: objects.PrimitiveDefinition | objects.GroupDefinition | None = None

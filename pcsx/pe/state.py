@@ -7,6 +7,7 @@ added, but not changed.
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import UTC, datetime
 from typing import Any, Final
@@ -294,9 +295,9 @@ def problems(value: Json) -> Iterator[dict[str, str]]:
             "pcsx maintenance off",
         )
     # The moves of a drill take their time, and the drill reports one that takes too long.
-    if (waits_for := cluster.get("waits_for")) and (
-        "fencing" in waits_for or not value["drilling"]
-    ):
+    waits_for = cluster.get("waits_for") or ""
+    is_late = not all(map(_is_in_time, waits_for.split("; "))) if waits_for else False
+    if is_late and ("fencing" in waits_for or not value["drilling"]):
         text = f"{waits_for[0].upper()}{waits_for[1:].removesuffix('.')}."
         next = "pcsx stonith history" if "fencing" in waits_for else "pcsx status --watch"
         yield _problem("warning", text, next)
@@ -379,6 +380,12 @@ def _unwatched(node: Json, relied_ms: int) -> str:
             f"is {relied_ms / 1000:g} s."
         )
     return f"{lead}: with two nodes, both would be reset if the link between them failed."
+
+
+def _is_in_time(wait: str) -> bool:
+    """Return whether the DC's *wait* is for an operation that has used under half its timeout."""
+    times = re.fullmatch(r"waiting for the .*, (\d{1,9}) of (\d{1,9}) s( \(and \d+ more\))?", wait)
+    return times is not None and 2 * int(times[1]) < int(times[2])
 
 
 def _problem(severity: str, text: str, command: str) -> dict[str, str]:

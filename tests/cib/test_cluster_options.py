@@ -70,8 +70,9 @@ def test_each_field_is_used_and_the_daemon_uses_only_options_without_rules():
         for path in root.rglob("*.py")
     }
     names = {field.name for field in fields(ClusterOptions)}
+    # crm_mon prints the options of the scheduler's working set, for which rules are evaluated.
     acting = {
-        path: each for path, each in used.items() if not path.startswith(("shell/", "tools/"))
+        path: each for path, each in used.items() if not path.startswith(("shell/", "tools/mon/"))
     }
     assert names - set().union(*acting.values()) == set()
     by_daemon = names & set().union(*(v for k, v in acting.items() if not k.startswith("pe/")))

@@ -155,7 +155,7 @@ def test_rounds_of_an_idle_cluster_reach_no_part(monkeypatch):
     monkeypatch.setattr(Member, "step", lambda *given: long_way.append(given[1]) or step(*given))
     made.run(20_000)
     assert not [event for event in long_way if isinstance(event, events.HeartSays)]
-    assert len(long_way) < 40, "only the timers of parts, at most one in 1.5 s on each node"
+    assert len(long_way) < 30
 
 
 def test_a_node_without_groups_makes_none():

@@ -217,6 +217,23 @@ def test_a_node_that_is_left_out_is_not_called_crashed(outside: Outside, sender:
     assert not any("left out" in each["text"] for id in (1, 2, 3) for each in problems(made, id))
 
 
+def test_a_node_that_is_left_out_does_not_push_out_a_member_when_the_leader_changes():
+    made, _ = started()
+    made.partition((1,), (2, 3))
+    made.until(lambda: state(made, 2).leader in (2, 3), 30_000)
+    made.partition()
+    made.until(lambda: len(made.members()) == 3 and made.at_rest(), 60_000)
+    leader, term = state(made, 2).leader, state(made, 2).term
+    made.network.deaf.add((1, leader))
+    made.run(15_000)
+    fencings = len(made.judge.fencings)
+    while state(made, leader).term == term:  # a pause below *down* may cost the lease
+        assert made.now_ms < 120_000
+        made.pause(leader, 2850)
+        made.run(10_250)
+        assert len(made.judge.fencings) == fencings and state(made, leader).members == (2, 3)
+
+
 def test_a_node_without_quorum_reports_that_and_confirms_nothing(outside: Outside):
     made, home = started()
     others = sorted({1, 2, 3} - {home})

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import re
 from typing import Any
 
 from pcsx.daemon import events
 from pcsx.daemon.member.answers import cluster_of, nodes_of
 from pcsx.pe.state import leaves, state_of
+from pcsx.shell.output.status import screen
 from tests.sim.chaos import RESOURCES
 from tests.sim.cluster import Cluster, set_property
 from tests.sim.faults import Faults
@@ -89,8 +91,13 @@ def test_a_slow_action_is_named_with_its_time():
     made.power_off(int(where[1:]))
     made.run(12_000)
     dc = made.members()[0].node.member.cluster_state.leader
-    assert "Waiting for the probe of " in texts(state(made, dc))
-    assert " of 20 s" in texts(state(made, dc))
+    early = state(made, dc)
+    assert "Waiting for" not in texts(early)
+    assert "Waiting for the probe of " in "".join(
+        screen(early, signs={"warning": "!", "critical": "!"})
+    )
+    made.until(lambda: "Waiting for the probe of " in texts(state(made, dc)), 10_000, 500)
+    assert max(map(int, re.findall(r"(\d+) of 20 s", texts(state(made, dc))))) == 10
 
 
 def test_a_pair_without_fencing_is_warned_that_nothing_is_taken_over():

@@ -83,14 +83,17 @@ def _may_answer(id: int, cluster_state: ClusterState) -> bool:
 
 
 def slow_text(operations: Collection[SlowOperation], now_ms: int) -> str:
-    """Return a text about the operation that has run longest; empty if none is slow."""
+    """Return a text about the slow operation nearest to its timeout; empty if none is slow."""
     slow = [each for each in operations if now_ms - each.began_ms >= SLOW_MS]
     if not slow:
         return ""
-    oldest = min(slow, key=lambda each: (each.began_ms, -each.action))
+    latest = max(
+        slow,
+        key=lambda each: (100 * (now_ms - each.began_ms) // max(1, each.timeout_ms), each.action),
+    )
     more = f" (and {len(slow) - 1} more)" if len(slow) > 1 else ""
-    took_s = (now_ms - oldest.began_ms) // 1000
-    return f"waiting for the {oldest.text}, {took_s} of {oldest.timeout_ms // 1000} s{more}"
+    took_s = (now_ms - latest.began_ms) // 1000
+    return f"waiting for the {latest.text}, {took_s} of {latest.timeout_ms // 1000} s{more}"
 
 
 class SlowOperations:

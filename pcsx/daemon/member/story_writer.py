@@ -37,8 +37,10 @@ from pcsx.values import Now
 
 LOOK_MS: Final = 1000
 """Time between two entries. An event waits up to this long, so that no failover waits for it."""
+IDLE_MS: Final = 5000
+"""Time between two looks of the leader while nothing happens."""
 HURRY_MS: Final = 50
-"""The same while many events wait, or the leader is about to leave."""
+"""Time between two entries while many events wait, or the leader is about to leave."""
 BATCH_MAX: Final = 200
 UNWRITTEN_MAX: Final = 4000
 FLAPS_MAX: Final = 12
@@ -143,13 +145,18 @@ class StoryWriter(Part):
 
     def _ran(self, sender: int, ran: messages.Ran, now: Now) -> list[Effect]:
         self._keep(self._operation_events.event_of(sender, ran.record, wall_ms(now)), now)
+        return self._look_soon(now)
+
+    def _look_soon(self, now: Now) -> list[Effect]:
+        """End an idle time, because the nodes that are online may have changed."""
+        self._look_ms = min(self._look_ms, now.ms + LOOK_MS)
         return []
 
     def _remote_gone(self, _sender: int, gone: messages.RemoteGone, now: Now) -> list[Effect]:
         known = self._cluster_state.node_table.nodes.get(gone.node)
         if known is not None and gone.why is not ReachReason.HEARD:
             self._node_events.lost(gone.node, known.boot.counter, gone.why, now)
-        return []
+        return self._look_soon(now)
 
     def _shared(self, _sender: int, shared: messages.StoryShared, now: Now) -> list[Effect]:
         for event in shared.events:
@@ -164,11 +171,11 @@ class StoryWriter(Part):
         for gone in regular.left:
             self._node_events.lost(gone.node, gone.boot.counter, gone.why, now)
         self._must_share |= bool(regular.joined)
-        return []
+        return self._look_soon(now)
 
-    def _status(self, stored: StatusStored, _now: Now) -> list[Effect]:
+    def _status(self, stored: StatusStored, now: Now) -> list[Effect]:
         self._node_events.heard(stored.node)
-        return []
+        return self._look_soon(now)
 
     def _quorum(self, quorum: port.Quorum, now: Now) -> list[Effect]:
         if not quorum.quorate and self._had_quorum:
@@ -206,7 +213,7 @@ class StoryWriter(Part):
         if case.verdict == "done" and state.is_ghost(case.target):
             self._node_events.lost(case.target, case.boot, ReachReason.SILENCE, now)
         self._keep(self._node_events.result_event(case, self.story, now), now)
-        return []
+        return self._look_soon(now)
 
     def _written(self, _news: object, _now: Now) -> list[Effect]:
         has = self._cluster_state.ledger.story.has
@@ -254,6 +261,7 @@ class StoryWriter(Part):
         story, online = self._cluster_state.ledger.story, self._node_events.online()
         is_due = any(due_ms <= now.ms for _, due_ms in self._unwritten.values())
         if online == story.online and not (is_due or self._is_in_a_hurry()):
+            self._look_ms = self._look_ms if self._unwritten else now.ms + IDLE_MS
             return []
         batch = self.unwritten[:BATCH_MAX]
         events = sorted([*self._node_events.changes(story, online, now), *batch], key=_order)

@@ -200,7 +200,11 @@ def _check_history(
     if history.is_empty:
         return
     if rsc.removed:
-        if rsc.top.kind != ResourceKind.CLONE or rsc.globally_unique:
+        # The service in a removed replica has the same name in histories as those that stay.
+        is_shared = any(
+            not each.removed and node in each.active for each in _known_as(work, rsc.id)
+        )
+        if not is_shared and (rsc.top.kind != ResourceKind.CLONE or rsc.globally_unique):
             delete_history(work, rsc, node)
         return
     active = node in rsc.active

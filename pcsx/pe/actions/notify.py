@@ -125,7 +125,7 @@ def _complete_task(work: WorkingSet, clone: Clone, points: Points) -> None:
                 and not action.flags & OPTIONAL
             ):
                 action.meta.update(variables)
-    if points.task != "stop" and not events.of(points.task):
+    if (points.task != "stop" or clone.is_held) and not events.of(points.task):
         return
     for rsc in clone.primitives():
         if points.task in ("stop", "demote"):

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 
 from pcsx.pe.constraints.propagate import IMPLYING, Propagation, is_stuck_stop
 from pcsx.pe.flags import OPTIONAL, PSEUDO, RUNNABLE
-from pcsx.pe.model import Action, Resource, WorkingSet
+from pcsx.pe.model import Action, Clone, Resource, WorkingSet
 
 
 def block_under_stuck_stops(work: WorkingSet, propagation: Propagation) -> None:
@@ -21,7 +21,15 @@ def block_under_stuck_stops(work: WorkingSet, propagation: Propagation) -> None:
             for action in _harmful(rsc, task, stop):
                 if action.flags & RUNNABLE:
                     propagation.block(action, because=stop)
+                    _mark_clones(action.rsc)
                     stuck += [action] if action.task == "stop" else []
+
+
+def _mark_clones(rsc: Resource | None) -> None:
+    while rsc is not None:
+        if isinstance(rsc, Clone):
+            rsc.is_held = True
+        rsc = rsc.parent
 
 
 def _followers(stop: Action) -> Iterator[tuple[Resource, str]]:

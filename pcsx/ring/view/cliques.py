@@ -6,7 +6,7 @@ the same rows compute the same groups.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 
 
 def pair(x: int, y: int) -> tuple[int, int]:
@@ -34,12 +34,13 @@ def group_of(
     cuts: frozenset[tuple[int, int]],
     weight: Mapping[int, int],
     leader: int,
+    members: Collection[int] = (),
 ) -> tuple[int, ...]:
     """Return the largest group with *me* in which all nodes hear each other.
 
     While a pair is cut, the node is dropped that has lost the most votes; of equals, the one with
-    the most cut pairs, then any but the leader, then the highest id. The dropped nodes form groups
-    of their own by the same rule.
+    the most cut pairs, then any but *members*, then any but the leader, then the highest id. The
+    dropped nodes form groups of their own by the same rule.
     """
     group = list(component(me, nodes, cuts))
     dropped: list[int] = []
@@ -54,6 +55,7 @@ def group_of(
             key=lambda node: (
                 sum(weight.get(other, 0) for other in lost[node]),
                 len(lost[node]),
+                node not in members,
                 node != leader,
                 node,
             ),

@@ -368,7 +368,7 @@ class Views:
                     self._gather(reason, now)
             case Operational():
                 assert self.view is not None
-                self.proposed = self.peers.group(now)
+                self.proposed = self.peers.group(now, prefers_members=True)
                 if self.peers.with_boots(self.proposed) != self.view.members:
                     self._gather(reason, now, settle_ms)
                 else:
@@ -376,7 +376,9 @@ class Views:
 
     def _propose(self, state: Gathering, now: Now) -> None:
         """Propose this node's group, and commit if all its nodes propose the same."""
-        joins, proposed = self.peers.joins, self.peers.group(now)
+        # Nodes from different views prefer different members, so that must end for all to agree.
+        is_early = now.ms < self._forming_since_ms + self._timers.gather_ms
+        joins, proposed = self.peers.joins, self.peers.group(now, prefers_members=is_early)
         self.proposed = proposed
         if proposed != state.proposed:
             # A few ms later, so that one JOIN answers several.

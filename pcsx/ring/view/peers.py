@@ -138,8 +138,11 @@ class Peers:
             for node in self.held
         }
 
-    def group(self, now: Now) -> tuple[int, ...]:
-        """Return the nodes with which this node would form a view now, sorted."""
+    def group(self, now: Now, *, prefers_members: bool = False) -> tuple[int, ...]:
+        """Return the nodes with which this node would form a view now, sorted.
+
+        *prefers_members*: a one-way link does not drop a member of a majority for a node outside.
+        """
         self._hold_out(now)
         left_out = self._left_out()
         nodes = (self._me, *(node for node in self.reachable() if node not in left_out))
@@ -148,7 +151,10 @@ class Peers:
             return tuple(sorted(nodes))
         if set(component(self._me, nodes, cuts)) == {self._me}:
             return (self._me,)
-        return group_of(self._me, nodes, cuts, weights(self.config), self.leader)
+        weight = weights(self.config)
+        is_majority = 2 * sum(weight.get(node, 0) for node in self.inside) > sum(weight.values())
+        is_kept = prefers_members and is_majority and self.leader in (0, *self.inside)
+        return group_of(self._me, nodes, cuts, weight, self.leader, self.inside if is_kept else ())
 
     def _left_out(self) -> set[int]:
         """Return the nodes that this node leaves out: silent ones, and those its group reports.

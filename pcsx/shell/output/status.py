@@ -38,6 +38,7 @@ def screen(value: Json, *, signs: Mapping[str, str], width: int = 0) -> list[str
     """Return the state as few lines; only problems may be wider than *width*."""
     width = width or _terminal_width()
     lines = [summary_line(value), *(line[:width] for line in _drill_lines(value))]
+    lines += [line[:width] for line in _wait_lines(value)]
     if value["problems"]:
         lines += ["", *_problem_lines(value["problems"], signs, width)]
     rows = [*_placement(value)]
@@ -101,6 +102,14 @@ def reserve_text(value: Json) -> str:
 def _drill_lines(value: Json) -> list[str]:
     drill = value.get("last_drill")
     return [f"Last drill: passed at {drill['at']} ({drill['scope']})"] if drill else []
+
+
+def _wait_lines(value: Json) -> list[str]:
+    """Return the operations that the cluster waits for, unless they are a problem."""
+    text = value["cluster"].get("waits_for")
+    if not text or any(text[1:].removesuffix(".") in one["text"] for one in value["problems"]):
+        return []
+    return [f"{text[0].upper()}{text[1:]}."]
 
 
 def _runs(one: Json, online: set[str]) -> bool:
@@ -211,7 +220,7 @@ def status_lines(
     if text := reserve_text(value):
         lines.append(f"Reserve: {text}")
         lines += [f"  unknown: {each}" for each in value["reserve"]["unknown"] if full]
-    lines += _drill_lines(value)
+    lines += [*_drill_lines(value), *_wait_lines(value)]
     found = value["problems"]
     if found:
         lines.append("")

@@ -33,8 +33,8 @@ def test_the_instance_under_a_stuck_resource_is_not_stopped(first: str, app: str
         assert actions == []
 
 
-def test_an_instance_with_notifications_is_neither_demoted_nor_replaced():
-    assert all(each.startswith("notify") for each in decided("db:promote", "a", meta="notify=true"))
+def test_an_instance_with_notifications_is_neither_demoted_nor_replaced_nor_announced():
+    assert decided("db:promote", "a", meta="notify=true") == []
 
 
 @pytest.mark.parametrize("kind", ["Mandatory", "Optional"])

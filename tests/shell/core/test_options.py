@@ -16,6 +16,8 @@ from pcsx import cli
 from pcsx.shell.core.words import FLAGS, UNLISTED, VALUES, Command
 from pcsx.shell.foreign.unsupported import ANY
 
+ONCE_REFUSED = ("stonith sbd device setup", "stonith sbd device message")
+"""Release 0.2.0 refused these commands with any option, so tests/released holds them to all."""
 OF_ALL = ("pcsx.shell.core.run", "pcsx.shell.core.context", "pcsx.shell.after_wait")
 READERS = ("flag", "option", "get", "pop")
 
@@ -86,7 +88,8 @@ def options_read(body: object) -> set[str]:
 
 @pytest.mark.parametrize("path", [path for path, command in ALL.items() if command.accepts])
 def test_accepted_options_are_read(path: str):
-    listed = {name: text for name, text in ALL[path].accepts.items() if text != UNLISTED}
+    former = {UNLISTED} if path.removeprefix("pcsx ") in ONCE_REFUSED else set()
+    listed = {name: text for name, text in ALL[path].accepts.items() if text not in former}
     wanted = {name for name, text in listed.items() if not text.startswith("Accepted ")}
     assert not wanted - options_read(ALL[path].body)
 

@@ -134,9 +134,7 @@ def test_a_removed_replica_is_demoted_and_stopped_before_its_container(replicas:
         ["box-podman-1", "stop", "ok"],
     ]  # fmt: skip
     assert replicas == 0 or not [w for w in told if w[1] == "stop" and "box-0" in (w[0], w[-1])]
-    # A slow first monitor may be cancelled for the next role; that is not a failure of the service.
-    story = [line for line in made.story[since:] if not line.endswith("failed: cancelled")]
-    assert not [line for line in story if "fencing of" in line or "failed" in line]
+    assert not [line for line in made.story[since:] if "fencing of" in line or "failed" in line]
 
 
 def test_a_scaled_bundle_keeps_its_replicas():

@@ -46,7 +46,8 @@ def test_orders_and_attributes_that_were_sent_on_the_cut_path_are_not_lost(monke
     made.prefer("vip", "n4", "1000")
     made.until(lambda: made.active("web") == ["n4"] and made.at_rest(), 8000)
     assert made.machines[4].node.local.attributes["site"] == "e"
-    made.run(100)  # the DC has the last result before the other members
+    # The DC is at rest with the last result, which is then still on its way to the others.
+    made.run(5 * made.faults.delay_ms[1])
     made.remote_judge.at_rest()
 
 
