@@ -69,6 +69,7 @@ def database(pair: Cluster) -> Iterator[MirroredDatabase]:
         ((_, recipe),) = section(PAGE, "Run the recipe")
         install, *rest = section(PAGE, "Put the data on it")
         follow(pair, [install])
+        pair.machines.everywhere("systemctl enable postgresql")  # as postgresql-common does
         refused = pair.machines.run("n1", f"{recipe} --plan", check=False)
         for fault in ("not have the resource r0", "disable --now postgresql", "not on the mirror"):
             assert refused.status == 1 and fault in refused.out, refused.out
