@@ -75,6 +75,7 @@ def database(pair: Cluster) -> Iterator[MirroredDatabase]:
             assert refused.status == 1 and fault in refused.out, refused.out
         follow(pair, section(PAGE, "Make the mirror") + rest)
         pair.machines.run("n1", recipe, timeout_s=3 * PATIENCE_S)
+    if not made.sql("SELECT 1"):
         calm(pair)
         pair.run(f'cd /; runuser -u postgres -- psql -c "{TABLE}"', made.wait_until_whole()[0])
     yield made
