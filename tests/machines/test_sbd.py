@@ -188,6 +188,8 @@ def test_the_commands_of_the_manual_set_sbd_up(cluster: Cluster):
 def test_of_two_nodes_without_a_link_one_is_reset_and_the_service_runs_once(cluster: Cluster):
     machines, winner = cluster.machines, cluster.dc()
     (loser,) = set(machines.nodes) - {winner}
+    # On a loaded host, the leader's lead of 5 s does not decide the duel.
+    cluster.run(f"pcsx stonith update pill pcmk_delay_base={winner}:60s")
     earlier, is_there = starts(machines), cluster.place("beat") == loser
     cluster.run(f"pcsx constraint location beat prefers {loser}=100 --wait=300")
     # The service notes its start some seconds after systemd has reported it.
