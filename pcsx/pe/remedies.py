@@ -20,6 +20,8 @@ from pcsx.pe.why import Explainer, health_of, is_held
 
 _DEPTH_MAX = 4
 _COUNTED = ("start", "stop", "promote", "demote", "migrate_to", "stonith")
+_DRBD_FENCE = "drbd-fence-by-handler-"
+"""The beginning of the ids of the constraints by which DRBD bans a node with old data."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -76,10 +78,13 @@ class RemedyFinder:
         if any(one.next_role == Role.PROMOTED for one in clone.primitives()):
             return
         for location in promotion_bans(clone, rsc, node):
-            yield Remedy(
-                f"To let {rsc.base_id} be promoted on {node.name}",
-                f"pcsx constraint delete {location.id}",
-            )
+            aim = f"To let {rsc.base_id} be promoted on {node.name}"
+            if location.id.startswith(_DRBD_FENCE):
+                aim = (
+                    f"{node.name} has old data. Only if the node with the new data is lost for "
+                    f"good, give up its last writes and let {rsc.base_id} be promoted"
+                )
+            yield Remedy(aim, f"pcsx constraint delete {location.id}")
 
     def _manage(self, rsc: Primitive) -> Iterator[Remedy]:
         work = self.work
