@@ -394,6 +394,9 @@ def test_a_rule_that_forbids_promotion_is_named_and_deleting_it_helps() -> None:
     text = why(cib, "web")
     assert "colocation with-db places web with the promoted instance of db-clone" in text
     assert "fence-db" in text
+    by_drbd = cib.to_bytes().replace(b"fence-db", b"drbd-fence-by-handler-r0-db-clone")
+    assert "has old data" in why(Cib.from_bytes(by_drbd), "db-clone")
+    assert "has old data" not in why(cib, "db-clone")
 
 
 def test_an_instance_without_a_promotion_score_says_so() -> None:

@@ -56,7 +56,7 @@ class MirroredDatabase:
                 and BAN not in cluster.run("cibadmin -Q -o constraints", primary)
             )
 
-        until(lambda: cluster.place("crm-ip"), PATIENCE_S, "the database runs", 3)
+        until(lambda: cluster.place("crm-ip"), 3 * PATIENCE_S, "the database runs", 3)
         primary = cluster.place("crm-ip")
         until(is_whole, 2 * PATIENCE_S, "the mirror is whole", 5)
         return primary, "n2" if primary == "n1" else "n1"

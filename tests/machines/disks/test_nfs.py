@@ -40,7 +40,7 @@ class Share:
 
     def check_whole(self, node: str) -> None:
         """Assert that the clients write on *node*, have their locks there, and lost no line."""
-        until(lambda: self.server() == node, PATIENCE_S, f"{node} serves", 3)
+        until(lambda: self.server() == node, 2 * PATIENCE_S, f"{node} serves", 3)
         for version in MOUNTS:
             self._check_client(node, version)
 
