@@ -1,0 +1,174 @@
+"""The page on Redis, with a client that writes, through a move, a crash and power cuts."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from tests.machines.cluster import Cluster
+from tests.machines.pages import PATIENCE_S, fenced_cluster, follow, section
+from tests.machines.rig import NET, until
+from tests.machines.scenario import Took
+from tests.machines.writes import NumberWriter
+
+pytestmark = pytest.mark.live
+
+PAGE = "27-redis"
+PASSWORD = "Zq7c41d09be2Kx55"
+CLIENT = f"REDISCLI_AUTH={PASSWORD} redis-cli"
+
+
+def primary(cluster: Cluster) -> str:
+    return cluster.place("cache-server", "Promoted")
+
+
+def wait_until_whole(cluster: Cluster) -> str:
+    """Wait for a primary with the address and two replicas that are up to date; return its node."""
+
+    def is_whole() -> bool:
+        node = primary(cluster)
+        if not node or cluster.place("cache-ip") != node:
+            return False
+        ran = cluster.machines.run(node, f"{CLIENT} info replication", check=False)
+        return ran.out.count("state=online") == 2 and not cluster.status()["cluster"].get(
+            "waits_for"
+        )
+
+    try:
+        until(is_whole, 2 * PATIENCE_S, "all replicate", 2)
+    except BaseException as error:
+        error.add_note(cluster.run("pcsx status --full || :"))
+        raise
+    return primary(cluster)
+
+
+def failures(cluster: Cluster) -> list[dict]:
+    return [one for one in cluster.status()["failures"] if one["resource"].startswith("cache")]
+
+
+@pytest.fixture(scope="module")
+def cluster(deb: Path, took: Took) -> Iterator[Cluster]:
+    """A cluster that only had Debian's package, after the page's commands."""
+    with fenced_cluster(deb, "redis", light=True) as made:
+        if "cache-server" not in made.run("pcsx status --full"):
+            install, disable, (where, settings), recipe = section(PAGE, "Set it up")
+            follow(made, [install])
+            refused = made.machines.run("n1", recipe[1], check=False)
+            assert refused.status == 1, refused.out
+            for cure in ("disable --now redis-server", "bind *", "requirepass"):
+                assert cure in refused.out
+            follow(made, [disable, (where, settings.replace("PASSWORD", PASSWORD))])
+            began = time.monotonic()
+            assert f"redis-cli -h {NET}.85" in follow(made, [recipe])
+            wait_until_whole(made)
+            took("Redis", "from the recipe to two replicas", time.monotonic() - began)
+        yield made
+
+
+@pytest.fixture
+def writer(cluster: Cluster) -> Iterator[NumberWriter]:
+    """A client that adds numbers to a set, at the address."""
+
+    def write(number: int) -> bool:
+        with cluster.machines.connect(f"{NET}.85", 6379, 0.5) as link:
+            link.sendall(f"AUTH {PASSWORD}\r\nSADD seen {number}\r\n".encode())
+            with link.makefile("rb") as answers:
+                return [answers.readline(), answers.readline()] == [b"+OK\r\n", b":1\r\n"]
+
+    wait_until_whole(cluster)
+    with NumberWriter(write, 0.05) as client:
+        client.wait_for_a_success()
+        yield client
+
+
+def lost_writes(cluster: Cluster, writer: NumberWriter) -> set[int]:
+    """Return the acknowledged numbers that the primary lacks, once its replicas have the rest."""
+
+    def members(node: str) -> set[int]:
+        return set(map(int, cluster.run(f"{CLIENT} smembers seen", node).split()))
+
+    node = wait_until_whole(cluster)
+    writer.wait_for_a_success()
+    acknowledged = set(writer.acknowledged)
+    kept = members(node)
+    for other in cluster.machines.nodes:
+        until(lambda other=other: kept <= members(other), 60, f"{other} has all")
+    return acknowledged - kept
+
+
+def test_the_recipe_is_repeated_without_a_change_and_shows_no_password(cluster: Cluster):
+    recipe = section(PAGE, "Set it up")[-1][1]
+    assert '"changed": false' in cluster.run(f"{recipe} --idempotent --json")
+    shown = (
+        "pcsx status --full; pcsx config --show-secrets; pcsx history --all; "
+        "pcsx resource check run cache; journalctl --no-pager -t pcsx -t 'redis(cache-server)'; "
+        "ps ax; cat /var/log/redis/*"
+    )
+    assert PASSWORD not in cluster.run(shown)
+
+
+def test_a_planned_move_loses_nothing(cluster: Cluster, writer: NumberWriter, took: Took):
+    cluster.run("pcsx resource move cache n1 --promoted --wait")
+    writer.wait_for_a_success()
+    began = time.monotonic()
+    follow(cluster, section(PAGE, "Every day"))
+    assert not lost_writes(cluster, writer) and primary(cluster) == "n2"
+    took("Redis", "no write in a planned move", writer.longest_gap_s(began))
+    cluster.run("pcsx resource clear cache")
+    assert not failures(cluster)
+
+
+def test_a_primary_that_lost_power_is_replaced_and_rejoins(
+    cluster: Cluster, writer: NumberWriter, took: Took
+):
+    lost, began, old = primary(cluster), time.monotonic(), set(writer.acknowledged)
+    assert not lost_writes(cluster, writer)
+    with cluster.machines.unplugged(lost):
+        writer.wait_for_a_success()
+        took("Redis", "no write after a power cut", writer.longest_gap_s(began))
+    assert not lost_writes(cluster, writer) & old and primary(cluster) != lost
+
+
+def test_a_killed_primary_is_replaced_and_rejoins(
+    cluster: Cluster, writer: NumberWriter, took: Took
+):
+    lost, began, old = primary(cluster), time.monotonic(), set(writer.acknowledged)
+    assert not lost_writes(cluster, writer)
+    cluster.run("kill -KILL $(cat /run/redis/redis-server.pid)", lost)
+    writer.wait_for_a_success()
+    took("Redis", "no write after a crash of the server", writer.longest_gap_s(began))
+    assert not lost_writes(cluster, writer) & old and primary(cluster) != lost
+
+
+def test_the_check_sees_a_replica_that_cannot_log_in(cluster: Cluster):
+    replica = next(node for node in cluster.machines.nodes if node != wait_until_whole(cluster))
+    cluster.run(f"{CLIENT} config set masterauth other; {CLIENT} client kill type master", replica)
+    ran = cluster.machines.run(replica, "pcsx resource check run cache", check=False)
+    assert ran.status and "not connected to its primary" in ran.out
+    cluster.run(f"{CLIENT} config set masterauth {PASSWORD}", replica)
+
+
+def test_replicas_wait_for_the_last_primary_until_one_is_chosen(
+    cluster: Cluster, writer: NumberWriter
+):
+    machines = cluster.machines
+    cluster.run("pcsx resource move cache n3 --promoted --wait; pcsx resource clear cache")
+    old = set(writer.acknowledged)
+    assert not lost_writes(cluster, writer) and primary(cluster) == "n3"
+    ((_, force),) = section(PAGE, "When nobody is promoted")
+    with machines.unplugged("n3"):
+        for switch in (machines.cut_power, machines.power_on):
+            for node in ("n1", "n2"):
+                switch(node)
+
+        def is_waiting() -> bool:
+            texts = [one["text"] for one in cluster.status().get("problems", ())]
+            return any("It waits for n3, " in text and force in text for text in texts)
+
+        until(is_waiting, PATIENCE_S, "status names n3", 2)
+        cluster.run(force)
+        writer.wait_for_a_success()
+    assert not lost_writes(cluster, writer) & old and primary(cluster) == "n1"
