@@ -38,7 +38,8 @@ def is_set_up(run: Run, wanted: Setup) -> bool:
         raise Different(f"the cluster {wanted.name}", _lines(fixed | options))
     if fixed:
         text = f"setup cannot change the nodes or addresses of a cluster:\n{_lines(fixed)}"
-        raise Failed(text, "Use pcsx cluster node add|remove, or pcsx cluster link update.")
+        hint = "Use pcsx cluster node add, pcsx cluster node remove, or pcsx cluster link update."
+        raise Failed(text, hint)
     run.changed = bool(options)
     pairs = tuple((name, value) for name, (_, value) in sorted(options.items()))
     if not pairs:
