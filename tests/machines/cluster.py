@@ -138,8 +138,6 @@ class Cluster:
             "printf '127.0.0.1 localhost\\n127.0.1.1 %s\\n' $(hostname) >/etc/hosts; "
             "rm -f /etc/resolv.conf"
         )
-        for node in self.machines.nodes:
-            (self.machines.folder(node) / "person.py").write_text(PERSON)
         shown, accepted = "", []
         with ThreadPoolExecutor() as threads:
             for where, line in commands:
@@ -160,7 +158,7 @@ class Cluster:
 
     def type(self, line: str, node: str = "") -> str:
         """Run a shell line in a terminal of the machine named, or of the first; say yes."""
-        return self.run(f"python3 /host/person.py {shlex.quote(line)}", node)
+        return self.run(shlex.join(("python3", "-c", PERSON, line)), node)
 
     def page(self) -> str:
         """Return what the web service answers to a browser on the machines' network, or nothing."""
