@@ -118,7 +118,8 @@ class Contacts:
         effects += self._searched(self._search.look(now), now)
         effects += self._look_where_nodes_are(member, deaf=deaf, now=now)
         # Without quorum, the others may be in a view without this node because its key is old.
-        out = deaf or not cluster_state.quorum.quorate
+        # With quorum, it may have joined through a member that still accepted the old key.
+        out = deaf or not cluster_state.quorum.quorate or member.keys.is_outdated
         effects += self._recovery.look(config, member.me, deaf=out, now=now)
         effects += self._unknown.look(member.ring.unknown_callers, config, now)
         effects += self._fetched(self._fetcher.look(now), now)

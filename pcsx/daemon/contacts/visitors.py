@@ -243,13 +243,14 @@ class Visitors:
     def _answer(self, member: Member, asks: port.Returning, now: Now) -> list[Effect]:
         """Answer a node that asks for keys, a snapshot, or to rejoin."""
         cluster_state, stream = member.cluster_state, asks.stream
+        lacks_key = asks.question.get("ask") == "recall" and member.keys.is_outdated
         answer = partial(
             answer_of_member,
             asks.question,
             key=asks.key,
             config=cluster_state.config,
             keys=member.keys.rotation.keys,
-            quorate=cluster_state.quorum.quorate and not cluster_state.diverged,
+            quorate=cluster_state.quorum.quorate and not cluster_state.diverged and not lacks_key,
             offered=lambda: member.ring.log.snapshot,
         )
 

@@ -4,8 +4,8 @@ The cluster may have changed its key, may have removed this node, or may have be
 without it, and nodes may have moved to other addresses. The ring cannot report this to a node whose
 key is outdated. `KeyRecovery` therefore asks the other nodes one after the other. Each end proves
 its own key, and only nodes of the last known configuration are trusted. It also asks while this
-node has no quorum and misses some nodes, because those that it hears may be as outdated.
-`answers_to_nodes` has the other end.
+node has no quorum and misses some nodes, because those that it hears may be as outdated, and while
+the log names a key that this node lacks. `answers_to_nodes` has the other end.
 """
 
 from __future__ import annotations

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from hashlib import sha256
 
 from pcsx.daemon import events
 from pcsx.daemon.effects import Effect, KeepIdentity, KeepKeys, SendToHeart, UseIdentity
@@ -59,6 +60,12 @@ class Keys(Part):
         """Return whether a removed node may have the cluster's newest key."""
         newest = self.rotation.newest(self._cluster_state.ledger.trust)
         return is_exposed(self._cluster_state.config, newest)
+
+    @property
+    def is_outdated(self) -> bool:
+        """Return whether the log names an active key of the cluster that this node does not use."""
+        active = self._cluster_state.ledger.trust.active
+        return bool(active) and sha256(self.rotation.keys[0]).digest() != active
 
     def tick(self, now: Now) -> list[Effect]:
         """Take the steps that are due."""
