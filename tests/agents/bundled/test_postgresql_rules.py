@@ -114,6 +114,13 @@ def test_a_record_is_read_as_it_was_written(record: DatabaseRecord):
     assert rules.record_of(record.text()) == record
 
 
+def test_only_histories_beyond_the_own_log_are_unused():
+    histories = ["00000019.history", "0000001A.history", "0000001B.history", "0000001C.history"]
+    log = ["000000190000000000000005", "0000001A0000000000000006", "archive_status"]
+    assert rules.unused_histories([*histories, *log]) == histories[2:]
+    assert rules.unused_histories(histories) == []
+
+
 def test_a_promotion_passes_the_timeline_that_only_a_lost_primary_may_have():
     seen = [Standing("7", False, 4, 9, 9, True)]
     assert rules.next_timeline(DatabaseRecord("7", "lost", timeline=5), seen) == 6

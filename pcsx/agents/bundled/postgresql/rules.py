@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import re
 import zlib
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from typing import Final, NamedTuple
 
 Nodes = frozenset[str]
@@ -98,6 +98,15 @@ def can_follow(own: Standing, source: Standing, forks: Mapping[int, int]) -> boo
 def next_timeline(record: DatabaseRecord | None, seen: Iterable[Standing]) -> int:
     """Return a timeline that no server has. Two logs of one timeline could not be told apart."""
     return 1 + max([record.timeline if record else 0, *(each.timeline for each in seen)])
+
+
+def unused_histories(files: Collection[str]) -> list[str]:
+    """Return the history files among *files* whose timelines are newer than all of the log.
+
+    A server starts on the newest timeline that it has heard of, and ends if it is past that fork.
+    """
+    last = max((name[:8] for name in files if re.fullmatch("[0-9A-F]{24}", name)), default="")
+    return [name for name in files if name.endswith(".history") and name[:8] > last > ""]
 
 
 def wanted_replicas(

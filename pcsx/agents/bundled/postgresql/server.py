@@ -13,12 +13,10 @@ from collections.abc import Callable, Sequence
 from typing import Final
 
 from .parameters import NOT_INSTALLED, ROLE, ActionFailed, Parameters, read, remove, write
-from .rules import NOBODY, Nodes, setting_text, slot_of
+from .rules import NOBODY, Nodes, setting_text, slot_of, unused_histories
 
 NO_SOURCE: Final = "host=/no-primary"
 """A replica without a source still tries to connect, which shows that it has read its own log."""
-
-_SKIPPED: Final = "# Written by pcsx: another node may have begun this timeline.\n"
 
 _SETTINGS: Final = """\
 # Written by pcsx at each start. Make your settings in the file that is included below.
@@ -144,15 +142,13 @@ class LocalServer:
         """Keep a promotion from these timelines: it takes the first one without a history file."""
         for timeline in timelines:
             if not os.path.exists(file := f"{self.data}/pg_wal/{timeline:08X}.history"):
-                write(file, _SKIPPED)
+                write(file, "# Written by pcsx: another node may have begun this timeline.\n")
                 sync(file, os.path.dirname(file))
 
-    def _forget_skipped_timelines(self) -> None:
-        """Undo `skip_timelines` if no promotion has followed; a replica would not start."""
-        for file in sorted(glob.glob(f"{glob.escape(self.data)}/pg_wal/*.history"), reverse=True):
-            if read(file) != _SKIPPED:
-                break
-            remove(file)
+    def _forget_unused_timelines(self) -> None:
+        """Remove the histories that `rules.unused_histories` names; a replica fetches them anew."""
+        for name in unused_histories(os.listdir(f"{self.data}/pg_wal")):
+            remove(f"{self.data}/pg_wal/{name}")
 
     def prepare(self) -> None:
         """Make the agent's directory, and write the password of the replication there."""
@@ -210,7 +206,7 @@ class LocalServer:
         sync(f"{self.data}/standby.signal", self.data)
         if not self.processes():  # another process may have the id from before a reboot
             remove(f"{self.data}/postmaster.pid")
-        self._forget_skipped_timelines()
+        self._forget_unused_timelines()
         words = ("-D", self.data, f"--config-file={self.settings}")
         with open(f"{self.own}/start.log", "w") as log:
             child = subprocess.Popen(
