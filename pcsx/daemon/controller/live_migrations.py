@@ -21,7 +21,7 @@ def moving(cluster_state: ClusterState) -> Iterator[tuple[str, str]]:
     """Yield the resources that migrate now, and both nodes of each as in `SlowOperations.busy`.
 
     They include migrations that were ordered before the view or the leader changed, and the stops
-    of resources that have just migrated.
+    in `NodeHistory.stops`.
     """
     for id, node in cluster_state.node_table.nodes.items():
         if not node.present:

@@ -83,9 +83,9 @@ class NodeHistory:
         Either it is running, or the resource has left this node, and may have come to the other.
         """
         self.stops: dict[str, OpRecord] = {}
-        """Resource -> its stop that runs here, if only that tells that the resource may run here.
+        """Resource -> its stop that runs here, if the DC must wait for it and may not know of it.
 
-        The resource has migrated here, or its history was deleted.
+        The resource has migrated here, its history was deleted, or the node began the stop itself.
         """
         for record in records:
             self._put(record)
@@ -106,7 +106,8 @@ class NodeHistory:
             self.moves.pop(record.resource, None)
             earlier = self.stops.pop(record.resource, None)
             others = (each for each in slots.values() if each != earlier)
-            if record.status == PENDING and record.task == "stop" and not _may_run(others):
+            is_stopping = record.status == PENDING and record.task == "stop"
+            if is_stopping and (record.transition < 0 or not _may_run(others)):
                 self.stops[record.resource] = record
             has_left = record.task == "migrate_to" and not failed(record)
             if has_left or (record.status == PENDING and record.task in MOVES):
