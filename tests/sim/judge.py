@@ -56,7 +56,7 @@ class Judge:
         self._leaders: dict[tuple[int, int], int] = {}
         """By lineage and term, for whoever begins a cluster anew knows no term of those lost."""
         self._leader_boots: dict[tuple[int, int], Boots] = {}
-        """What each of those leaders knew of boots: its last orders may arrive after its end."""
+        """The boots that each of those leaders knew: its last orders may arrive after its end."""
         self._votes: dict[int, tuple[int, int]] = {}
         self._digests: dict[int, str] = {}
         self._decided: dict[int, int] = {}

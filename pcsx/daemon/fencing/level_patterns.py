@@ -41,7 +41,7 @@ class LevelPatterns:
         self._asked: tuple[list[str], list[str]] | None = None
         self._is_running = False
         self.deadline_ms: int | None = None
-        """When to `look` again after a failure."""
+        """The time of the next `look` after a failure."""
 
     def look(self, now: Now) -> list[Effect]:
         """Start a child if a pattern or a node is new."""

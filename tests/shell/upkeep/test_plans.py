@@ -1,4 +1,4 @@
-"""What a drill moves, and when a node takes its turn."""
+"""The moves of a drill, and the turns of nodes in a rolling update."""
 
 from __future__ import annotations
 
