@@ -147,8 +147,7 @@ def test_a_rolling_reboot_typed_on_all_nodes_never_has_two_away(web: Cluster):
     machines, away = web.machines, []
 
     def look() -> None:
-        # A node is pending for a moment after a change of the view, until its state is read.
-        nodes = [each for each in web.status()["nodes"] if not each["pending"]]
+        nodes = web.status()["nodes"]
         away.append({each["name"] for each in nodes if each["standby"] or not each["online"]})
 
     line = of_manual("--reboot").replace("apt-get -y upgrade", "touch /root/updated")

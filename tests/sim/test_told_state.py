@@ -7,6 +7,7 @@ from typing import Any
 
 from pcsx.daemon import events
 from pcsx.daemon.member.answers import cluster_of, nodes_of
+from pcsx.daemon.requests.tools import facts_of
 from pcsx.pe.state import leaves, state_of
 from pcsx.shell.output.status import screen
 from tests.sim.chaos import RESOURCES
@@ -107,3 +108,24 @@ def test_a_pair_without_fencing_is_warned_that_nothing_is_taken_over():
         made.boot()
         made.until(made.at_rest, 40_000)
         assert ("its services stay down" in texts(state(made, 1))) is stays_down
+
+
+def test_sound_nodes_and_their_services_are_shown_through_every_change_of_the_view():
+    made = made_of()
+    (where,) = made.active("db")
+    lost = next(id for id in (1, 2, 3) if f"n{id}" != where)
+    sound, views = [id for id in (1, 2, 3) if id != lost], 0
+    made.power_off(lost)
+    for _ in range(30_000):
+        made.run(1)
+        for id in sound:
+            member = made.machines[id].node.member
+            if member.cluster_state.all_heard:
+                continue
+            views += 1
+            nodes = {each["name"]: each for each in state(made, id)["nodes"]}
+            assert {nodes[f"n{each}"]["state"] for each in sound} == {"online"}
+            assert [one.node for one in facts_of(member).running() if one.resource == "db"] == [
+                where
+            ]
+    assert views > 2 and len(made.members()) == 3

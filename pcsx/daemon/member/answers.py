@@ -215,10 +215,10 @@ def nodes_of(cluster_state: ClusterState) -> list[dict[str, Any]]:
     for node in cluster_state.config.nodes:
         node_state = cluster_state.node_table.nodes.get(node.id)
         reach = cluster_state.reaches(node.id)
-        online = cluster_state.is_online(node.id)
+        online = cluster_state.is_shown_online(node.id)
         watchdog_ms, bites = watchdog_of(node_state)
         down = cluster_state.is_clean_down(node.id)
-        present = node_state is not None and node_state.present
+        present = node_state is not None and node_state.is_shown
         nodes.append(
             {
                 "name": node.name,

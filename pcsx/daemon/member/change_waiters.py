@@ -80,7 +80,7 @@ class ChangeWaiters:
                 node.name,
                 cluster_state.config.cluster,
                 clean_down=cluster_state.is_clean_down(node.id),
-                online=cluster_state.is_online(node.id),
+                online=cluster_state.is_shown_online(node.id),
             )
             for node in cluster_state.config.nodes
         ]

@@ -33,7 +33,7 @@ def reserve_facts(
     cluster_state: ClusterState, devices: Devices, takeover: Takeover
 ) -> dict[str, Any]:
     """Return the facts as JSON. *devices* are the fence devices in use."""
-    members = [id for id in cluster_state.members if cluster_state.is_online(id)]
+    members = [id for id in cluster_state.members if cluster_state.is_shown_online(id)]
     faults = {id: _faults_of(cluster_state, id) for id in members}
     losses = _Losses(cluster_state, devices, takeover, faults)
     reports = readiness_of(cluster_state)

@@ -33,6 +33,8 @@ class StateWriter:
         state, members = self.cluster_state, regular.view.nodes
         for id in set(state.members) - set(members):
             state.lost_ms[id] = now.ms
+            if (known := state.node_table.nodes.get(id)) is not None:
+                known.stayed = False
         state.view, state.left_out = regular.view, ""
         for gone in regular.left:
             state.node_table.gone(gone.node, gone.boot, gone.why, _wall_s(now))
@@ -40,7 +42,7 @@ class StateWriter:
             state.lost_ms.pop(id, None)
             # Every member sends its status again: until then it is not counted on.
             if (known := state.node_table.nodes.get(id)) is not None:
-                known.present = False
+                known.present, known.stayed = False, known.is_shown
         state.committed.clear()
         state.ordered.clear()
 

@@ -194,7 +194,7 @@ def _running(member: Member) -> tuple[Running, ...]:
     found: list[Running] = []
     for node in _nodes(member):
         node_state = member.cluster_state.node_table.nodes.get(node.id)
-        if node_state is not None and node_state.present:
+        if node_state is not None and node_state.is_shown:
             history = member.local.history if node.id == member.me else node_state.history
             found += running_on(str(node.name), history.records())
     return tuple(sorted(found, key=lambda entry: (entry.resource, entry.node)))

@@ -178,8 +178,12 @@ class ClusterState:
 
         The node must be present in the view and, if there is quorum, admitted.
         """
+        return self.is_shown_online(id) and self.node_table.nodes[id].present
+
+    def is_shown_online(self, id: int) -> bool:
+        """Return whether *id* is online, or was so and has stayed for a view that is just new."""
         node = self.node_table.nodes.get(id)
-        if node is None or not node.present or id not in self.members:
+        if node is None or not node.is_shown or id not in self.members:
             return False
         boots, boot = self.ledger.boots, node.boot.counter
         if boots.is_over(id, boot):
@@ -352,15 +356,16 @@ class ClusterState:
                 node.name,
                 self.config.cluster,
                 clean_down=self.is_clean_down(node.id),
-                online=self.is_online(node.id),
+                online=self.is_shown_online(node.id),
             )
             if state is not None:
                 is_here = node.id in self.members and self.quorum.quorate
                 kept = connected if is_here else connected - cut_off
-                if self.is_held(node.id):  # a remote node stops its resources if nobody calls it
+                is_held = self.is_held(node.id) and not self.node_table.nodes[node.id].stayed
+                if is_held:  # a remote node stops its resources if nobody calls it
                     kept = {name for name in kept if not self._is_machine(name)}
                 state = without_connections(state, bundles, kept)
-                states.append(left_alone(state) if self.is_held(node.id) else state)
+                states.append(left_alone(state) if is_held else state)
         states += [self._remote_state(remote, cut_off) for remote in remotes]
         removed = [
             each.name for each in self.ledger.remotes.inside if each.name not in self.implied
@@ -443,7 +448,7 @@ class ClusterState:
     def has_watchdog(self) -> bool:
         """Return whether a member has an armed watchdog, so that fencing can rely on watchdogs."""
         return any(
-            node.present and WATCHDOG in node.attributes for node in self.node_table.nodes.values()
+            node.is_shown and WATCHDOG in node.attributes for node in self.node_table.nodes.values()
         )
 
     def _configuration(self) -> Cib:

@@ -468,8 +468,15 @@ class NodeStatusTable:
     """Migrations of which this history tells no more, although the resource may have arrived."""
     recalled: bool = False
     """Whether the state comes from the log, because no member here has heard this boot."""
+    stayed: bool = False
+    """Whether it was present in the last view, and its status for this one is still on its way."""
     _unanswered: dict[tuple[int, int, int], ActionOrder] = field(default_factory=dict)
     """Starts and probes ordered without an answer yet, by term, transition and action."""
+
+    @property
+    def is_shown(self) -> bool:
+        """Return whether readers see the node in the cluster. Decisions need `present`."""
+        return self.present or self.stayed
 
     def remember_orders(self, orders: Iterable[ActionOrder]) -> None:
         """Remember that *orders* were sent to the node, which may start resources from now on."""
@@ -665,7 +672,7 @@ class NodeTable:
         if boot >= known.boot:
             known.boot = boot
             known.present, known.why, known.since_s = False, why, wall_s
-            known.fencing = ()
+            known.fencing, known.stayed = (), False
             known.look_elsewhere()
             unprobed = known.history.pop_unprobed()
             count = known.history.count()
@@ -764,7 +771,7 @@ class NodeTable:
             return NodeStateRecord(str(id), name, False, False, "down", "down")
         attributes = node.status_attributes
         history = node.history.xml(name, cluster)
-        if node.present:
+        if node.is_shown:
             join = "member" if online else "down"
             return NodeStateRecord(str(id), name, True, online, join, "member", attributes, history)
         expected = "down" if clean_down or node.why is ReachReason.LEFT else "member"
