@@ -8,10 +8,11 @@ from __future__ import annotations
 import contextlib
 import os
 import signal
-import socket
 import time
 from pathlib import Path
 from typing import Final
+
+from pcsx.own_address import own_address
 
 STOP_S: Final = 600
 """Longest wait for the end of the first process."""
@@ -32,7 +33,7 @@ class Workers:
     def end_when_orphaned(self) -> None:
         """Wait until their parent ends, and kill those that still hold the same socket."""
         until_s = time.monotonic() + STOP_S
-        is_ours = _is_local(self._host)  # a name may take long, so the failure is reported first
+        is_ours = own_address(self._host)  # a name may take long, so the failure is reported first
         while is_ours and self._parents and time.monotonic() < until_s:
             orphans = [pid for pid, parent in self._parents.items() if _parent_of(pid) != parent]
             time.sleep(GRACE_S if orphans else 0.1)
@@ -49,16 +50,6 @@ class Workers:
                     if os.readlink(descriptor) in self._sockets:
                         return True
         return False
-
-
-def _is_local(host: str) -> bool:
-    try:
-        family, kind, _, _, address = socket.getaddrinfo(host, 0, type=socket.SOCK_STREAM)[0]
-        with socket.socket(family, kind) as test:
-            test.bind(address)
-    except (OSError, UnicodeError):
-        return False
-    return True
 
 
 def _listening_at(port: int) -> set[str]:

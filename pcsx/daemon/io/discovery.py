@@ -14,9 +14,9 @@ from typing import Any, Final
 
 from pcsx.daemon.effects import Announce
 from pcsx.daemon.events import LobbyFound
-from pcsx.daemon.io import late_address
 from pcsx.daemon.io.own_addresses import own_addresses
 from pcsx.daemon.settings import ALL_ADDRESSES
+from pcsx.own_address import own_address
 
 SERVICE: Final = "_pcsx-node._tcp.local."
 """Each lobby has a random name here, so that machines with the same node name are told apart."""
@@ -137,7 +137,7 @@ class LobbyDiscovery:
     def _addresses(self) -> list[str]:
         """Return the addresses at which the lobby listens now."""
         if self._address not in ALL_ADDRESSES:
-            return [host] if (host := late_address.own_address(self._address)) else []
+            return [host] if (host := own_address(self._address)) else []
         return [each.partition("/")[0] for each in own_addresses()[:MAX_ADDRESSES]]
 
     @contextlib.asynccontextmanager

@@ -3,11 +3,11 @@
 from __future__ import annotations
 
 import asyncio
-import socket
 from collections.abc import Callable
 from typing import Final
 
 from pcsx.daemon.io.streams import Streams
+from pcsx.own_address import own_address
 from pcsx.ring.port import Priority
 
 RETRY_S: Final = 1.0
@@ -16,17 +16,6 @@ RETRY_S: Final = 1.0
 def has_address(host: str) -> bool:
     """Return whether this machine can listen at *host* now. The empty text means all addresses."""
     return not host or bool(own_address(host))
-
-
-def own_address(host: str) -> str:
-    """Return the numeric address of *host* if this machine has it now, else the empty text."""
-    try:
-        family, kind, _, _, place = socket.getaddrinfo(host, 0, type=socket.SOCK_STREAM)[0]
-        with socket.socket(family, kind) as trial:
-            trial.bind(place)
-    except (OSError, UnicodeError):
-        return ""
-    return str(place[0])
 
 
 async def listen_later(
