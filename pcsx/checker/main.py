@@ -33,6 +33,11 @@ ALIVE_S: Final = 5.0
 """Longest time between two signs of life for the agent's monitor, in seconds."""
 REST: Final = 9
 """After reading the cluster's state, rest this many times as long, unless a result changes."""
+TURN_S: Final = 0.05
+"""Longest wait of an attempt for the one before it, in seconds."""
+
+_turn: Final = threading.Lock()
+"""Quick attempts take turns: side by side, their threads would switch at each system call."""
 
 
 class Duty(NamedTuple):
@@ -57,7 +62,11 @@ class CheckThread(threading.Thread):
         attempt, interval_s = attempt_of(self._check), self._check.interval_ms / 1000
         while self.is_wanted:
             began, before = time.monotonic(), self.verdict.result
-            self.verdict.take(attempt(), int(time.monotonic() * 1000))
+            has_turn = _turn.acquire(timeout=TURN_S)
+            reason = attempt()
+            if has_turn:
+                _turn.release()
+            self.verdict.take(reason, int(time.monotonic() * 1000))
             result = self.verdict.result
             if result != before and (self._check.is_of_network or result == FAILS):
                 self._changed()

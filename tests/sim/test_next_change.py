@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from pcsx.daemon.member.change_waiters import ChangeWaiters
 from pcsx.protocol import NextChange
 from tests.sim.cluster import set_property
 from tests.sim.test_told_state import made_of
@@ -48,3 +49,13 @@ def test_change_between_two_questions_is_not_missed():
     made.commit(1, lambda tree: set_property(tree, "maintenance-mode", "true"))
     made.run(1_000)
     assert revision_of(asked(made, known)) != known
+
+
+def test_an_idle_cluster_is_compared_about_once_a_second(monkeypatch):
+    made = made_of()
+    made.run(1500)
+    asked(made, revision_of(asked(made)))
+    looks, look = [], ChangeWaiters._look
+    monkeypatch.setattr(ChangeWaiters, "_look", lambda self: looks.append(1) or look(self))
+    made.run(20_000)
+    assert 19 <= len(looks) <= 30

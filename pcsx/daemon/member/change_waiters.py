@@ -1,7 +1,7 @@
 """Clients that wait for the next change of the state in `GetState`, such as the web page.
 
-While a client waits, the state is compared every 100 ms. Unchanged histories are the same objects,
-so a comparison is cheap.
+While a client waits, the state is compared within 100 ms after the ring has brought something, and
+else once a second. Unchanged histories are the same objects, so a comparison is cheap.
 """
 
 from __future__ import annotations
@@ -19,6 +19,7 @@ from pcsx.lean import dataclass
 from pcsx.values import NodeName, Now
 
 LOOK_MS: Final = 100
+IDLE_MS: Final = 1000
 WAIT_MAX_MS: Final = 60_000
 
 
@@ -39,7 +40,7 @@ class ChangeWaiters:
         self._all: list[ChangeWaiter] = []
         self._seen: Any = None
         self._revision = 0
-        self._look_ms = 0
+        self._looked_ms = self._look_ms = 0
 
     @property
     def deadline_ms(self) -> int | None:
@@ -53,11 +54,14 @@ class ChangeWaiters:
         self._look_ms = now.ms
         return self.serve(now)
 
+    def stir(self) -> None:
+        """Have the state compared soon, because it may have changed."""
+        self._look_ms = min(self._look_ms, self._looked_ms + LOOK_MS)
+
     def serve(self, now: Now) -> list[Effect]:
         """Answer the clients that know an older state or whose time is up."""
         if not self._all or now.ms < self._look_ms:
             return []
-        self._look_ms = now.ms + LOOK_MS
         seen = self._look()
         if seen != self._seen:
             self._seen, self._revision = seen, self._revision + 1
@@ -68,7 +72,8 @@ class ChangeWaiters:
                 effects += waiter.answer({"revision": revision}, True)
             else:
                 left.append(waiter)
-        self._all = left
+        self._all, self._looked_ms = left, now.ms
+        self._look_ms = min([now.ms + IDLE_MS, *(waiter.until_ms for waiter in left)])
         return effects
 
     def _look(self) -> Any:

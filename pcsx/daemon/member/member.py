@@ -447,6 +447,7 @@ class Member:
                     pass
                 case _:
                     effects += self.follow(now)
+            self.rest_waiters.changes.stir()
             match effect:
                 case port.TakeSnapshot() if self.cluster_state.diverged:
                     pass
@@ -804,6 +805,7 @@ class Member:
                 case dc.RunProgress(text, done, of):
                     effects += self.rest_waiters.send_progress(text, done, of)
                 case dc.AtRest():
+                    self.rest_waiters.changes.stir()
                     effects += [*self.parts.publish(effect, now), *self.rest_waiters.serve(now)]
                 case PlanTransition() | KeepDecision() | port.Note():
                     effects.append(effect)
