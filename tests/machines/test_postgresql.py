@@ -161,6 +161,27 @@ def test_a_replica_without_its_directory_is_copied_and_a_foreign_one_is_kept(
     cluster.run(f"mv {DATA} {DATA}.foreign && pcsx resource cleanup db", node)
 
 
+def test_a_replica_with_a_damaged_log_is_copied_anew(database: Database, writer: Writer):
+    node, cluster = others(database, database.primary())[0], database.cluster
+    cluster.run(f"pcsx node standby {node} --wait")
+    cluster.run(f"shred --zero --iterations=0 {DATA}/pg_wal/????????????????????????", node)
+    cluster.run(f"pcsx node unstandby {node} --wait")
+    database.wait_until_whole()
+    assert len(cluster.run(f"ls -d {DATA}.old* && rm -r {DATA}.old*", node).split()) == 1
+
+
+def test_a_copy_that_does_not_start_is_not_made_again(database: Database, writer: Writer):
+    primary, cluster = database.primary(), database.cluster
+    node = others(database, primary)[0]
+    cluster.run(f"pcsx node standby {node} --wait")
+    cluster.run(f"echo 'shared_buffers = many' >>{DATA}/postgresql.conf", primary)
+    cluster.run(f"rm -r {DATA} && pcsx node unstandby {node}", node)
+    until(lambda: "did not start" in database.health().get(node, ""), PATIENCE_S, "it fails")
+    cluster.machines.everywhere(f"sed -i '/= many/d' {DATA}/postgresql.conf")
+    database.wait_until_whole()
+    assert database.machines.run(node, f"ls -d {DATA}.old*", check=False).status
+
+
 def test_a_killed_primary_and_a_loss_of_all_power_need_no_hand(database: Database, writer: Writer):
     machines, fenced = database.machines, database.cluster.fenced()
     machines.run(database.primary(), f"kill -KILL $(head -1 {DATA}/postmaster.pid)")

@@ -160,3 +160,20 @@ def test_a_replica_whose_log_the_primary_has_removed_is_known():
 
 def test_nodes_with_similar_names_have_different_slots():
     assert len({rules.slot_of(name) for name in ("n-1", "n_1", "n.1", "N_1", "n" * 60)}) == 5
+
+
+@pytest.mark.parametrize(
+    ("error", "is_damage"),
+    [
+        ("according to history file, WAL location 0/8A3FFD8 belongs to timeline 33, but", True),
+        ("requested timeline 5 does not contain minimum recovery point 0/3000", True),
+        ("could not locate a valid checkpoint record", True),
+        ("WAL contains references to invalid pages", True),
+        ('could not open file "pg_wal/00000002.history": Permission denied', False),
+        ('could not write to file "pg_wal/xlogtemp.7": No space left on device', False),
+        ("recovery aborted because of insufficient parameter settings", False),
+        ("could not receive data from WAL stream: server closed the connection", False),
+    ],
+)
+def test_only_errors_of_the_data_lead_to_a_new_copy(error: str, is_damage: bool):
+    assert rules.is_damage(error) == is_damage

@@ -68,6 +68,7 @@ class Agent:
             raise ActionFailed("a primary already runs here")
         if not server.postmaster() and not self.rebuild.is_running():
             record = self.cluster.record()
+            server.unmark("damaged")  # an administrator may have mended it
             check_node(server, self.cluster, record)
             server.prepare()
             self.rebuild.end()
@@ -76,7 +77,11 @@ class Agent:
                 found(server, self.cluster)
             if server.has_data():
                 server.configure()
-                server.start(OPEN_S)
+                try:
+                    server.start(OPEN_S)
+                except ActionFailed:
+                    if not self.replica.give_up_if_damaged():
+                        raise
             if server.is_open():
                 wait(lambda: server.sql("SELECT pg_last_wal_receive_lsn()") != [[""]], 2)
         self.cluster.report(*self.replica.look(), anew=True)
@@ -95,8 +100,7 @@ class Agent:
         if not server.postmaster() and not self.rebuild.is_running():
             if server.processes():
                 raise ActionFailed("PostgreSQL's first process has ended, and others still run")
-            is_waiting = not server.has_data() or self.rebuild.progress()
-            if not (is_waiting and self.cluster.is_started()):
+            if not (self.cluster.is_started() and self._waits_for_a_copy()):
                 # A rebuild that has just ended has started the server.
                 return OK if server.postmaster() else NOT_RUNNING
         if self.rebuild.is_running() or not self._is_primary():
@@ -106,6 +110,11 @@ class Agent:
         report = self._patiently(lambda: self.primary.look(may_act=not is_probe), FAILED_PROMOTED)
         self.cluster.report(*report, anew=is_probe)
         return PROMOTED
+
+    def _waits_for_a_copy(self) -> bool:
+        if not self.server.has_data() or self.rebuild.progress():
+            return True
+        return self.server.is_replica() and self.replica.give_up_if_damaged()
 
     def _patiently(
         self, look: Callable[[], tuple[int | None, str]], code: int

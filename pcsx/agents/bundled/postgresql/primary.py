@@ -9,7 +9,7 @@ from typing import Final
 
 from . import rules
 from .cluster import Cluster
-from .parameters import ROLE, ActionFailed, remove, write
+from .parameters import ROLE, ActionFailed, write
 from .peers import PeerServers
 from .replica import Candidacy, ReplicaRole, Report
 from .rules import NOBODY, DatabaseRecord, Nodes, Standing
@@ -74,7 +74,7 @@ class PrimaryRole:
         )  # fmt: skip
         server.configure(replicas=replicas)
         write(f"{server.own}/promoted", "")
-        remove(f"{server.own}/password-set")
+        server.unmark("password-set")
         # Slots keep the log for the former primary and replicas, which may be away for long.
         known = {*seen, *((record.primary, *record.replicas) if record else ())} - {self._me}
         slots = ",".join(literal(rules.slot_of(node)) for node in sorted(known))

@@ -95,7 +95,9 @@ class Rebuild:
                 server.start(STOP_S)
                 return
         server.stop(STOP_S)
-        self._copy(primary, source)
+        # If the last copy has never opened, more of them would only fill the disk.
+        if not (server.has_data() and server.is_marked("copied")):
+            self._copy(primary, source)
         server.start(STOP_S)
 
     def _rewind(self, primary: str, source: str, timeline: int) -> None:
@@ -110,7 +112,7 @@ class Rebuild:
         )  # fmt: skip
         server.mark("rewinding")
         server.run("pg_rewind", *words)
-        remove(f"{server.own}/rewinding")
+        server.unmark("rewinding")
 
     def _copy(self, primary: str, source: str) -> None:
         """Copy beside the directory, so that a part of a copy is never taken for a database."""
@@ -134,7 +136,8 @@ class Rebuild:
             os.rename(server.data, f"{server.data}.old-{time.strftime('%Y%m%d-%H%M%S')}")
         os.rename(copy, server.data)
         sync(os.path.dirname(server.data))
-        remove(f"{server.own}/rewinding")
+        server.unmark("rewinding", "damaged")
+        server.mark("copied")
 
     def _require_room(self, primary: str) -> None:
         ((size,),) = self._peers.ask(primary, "SELECT sum(pg_database_size(oid)) FROM pg_database")

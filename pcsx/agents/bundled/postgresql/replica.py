@@ -58,6 +58,8 @@ class ReplicaRole:
         """Return score and health. If it *may_act*, make the server follow the primary."""
         if self._rebuild.is_running():
             return None, self._rebuild.progress()
+        if self._server.is_open():
+            self._server.unmark("copied")
         record = self._cluster.record()
         if streaming := self._streaming(record):
             return streaming
@@ -69,11 +71,23 @@ class ReplicaRole:
                 "warning: was the primary, and is empty. If no node has the data and you want a "
                 f"new database, disable the resource and run: {self._cluster.forget}"
             )
+        if not self._server.postmaster() and self._server.is_marked("damaged"):
+            error = self._server.last_error()
+            return None, f"warning: is damaged, and waits for a primary to copy from: {error}"
         if not self._server.postmaster():
             return None, self._rebuild.progress() or "empty, waits for a primary to copy from"
         if not self._server.is_open():
             return None, "replays its log"
         return self._without_primary(record)
+
+    def give_up_if_damaged(self) -> bool:
+        """Have a server that its own data has ended copied anew; return whether it will be."""
+        server, record = self._server, self._cluster.record()
+        if record is None or record.primary == self._me or server.is_marked("copied"):
+            return False
+        if rules.is_damage(server.last_error()):
+            server.mark("damaged")
+        return server.is_marked("damaged")
 
     def _streaming(self, record: DatabaseRecord | None) -> Report | None:
         if record is None or record.primary == self._me or not self._server.is_open():

@@ -15,6 +15,7 @@ from typing import Final, NamedTuple
 
 Nodes = frozenset[str]
 NOBODY: Final[Nodes] = frozenset()
+_OF_THE_MACHINE: Final = re.compile("No space left|Permission denied|Input/output|Read-only file")
 
 
 class DatabaseRecord(NamedTuple):
@@ -107,6 +108,12 @@ def unused_histories(files: Collection[str]) -> list[str]:
     """
     last = max((name[:8] for name in files if re.fullmatch("[0-9A-F]{24}", name)), default="")
     return [name for name in files if name.endswith(".history") and name[:8] > last > ""]
+
+
+def is_damage(error: str) -> bool:
+    """Return whether a server has ended with *error* because its data or its log is damaged."""
+    signs = "history|(requested|unexpected) timeline|checkpoint record|invalid page"
+    return re.search(signs, error) is not None and not _OF_THE_MACHINE.search(error)
 
 
 def wanted_replicas(

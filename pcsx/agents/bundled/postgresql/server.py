@@ -112,7 +112,8 @@ class LocalServer:
 
     def has_data(self) -> bool:
         """Return whether the directory has a database that may be started."""
-        return bool(read(f"{self.data}/PG_VERSION")) and not self.is_marked("rewinding")
+        is_unfit = self.is_marked("rewinding") or self.is_marked("damaged")
+        return bool(read(f"{self.data}/PG_VERSION")) and not is_unfit
 
     def is_blank(self) -> bool:
         """Return whether the directory is empty, or does not exist."""
@@ -137,6 +138,11 @@ class LocalServer:
         """Leave a mark that outlives a loss of power."""
         write(f"{self.own}/{name}", text)
         sync(f"{self.own}/{name}", self.own)
+
+    def unmark(self, *names: str) -> None:
+        """Remove marks, if they are there."""
+        for name in names:
+            remove(f"{self.own}/{name}")
 
     def skip_timelines(self, timelines: range) -> None:
         """Keep a promotion from these timelines: it takes the first one without a history file."""
@@ -218,6 +224,8 @@ class LocalServer:
         wait(lambda: child.poll() is not None or self.is_open(), seconds)
         if child.poll() is not None:
             raise ActionFailed(f"PostgreSQL did not start: {self.last_error()}")
+        if self.is_open():
+            self.unmark("copied")
 
     def stop(self, seconds: float) -> None:
         """End all processes within *seconds*: in order, then at once, then by force."""
@@ -231,7 +239,7 @@ class LocalServer:
         raise ActionFailed("processes of PostgreSQL do not end; a disk may hang")
 
     def last_error(self) -> str:
-        """Return the last fatal error in the server's log."""
+        """Return the last fatal error since the server's last start."""
         files = [f"{self.own}/start.log", *glob.glob(f"{glob.escape(self.own)}/log/*.log")]
         newest = max(filter(os.path.exists, files), key=os.path.getmtime, default="")
         lines = []
@@ -239,6 +247,8 @@ class LocalServer:
             file.seek(max(0, os.path.getsize(newest) - 8192))
             lines = file.read().decode(errors="replace").splitlines()
         for index in reversed(range(len(lines))):
+            if "starting PostgreSQL" in lines[index]:
+                break
             if found := re.search(r"(?:FATAL|PANIC): +(.+)", lines[index]):
                 if "/no-primary" in found[1] or "database system is" in found[1]:
                     continue
