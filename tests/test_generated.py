@@ -149,19 +149,19 @@ class Zsh:
     def completed(self, line: str) -> str:
         """Return what *line* is after the tabulator, with all that was said meanwhile before it."""
         self._send(f"{line}\t\x07")
-        told = self._until("]]")
-        return re.sub(r"\x1b\[[0-9;?]*[A-Za-z]", "", told).partition("]]")[0].rstrip()
+        printed = self._until("]]")
+        return re.sub(r"\x1b\[[0-9;?]*[A-Za-z]", "", printed).partition("]]")[0].rstrip()
 
     def _send(self, text: str) -> None:
         os.write(self._terminal, text.encode())
 
     def _until(self, mark: str, limit_s: float = 20) -> str:
-        told, end = "", time.monotonic() + limit_s
-        while mark not in told:
+        printed, end = "", time.monotonic() + limit_s
+        while mark not in printed:
             left = end - time.monotonic()
-            assert left > 0 and select.select([self._terminal], [], [], left)[0], told
-            told += os.read(self._terminal, 65536).decode(errors="replace")
-        return told
+            assert left > 0 and select.select([self._terminal], [], [], left)[0], printed
+            printed += os.read(self._terminal, 65536).decode(errors="replace")
+        return printed
 
     def __enter__(self) -> Zsh:
         return self

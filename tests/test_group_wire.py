@@ -34,10 +34,10 @@ def body_of(packed: bytes) -> bytes:
 def test_what_is_said_to_a_group_is_read_as_it_was_said(
     id: int, group: str, payload: bytes, safe: bool
 ):
-    said = GroupSend(group, payload, safe)
-    body = body_of(pack_send(id, said))
+    sent = GroupSend(group, payload, safe)
+    body = body_of(pack_send(id, sent))
     assert not is_json(body)
-    assert read_send(body) == (id, said)
+    assert read_send(body) == (id, sent)
 
 
 @given(ids, names, ids, some.integers(0, 2**32 - 1), payloads)
@@ -66,5 +66,5 @@ def test_no_json_is_taken_for_a_message(message: dict[str, Any]):
 @given(some.binary(max_size=40) | some.builds(lambda rest: b"\1" + rest, some.binary(max_size=40)))
 def test_bytes_are_read_only_if_they_are_what_would_be_written(body: bytes):
     with contextlib.suppress(ValueError):
-        id, said = read_send(body)
-        assert body_of(pack_send(id, said)) == body
+        id, sent = read_send(body)
+        assert body_of(pack_send(id, sent)) == body

@@ -46,9 +46,9 @@ PATHS = list(_leaves(cli.root))
 
 def _object(shell: Shell, *words: str) -> None:
     ran = shell.bare("--json", *words)
-    told = ran.out.splitlines()
-    assert len(told) == 1, (words, ran.out[:300], ran.err)
-    whole = json.loads(told[0])
+    printed = ran.out.splitlines()
+    assert len(printed) == 1, (words, ran.out[:300], ran.err)
+    whole = json.loads(printed[0])
     assert whole["schema"] == "pcsx-result/1", words
     assert whole["ok"] == ("error" not in whole), words
     assert whole["exit"] == ran.status, words

@@ -78,7 +78,7 @@ def test_what_names_no_agent_is_not_run(agent: tuple[str, str, str]):
 
 
 def test_an_ocf_agent_is_told_who_it_is_and_its_parameters():
-    told = env(call(params=(("OCF_CHECK_LEVEL", "10"), ("ip", "10.0.0.9"))))
+    variables = env(call(params=(("OCF_CHECK_LEVEL", "10"), ("ip", "10.0.0.9"))))
     wanted = {
         "OCF_RA_VERSION_MAJOR": "1",
         "OCF_RA_VERSION_MINOR": "1",
@@ -90,15 +90,15 @@ def test_an_ocf_agent_is_told_who_it_is_and_its_parameters():
         "OCF_RESKEY_ip": "10.0.0.9",
         "OCF_CHECK_LEVEL": "10",
     }
-    assert wanted.items() <= told.items()
-    assert "OCF_RESKEY_OCF_CHECK_LEVEL" not in told
+    assert wanted.items() <= variables.items()
+    assert "OCF_RESKEY_OCF_CHECK_LEVEL" not in variables
 
 
 def test_meta_values_are_told_with_timeout_interval_name_and_node():
-    told = env(call("monitor", meta=(("clone-max", "3"),), interval_ms=0, timeout_ms=5000))
+    variables = env(call("monitor", meta=(("clone-max", "3"),), interval_ms=0, timeout_ms=5000))
     wanted = {"clone_max": "3", "timeout": "5000", "interval": "0", "name": "monitor",
               "on_node": "a"}  # fmt: skip
-    assert {f"OCF_RESKEY_CRM_meta_{k}": v for k, v in wanted.items()}.items() <= told.items()
+    assert {f"OCF_RESKEY_CRM_meta_{k}": v for k, v in wanted.items()}.items() <= variables.items()
 
 
 def test_what_is_promoted_is_told_in_the_words_that_agents_read():
@@ -108,31 +108,33 @@ def test_what_is_promoted_is_told_in_the_words_that_agents_read():
         ("promoted_max", "1"),
         ("promoted_node_max", "1"),
     )
-    told = env(call("notify", meta=meta))
+    variables = env(call("notify", meta=meta))
     prefix = "OCF_RESKEY_CRM_meta_"
     for name, value in (("master_max", "1"), ("master_node_max", "1"), ("promotable", "true"),
                         ("notify_master_uname", "b"), ("notify_slave_resource", "r:0"),
                         ("notify_promoted_uname", "b")):  # fmt: skip
-        assert told[prefix + name] == value
+        assert variables[prefix + name] == value
 
 
 def test_the_old_words_are_enough_for_the_new_ones():
-    told = env(call("notify", meta=(("notify_master_uname", "b"),)))
-    assert told["OCF_RESKEY_CRM_meta_notify_promoted_uname"] == "b"
+    variables = env(call("notify", meta=(("notify_master_uname", "b"),)))
+    assert variables["OCF_RESKEY_CRM_meta_notify_promoted_uname"] == "b"
 
 
 def test_our_tools_are_found_before_those_of_others():
-    told = env(call())
-    assert told["HA_SBIN_DIR"] == "/run/x/compat"
-    assert told["PATH"].startswith("/run/x/compat:/usr/local/sbin:")
+    variables = env(call())
+    assert variables["HA_SBIN_DIR"] == "/run/x/compat"
+    assert variables["PATH"].startswith("/run/x/compat:/usr/local/sbin:")
     bare = env(call(), Host(node="a"))
     assert "HA_SBIN_DIR" not in bare and not bare["PATH"].startswith(":")
 
 
 def test_agents_know_where_this_node_keeps_its_state():
-    told = env(call(), Host(node="a", run_dir="/run/x", rsc_tmp="/run/x/a", var_run="/run/x/b"))
+    variables = env(
+        call(), Host(node="a", run_dir="/run/x", rsc_tmp="/run/x/a", var_run="/run/x/b")
+    )
     names = ("PCSX_RUN_DIR", "HA_RSCTMP", "HA_VARRUN")
-    assert [told[name] for name in names] == ["/run/x", "/run/x/a", "/run/x/b"]
+    assert [variables[name] for name in names] == ["/run/x", "/run/x/a", "/run/x/b"]
     assert "HA_VARRUN" not in env(call())
 
 

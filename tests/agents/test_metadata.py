@@ -130,10 +130,10 @@ AGENTS = RECORDED / "agents.json"
 
 def test_a_file_of_agents_is_read_whole():
     known = json.loads(AGENTS.read_text())
-    for name, said in known.items():
-        metadata = metadata_from_json(name, said)
-        assert {p.name for p in metadata.parameters} == set(said["parameters"])
-        assert len(metadata.actions) == len(said["actions"])
+    for name, expected in known.items():
+        metadata = metadata_from_json(name, expected)
+        assert {p.name for p in metadata.parameters} == set(expected["parameters"])
+        assert len(metadata.actions) == len(expected["actions"])
     ip = metadata_from_json("IPaddr2", known["ocf:heartbeat:IPaddr2"]).parameter("ip")
     assert ip is not None and ip.required
 

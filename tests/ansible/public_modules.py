@@ -204,8 +204,8 @@ class Runner:
                 name for name in archive.namelist() if name.startswith(f"{HOME}plugins/module")
             ]
             archive.extractall(place, [*names, f"{HOME}MANIFEST.json"])
-        told = json.loads((place / HOME / "MANIFEST.json").read_text())
-        self.version = int(told["collection_info"]["version"].partition(".")[0])
+        manifest = json.loads((place / HOME / "MANIFEST.json").read_text())
+        self.version = int(manifest["collection_info"]["version"].partition(".")[0])
         self.is_older = not (place / HOME / f"plugins/modules/{RESOURCE}.py").exists()
         link_names(place)
 
@@ -226,12 +226,12 @@ class Runner:
             },
         )  # fmt: skip
         try:
-            told = json.loads(ran.stdout.splitlines()[-1])
+            answer = json.loads(ran.stdout.splitlines()[-1])
         except (IndexError, ValueError):
             return "crashed", ran.stdout + ran.stderr
-        if told.get("failed"):
-            return "failed", told["msg"]
-        return "changed" if told.get("changed") else "ok", ""
+        if answer.get("failed"):
+            return "failed", answer["msg"]
+        return "changed" if answer.get("changed") else "ok", ""
 
     def report(self, call: Call) -> str:
         """Run the call four times and print a line; return the line if a result is wrong."""

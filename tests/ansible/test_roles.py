@@ -224,8 +224,8 @@ class Lab:
                 stdin=subprocess.DEVNULL, capture_output=True, timeout=100, check=False,
             )  # fmt: skip
             if ran.returncode or not re.search(wanted, ran.stdout, re.MULTILINE):
-                said = (ran.stdout + ran.stderr).strip()[:600]
-                found.append(f"{command}\n  status {ran.returncode}, not {wanted!r}: {said}")
+                output = (ran.stdout + ran.stderr).strip()[:600]
+                found.append(f"{command}\n  status {ran.returncode}, not {wanted!r}: {output}")
         return found
 
 

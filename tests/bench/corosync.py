@@ -68,7 +68,7 @@ def bridged_ring(count: int) -> Iterator[tuple[list[Enter], list[str]]]:
         yield entries, [str(machine.path("/run/pcsx/pcsx.sock")) for machine in lab.machines]
 
 
-def say(nodes: Sequence[Enter], seconds: float, size: int, window: int) -> list[list[float]]:
+def send_all(nodes: Sequence[Enter], seconds: float, size: int, window: int) -> list[list[float]]:
     """Have a client of libcpg on each of *nodes* say messages; return as `ring._run`."""
     words = [sys.executable, str(CPG), f"{seconds}", f"{size}", f"{window}"]
     pipes: dict[str, Any] = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "bufsize": 0}

@@ -52,39 +52,39 @@ class Callbacks(ctypes.Structure):
     _fields_ = (("deliver", DELIVER), ("changed", CHANGED))
 
 
-def say(seconds: float, size: int, window: int) -> list[float]:
+def send_all(seconds: float, size: int, window: int) -> list[float]:
     """Say messages of *size* for *seconds*, *window* of them under way at a time."""
     library = ctypes.CDLL(LIBRARY)
     handle, me = ctypes.c_uint64(), os.getpid()
     here = ctypes.c_uint32()
-    said: dict[int, float] = {}
+    sent_at: dict[int, float] = {}
     found: list[float] = []
 
     def deliver(_h: int, _n: object, node: int, pid: int, text: int, length: int) -> None:
         if pid == me and node == here.value:
             number = int(ctypes.string_at(text, min(length, 20)).split(b" ", 1)[0])
-            found.append(time.perf_counter() - said.pop(number))
+            found.append(time.perf_counter() - sent_at.pop(number))
 
-    told = Callbacks(DELIVER(deliver), CHANGED(lambda *_: None))
-    _must(library.cpg_initialize(ctypes.byref(handle), ctypes.byref(told)), "initialize")
+    callbacks = Callbacks(DELIVER(deliver), CHANGED(lambda *_: None))
+    _must(library.cpg_initialize(ctypes.byref(handle), ctypes.byref(callbacks)), "initialize")
     _must(library.cpg_local_get(handle, ctypes.byref(here)), "local_get")
     group = Name(5, b"bench")
     _must(library.cpg_join(handle, ctypes.byref(group)), "join")
     dispatch, multicast = library.cpg_dispatch, library.cpg_mcast_joined
     _wait_for_the_others()
     began, sent = time.monotonic(), 0
-    while time.monotonic() - began < seconds or said:
-        while len(said) < window and time.monotonic() - began < seconds:
+    while time.monotonic() - began < seconds or sent_at:
+        while len(sent_at) < window and time.monotonic() - began < seconds:
             text = b"%d " % sent
             piece = Piece(text + bytes(size - len(text)), size)
-            said[sent] = time.perf_counter()
+            sent_at[sent] = time.perf_counter()
             ended = multicast(handle, AGREED, ctypes.byref(piece), 1)
             if ended == AGAIN:
-                del said[sent]
+                del sent_at[sent]
                 break
             _must(ended, "mcast")
             sent += 1
-        _must(dispatch(handle, ONE if said else ALL), "dispatch")
+        _must(dispatch(handle, ONE if sent_at else ALL), "dispatch")
     took = time.monotonic() - began
     _wait_for_the_others()
     library.cpg_finalize(handle)
@@ -102,4 +102,4 @@ def _must(ended: int, what: str) -> None:
 
 
 if __name__ == "__main__":
-    print(json.dumps(say(float(sys.argv[1]), int(sys.argv[2]), int(sys.argv[3]))))
+    print(json.dumps(send_all(float(sys.argv[1]), int(sys.argv[2]), int(sys.argv[3]))))

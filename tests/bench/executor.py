@@ -122,8 +122,8 @@ def _operation(made: Cluster) -> float:
     """Return the median time of a start as the daemon saw it, from its own diary."""
     import json
 
-    told = json.loads(made.pcsx("resource timing --json").out)["data"]
-    return median([each["p50_ms"] / 1000 for each in told if each["task"] == "start"])
+    timing = json.loads(made.pcsx("resource timing --json").out)["data"]
+    return median([each["p50_ms"] / 1000 for each in timing if each["task"] == "start"])
 
 
 def _by_hand(lab: Lab) -> float:

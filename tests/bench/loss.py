@@ -39,7 +39,11 @@ def hogs(count: int = 2) -> Iterator[None]:
 
 def views(made: Cluster) -> set[tuple[int, ...]]:
     """Return the views that the machines are in."""
-    return {tuple(told["cluster"]["view"]) for m in made.lab.machines if (told := made.told(m))}
+    return {
+        tuple(status["cluster"]["view"])
+        for m in made.lab.machines
+        if (status := made.raw_status(m))
+    }
 
 
 def lived_through(made: Cluster, *, seconds: float, percent: float) -> dict[str, Any]:
@@ -64,9 +68,9 @@ def main(minutes: float, percent: float) -> int:
         made.settle()
         seen = lived_through(made, seconds=60 * minutes, percent=percent)
     same = seen["before"] == seen["after"] and len(seen["after"]) == 1 and not seen["fencings"]
-    told = f"views {seen['before']} then {seen['after']}, fencings {seen['fencings']}"
+    summary = f"views {seen['before']} then {seen['after']}, fencings {seen['fencings']}"
     met = "met" if same else "MISSED"
-    print(f"5 nodes, {percent:g} % loss, two CPU hogs, {minutes:g} min: {told}: {met}")
+    print(f"5 nodes, {percent:g} % loss, two CPU hogs, {minutes:g} min: {summary}: {met}")
     return not same
 
 

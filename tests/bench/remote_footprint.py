@@ -56,8 +56,8 @@ def used(nodes: Sequence[DemoNode], remotes: Sequence[DemoNode]) -> Used:
                 text = Path(f"/proc/{pid}/smaps_rollup").read_text()
                 memory += int(text.partition("\nPss:")[2].split()[0])
     far = {node.address for node in remotes}
-    told = subprocess.run(["ss", "-tinHO"], capture_output=True, text=True, check=True).stdout
-    for line in told.splitlines():
+    sockets = subprocess.run(["ss", "-tinHO"], capture_output=True, text=True, check=True).stdout
+    for line in sockets.splitlines():
         here, there = (word.rpartition(":")[0] for word in line.split()[3:5])
         if (here if nodes == remotes else there) in far:
             messages += sum(map(int, re.findall(r"data_segs_out:(\d+)", line)))
@@ -81,7 +81,7 @@ def row(
     ]  # fmt: skip
 
 
-def told(socket: str) -> Cib | None:
+def cib_at(socket: str) -> Cib | None:
     """Return the configuration and status that the daemon at *socket* has, if it answers."""
     try:
         with Client(socket, timeout_s=30) as client:
@@ -122,7 +122,7 @@ def main(words: Sequence[str] | None = None) -> None:
             ran = town.run("n1", "cluster", "node", "add-remote", node.name, node.address)
             assert ran.returncode == 0, ran.stderr
         every = given.nodes + given.remotes
-        until(lambda: len(online(told(town["n1"].socket))) == every, 120, "all are online", 0.2)
+        until(lambda: len(online(cib_at(town["n1"].socket))) == every, 120, "all are online", 0.2)
         added_s = time.monotonic() - began
         time.sleep(10)
         rows.append(

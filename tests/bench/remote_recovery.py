@@ -26,7 +26,7 @@ from pcsx.cib import Cib
 from pcsx.shell.output.running import nodes_of
 from tests.bench.figures import Row, compared
 from tests.bench.installed import install
-from tests.bench.remote_footprint import online, told
+from tests.bench.remote_footprint import cib_at, online
 from tests.live.cluster import Cluster
 from tests.live.lab import HERE, Lab, Machine, Ran, until
 from tests.live.pacemaker import CONF
@@ -102,7 +102,7 @@ class Ours:
         self.cluster.anyone.run(f"{tool} -o {section} --xml-file /etc/pcsx/part.xml")
 
     def cib(self) -> Cib | None:
-        return told(str(self.cluster.anyone.path("/run/pcsx/pcsx.sock")))
+        return cib_at(str(self.cluster.anyone.path("/run/pcsx/pcsx.sock")))
 
 
 class Theirs:

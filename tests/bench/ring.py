@@ -91,15 +91,15 @@ def rates(seconds: float) -> None:
             what = f"ordered messages of {size} B"
             for senders in (sockets[:1], sockets):
                 found = _run(_messages, senders, seconds, size)
-                _told(f"{what}, {len(senders)} senders, {WINDOW} under way", found)
+                _print_figures(f"{what}, {len(senders)} senders, {WINDOW} under way", found)
             for senders in (sockets[:1], sockets):
                 found = _run(_alone, senders, min(seconds, 2.0), size)
-                _told(f"{what}, {len(senders)} senders, one at a time", found)
+                _print_figures(f"{what}, {len(senders)} senders, one at a time", found)
         for what, work in (("durable changes", _changes), ("attributes", _attributes)):
             for clients in (sockets[:1], sockets):
                 for window in (1, WINDOW):
                     found = _run(work, clients, seconds, window)
-                    _told(f"{what}, {len(clients)} clients, {_under_way(window)}", found)
+                    _print_figures(f"{what}, {len(clients)} clients, {_under_way(window)}", found)
     finally:
         nodes.clear()
 
@@ -116,8 +116,8 @@ def messages_beside_corosync(runs: int) -> None:
             work = _messages if window > 1 else _alone
             turns = [
                 (
-                    _figures(corosync.say(theirs[:senders], TURN_S, size, window)),
-                    _figures(corosync.say(entries[:senders], TURN_S, size, window)),
+                    _figures(corosync.send_all(theirs[:senders], TURN_S, size, window)),
+                    _figures(corosync.send_all(entries[:senders], TURN_S, size, window)),
                     _figures(_run(work, sockets[:senders], TURN_S, size)),
                 )
                 for _ in range(runs)
@@ -165,7 +165,7 @@ def _run(work: Work, sockets: Sequence[str], seconds: float, size: int) -> list[
     """Have one process for each of *sockets* do *work*; return the latencies of each."""
     with multiprocessing.get_context("fork").Pool(len(sockets)) as pool:
         jobs = [
-            pool.apply_async(_told_apart, (work, socket, number, seconds, size))
+            pool.apply_async(_result_or_error, (work, socket, number, seconds, size))
             for number, socket in enumerate(sockets)
         ]
         found = [job.get(seconds + 120) for job in jobs]
@@ -175,7 +175,7 @@ def _run(work: Work, sockets: Sequence[str], seconds: float, size: int) -> list[
     return [each for each in found if not isinstance(each, str)]
 
 
-def _told_apart(
+def _result_or_error(
     work: Work, socket: str, number: int, seconds: float, size: int
 ) -> list[float] | str:
     """Return what *work* found, or in words why it broke off: not every error can be sent on."""
@@ -192,38 +192,38 @@ def _figures(found: list[list[float]]) -> tuple[float, float, float]:
     return sum((len(one) - 1) / one[0] for one in found), p50, p99
 
 
-def _told(what: str, found: list[list[float]]) -> None:
+def _print_figures(what: str, found: list[list[float]]) -> None:
     rate, p50, p99 = _figures(found)
     print(f"{what}: {rate:.0f}/s, p50 {p50:.2f} ms, p99 {p99:.2f} ms", flush=True)
 
 
 def _messages(socket: str, number: int, seconds: float, size: int) -> list[float]:
     """Say messages to a group, some under way at a time; from saying to hearing each back."""
-    return _say(socket, number, seconds, size, window=WINDOW)
+    return _send_all(socket, number, seconds, size, window=WINDOW)
 
 
 def _alone(socket: str, number: int, seconds: float, size: int) -> list[float]:
     """Say a message to a group and hear it back, then the next: what is told is its way alone."""
-    return _say(socket, number, seconds, size, window=1)
+    return _send_all(socket, number, seconds, size, window=1)
 
 
-def _say(socket: str, number: int, seconds: float, size: int, *, window: int) -> list[float]:
+def _send_all(socket: str, number: int, seconds: float, size: int, *, window: int) -> list[float]:
     with Group("bench", socket) as group:
         group.next()
         began, sent, heard = time.monotonic(), 0, 0
-        said: dict[int, float] = {}
+        sent_at: dict[int, float] = {}
         found: list[float] = []
-        while time.monotonic() - began < seconds or said:
-            while len(said) < window and time.monotonic() - began < seconds:
+        while time.monotonic() - began < seconds or sent_at:
+            while len(sent_at) < window and time.monotonic() - began < seconds:
                 text = b"%d %d " % (number, sent)
-                said[sent] = time.perf_counter()
+                sent_at[sent] = time.perf_counter()
                 group.send(text + bytes(size - len(text)))
                 sent += 1
             line = group.next(30)
             if line is not None and "message" in line:
                 who, at, _ = payload_of(line).split(b" ", 2)
                 if int(who) == number:
-                    found.append(time.perf_counter() - said.pop(int(at)))
+                    found.append(time.perf_counter() - sent_at.pop(int(at)))
                     heard += 1
         return [time.monotonic() - began, *found]
 

@@ -70,9 +70,11 @@ class Dc:
             self.takeover.heard(node, up_to_date=True)
         cluster_state.node_table.gone(LOST, Boot(1, LOST), ReachReason.SILENCE, 0)
         self.controller = Controller(cluster_state, Decisions(), lambda _, __: [], self.takeover)
-        told = self.controller.step(Came("a node is lost", view=True), self.now)
-        while not (plans := [effect.job for effect in told if isinstance(effect, PlanTransition)]):
-            told = self.controller.step(Tick(), self.now)
+        effects = self.controller.step(Came("a node is lost", view=True), self.now)
+        while not (
+            plans := [effect.job for effect in effects if isinstance(effect, PlanTransition)]
+        ):
+            effects = self.controller.step(Tick(), self.now)
         self.job = plans[0]
 
     @property
@@ -103,10 +105,10 @@ class Dc:
             )
             for n in range(1, self.size + 1)
         )  # fmt: skip
-        told = self.controller.step(Planned(self.job, Transition(actions)), self.now)
+        effects = self.controller.step(Planned(self.job, Transition(actions)), self.now)
         orders = [
             e.message
-            for e in told
+            for e in effects
             if isinstance(e, MulticastOrder) and isinstance(e.message, Orders)
         ]
         for each in orders:

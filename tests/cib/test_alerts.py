@@ -34,13 +34,13 @@ def test_an_alert_without_recipients_is_called_once_and_for_all_but_attributes()
 
 
 def test_a_recipients_settings_win_over_its_alerts():
-    said = f"""<alert id="a" path="/x">
+    xml = f"""<alert id="a" path="/x">
         {pairs("meta_attributes", "m", timeout="5s")}
         {pairs("instance_attributes", "i", from_="ha", level="1")}
         <recipient id="r" value="ops">{pairs("instance_attributes", "ri", level="2")}</recipient>
         <recipient id="s" value="dev">{pairs("meta_attributes", "rm", timeout="9s")}</recipient>
         </alert>"""
-    ops, dev = tellers_of(cib(said), NOON)
+    ops, dev = tellers_of(cib(xml), NOON)
     assert (ops.recipient, ops.timeout_ms, dict(ops.params)["level"]) == ("ops", 5000, "2")
     assert (dev.recipient, dev.timeout_ms, dict(dev.params)["level"]) == ("dev", 9000, "1")
 
@@ -51,9 +51,9 @@ def test_what_is_disabled_is_not_called():
 
 
 def test_a_filter_names_what_is_told():
-    said = """<alert id="a" path="/x"><select><select_attributes>
+    xml = """<alert id="a" path="/x"><select><select_attributes>
         <attribute id="p" name="pingd"/></select_attributes><select_fencing/></select></alert>"""
-    (teller,) = tellers_of(cib(said), NOON)
+    (teller,) = tellers_of(cib(xml), NOON)
     assert teller.wants("attribute", "pingd")
     assert teller.wants("fencing")
     assert not teller.wants("attribute", "other")

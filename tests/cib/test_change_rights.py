@@ -148,5 +148,5 @@ def test_a_right_guess_at_a_hidden_value_is_answered_like_a_wrong_one(user, prob
 
 
 def test_a_conflict_shows_no_value_even_to_root():
-    told = answer_to("root", password("old"), password("new"))
-    assert told["code"] == "conflict" and "MARKER" not in str(told)
+    refusal = answer_to("root", password("old"), password("new"))
+    assert refusal["code"] == "conflict" and "MARKER" not in str(refusal)

@@ -67,7 +67,9 @@ def test_an_empty_history_says_that_nothing_was_changed() -> None:
     assert isinstance(start(), Cib)
 
 
-def told(history: ChangeHistory, replica: Replica, command: str, new: Cib, seq: int) -> None:
+def record_change(
+    history: ChangeHistory, replica: Replica, command: str, new: Cib, seq: int
+) -> None:
     proposal = replace(wish(replica.cib, new, seq), command=command)
     change = replica.judge(proposal)
     assert isinstance(change, Change)
@@ -77,22 +79,22 @@ def told(history: ChangeHistory, replica: Replica, command: str, new: Cib, seq: 
 
 def test_undo_and_redo_walk_back_and_forth_over_the_changes_that_stand() -> None:
     replica, history = lived("a", "b")
-    told(history, replica, "pcsx undo 0.3", history.undone(replica.cib, "0.3"), 2)
+    record_change(history, replica, "pcsx undo 0.3", history.undone(replica.cib, "0.3"), 2)
     assert (history.to_undo().name, history.to_redo().name) == ("0.2", "0.3")
-    told(history, replica, "pcsx undo 0.2", history.undone(replica.cib, "0.2"), 3)
+    record_change(history, replica, "pcsx undo 0.2", history.undone(replica.cib, "0.2"), 3)
     assert history.to_redo().name == "0.2"
     with pytest.raises(Failed):
         history.to_undo()
     again = history.find("0.2"), history.find("0.2").patch
-    told(history, replica, "pcsx redo 0.2", history.turned(replica.cib, *again), 4)
+    record_change(history, replica, "pcsx redo 0.2", history.turned(replica.cib, *again), 4)
     assert names(replica.cib) == ["a"]
     assert (history.to_undo().name, history.to_redo().name) == ("0.2", "0.3")
 
 
 def test_a_new_change_leaves_nothing_to_redo() -> None:
     replica, history = lived("a")
-    told(history, replica, "pcsx undo 0.2", history.undone(replica.cib, "0.2"), 1)
-    told(history, replica, "pcsx resource create b", with_resource(replica.cib, "b"), 2)
+    record_change(history, replica, "pcsx undo 0.2", history.undone(replica.cib, "0.2"), 1)
+    record_change(history, replica, "pcsx resource create b", with_resource(replica.cib, "b"), 2)
     with pytest.raises(Failed):
         history.to_redo()
 
@@ -100,12 +102,14 @@ def test_a_new_change_leaves_nothing_to_redo() -> None:
 def test_all_changes_of_one_command_are_undone_and_redone_at_once() -> None:
     replica, history = lived("a")
     for seq, new in enumerate(("b", "c"), 1):
-        told(history, replica, "pcsx resource create b c", with_resource(replica.cib, new), seq)
+        record_change(
+            history, replica, "pcsx resource create b c", with_resource(replica.cib, new), seq
+        )
     assert history.to_undo().name == "0.4"
     effects = [history.effect(replica.cib, history.find(name)) for name in ("0.3", "0.4")]
     for effect in effects:
         assert names(rebase(replica.cib, effect.inverse())) == ["a"]
-    told(history, replica, "pcsx undo 0.4", rebase(replica.cib, effects[0].inverse()), 3)
+    record_change(history, replica, "pcsx undo 0.4", rebase(replica.cib, effects[0].inverse()), 3)
     assert (history.to_undo().name, history.to_redo().name) == ("0.2", "0.4")
     assert names(rebase(replica.cib, effects[0])) == ["a", "b", "c"]
 
@@ -113,8 +117,8 @@ def test_all_changes_of_one_command_are_undone_and_redone_at_once() -> None:
 def test_a_command_that_changed_all_back_has_no_effect() -> None:
     replica, history = lived("a")
     before = replica.cib
-    told(history, replica, "pcsx resource restart a", with_resource(before, "b"), 1)
-    told(history, replica, "pcsx resource restart a", before, 2)
+    record_change(history, replica, "pcsx resource restart a", with_resource(before, "b"), 1)
+    record_change(history, replica, "pcsx resource restart a", before, 2)
     assert not history.effect(replica.cib, history.to_undo())
 
 

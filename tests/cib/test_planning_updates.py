@@ -34,8 +34,8 @@ def _configuration(name: str) -> Cib:
     return small.cluster(small.primitive(name), nodes="n1 n2")
 
 
-def _carried(told: DraftWritten, draft: Draft, situation: Situation) -> None:
-    for part in told.parts(situation):
+def _carried(written: DraftWritten, draft: Draft, situation: Situation) -> None:
+    for part in written.parts(situation):
         draft.take(pickle.loads(pickle.dumps(part)))
 
 
@@ -75,10 +75,10 @@ def _changed(rng: random.Random, old: Situation) -> Situation:
 def test_a_document_that_is_kept_up_is_the_one_put_together(seed: int) -> None:
     rng = random.Random(seed)
     situation = Situation(_configuration("a"), (_state("1"), _state("2")), (("dc_uuid", "1"),))
-    told, draft = DraftWritten(), Draft()
+    written, draft = DraftWritten(), Draft()
     before: dict[str, str] | None = None
     for _ in range(15):
-        _carried(told, draft, situation)
+        _carried(written, draft, situation)
         cib, changed = draft.draw()
         assert cib.digest == situation.document().digest
         now = {s.uname: repr(s) for s in situation.states}
@@ -92,13 +92,13 @@ def test_a_document_that_is_kept_up_is_the_one_put_together(seed: int) -> None:
 def test_only_what_has_changed_is_told_and_in_small_pieces() -> None:
     many = [_history(f"r{n:04}", n) for n in range(3 * PIECE)]
     first = Situation(_configuration("a"), (_state("1", *many), _state("2")), ())
-    told = DraftWritten()
-    parts = list(told.parts(first))
+    written = DraftWritten()
+    parts = list(written.parts(first))
     assert isinstance(parts[0], Configured)
     assert max(len(p.come) for p in parts if isinstance(p, NodeChanged)) == PIECE
-    assert list(told.parts(first)) == []
+    assert list(written.parts(first)) == []
     new = [*many[:7], _history("r0007", 99), *many[8:]]
-    again = list(told.parts(replace(first, states=(_state("1", *new), first.states[1]))))
+    again = list(written.parts(replace(first, states=(_state("1", *new), first.states[1]))))
     assert [(p.gone, p.come) for p in again if isinstance(p, NodeChanged)] == [
         ((), ()),
         ((), (new[7],)),

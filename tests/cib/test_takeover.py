@@ -58,9 +58,9 @@ def test_of_the_field_s_documents_no_id_and_no_value_is_lost() -> None:
     for path in sorted((SCHEDULER_CASES / "xml").glob("*.xml"))[::12]:
         old = Cib.from_bytes(path.read_bytes())
         new, rows = take_over(old)
-        told = " ".join(f"{row.what} {row.why}" for row in rows)
+        reasons = " ".join(f"{row.what} {row.why}" for row in rows)
         gone = _ids(old) - _ids(new)
-        assert all(id in told for id in gone), (path.name, gone)
+        assert all(id in reasons for id in gone), (path.name, gone)
         assert not _values(old) - _values(new), path.name
 
 

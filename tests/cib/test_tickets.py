@@ -41,8 +41,8 @@ def test_what_a_ticket_manager_keeps_beside_it_stays_until_it_is_dropped():
 
 
 def test_a_ticket_that_only_a_constraint_names_is_told_as_not_granted():
-    (told,) = plain_values(BARE)
-    assert (told["id"], told["granted"], told["constraints"]) == ("T", False, ["bound"])
+    (values,) = plain_values(BARE)
+    assert (values["id"], values["granted"], values["constraints"]) == ("T", False, ["bound"])
 
 
 @pytest.mark.parametrize(

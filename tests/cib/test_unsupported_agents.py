@@ -44,8 +44,8 @@ def test_what_cannot_run_is_in_the_table_of_the_import(text: str, word: str):
         f"</configuration><status/></cib>".encode()
     )
     kept, rows = take_over(cib)
-    told = [row.why for row in rows if row.what == "primitive r" and row.verdict == UNSUPPORTED]
-    assert told == ([why] if why else [])
+    reasons = [row.why for row in rows if row.what == "primitive r" and row.verdict == UNSUPPORTED]
+    assert reasons == ([why] if why else [])
     assert kept.tree.find("configuration/resources/primitive") is not None, "nothing is lost"
     warned = [(f.severity, f.text) for f in check(cib) if f.code == "needs-corosync"]
     assert warned == ([(Severity.WARNING, f"r: {why}")] if why else [])

@@ -45,13 +45,13 @@ class Callbacks(Structure):
     _fields_ = (("deliver", DELIVER), ("change", CHANGE))
 
 
-def say(**told):
-    print(json.dumps(told), flush=True)
+def report(**fields):
+    print(json.dumps(fields), flush=True)
 
 
 def deliver(_handle, _group, node, pid, data, size):
     text = ctypes.string_at(data, size)
-    say(message=text.decode() if size < 100 else size, node=node, pid=pid)
+    report(message=text.decode() if size < 100 else size, node=node, pid=pid)
 
 
 def change(_handle, _group, members, count, left, left_count, joined, joined_count):
@@ -61,7 +61,7 @@ def change(_handle, _group, members, count, left, left_count, joined, joined_cou
     reasons = {
         each[i].reason for each, n in ((left, left_count), (joined, joined_count)) for i in range(n)
     }
-    say(members=people(members, count), left=people(left, left_count),
+    report(members=people(members, count), left=people(left, left_count),
         joined=people(joined, joined_count), reasons=sorted(reasons))  # fmt: skip
 
 

@@ -30,7 +30,7 @@ class Ring:
         self.all_hear = all_hear
         self.bridges = {node: ProcessGroups(node) for node in range(1, count + 1)}
         self.keys = dict.fromkeys(self.bridges, 1)
-        self.told = {node: [] for node in self.bridges}
+        self.received = {node: [] for node in self.bridges}
         self.sides = []
         self.queues = {}
         self.epoch = 0
@@ -63,7 +63,7 @@ class Ring:
     def restart(self, node):
         """End the bridge of *node*, with its programs, and start another."""
         self.keys[node] += 1
-        self.bridges[node], self.told[node] = ProcessGroups(node), []
+        self.bridges[node], self.received[node] = ProcessGroups(node), []
         (side,) = [side for side in self.sides if node in side]
         kept = [(key, text) for key, text in self.queues[side] if key[0] != node]
         self.queues[side] = deque(kept)
@@ -76,7 +76,7 @@ class Ring:
                 (side,) = [side for side in self.sides if node in side]
                 self.queues[side].append(((node, self.keys[node]), effect.message))
             else:
-                self.told[node].append(effect)
+                self.received[node].append(effect)
 
     def deliver(self, side, count=10**6):
         queue = self.queues[side]
@@ -109,8 +109,8 @@ def test_all_processes_get_the_same_order():
     ring.take(2, ring.bridges[2].send(b"g", 22, b"x" * 2_000_000))
     ring.take(1, ring.bridges[1].leave(b"g", 11, died=False))
     ring.rest()
-    assert ring.told[1] == ring.told[2] == ring.told[3]
-    joined, second, heard, left = ring.told[3][-4:]
+    assert ring.received[1] == ring.received[2] == ring.received[3]
+    joined, second, heard, left = ring.received[3][-4:]
     assert joined.members == ((1, 11),) and second.members == ((1, 11), (2, 22))
     assert heard == Delivered(b"g", (2, 22), b"x" * 2_000_000)
     assert (left.left, left.reason) == (((1, 11),), ProcessChange.LEAVE)
@@ -122,7 +122,7 @@ def test_node_without_programs_needs_no_messages_for_members():
     ring.take(1, ring.bridges[1].join(b"g", 11))
     ring.take(1, ring.bridges[1].send(b"g", 11, b"x"))
     ring.rest()
-    assert ring.told[1] == [*ring.told[2], Delivered(b"g", (1, 11), b"x")]
+    assert ring.received[1] == [*ring.received[2], Delivered(b"g", (1, 11), b"x")]
 
 
 def test_node_that_returns_at_once_is_reported_as_lost_and_new():
@@ -134,11 +134,11 @@ def test_node_that_returns_at_once_is_reported_as_lost_and_new():
     ring.split([{1, 2}, {3}])
     ring.split([{1, 2, 3}])
     ring.rest()
-    lost, come, active = ring.told[1][-3:]
+    lost, come, active = ring.received[1][-3:]
     assert (lost.left, lost.reason) == (((3, 3),), ProcessChange.NODE_DOWN)
     assert (come.joined, come.reason) == (((3, 3),), ProcessChange.NODE_UP)
     assert isinstance(active, Activated)
-    changes = [each for each in ring.told[3] if isinstance(each, MembersChanged)]
+    changes = [each for each in ring.received[3] if isinstance(each, MembersChanged)]
     assert ((1, 1), (2, 2)) in [each.left for each in changes]
     assert all(len(bridge.groups[b"g"]) == 3 for bridge in ring.bridges.values())
 
@@ -148,8 +148,10 @@ def test_processes_in_one_view_agree(seed):
     ring = lived(seed)
     _check_logs(ring)
     alone = lived(seed, all_hear=False)
-    for node, told in alone.told.items():
-        assert list(_told_to_programs(node, told)) == list(_told_to_programs(node, ring.told[node]))
+    for node, received in alone.received.items():
+        assert list(_sent_to_programs(node, received)) == list(
+            _sent_to_programs(node, ring.received[node])
+        )
 
 
 def lived(seed, all_hear=True):
@@ -190,10 +192,10 @@ def lived(seed, all_hear=True):
     return ring
 
 
-def _told_to_programs(node, told):
+def _sent_to_programs(node, received):
     """Yield what programs of *node* get to know: messages only while one of them is a member."""
     here = set()
-    for effect in told:
+    for effect in received:
         if isinstance(effect, MembersChanged):
             here = {member for member in effect.members if member[0] == node}
         if here or not isinstance(effect, Delivered):
@@ -202,9 +204,9 @@ def _told_to_programs(node, told):
 
 def _check_logs(ring):
     """Each member sees changes that fit those before, and messages of members alone."""
-    for told in ring.told.values():
+    for received in ring.received.values():
         members = set()
-        for effect in told:
+        for effect in received:
             if isinstance(effect, MembersChanged):
                 assert not members & set(effect.joined) and members >= set(effect.left)
                 members = (members | set(effect.joined)) - set(effect.left)

@@ -38,9 +38,9 @@ def talk(seed: int) -> list[list[dict]]:
         id, client = chance.choice(clients)
         group, draw = chance.choice("aaab"), chance.random()
         if draw < 0.05:
-            made.say(id, client, chance.choice((GroupJoin, GroupJoin, GroupLeave))(group))
+            made.ask_as(id, client, chance.choice((GroupJoin, GroupJoin, GroupLeave))(group))
         elif draw < 0.06:
-            made.say(id, client, StoreSet("view.shared.x", "str", str(number)))
+            made.ask_as(id, client, StoreSet("view.shared.x", "str", str(number)))
         elif draw < 0.07:
             made.hand(made.machines[id], events.ClientGone(client))
             clients.remove((id, client))
@@ -49,7 +49,7 @@ def talk(seed: int) -> list[list[dict]]:
         else:
             size = chance.choices((0, 200, 3000, PACK_FROM - 30, PACK_FROM), (5, 20, 5, 1, 1))[0]
             text = b"%d" % number + bytes(size)
-            made.say(id, client, GroupSend(group, text, safe=draw > 0.97))
+            made.ask_as(id, client, GroupSend(group, text, safe=draw > 0.97))
         if number == 500:
             made.power_off(1 + seed % 3)
             clients = [each for each in clients if each[0] != 1 + seed % 3]

@@ -98,8 +98,8 @@ class Peer:
         assert self.process.stdin is not None and self.process.stdout is not None
         print(json.dumps({"words": words, **self.files}), file=self.process.stdin, flush=True)
         status = int(self.process.stdout.readline())
-        said = (Path(self.files[name]).read_text() for name in ("stdout", "stderr"))
-        return Ended(status, *(re.sub(r"\x1b\[\d*m", "", text) for text in said))
+        outputs = (Path(self.files[name]).read_text() for name in ("stdout", "stderr"))
+        return Ended(status, *(re.sub(r"\x1b\[\d*m", "", text) for text in outputs))
 
     def close(self) -> None:
         """End it."""

@@ -24,19 +24,19 @@ class Language:
         self.named: list[str] = []
         self.number = 0
         kinds: dict[str, Callable[[], str]] = {
-            name.removeprefix("say_"): value
+            name.removeprefix("make_"): value
             for name in sorted(dir(type(self)))
-            if name.startswith("say_") and callable(value := getattr(self, name))
+            if name.startswith("make_") and callable(value := getattr(self, name))
         }
         self.kinds: Sequence[Callable[[], str]] = [
-            say for name, say in kinds.items() if only in (None, name)
+            make for name, make in kinds.items() if only in (None, name)
         ]
 
     def text(self, *, session: bool = False) -> str:
         """Return a text of some definitions; with *session* commands stand among them."""
         count = self.random.randint(2, 5)
         found = [self.primitive(name) for name in PLAIN[: self.random.randint(2, 6)]]
-        kinds = [say for say in self.kinds if not (session and say == self.say_xml)]
+        kinds = [make for make in self.kinds if not (session and make == self.make_xml)]
         found += [self.random.choice(kinds)() for _ in range(count)]
         if session:
             found += [self.command() for _ in range(self.random.randint(1, 3))]
@@ -194,7 +194,7 @@ class Language:
         rest += [self.op() for _ in range(self.random.choice((0, 0, 0, 1, 1, 2)))]
         return self.one(" ", " \\\n  ").join([head, *rest])
 
-    def say_template(self) -> str:
+    def make_template(self) -> str:
         name = self.new("t")
         other = self.new("p")
         self.free.append(other)
@@ -206,13 +206,13 @@ class Language:
             f"{self.opt(0.2, 'operations', '$id-ref=' + name)}"
         )
 
-    def say_group(self) -> str:
+    def make_group(self) -> str:
         members = [self.taken() for _ in range(self.random.randint(1, 3))]
         name = self.new("g")
         tail = self.opt(0.3, "meta", self.meta()) + self.opt(0.1, "params", "x=1")
         return f"group {name} {' '.join(members)}{tail}{self.opt(0.1, 'description=d')}"
 
-    def say_clone(self) -> str:
+    def make_clone(self) -> str:
         member = self.one(*(n for n in self.named if n[0] == "g")) if self.maybe(0.2) and any(
             n[0] == "g" for n in self.named) else self.taken()  # fmt: skip
         word = self.one("clone", "clone", "ms", "master")
@@ -226,7 +226,7 @@ class Language:
             f"{word} {name} {member}{self.opt(0.6, 'meta', *meta)}{self.opt(0.05, 'params', 'x=1')}"
         )
 
-    def say_bundle(self) -> str:
+    def make_bundle(self) -> str:
         parts = [f"docker image=i:1{self.opt(0.5, 'replicas=2')}{self.opt(0.2, 'masters=1')}"]
         if self.maybe(0.7):
             parts.append(
@@ -246,7 +246,7 @@ class Language:
             parts.append(f"meta {self.meta()}")
         return f"bundle {self.new('u')} {' '.join(parts)}"
 
-    def say_location(self) -> str:
+    def make_location(self) -> str:
         located = self.one(
             self.resource(), self.resource(), "/web-.*/", f"{{ {' '.join(self.resources())} }}",
             f"{{ {' '.join(self.resources())} sequential=false }}",
@@ -267,18 +267,18 @@ class Language:
         for _ in range(self.random.randint(1, 3)):
             names = self.resources(1, 3)
             suffix = f":{self.one(*suffixes)}" if self.maybe(0.2) else ""
-            said = " ".join(name + suffix for name in names)
+            words = " ".join(name + suffix for name in names)
             found.append(
                 self.one(
-                    said, said, f"( {said} )", f"[ {said} ]", f"({said})",
-                    f"( {said} sequential=true )", f"[ {said} sequential=true ]",
-                    f"( {said} require-all=false )", f"{{ {said} }}",
-                    f"( {said} require-all=true )", f"[ {said} require-all=true ]",
+                    words, words, f"( {words} )", f"[ {words} ]", f"({words})",
+                    f"( {words} sequential=true )", f"[ {words} sequential=true ]",
+                    f"( {words} require-all=false )", f"{{ {words} }}",
+                    f"( {words} require-all=true )", f"[ {words} require-all=true ]",
                 )
             )  # fmt: skip
         return " ".join(found)
 
-    def say_colocation(self) -> str:
+    def make_colocation(self) -> str:
         score = self.one(*SCORES, "inf", "inf", "myattr")
         if self.maybe(0.5):
             what = " ".join(self.with_suffix(name, *ROLES) for name in self.resources(2, 2))
@@ -286,7 +286,7 @@ class Language:
             what = self.sets(*ROLES)
         return f"colocation {self.new('c')} {score}: {what}{self.opt(0.1, 'node-attribute=rack')}"
 
-    def say_order(self) -> str:
+    def make_order(self) -> str:
         kind = self.one(
             "", "Mandatory: ", "Optional: ", "Serialize: ", "mandatory: ", "inf: ", "0: ", "100: "
         )
@@ -298,7 +298,7 @@ class Language:
         tail = self.opt(0.2, f"symmetrical={self.one('true', 'false')}")
         return f"order {self.new('o')} {kind}{what}{tail}"
 
-    def say_ticket(self) -> str:
+    def make_ticket(self) -> str:
         what = self.one(
             self.with_suffix(self.resource(), *ROLES), self.sets(*ROLES),
             " ".join(self.resources(2, 3)),
@@ -306,7 +306,7 @@ class Language:
         loss = f"loss-policy={self.one('stop', 'demote', 'fence', 'freeze')}"
         return f"rsc_ticket {self.new('y')} ticketA: {what}{self.opt(0.4, loss)}"
 
-    def say_property(self) -> str:
+    def make_property(self) -> str:
         lead = self.opt(0.2, self.one("$id=own", "own:", "cib-bootstrap-options:"))
         pairs = self.some(
             "batch-limit=3", "stonith-enabled=false", "no-quorum-policy=freeze",
@@ -315,7 +315,7 @@ class Language:
         )  # fmt: skip
         return f"property{lead}{self.opt(0.08, self.rule())} {' '.join(pairs)}"
 
-    def say_defaults(self) -> str:
+    def make_defaults(self) -> str:
         if self.maybe():
             pairs = self.some("resource-stickiness=100", "migration-threshold=5", "priority=1")
             word = "rsc_defaults"
@@ -325,7 +325,7 @@ class Language:
         lead = self.opt(0.2, self.one("$id=own-d", "own-d:"))
         return f"{word}{lead}{self.opt(0.15, self.rule())} {' '.join(pairs)}"
 
-    def say_node(self) -> str:
+    def make_node(self) -> str:
         name = self.one(*NODES, "node4", "remote1")
         number = name[-1] if name in NODES else "7"
         lead = self.one("", "", "", f"{number}: ", f"$id={number} ")
@@ -336,18 +336,18 @@ class Language:
         tail += self.opt(0.3, "utilization", "cpu=4 mem=100") + self.opt(0.1, "description=here")
         return f"node {lead}{name}{kind}{tail}"
 
-    def say_topology(self) -> str:
+    def make_topology(self) -> str:
         devices = [self.one("s1", "s2", "s1,s2", "s3") for _ in range(self.random.randint(1, 3))]
         targets = self.some(
             "node1:", "node2:", "pattern:node.*", "attr:rack=1", 'pattern:"a b"', least=0, most=2
         )
-        said = " ".join(f"{target} {' '.join(devices)}" for target in targets) or " ".join(devices)
+        words = " ".join(f"{target} {' '.join(devices)}" for target in targets) or " ".join(devices)
         made = "\n".join(
             f"primitive {name} stonith:fence_xvm" for name in ("s1", "s2", "s3")
         )  # fmt: skip
-        return f"{made}\nfencing_topology {said}"
+        return f"{made}\nfencing_topology {words}"
 
-    def say_acl(self) -> str:
+    def make_acl(self) -> str:
         role = self.new("r")
         what = (
             'xpath:"//x[@id=\'a\']"', "ref:a", "tag:primitive", "type:primitive", "cib", "status",
@@ -366,10 +366,10 @@ class Language:
         )  # fmt: skip
         return f"role {role} {rules}\n{users}".rstrip()
 
-    def say_tag(self) -> str:
+    def make_tag(self) -> str:
         return f"tag {self.new('x')}{self.one('', '', ':')} {' '.join(self.resources())}"
 
-    def say_alert(self) -> str:
+    def make_alert(self) -> str:
         parts = [f"alert {self.new('z')} {self.one('/x', '/a/b.sh')}"]
         if self.maybe(0.3):
             parts.append(f"attributes {self.params()}")
@@ -385,11 +385,11 @@ class Language:
             parts.append(self.one(f"to {inside}", f"to {{ {inside} }}"))
         return " ".join(parts)
 
-    def say_monitor(self) -> str:
+    def make_monitor(self) -> str:
         interval = self.one("20s", "30", "20s:15s", "1m:2m")
         return f"monitor {self.one(*self.free, *self.grouped, 'nosuch')} {interval}"
 
-    def say_xml(self) -> str:
+    def make_xml(self) -> str:
         name = self.new("q")
         return (
             f'xml <primitive id="{name}" class="ocf" provider="pacemaker" type="Dummy">'
@@ -397,7 +397,7 @@ class Language:
             "</meta_attributes></primitive>"
         )
 
-    def say_shared(self) -> str:
+    def make_shared(self) -> str:
         first, second = self.new("p"), self.new("p")
         self.free += [first, second]
         return self.one(
@@ -411,7 +411,7 @@ class Language:
             f"primitive {second} Dummy operations $id-ref={first}",
         )
 
-    def say_comment(self) -> str:
+    def make_comment(self) -> str:
         name = self.new("p")
         self.free.append(name)
         return f"# a note on {name}\nprimitive {name} Dummy"

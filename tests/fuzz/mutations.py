@@ -443,10 +443,10 @@ CHANGES: Final[tuple[Change, ...]] = (
 def mutated(tree: etree._Element, seed: int, count: int = 1) -> tuple[etree._Element, list[str]]:
     """Return a copy of a document with *count* changes, and what they are."""
     rng = random.Random(seed)
-    copy, told = deepcopy(tree), []
+    copy, applied = deepcopy(tree), []
     for _ in range(60):
         if text := rng.choice(CHANGES)(copy, rng):
-            told.append(text)
-        if len(told) == count:
+            applied.append(text)
+        if len(applied) == count:
             break
-    return copy, told
+    return copy, applied

@@ -140,9 +140,9 @@ def golden(count: int, seed: int) -> Iterator[Case]:
         tree = etree.parse(str(SCHEDULER_CASES / "xml" / f"{name}.xml")).getroot()
         if name not in agreed:
             agreed[name] = not peer.differences(tree, args)
-        changed, told = mutated(tree, number)
-        if told and agreed[name]:
-            yield f"{name} {number}: {', '.join(told)}", changed, args
+        changed, applied = mutated(tree, number)
+        if applied and agreed[name]:
+            yield f"{name} {number}: {', '.join(applied)}", changed, args
 
 
 def shrunk(tree: etree._Element, differs: Callable[[etree._Element], bool]) -> etree._Element:

@@ -23,7 +23,7 @@ class Words:
         self.kinds: Sequence[Callable[[], list[str]]] = [
             value
             for name in sorted(dir(type(self)))
-            if name.startswith("say_") and callable(value := getattr(self, name))
+            if name.startswith("make_") and callable(value := getattr(self, name))
         ]
 
     def line(self) -> list[str]:
@@ -123,7 +123,7 @@ class Words:
 
     # --- resources
 
-    def say_create(self) -> list[str]:
+    def make_create(self) -> list[str]:
         agent = self.one(
             "ocf:pacemaker:Dummy", "ocf:pacemaker:Dummy", "ocf:pacemaker:Stateful",
             "ocf:heartbeat:IPaddr2", "Dummy", "ocf:heartbeat:Nothing", "systemd:haproxy",
@@ -146,35 +146,35 @@ class Words:
         )  # fmt: skip
         return words
 
-    def say_create_again(self) -> list[str]:
-        return self.say_create()
+    def make_create_again(self) -> list[str]:
+        return self.make_create()
 
-    def say_update(self) -> list[str]:
+    def make_update(self) -> list[str]:
         words = ["resource", "update", self.primitive()]
         words += self.opt(0.5, self.one("fake=2", "fake=", "ip=10.0.0.2", "colour=blue"))
         words += ["op", *self.op()] if self.maybe(0.5) else []
         words += ["meta", *self.meta()] if self.maybe(0.4) else []
         return words
 
-    def say_delete(self) -> list[str]:
+    def make_delete(self) -> list[str]:
         return ["resource", self.one("delete", "remove"), self.resource()]
 
-    def say_meta(self) -> list[str]:
+    def make_meta(self) -> list[str]:
         return ["resource", "meta", self.resource(), *self.meta()]
 
-    def say_op(self) -> list[str]:
+    def make_op(self) -> list[str]:
         if self.maybe(0.7):
             return ["resource", "op", "add", self.primitive(), *self.op()]
         if self.maybe():
             return ["resource", "op", self.one("delete", "remove"), "a-monitor-interval-10s"]
         return ["resource", "op", "remove", self.primitive(), *self.op()]
 
-    def say_state(self) -> list[str]:
+    def make_state(self) -> list[str]:
         verb = self.one("enable", "disable", "manage", "unmanage")
         words = ["resource", verb, *{self.resource() for _ in range(self.random.randint(1, 2))}]
         return words + (self.opt(0.3, "--monitor") if verb.endswith("manage") else [])
 
-    def say_group(self) -> list[str]:
+    def make_group(self) -> list[str]:
         match self.random.randrange(5):
             case 0 | 1 | 2:
                 words = ["resource", "group", "add", self.one(*GROUPS), *self.some(*PRIMITIVES)]
@@ -186,16 +186,16 @@ class Words:
             case _:
                 return ["resource", "ungroup", self.one(*GROUPS), *self.opt(0.5, self.primitive())]
 
-    def say_clone(self) -> list[str]:
+    def make_clone(self) -> list[str]:
         words = ["resource", self.one("clone", "promotable"), self.resource()]
         words += self.opt(0.2, self.one("cl", "a"))
         words += self.opt(0.3, self.one("interleave=true", "clone-max=2", "x=y"))
         return words + (["meta", "notify=true"] if self.maybe(0.2) else [])
 
-    def say_unclone(self) -> list[str]:
+    def make_unclone(self) -> list[str]:
         return ["resource", "unclone", self.resource()]
 
-    def say_bundle(self) -> list[str]:
+    def make_bundle(self) -> list[str]:
         if self.maybe(0.5):
             words = ["resource", "bundle", "create", self.one("bu", "bv")]
             words += ["container", self.one("podman", "docker", "rkt", "lxc"), "image=i:1"]
@@ -232,7 +232,7 @@ class Words:
             )
         )
 
-    def say_defaults(self) -> list[str]:
+    def make_defaults(self) -> list[str]:
         words = ["resource", *self.opt(0.4, "op"), "defaults"]
         pairs = self.some("resource-stickiness=1", "timeout=9s", "priority=", "x=y")
         match self.random.randrange(5):
@@ -250,7 +250,7 @@ class Words:
             case _:
                 return [*words, "config", *self.opt(0.5, "--full"), "--no-expire-check"]
 
-    def say_utilization(self) -> list[str]:
+    def make_utilization(self) -> list[str]:
         pairs = self.some("cpu=2", "mem=8", "cpu=", "disk=x")
         if self.maybe():
             return ["resource", "utilization", self.primitive(), *pairs]
@@ -258,7 +258,7 @@ class Words:
 
     # --- constraints
 
-    def say_location(self) -> list[str]:
+    def make_location(self) -> list[str]:
         rsc = self.one(self.resource(), self.resource(), "resource%a", "regexp%a.*", "t1")
         match self.random.randrange(4):
             case 0:
@@ -281,7 +281,7 @@ class Words:
             case _:
                 return ["constraint", "location", self.one("remove", "delete"), "l1"]
 
-    def say_order(self) -> list[str]:
+    def make_order(self) -> list[str]:
         if self.maybe(0.75):
             words = ["constraint", "order", *self.opt(0.3, self.one("start", "promote", "go"))]
             words += [self.resource(), "then", *self.opt(0.3, self.one("start", "stop"))]
@@ -291,7 +291,7 @@ class Words:
             return words + self.opt(0.2, self.one("id=o1", "id=1o"))
         return ["constraint", "order", "remove", *self.some(*PRIMITIVES)]
 
-    def say_colocation(self) -> list[str]:
+    def make_colocation(self) -> list[str]:
         if self.maybe(0.75):
             words = ["constraint", "colocation", "add", *self.opt(0.3, self.one(*ROLES, "boss"))]
             words += [self.resource(), "with", *self.opt(0.3, self.one(*ROLES, "master"))]
@@ -301,7 +301,7 @@ class Words:
             return words + self.opt(0.2, self.one("id=c1", "influence=true", "x=1"))
         return ["constraint", "colocation", "remove", self.resource(), self.resource()]
 
-    def say_set(self) -> list[str]:
+    def make_set(self) -> list[str]:
         kind = self.one("order", "colocation", "ticket")
         words = ["constraint", kind]
         for _ in range(self.random.randint(1, 2)):
@@ -325,23 +325,23 @@ class Words:
             )
         return words
 
-    def say_ticket(self) -> list[str]:
+    def make_ticket(self) -> list[str]:
         if self.maybe(0.8):
             words = ["constraint", "ticket", "add", self.one("T1", "T2", "t t")]
             words += [*self.opt(0.3, self.one(*ROLES)), self.resource()]
             return words + self.opt(0.4, self.one("loss-policy=fence", "loss-policy=x", "id=tk"))
         return ["constraint", "ticket", "remove", "T1", self.resource()]
 
-    def say_constraint_delete(self) -> list[str]:
+    def make_constraint_delete(self) -> list[str]:
         ids = ("l1", "o1", "c1", "r1", "order-a-b-mandatory", "location-a-node1-100", "nosuch")
         return ["constraint", self.one("delete", "remove"), *self.some(*ids, most=2)]
 
-    def say_rule(self) -> list[str]:
+    def make_rule(self) -> list[str]:
         if self.maybe(0.7):
             return ["constraint", "rule", "add", self.one("l1", "l3", "location-a"), *self.rule()]
         return ["constraint", "rule", self.one("delete", "remove"), self.one("r1", "l3-rule")]
 
-    def say_constraint_show(self) -> list[str]:
+    def make_constraint_show(self) -> list[str]:
         kind = self.random.choice(
             (
                 [],
@@ -354,12 +354,12 @@ class Words:
         )
         return ["constraint", *kind, *self.opt(0.6, "--full"), "--all"]
 
-    def say_ref(self) -> list[str]:
+    def make_ref(self) -> list[str]:
         return ["constraint", "ref", self.resource()]
 
     # --- the rest
 
-    def say_stonith(self) -> list[str]:
+    def make_stonith(self) -> list[str]:
         words = [
             "stonith",
             "create",
@@ -371,7 +371,7 @@ class Words:
         words += ["op", *self.op()] if self.maybe(0.3) else []
         return words + (["meta", *self.meta()] if self.maybe(0.2) else [])
 
-    def say_stonith_other(self) -> list[str]:
+    def make_stonith_other(self) -> list[str]:
         match self.random.randrange(4):
             case 0:
                 return ["stonith", "delete", self.one(*DEVICES, "a")]
@@ -387,7 +387,7 @@ class Words:
             case _:
                 return ["stonith", "config", *self.opt(0.5, "--output-format=cmd")]
 
-    def say_level(self) -> list[str]:
+    def make_level(self) -> list[str]:
         target = self.one("node1", "node2", "regexp%node.*", "attrib%site=A", "nowhere")
         match self.random.randrange(6):
             case 0 | 1 | 2:
@@ -407,7 +407,7 @@ class Words:
             case _:
                 return ["stonith", "level", self.one("config", "verify")]
 
-    def say_property(self) -> list[str]:
+    def make_property(self) -> list[str]:
         if self.maybe(0.7):
             pairs = self.some(
                 "stonith-enabled=false", "batch-limit=3", "batch-limit=x", "cluster-delay=9s",
@@ -417,7 +417,7 @@ class Words:
             return ["property", "set", *pairs]
         return ["property", "unset", *self.some("batch-limit", "stonith-enabled", "nosuch")]
 
-    def say_node(self) -> list[str]:
+    def make_node(self) -> list[str]:
         match self.random.randrange(4):
             case 0 | 1:
                 return ["node", "attribute", self.node(), *self.some("site=A", "site=", "x=1")]
@@ -426,7 +426,7 @@ class Words:
             case _:
                 return ["node", self.one("maintenance", "unmaintenance"), self.node()]
 
-    def say_tag(self) -> list[str]:
+    def make_tag(self) -> list[str]:
         match self.random.randrange(4):
             case 0 | 1:
                 return ["tag", "create", self.one(*TAGS, "1t"), *self.some(*PRIMITIVES, "g", "t1")]
@@ -438,7 +438,7 @@ class Words:
             case _:
                 return ["tag", self.one("delete", "remove", "config"), self.one(*TAGS)]
 
-    def say_acl(self) -> list[str]:
+    def make_acl(self) -> list[str]:
         permission = [
             self.one("read", "write", "deny", "eat"),
             self.one("xpath", "id"),
@@ -477,7 +477,7 @@ class Words:
                     return ["acl", "permission", "add", self.one("r1", "r9"), *permission]
                 return ["acl", "permission", "delete", self.one("r1-read", "r1-write", "x")]
 
-    def say_alert(self) -> list[str]:
+    def make_alert(self) -> list[str]:
         match self.random.randrange(6):
             case 0 | 1:
                 words = ["alert", "create", *self.opt(0.8, "path=/x"), *self.opt(0.4, "id=al")]
@@ -510,7 +510,7 @@ class Words:
                 ]
                 return words + (["value=w"] if words[2] == "update" else [])
 
-    def say_show(self) -> list[str]:
+    def make_show(self) -> list[str]:
         return self.random.choice(
             (
                 ["resource", "config", "--output-format=json"],

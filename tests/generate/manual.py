@@ -163,8 +163,8 @@ def _see(names: Iterable[str]) -> Iterator[str]:
 
 def _noun(tree: Tree, noun: str, command: click.Command) -> Iterator[str]:
     yield from _section("NAME")
-    said = dict(tree.words(tree.root))[noun].rstrip(".")
-    yield f"pcsx\\-{text_of(noun)} \\- {text_of(said[:1].lower() + said[1:])}"
+    meaning = dict(tree.words(tree.root))[noun].rstrip(".")
+    yield f"pcsx\\-{text_of(noun)} \\- {text_of(meaning[:1].lower() + meaning[1:])}"
     yield from _section("SYNOPSIS")
     is_level = isinstance(command, click.Group)
     usage = "COMMAND ..." if is_level else str(getattr(command, "usage_text", "[OPTION]..."))
@@ -215,11 +215,11 @@ def _language() -> Iterator[str]:
         "alternatives, ... means repeated."
     )
     yield from _section("DEFINITIONS")
-    for name, said in DEFINITIONS.items():
+    for name, meaning in DEFINITIONS.items():
         yield f'.SS "{text_of(name)}"'
-        yield f"\\fB{text_of(name)}\\fR {text_of(said.usage)}"
-        older = " An older keyword, which is accepted but not printed." if said.older else ""
-        yield from _paragraphs(said.text + older + "\n\n\b\nExample:\n    " + said.example)
+        yield f"\\fB{text_of(name)}\\fR {text_of(meaning.usage)}"
+        older = " An older keyword, which is accepted but not printed." if meaning.older else ""
+        yield from _paragraphs(meaning.text + older + "\n\n\b\nExample:\n    " + meaning.example)
     yield from _section("WORDS")
     yield from _items(
         [

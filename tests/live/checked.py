@@ -54,7 +54,7 @@ def answers(cluster: Cluster) -> bool:
 
 def results(cluster: Cluster) -> list[str]:
     """Return the results of all network checks on all nodes."""
-    tree = Cib.from_bytes(cluster.told()["cib"].encode()).tree
+    tree = Cib.from_bytes(cluster.raw_status()["cib"].encode()).tree
     return tree.xpath("status//nvpair[starts-with(@name, '#check-')]/@value")
 
 

@@ -87,7 +87,7 @@ class Cluster:
         ran = self.pcsx("status --json", at, check=False)
         return dict(json.loads(ran.out)["data"]) if ran.status == 0 else {}
 
-    def told(self, at: Machine | None = None) -> dict[str, Any]:
+    def raw_status(self, at: Machine | None = None) -> dict[str, Any]:
         """Return what a daemon answers itself, without a command's own time; or nothing."""
         socket = (at or self.anyone).path("/run/pcsx/pcsx.sock")
         try:
@@ -98,10 +98,10 @@ class Cluster:
 
     def online(self, at: Machine | None = None) -> set[str]:
         """Return the names of the nodes that are online, none without quorum or a DC."""
-        told = self.told(at)
-        if not told or not told["cluster"]["quorate"] or not told["cluster"]["dc"]:
+        answer = self.raw_status(at)
+        if not answer or not answer["cluster"]["quorate"] or not answer["cluster"]["dc"]:
             return set()
-        return {node["name"] for node in told["nodes"] if node["online"]}
+        return {node["name"] for node in answer["nodes"] if node["online"]}
 
     def wait_online(self, count: int, within_s: float = 60, at: Machine | None = None) -> None:
         """Wait until *count* nodes are online."""
@@ -113,7 +113,7 @@ class Cluster:
 
     def dc(self) -> Machine:
         """Return the machine whose node is the DC."""
-        return self.lab[self.told()["cluster"]["dc"]]
+        return self.lab[self.raw_status()["cluster"]["dc"]]
 
     def where(self, resource: str, at: Machine | None = None) -> list[str]:
         """Return the nodes on which *resource* runs by the status."""

@@ -41,8 +41,8 @@ class Powered(Cluster):
         """Return the newest fencing of *target* on record."""
         # One that has just come back may not know yet how it was ended.
         witness = next(m for m in self.lab.machines if m.is_on and m.name != target)
-        told = json.loads(self.pcsx(f"stonith history show {target} --json", witness).out)
-        return dict(told["data"][0])
+        history = json.loads(self.pcsx(f"stonith history show {target} --json", witness).out)
+        return dict(history["data"][0])
 
 
 @contextmanager

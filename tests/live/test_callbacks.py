@@ -104,7 +104,7 @@ attrd_updater -Q
 
 
 @pytest.fixture(scope="module")
-def told() -> Iterator[tuple[dict[str, str], dict[str, str]]]:
+def environments() -> Iterator[tuple[dict[str, str], dict[str, str]]]:
     if reason := absent():
         pytest.skip(reason)
     with Lab(2) as lab:
@@ -149,9 +149,9 @@ def parted(output: str) -> dict[str, str]:
 
 @pytest.mark.gate
 def test_each_call_prints_and_ends_as_the_fields_own(
-    told: tuple[dict[str, str], dict[str, str]],
+    environments: tuple[dict[str, str], dict[str, str]],
 ) -> None:
-    ours, theirs = told
+    ours, theirs = environments
     other = {
         call: (ours.get(call), text) for call, text in theirs.items() if ours.get(call) != text
     }

@@ -44,7 +44,7 @@ def pid_of(machine: Machine, words: str) -> int:
     return next((pid for pid, line in machine.processes().items() if words in line), 0)
 
 
-def told(machine: Machine) -> list[dict]:
+def events_of(machine: Machine) -> list[dict]:
     """Return the messages and changes that the machine's programs were told of."""
     lines = (machine.place / "program.log").read_text().splitlines()
     return [json.loads(line) for line in lines if line.startswith("{")]
@@ -52,7 +52,7 @@ def told(machine: Machine) -> list[dict]:
 
 def nodes_in(machine: Machine) -> list[int]:
     """Return the nodes of the group's members, as the machine's program knows them."""
-    changes = [line["members"] for line in told(machine) if "members" in line]
+    changes = [line["members"] for line in events_of(machine) if "members" in line]
     return [node for node, _ in changes[-1]] if changes else []
 
 
@@ -65,18 +65,22 @@ def test_killed_programs_and_bridges_leave_their_group(lab: Lab):
     os.kill(pid_of(second, str(CLIENT)), signal.SIGKILL)
     for machine in (first, third):
         until(lambda m=machine: nodes_in(m) == [1, 3], 10, "a killed program has left")
-        assert told(machine)[-1]["reasons"] == [DIED]
+        assert events_of(machine)[-1]["reasons"] == [DIED]
 
     os.kill(pid_of(third, "pcsx corosync"), signal.SIGKILL)
     until(lambda: nodes_in(first) == [1], 10, "programs of a killed bridge have left")
-    assert told(first)[-1]["reasons"] == [NODE_LOST]
+    assert events_of(first)[-1]["reasons"] == [NODE_LOST]
     until(lambda: not pid_of(third, str(CLIENT)), 10, "its program learns that, and ends")
 
     start(second)
     start(third, messages=5)
     until(lambda: nodes_in(first) == [1, 2, 3], 30, "both are back")
     for machine in (first, second):
-        until(lambda m=machine: sum(line.get("node") == 3 for line in told(m)) == 5, 10, "messages")
+        until(
+            lambda m=machine: sum(line.get("node") == 3 for line in events_of(m)) == 5,
+            10,
+            "messages",
+        )
 
 
 def test_libsam_restarts_a_program_that_hangs(lab: Lab):

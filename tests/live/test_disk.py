@@ -48,7 +48,11 @@ def test_a_full_disk_costs_one_node_its_vote_until_there_is_room(small: Cluster)
         if "No space left" in log_of(victim):
             break
     assert "No space left" in log_of(victim), "a full disk is told"
-    until(lambda: small.told(others[0])["cluster"]["dc"] not in ("", victim.name), 30, "another DC")
+    until(
+        lambda: small.raw_status(others[0])["cluster"]["dc"] not in ("", victim.name),
+        30,
+        "another DC",
+    )
     change(others[0], "still here")
     assert "disk failed" in small.pcsx("ring status", victim).out
     time.sleep(6)

@@ -109,7 +109,7 @@ def test_a_slow_bmc_is_waited_for(made: Powered):
     assert not victim.is_on
 
 
-def is_told_waiting(made: Powered, victim: Machine, reason: str) -> None:
+def is_shown_waiting(made: Powered, victim: Machine, reason: str) -> None:
     """Check that every node that is on, bar *victim*, tells what the address waits for, and why.
 
     *reason* is a pattern: each agent has words of its own.
@@ -140,7 +140,7 @@ def serving(made: Powered) -> list[str]:
 
 def failed(made: Powered, victim: Machine) -> bool:
     """Return whether a fencing of *victim* has failed since it was lost."""
-    fencing = made.told(next(m for m in made.lab.machines if m.is_on and m is not victim))
+    fencing = made.raw_status(next(m for m in made.lab.machines if m.is_on and m is not victim))
     return bool(fencing) and any(
         case["target"] == victim.name for case in fencing["cluster"]["fencing"]["failed"]
     )
@@ -154,7 +154,7 @@ def test_a_lie_about_a_node_that_lives_on_recovers_nothing_until_it_is_cut_off(m
     made.settle()
     victim.run("kill -9 $(cat /run/nginx/nginx.pid)")
     until(lambda: failed(made, victim), 60, "the fencing was not believed")
-    is_told_waiting(made, victim, "still heard")
+    is_shown_waiting(made, victim, "still heard")
     assert victim.init == life and victim.holds(SERVICE) and not elsewhere(made, victim)
     made.bmcs[victim.name].heal()
     until(lambda: victim.init != life and serving(made), 60, "recovered once it was cut off")
@@ -171,11 +171,11 @@ def test_nobody_takes_the_address_before_a_slow_bmc_has_cut_its_holder_off(made:
     until(
         lambda: any(
             case["target"] == victim.name
-            for case in made.told(survivor)["cluster"]["fencing"]["open"]
+            for case in made.raw_status(survivor)["cluster"]["fencing"]["open"]
         ),
         30, "its fencing is under way",
     )  # fmt: skip
-    is_told_waiting(made, victim, "Its fencing is under way")
+    is_shown_waiting(made, victim, "Its fencing is under way")
     until(lambda: victim.init != life or elsewhere(made, victim), 60, "it is cut off")
     assert not elsewhere(made, victim)
     until(lambda: serving(made), 60, "recovered")
@@ -187,7 +187,7 @@ def test_nothing_is_recovered_from_a_node_whose_bmc_hangs_until_it_answers(made:
     victim.power_off()
     until(lambda: failed(made, victim), 60, "fencing has failed")
     assert not elsewhere(made, victim)
-    is_told_waiting(made, victim, rf"Its fencing failed .*: ipmi-{victim.name}: \w+: \S")
+    is_shown_waiting(made, victim, rf"Its fencing failed .*: ipmi-{victim.name}: \w+: \S")
     made.bmcs[victim.name].thaw()
     until(lambda: serving(made), 90, "recovered after all")
 
@@ -222,7 +222,7 @@ def test_a_bmc_that_cannot_be_used_recovers_nothing_until_it_can_or_a_person_vou
         lambda: made.history(victim.name)["began_s"] >= int(begun) and failed(made, victim), 60,
         "the cluster's own fencing has begun",
     )  # fmt: skip
-    is_told_waiting(made, victim, reason)
+    is_shown_waiting(made, victim, reason)
     assert not elsewhere(made, victim)
     if by_hand:
         made.pcsx(f"stonith confirm {victim.name} --force", survivor)
@@ -273,9 +273,9 @@ def test_an_agent_that_ends_badly_fences_nobody_and_the_reason_is_told_without_s
 
 def test_a_test_asks_every_device_from_every_node_and_cuts_nothing(made: Powered):
     before = list(made.lab.power_log)
-    told = json.loads(made.pcsx("stonith test --json").out)["data"]
-    assert {(each["from"], each["target"]) for each in told} == {
+    results = json.loads(made.pcsx("stonith test --json").out)["data"]
+    assert {(each["from"], each["target"]) for each in results} == {
         (one.name, two.name) for one in made.lab.machines for two in made.lab.machines
     }
-    assert all(each["ok"] and each["state"] == "on" for each in told)
+    assert all(each["ok"] and each["state"] == "on" for each in results)
     assert made.lab.power_log == before

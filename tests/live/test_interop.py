@@ -25,14 +25,14 @@ def made() -> Iterator[Cluster]:
 
 def ours(cluster: Cluster) -> dict[str, object]:
     """Return what `pcsx status` tells: who is online, and what runs where."""
-    told = cluster.status()
+    shown = cluster.status()
     places: dict[str, list[str]] = {}
-    for one in _leaves(told["resources"]):
+    for one in _leaves(shown["resources"]):
         places.setdefault(one["id"].split(":")[0], []).extend(one["nodes"])
     return {
-        "online": sorted(n["name"] for n in told["nodes"] if n["online"] and not n["standby"]),
-        "standby": sorted(n["name"] for n in told["nodes"] if n["standby"]),
-        "offline": sorted(n["name"] for n in told["nodes"] if not n["online"]),
+        "online": sorted(n["name"] for n in shown["nodes"] if n["online"] and not n["standby"]),
+        "standby": sorted(n["name"] for n in shown["nodes"] if n["standby"]),
+        "offline": sorted(n["name"] for n in shown["nodes"] if not n["online"]),
         "places": {id: sorted(nodes) for id, nodes in sorted(places.items())},
     }
 

@@ -130,7 +130,7 @@ def start_again(made: Cluster, machine: Machine) -> None:
 
 def kill_dc(made: Cluster) -> None:
     """End the DC's daemon in the middle of it all."""
-    dc = made.told().get("cluster", {}).get("dc")
+    dc = made.raw_status().get("cluster", {}).get("dc")
     victim = made.lab[dc] if dc else made.lab.machines[0]
     strike_daemons(victim, signal.SIGKILL)
     time.sleep(1)
@@ -141,7 +141,7 @@ def kill_dc(made: Cluster) -> None:
 
 def cut_dc(made: Cluster) -> None:
     """Part the DC from the others, though its client still reaches it, and mend that."""
-    dc = made.told().get("cluster", {}).get("dc")
+    dc = made.raw_status().get("cluster", {}).get("dc")
     one = made.lab[dc] if dc else made.lab.machines[0]
     made.lab.partition([one], [each for each in made.lab.machines if each is not one])
     time.sleep(2)
@@ -162,12 +162,12 @@ def test_what_clients_see_through_kills_and_cuts_is_one_order_of_changes(
     made.wait_online(3)
     clients = Clients(made)
     for strike in (kill_dc, cut_dc, kill_all):
-        told = clients.acknowledged()
-        until(lambda told=told: clients.acknowledged() > told + 25, 60, "changes")
+        before = clients.acknowledged()
+        until(lambda before=before: clients.acknowledged() > before + 25, 60, "changes")
         strike(made)
         made.wait_online(3, 90)
-    told = clients.acknowledged()
-    until(lambda: clients.acknowledged() > told + 12, 60, "changes after all of it")
+    before = clients.acknowledged()
+    until(lambda: clients.acknowledged() > before + 12, 60, "changes after all of it")
     history = clients.end()
     history += last_reads(made, {each.key for each in history})
     figure("3 nodes", "operations of clients, explained by one order", str(len(history)))

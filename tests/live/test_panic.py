@@ -65,8 +65,8 @@ def test_a_panic_is_out_of_the_view_at_once_and_fenced_without_waiting(
         assert refused.status == 1 and "this is not a crash kernel" in refused.err
         assert len(made.online(others[0])) == 3
 
-        said = victim.path("/etc/pcsx/panic.sh")
-        said.write_bytes(SCRIPT.read_bytes())
+        hook = victim.path("/etc/pcsx/panic.sh")
+        hook.write_bytes(SCRIPT.read_bytes())
         lab.power_log.clear()
         strike_daemons(victim, signal.SIGKILL)
         assert len(made.online(others[0])) == 3, "silence tells nothing yet"
@@ -88,5 +88,7 @@ def test_a_panic_is_out_of_the_view_at_once_and_fenced_without_waiting(
         figure("kernel panic", "fencing asked after", fenced)
         until(lambda: any(machine.holds("10.79.0.200") for machine in others), 60, "the takeover")
         figure("kernel panic", "address taken over after", time.time() - began)
-        told = json.loads(made.pcsx("stonith history --json", others[0], check=False).out or "{}")
-        assert told.get("ok"), "the fencing is on record"
+        history = json.loads(
+            made.pcsx("stonith history --json", others[0], check=False).out or "{}"
+        )
+        assert history.get("ok"), "the fencing is on record"

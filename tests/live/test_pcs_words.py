@@ -253,7 +253,7 @@ def configuration(path: Path) -> bytes:
     return text
 
 
-def said(text: str) -> list[str]:
+def lines_of(text: str) -> list[str]:
     return sorted(" ".join(line.split()) for line in text.splitlines() if line.strip())
 
 
@@ -268,16 +268,16 @@ def test_each_word_does_and_says_what_pcs_does(
         words = shlex.split(line)
         own.write_bytes(peers.read_bytes())
         before = configuration(own)
-        theirs_said = theirs(["-f", str(peers), *words])
+        theirs_ran = theirs(["-f", str(peers), *words])
         status = cli.run(["-f", str(own), *words])
         printed = capsys.readouterr()
-        if (status == 0) != (theirs_said["status"] == 0):
-            faults.append(f"{line}: status {status}: {theirs_said} / {printed}")
+        if (status == 0) != (theirs_ran["status"] == 0):
+            faults.append(f"{line}: status {status}: {theirs_ran} / {printed}")
         elif status:
             if not printed.err.strip() or configuration(own) != before:
                 faults.append(f"{line}: refused without a word, or a change: {printed}")
-        elif said(printed.out) != said(theirs_said["out"]):
-            faults.append(f"{line}: {theirs_said['out']!r} / {printed.out!r}")
+        elif lines_of(printed.out) != lines_of(theirs_ran["out"]):
+            faults.append(f"{line}: {theirs_ran['out']!r} / {printed.out!r}")
         elif configuration(own) != configuration(peers):
             faults.append(f"{line}: {configuration(peers)!r} / {configuration(own)!r}")
     assert faults == []
@@ -298,9 +298,9 @@ def test_agents_are_listed_and_described_as_pcs_does(
     theirs: Theirs, capsys: pytest.CaptureFixture[str]
 ) -> None:
     for line, fits in LISTS.items():
-        peers = set(said(theirs(line.split())["out"]))
+        peers = set(lines_of(theirs(line.split())["out"]))
         assert cli.run(line.split()) == 0
-        own = set(said(capsys.readouterr().out))
+        own = set(lines_of(capsys.readouterr().out))
         assert peers and fits(peers, own), (line, peers ^ own)
     for line in (
         "resource describe ocf:pacemaker:Stateful",

@@ -55,8 +55,8 @@ def agree(made: Cluster) -> bool:
     ran = [machine.run(f"{PCSX} ring status --json", check=False) for machine in made.lab.machines]
     if any(each.status for each in ran):
         return False
-    told = [json.loads(each.out)["data"]["view"] for each in ran]
-    return all(told) and len({tuple(view) for view in told}) == 1
+    shown = [json.loads(each.out)["data"]["view"] for each in ran]
+    return all(shown) and len({tuple(view) for view in shown}) == 1
 
 
 def at_rest(made: Cluster) -> dict[str, Any]:
@@ -70,8 +70,8 @@ def at_rest(made: Cluster) -> dict[str, Any]:
 
 def drops(machine: Machine) -> dict[str, int]:
     """Return how many packets the heart of *machine* has dropped, by their reason."""
-    told = json.loads(machine.run(f"{PCSX} ring stats --json").out)["data"]
-    return dict(told["drop"])
+    shown = json.loads(machine.run(f"{PCSX} ring stats --json").out)["data"]
+    return dict(shown["drop"])
 
 
 def wire(lab: Lab, *words: str, at: str = "") -> int:
@@ -91,10 +91,10 @@ def spoil(machine: Machine) -> None:
         spoilt = ledger.replica.cib.edited(lambda tree: set_property(tree, "spoilt", "1"))
         ledger.replica._committed = spoilt
         other = ledger.snapshot()
-        told = json.loads(meta.read_bytes())
-        told["sha256"] = hashlib.sha256(other).hexdigest()
+        shown = json.loads(meta.read_bytes())
+        shown["sha256"] = hashlib.sha256(other).hexdigest()
         file.write_bytes(other)
-        meta.write_text(json.dumps(told, sort_keys=True))
+        meta.write_text(json.dumps(shown, sort_keys=True))
 
 
 def log_of(machine: Machine) -> str:
@@ -107,8 +107,8 @@ def test_the_key_changes_under_load_without_a_change_of_view(three: Cluster):
     writers = Writers(three, "rotated")
     until(lambda: len(writers.acknowledged) > 3, 60, "writes")
     three.pcsx("cluster authkey rotate --wait")
-    told = len(writers.acknowledged)
-    until(lambda: len(writers.acknowledged) > told + 3, 60, "writes under the other key")
+    count = len(writers.acknowledged)
+    until(lambda: len(writers.acknowledged) > count + 3, 60, "writes under the other key")
     writers.end()
     assert views(three) == before
     assert three.lab.power_log == []
@@ -121,8 +121,8 @@ def test_a_nodes_own_key_changes_under_load_without_a_change_of_view(three: Clus
     writers, old = Writers(three, "rekeyed"), identity.read_bytes()
     until(lambda: len(writers.acknowledged) > 3, 60, "writes")
     three.pcsx(f"cluster nodekey rotate {chosen.name}")
-    told = len(writers.acknowledged)
-    until(lambda: len(writers.acknowledged) > told + 3, 60, "writes under the other key")
+    shown = len(writers.acknowledged)
+    until(lambda: len(writers.acknowledged) > shown + 3, 60, "writes under the other key")
     writers.end()
     assert identity.read_bytes() != old
     assert views(three) == before and three.lab.power_log == []
@@ -198,13 +198,13 @@ def test_who_is_left_out_for_a_one_way_link_is_told_why(three: Cluster):
     sizes = {machine.name: len(log_of(machine)) for machine in three.lab.machines}
     three.lab.one_way(one, other)
 
-    def told() -> list[str]:
+    def reported() -> list[str]:
         words = r"EXCLUDED (?:no path both ways to all of|n\d does not hear) [n\d ]+"
         texts = [log_of(machine)[sizes[machine.name] :] for machine in three.lab.machines]
         return [found[0] for text in texts if (found := re.search(words, text))]
 
     try:
-        until(told, 30, "the reason")
+        until(reported, 30, "the reason")
         until(lambda: bool(three.lab.power_log), 30, "fencing of the one left out")
     finally:
         three.lab.open_ways()

@@ -80,8 +80,8 @@ class Node:
         return done.stdout
 
     def failures(self, resource: str) -> list[dict[str, Any]]:
-        told = json.loads(self.pcsx(f"resource failcount show {resource} --json"))
-        return list(told["data"])
+        shown = json.loads(self.pcsx(f"resource failcount show {resource} --json"))
+        return list(shown["data"])
 
     def state(self, unit: str) -> str:
         return self.run(f"systemctl is-active {unit}").stdout.strip()
@@ -261,8 +261,8 @@ def test_the_page_for_the_wall_is_read_only_and_keeps_its_link(node: Node):
 
 @pytest.mark.parametrize("unit", HARDENED)
 def test_units_without_root_are_hardened(node: Node, unit: str):
-    told = node.run(f"systemd-analyze security --threshold=30 {unit}")
-    assert told.returncode == 0, told.stdout
+    shown = node.run(f"systemd-analyze security --threshold=30 {unit}")
+    assert shown.returncode == 0, shown.stdout
 
 
 def test_exporter_and_timer_give_roots_metrics_with_access_lists_on(node: Node):

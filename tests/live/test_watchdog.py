@@ -47,12 +47,12 @@ class Dog:
         pipe = os.open(self._pipe, os.O_RDONLY | os.O_NONBLOCK)
         petted: float | None = None
         while not self._over.wait(0.02):
-            said = b""
+            received = b""
             if select.select([pipe], [], [], 0)[0]:
                 with contextlib.suppress(BlockingIOError):
-                    said = os.read(pipe, 4096)
-            if said:
-                petted = None if said.endswith(b"V") else time.time()
+                    received = os.read(pipe, 4096)
+            if received:
+                petted = None if received.endswith(b"V") else time.time()
             if not self.machine.is_on:
                 petted = None
             elif petted is not None and time.time() - petted > TIMEOUT_S:
@@ -103,8 +103,8 @@ def test_a_machine_that_is_cut_off_is_ended_by_its_watchdog_and_then_replaced(
     assert bitten < taken and seen.doubled == []
     figure("cable cut, watchdogs only", "reset by its watchdog", bitten - cut)
     figure("cable cut, watchdogs only", "address taken over", taken - cut)
-    told = json.loads(cluster.pcsx(f"stonith history show {victim.name} --json", others[0]).out)
-    assert (told["data"][0]["verdict"], told["data"][0]["device"]) == ("done", "watchdog")
+    output = json.loads(cluster.pcsx(f"stonith history show {victim.name} --json", others[0]).out)
+    assert (output["data"][0]["verdict"], output["data"][0]["device"]) == ("done", "watchdog")
 
     second = cluster.dc()
     os.kill(brain_of(second), 19)
@@ -163,8 +163,8 @@ def _with_python(root: Path) -> None:
     ]
     linked = set()
     for file in (Path(binary), *extensions):
-        told = subprocess.run(["ldd", str(file)], capture_output=True, text=True).stdout
-        linked |= {word for word in told.split() if word.startswith("/")}
+        output = subprocess.run(["ldd", str(file)], capture_output=True, text=True).stdout
+        linked |= {word for word in output.split() if word.startswith("/")}
     for library in linked:
         (root / library[1:]).parent.mkdir(parents=True, exist_ok=True)
         shutil.copy(library, root / library[1:])
@@ -197,8 +197,8 @@ def test_a_kernels_watchdog_is_timed_petted_disarmed_and_bites_when_its_holder_e
         ["sh", str(EMULATOR), str(tmp_path), str(program)],
         capture_output=True, text=True, timeout=400,
     )  # fmt: skip
-    told = ran.stdout + ran.stderr
-    assert "WD armed for 5000" in told, told
-    assert "WD disarmed and alive" in told and "WD petted and alive" in told, told
+    output = ran.stdout + ran.stderr
+    assert "WD armed for 5000" in output, output
+    assert "WD disarmed and alive" in output and "WD petted and alive" in output, output
     assert ran.returncode == 0, "the machine was reset once nobody petted it"
     figure("an emulated machine's own watchdog", "armed, disarmed, bitten", time.time() - began)

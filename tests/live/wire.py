@@ -81,11 +81,11 @@ def damaged(frame: bytes, chance: random.Random) -> bytes:
     return bytes(head) + payload
 
 
-def play(told: Iterator[bytes], seconds: float, rate: float) -> int:
+def play(packets: Iterator[bytes], seconds: float, rate: float) -> int:
     """Send frames by the plug of the machine that each is for, so many a second."""
     plugs: dict[int, socket.socket] = {}
     began, sent = time.time(), 0
-    for frame in told:
+    for frame in packets:
         now = time.time()
         if now > began + seconds:
             break
@@ -132,8 +132,8 @@ def mdns(address: str, seconds: float, rate: float) -> int:
         record = service + struct.pack(">HHIH", 12, 1, 4500, len(name)) + name
         target = struct.pack(">HHH", 0, 0, 5450) + b"\x06forged\x05local\x00"
         where = name + struct.pack(">HHIH", 33, 0x8001, 4500, len(target)) + target
-        told = struct.pack(">6H", 0, 0x8400, 0, 2, 0, 0) + record + where
-        sender.sendto(told, ("224.0.0.251", 5353))
+        packet = struct.pack(">6H", 0, 0x8400, 0, 2, 0, 0) + record + where
+        sender.sendto(packet, ("224.0.0.251", 5353))
         sent += 1
         ahead_s = sent / rate - (time.time() - began)
         if ahead_s > 0.002:

@@ -79,15 +79,15 @@ def test_access_lists_hold_for_whoever_asks_at_the_socket(
         capsys.readouterr()
         with _as_user(user):
             status = cli.run(words.split())
-        told = capsys.readouterr()
-        return status, told.out + told.err
+        printed = capsys.readouterr()
+        return status, printed.out + printed.err
 
     for words in ("node attribute n1 site=B", "property set batch-limit=4", "acl config"):
         assert asked("root", words)[0] == 0  # and all that it needs is loaded while it may be read
     asked("root", "stonith fence nosuch")
     assert asked("nobody", "node attribute n1 site=A")[0] == 0
-    status, told = asked("nobody", "property set batch-limit=3")
-    assert status == 4 and "nobody may not" in told, told
+    status, printed = asked("nobody", "property set batch-limit=3")
+    assert status == 4 and "nobody may not" in printed, printed
     assert "looks" in asked("nobody", "acl config")[1]
     assert "looks" not in asked("daemon", "acl config")[1]
     assert asked("nobody", "stonith fence n2")[0] == 4

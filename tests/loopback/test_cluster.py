@@ -19,8 +19,8 @@ def test_any_node_answers_and_takes_changes(cluster: Town):
     ran = cluster.run("n2", "resource", "create", "d", "ocf:pcsx:dummy", "--wait=30")
     assert ran.returncode == 0, ran.stderr + cluster.logs()
     assert re.search(r"Resource 'd' is running on: n[123]\.", ran.stderr)
-    told = {at: cluster.json(at, "status")["resources"] for at in ("n1", "n2", "n3")}
-    assert told["n1"] == told["n2"] == told["n3"]
+    shown = {at: cluster.json(at, "status")["resources"] for at in ("n1", "n2", "n3")}
+    assert shown["n1"] == shown["n2"] == shown["n3"]
     blocked = "resource create e ocf:pcsx:dummy fail=start op start on-fail=block --wait=30"
     ran = cluster.run("n2", *blocked.split())
     assert ran.returncode == 1

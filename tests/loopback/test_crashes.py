@@ -51,8 +51,8 @@ def crash(cluster: Town, at: str) -> None:
 
 def node_problems(cluster: Town, at: str, name: str) -> list[str]:
     """Return what *at* says of the node *name*."""
-    told: Any = cluster.json(at, "status")["problems"]
-    return [each["text"] for each in told if each["text"].startswith(f"Node {name} ")]
+    found: Any = cluster.json(at, "status")["problems"]
+    return [each["text"] for each in found if each["text"].startswith(f"Node {name} ")]
 
 
 def held_out(cluster: Town, at: str, name: str) -> str:

@@ -68,7 +68,7 @@ def test_a_setting_comes_from_the_file_the_environment_and_options_in_rising_ord
 
 
 @pytest.mark.parametrize(
-    ("text", "told"),
+    ("text", "message"),
     [
         ("naem = 'n1'\n", "naem"),
         ("port = 'x'\n", "port must be a whole number, not 'x'"),
@@ -76,13 +76,13 @@ def test_a_setting_comes_from_the_file_the_environment_and_options_in_rising_ord
         ("name = \n", "Invalid value"),
     ],
 )
-def test_wrong_settings_are_told_and_the_exit_status_is_2(text: str, told: str, tmp_path: Path):
+def test_wrong_settings_are_told_and_the_exit_status_is_2(text: str, message: str, tmp_path: Path):
     file = tmp_path / "pcsx.toml"
     file.write_text(text)
     running = daemon(tmp_path, "--config", str(file))
     out, _ = running.communicate(timeout=60)
     assert running.returncode == 2
-    assert told in out and "Traceback" not in out
+    assert message in out and "Traceback" not in out
 
 
 def test_a_lobby_waits_for_an_address_that_comes_late(tmp_path: Path):

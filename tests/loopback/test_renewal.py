@@ -12,13 +12,13 @@ from tests.loopback.conftest import Town
 pytestmark = pytest.mark.gate
 
 
-def told(town: Town, at: str, pattern: str, tries: int = 300) -> None:
+def wait_for_text(town: Town, at: str, pattern: str, tries: int = 300) -> None:
     """Wait until the daemon *at* has said what *pattern* finds."""
     for _ in range(tries):
         if re.search(pattern, town[at].log.read_text()):
             return
         time.sleep(0.1)
-    raise AssertionError(f"{at} never said {pattern}\n{town.logs()}")
+    raise AssertionError(f"{at} never logged {pattern}\n{town.logs()}")
 
 
 def test_a_lone_survivor_begins_anew_and_the_others_come_over(cluster: Town):
@@ -42,7 +42,7 @@ def test_a_lone_survivor_begins_anew_and_the_others_come_over(cluster: Town):
     # Two of three, of the older lineage: they have its quorum, and must yield all the same.
     cluster.start("n2", "n3")
     for name in ("n2", "n3"):
-        told(cluster, name, "begun anew without this node; it is stopped")
+        wait_for_text(cluster, name, "begun anew without this node; it is stopped")
         ran = cluster.run(name, "status")
         assert "pcsx cluster rejoin" in ran.stderr, ran.stderr
         ran = cluster.run(name, "cluster", "rejoin", "--yes", "--wait=60")
@@ -68,7 +68,7 @@ def test_a_node_that_was_taken_out_finds_itself_in_the_lobby(cluster: Town):
             break
         time.sleep(0.1)
     cluster.start("n3")
-    told(cluster, "n3", "removed from web: its state was moved away, back in the lobby")
+    wait_for_text(cluster, "n3", "removed from web: its state was moved away, back in the lobby")
     token = cluster.json("n1", "cluster", "token")["token"]
     ran = cluster.run("n3", "cluster", "join", token)
     assert ran.returncode == 0, ran.stderr + cluster.logs()

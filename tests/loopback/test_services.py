@@ -127,10 +127,10 @@ def typed(
 def test_each_command_does_what_it_says_and_each_misuse_is_one_clear_message(
     cluster: Town, typed: Typed
 ) -> None:
-    for command, said, key in rows(GOOD):
+    for command, expected, key in rows(GOOD):
         words = command.split()
         status, out, err = typed(*words)
-        assert status == 0 and said in out, (command, out, err)
+        assert status == 0 and expected in out, (command, out, err)
         status, out, err = typed("--json", *words)
         plain = json.loads(out)
         assert status == 0 and plain["ok"] and plain["exit"] == 0, (command, plain)
@@ -156,18 +156,21 @@ def test_each_command_does_what_it_says_and_each_misuse_is_one_clear_message(
     assert typed("cluster", "link", "status")[1].count("link") == 2
 
     before = typed("cluster", "cib")[1]
-    said_else = []
-    for command, said in rows(BAD):
+    different = []
+    for command, expected in rows(BAD):
         words = command.split()
         status, out, err = typed(*words)
-        if status != 1 or said not in err:
-            said_else.append((command, status, err))
+        if status != 1 or expected not in err:
+            different.append((command, status, err))
             continue
         assert err.count("Error:") == 1 and not out, (command, err)
         status, out, err = typed("--json", *words)
         plain = json.loads(out)
-        assert status == plain["exit"] == 1 and said in json.dumps(plain["error"]), (command, plain)
-    assert not said_else
+        assert status == plain["exit"] == 1 and expected in json.dumps(plain["error"]), (
+            command,
+            plain,
+        )
+    assert not different
     assert typed("cluster", "cib")[1] == before
 
     status, _, err = typed("store", "set", "view.shared.x", "\udcff")
@@ -204,12 +207,15 @@ def test_watchers_see_all_of_it_and_no_command_goes_on_without_its_lock(
     group = begun(cluster, "n1", "group", "watch", "builders", "--json")
     store = begun(cluster, "n2", "store", "watch", "view.shared.", "--json")
     try:
-        said, changed = lines_of(group), lines_of(store)
-        assert said()["reason"] == "join"
+        received, changed = lines_of(group), lines_of(store)
+        assert received()["reason"] == "join"
         first = changed()
         assert first["entries"] == [] and first["resync"] is False
         cluster.run("n3", "group", "send", "builders", "--safe", "grüße")
-        assert [said()["reason"], said()["message"], said()["reason"]][::2] == ["join", "procdown"]
+        assert [received()["reason"], received()["message"], received()["reason"]][::2] == [
+            "join",
+            "procdown",
+        ]
         cluster.run("n1", "store", "set", "view.shared.a", "1")
         line = changed()
         assert (line["key"], line["value"]) == ("view.shared.a", "1")

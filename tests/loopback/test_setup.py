@@ -59,10 +59,10 @@ def test_ctrl_c_undoes_a_cluster_that_waits_for_its_last_node(town: Town):
 
 def test_a_node_that_is_not_there_is_told_and_the_others_stay_free(town: Town):
     town.start("n1", "n2")
-    told = refused(town, *town.words())
+    message = refused(town, *town.words())
     address = town["n3"].address
-    assert f"Error: n3: nothing listens at {address} port 5450" in told
-    assert "On n3: is pcsx daemon running, and TCP and UDP port 5450 open?" in told
+    assert f"Error: n3: nothing listens at {address} port 5450" in message
+    assert "On n3: is pcsx daemon running, and TCP and UDP port 5450 open?" in message
     town.start("n3")
     sound(town)
 
@@ -70,31 +70,31 @@ def test_a_node_that_is_not_there_is_told_and_the_others_stay_free(town: Town):
 def test_a_wrong_key_is_told_and_the_others_stay_free(town: Town):
     town.start("n1", "n2")
     town.start_with_another_key("n3")
-    told = refused(town, *town.words())
-    assert "n3 is not trusted: the bootstrap keys of the two nodes differ" in told
+    message = refused(town, *town.words())
+    assert "n3 is not trusted: the bootstrap keys of the two nodes differ" in message
     ran = town.run("n1", "cluster", "setup", "web", *town.words("n1", "n2"))
     assert ran.returncode == 0, ran.stderr
 
 
 def test_a_node_in_a_cluster_is_told(cluster: Town):
-    told = refused(cluster, *cluster.words())
-    assert "n1 is in a cluster already" in told
+    message = refused(cluster, *cluster.words())
+    assert "n1 is in a cluster already" in message
 
 
 def test_faults_of_the_request_are_told_at_once(town: Town):
     town.start("n1")
-    told = refused(town, "n1=127.0.0.1", "n1=127.0.0.1", "n2=127.0.0.2:x")
-    assert "node n1 is given twice" in told
-    assert "127.0.0.1 is the address of both n1 and n1" in told
-    assert "'127.0.0.2:x' is not an address of n2" in told
+    message = refused(town, "n1=127.0.0.1", "n1=127.0.0.1", "n2=127.0.0.2:x")
+    assert "node n1 is given twice" in message
+    assert "127.0.0.1 is the address of both n1 and n1" in message
+    assert "'127.0.0.2:x' is not an address of n2" in message
 
 
 def test_loopback_for_some_only_is_told(town: Town):
     town.start("n1")
-    told = refused(town, *town.words("n1"), "n2=192.0.2.2")
-    assert "a loopback address that other nodes cannot reach" in told
+    message = refused(town, *town.words("n1"), "n2=192.0.2.2")
+    assert "a loopback address that other nodes cannot reach" in message
 
 
 def test_without_a_daemon_setup_says_how_to_start_one(town: Town):
-    told = refused(town, *town.words(), status=5)
-    assert "pcsx daemon" in told
+    message = refused(town, *town.words(), status=5)
+    assert "pcsx daemon" in message

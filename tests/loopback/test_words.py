@@ -73,6 +73,6 @@ def test_why_tells_what_a_lone_node_of_a_pair_goes_by(town: Town):
         assert ran.returncode == 0, (words, ran.stderr)
     town.nodes.strike(town["n2"])
     until(lambda: "OFFLINE" in town.run("n1", "status").stdout)
-    told = town.run("n1", "why", "web").stdout
-    assert "one node of two keeps what it runs and starts nothing" in told
-    assert "about to start" not in told
+    printed = town.run("n1", "why", "web").stdout
+    assert "one node of two keeps what it runs and starts nothing" in printed
+    assert "about to start" not in printed

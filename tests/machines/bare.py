@@ -167,8 +167,8 @@ class BareCluster:
         for node in self.nodes:
             for log in self.machines.folder(node).glob("*.log"):
                 shutil.copy(log, place / f"{node}-{log.name}")
-            told = self.run("dlm_tool status; dlm_tool ls; pcsx status", node, check=False)
-            (place / f"{node}.status").write_text(told)
+            printed = self.run("dlm_tool status; dlm_tool ls; pcsx status", node, check=False)
+            (place / f"{node}.status").write_text(printed)
 
     def wait_for_boot(self, node: str) -> float:
         """Start the daemon of a machine once its BMC has switched it on; return the seconds."""

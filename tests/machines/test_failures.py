@@ -100,9 +100,9 @@ def test_report_and_journal_tell_the_failovers(cluster: Cluster, took: Took):
         move_by(cluster, took, "power cut, reported", cluster.machines.cut_power)
     lost = cluster.fenced()[0]
     journals = cluster.machines.everywhere("journalctl -t pcsx --no-pager")
-    told = "".join(journal.out for journal in journals)
-    assert f"fencing of {lost} done" in told
-    assert "web start ok" in told
+    logged = "".join(journal.out for journal in journals)
+    assert f"fencing of {lost} done" in logged
+    assert "web start ok" in logged
     report = cluster.run("pcsx report /tmp/fault.tar.gz >&2 && tar -xzOf /tmp/fault.tar.gz")
     assert "cluster setup" in report or "stonith create power" in report
     assert lost in report

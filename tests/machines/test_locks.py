@@ -17,16 +17,16 @@ pytestmark = pytest.mark.live
 
 WRITER = r"""
 import os, sys, time
-place, told = sys.argv[1:]
-file = os.open(f"{place}/{told}-{os.uname().nodename}", os.O_WRONLY | os.O_CREAT | os.O_TRUNC)
-synced = os.open(f"/mnt/{told}", os.O_WRONLY | os.O_CREAT)
+place, name = sys.argv[1:]
+file = os.open(f"{place}/{name}-{os.uname().nodename}", os.O_WRONLY | os.O_CREAT | os.O_TRUNC)
+synced = os.open(f"/mnt/{name}", os.O_WRONLY | os.O_CREAT)
 for count in range(10**6):
     os.write(file, b"%d\n" % count)
     os.fsync(file)
     os.pwrite(synced, b"%9d" % (count + 1), 0)
     time.sleep(0.1)
 """
-"""Writes numbered lines; the file `told` outside of the machine has the number of synced ones."""
+"""Writes numbered lines; the file `name` outside of the machine has the number of synced ones."""
 
 EXPECTED = (
     r"Initializing fsck|Validating resource group index\.|Reconciling bitmaps\.|\(level 1 passed\)|"
@@ -49,12 +49,12 @@ def cluster() -> Iterator[BareCluster]:
 
 def write(cluster: BareCluster, place: str, nodes: list[str]) -> None:
     """Have *nodes* write to files of their own in *place*, without end."""
-    told = Path(place).name
+    name = Path(place).name
     for node in nodes:
         (cluster.machines.folder(node) / "writer.py").write_text(WRITER)
-        (cluster.machines.folder(node) / told).unlink(missing_ok=True)
-    line = f"python3 /mnt/writer.py {place} {told}"
-    cluster.everywhere(f"(setsid {line} >/mnt/{told}.log 2>&1 </dev/null &)", nodes)
+        (cluster.machines.folder(node) / name).unlink(missing_ok=True)
+    line = f"python3 /mnt/writer.py {place} {name}"
+    cluster.everywhere(f"(setsid {line} >/mnt/{name}.log 2>&1 </dev/null &)", nodes)
     for node in nodes:
         until(lambda node=node: synced(cluster, node, place) > 20, 60, f"{node} writes")
 

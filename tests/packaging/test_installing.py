@@ -72,8 +72,8 @@ def test_a_second_installation_changes_nothing(tmp_path: Path):
     words = [sys.executable, "-m", "pcsx", "--json", "install-unit", "--root", str(tmp_path)]
     for changed in (True, False):
         done = subprocess.run(words, capture_output=True, text=True, check=True)
-        told = json.loads(done.stdout)
-        assert told["changed"] is changed and bool(told["data"]["installed"]) is changed
+        shown = json.loads(done.stdout)
+        assert shown["changed"] is changed and bool(shown["data"]["installed"]) is changed
 
 
 def test_nothing_installs_pcsx_by_its_name():

@@ -101,10 +101,10 @@ def test_an_upgrade_restarts_the_daemon_and_no_resource(node: Node):
 
 def test_the_journal_has_each_change_once_under_our_name(node: Node):
     node.run("systemctl restart pcsx; sleep 1")
-    told = node.run("journalctl -t pcsx -p notice -o cat")
-    assert told.count("cib root@n1: pcsx resource create svc") == 1
-    assert "controller start svc on n1" in told
-    assert "<5>" not in told
+    logged = node.run("journalctl -t pcsx -p notice -o cat")
+    assert logged.count("cib root@n1: pcsx resource create svc") == 1
+    assert "controller start svc on n1" in logged
+    assert "<5>" not in logged
 
 
 def test_the_witness_lives_on_with_tokens_made_by_root(node: Node):
@@ -118,17 +118,19 @@ def test_the_witness_lives_on_with_tokens_made_by_root(node: Node):
 
 
 def test_a_member_of_a_running_cluster_is_not_purged(node: Node):
-    said = node.run("dpkg --purge pcsx 2>&1 || true; systemctl is-active pcsx; pcsx cluster info")
-    assert "not purged: this machine is a member" in said and "active" in said
-    assert "cluster: web" in said
+    printed = node.run(
+        "dpkg --purge pcsx 2>&1 || true; systemctl is-active pcsx; pcsx cluster info"
+    )
+    assert "not purged: this machine is a member" in printed and "active" in printed
+    assert "cluster: web" in printed
 
 
 def test_what_resources_need_is_stopped_after_them(node: Node):
     node.run(f"until pcsx status --json | grep -q '{RUNS}'; do sleep 1; done")
     node.run(f"test -e {STATE}; systemctl --no-block poweroff")
-    told = node.place / "share/stopped"
+    mark = node.place / "share/stopped"
     limit = time.monotonic() + 60
-    while not told.exists() and time.monotonic() < limit:
+    while not mark.exists() and time.monotonic() < limit:
         time.sleep(0.2)
     time.sleep(0.2)
-    assert told.read_text() == "in time\n"
+    assert mark.read_text() == "in time\n"

@@ -68,7 +68,7 @@ def machine(checkout: Path, tmp_path: Path) -> Iterator[Callable[[str], str]]:
 
 @pytest.mark.gate
 def test_debian_package(machine: Callable[[str], str]):
-    said = machine(
+    printed = machine(
         """
         make -C /tmp/checkout deb
         lintian --fail-on error --allow-root /tmp/checkout/dist/pcsx_*.deb
@@ -92,12 +92,12 @@ def test_debian_package(machine: Callable[[str], str]):
         ls -d /var/lib/pcsx /etc/pcsx /usr/lib/python3/dist-packages/pcsx || echo all gone
         """
     )
-    assert "answered again" in said
-    assert "still a member of a cluster" in said and said.strip().endswith("all gone")
+    assert "answered again" in printed
+    assert "still a member of a cluster" in printed and printed.strip().endswith("all gone")
 
 
 def test_make_install(machine: Callable[[str], str]):
-    said = machine(
+    printed = machine(
         """
         make -C /tmp/checkout install
         git -C /tmp/checkout status --short
@@ -115,12 +115,12 @@ def test_make_install(machine: Callable[[str], str]):
         ls -d /opt/pcsx /usr/{,local/}bin/pcsx /etc/systemd/system/pcsx* | grep . || echo all gone
         """
     )
-    assert "answered again" in said and said.strip().endswith("all gone")
-    assert "ExecStart=/opt/pcsx/bin/pcsx daemon" in said
+    assert "answered again" in printed and printed.strip().endswith("all gone")
+    assert "ExecStart=/opt/pcsx/bin/pcsx daemon" in printed
 
 
 def test_one_file(machine: Callable[[str], str]):
-    said = machine(
+    printed = machine(
         """
         make -C /tmp/checkout onefile
         mv /tmp/checkout/dist/pcsx /usr/local/bin/pcsx
@@ -132,12 +132,12 @@ def test_one_file(machine: Callable[[str], str]):
         grep -h ^ExecStart /etc/systemd/system/pcsx*.service
         """
     )
-    assert "answered again" in said
-    assert "ExecStart=/usr/local/bin/pcsx daemon" in said
+    assert "answered again" in printed
+    assert "ExecStart=/usr/local/bin/pcsx daemon" in printed
 
 
 def test_pip_from_a_git_url(machine: Callable[[str], str]):
-    said = machine(
+    printed = machine(
         """
         git config --global --add safe.directory '*'
         python3 -m venv /tmp/venv
@@ -147,6 +147,6 @@ def test_pip_from_a_git_url(machine: Callable[[str], str]):
         find /tmp/root -type f
         """
     )
-    assert "answered again" in said
+    assert "answered again" in printed
     for file in ("systemd/system/pcsx.service", "man8/pcsx.8", "completions/pcsx"):
-        assert file in said
+        assert file in printed

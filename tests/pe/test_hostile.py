@@ -236,10 +236,10 @@ def test_a_hostile_document_gives_a_decision_or_a_message(
     file = tmp_path / "cib.xml"
     file.write_text(DOCUMENTS[name], encoding="utf-8")
     status = run([*words, str(file)])
-    said = capsys.readouterr()
-    assert status in (0, 1), said.err
-    assert status != BUG and "Traceback" not in said.err
-    assert status == 0 or "Error: " in said.err
+    printed = capsys.readouterr()
+    assert status in (0, 1), printed.err
+    assert status != BUG and "Traceback" not in printed.err
+    assert status == 0 or "Error: " in printed.err
 
 
 def test_instances_are_limited_and_the_limit_is_told() -> None:

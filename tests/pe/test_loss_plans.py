@@ -44,9 +44,9 @@ class Observer:
 
 def test_the_plan_for_the_lost_node_is_ready():
     for id in "123":
-        told = Observer()
-        told.tell(lost(id))
-        assert told.plans.plan(NOON) == f"without n{id}"
+        observer = Observer()
+        observer.tell(lost(id))
+        assert observer.plans.plan(NOON) == f"without n{id}"
 
 
 def test_the_plan_for_a_loss_serves_after_the_fencing_only_if_it_fences_the_node():
@@ -59,9 +59,9 @@ def test_the_plan_for_a_loss_serves_after_the_fencing_only_if_it_fences_the_node
         (down, False, None),
         (left, True, None),
     ):
-        told = Observer(replace(RESTING, states=(running, *STATES[1:])), fences=fences)
-        told.tell(replace(RESTING, states=(state, *STATES[1:])))
-        assert told.plans.plan(NOON) == plan
+        observer = Observer(replace(RESTING, states=(running, *STATES[1:])), fences=fences)
+        observer.tell(replace(RESTING, states=(state, *STATES[1:])))
+        assert observer.plans.plan(NOON) == plan
 
 
 def test_no_plan_is_ready_if_anything_else_has_changed_too():
@@ -73,9 +73,9 @@ def test_no_plan_is_ready_if_anything_else_has_changed_too():
         lost("1", replace(RESTING, configuration=small.cluster(small.primitive("a")))),
         lost("1", replace(RESTING, states=(STATES[0], failed, STATES[2]))),
     ):
-        told = Observer()
-        told.tell(situation)
-        assert told.plans.plan(NOON) is None
+        observer = Observer()
+        observer.tell(situation)
+        assert observer.plans.plan(NOON) is None
 
 
 def test_the_plan_for_a_loss_is_not_used_when_a_node_changes_otherwise():
@@ -86,25 +86,25 @@ def test_the_plan_for_a_loss_is_not_used_when_a_node_changes_otherwise():
         replace(here, join="pending", online=False),
         replace(here, expected="down"),
     ):
-        told = Observer()
-        told.tell(replace(RESTING, states=(STATES[0], changed, STATES[2])))
-        assert told.plans.plan(NOON) is None
+        observer = Observer()
+        observer.tell(replace(RESTING, states=(STATES[0], changed, STATES[2])))
+        assert observer.plans.plan(NOON) is None
 
 
 def test_a_plan_is_ready_only_while_it_is_valid():
-    told = Observer()
-    told.tell(lost("3"))
-    assert told.plans.plan(NOON - timedelta(seconds=1)) is None
-    assert told.plans.plan(LATER - timedelta(seconds=1)) == "without n3"
-    assert told.plans.plan(LATER) is None
+    observer = Observer()
+    observer.tell(lost("3"))
+    assert observer.plans.plan(NOON - timedelta(seconds=1)) is None
+    assert observer.plans.plan(LATER - timedelta(seconds=1)) == "without n3"
+    assert observer.plans.plan(LATER) is None
 
 
 def test_plans_are_made_only_while_the_cluster_is_idle():
-    told = Observer()
-    told.tell(lost("1"))
-    assert told.plans.missing() is None
-    told.plans.busy()
-    told.tell(RESTING)
-    assert told.plans.missing() is None
-    told.plans.rest()
-    assert told.plans.missing() is not None
+    observer = Observer()
+    observer.tell(lost("1"))
+    assert observer.plans.missing() is None
+    observer.plans.busy()
+    observer.tell(RESTING)
+    assert observer.plans.missing() is None
+    observer.plans.rest()
+    assert observer.plans.missing() is not None

@@ -23,18 +23,18 @@ def test_status_names_the_node_where_agents_have_no_tools():
 
 
 def test_an_instance_that_is_gone_and_does_not_run_is_no_problem():
-    def told(history):
+    def problems_after(history):
         value, _ = status_object(cluster("", histories={"a": history}), None, NOON)
         return [each["text"] for each in value["problems"] if "old" in each["text"]]
 
-    assert told(started("old"))
-    assert not told(stopped("old"))
+    assert problems_after(started("old"))
+    assert not problems_after(stopped("old"))
 
 
 def test_a_node_whose_daemon_crashed_is_said_to_have():
     held = "away: its daemon crashed, as before by KeyError: 3"
-    told = problems(why="died", held_out=held)
-    assert f"Node a is {held}." in told
+    found = problems(why="died", held_out=held)
+    assert f"Node a is {held}." in found
 
 
 def test_a_fence_device_that_a_lost_node_had_is_no_problem():
@@ -62,9 +62,9 @@ def test_blocked_cluster_file_systems_are_named(devices, failed, next):
     fencing = {"required": True, "devices": devices, "failed": failed}
     live = {"nodes": nodes, "cluster": {"fencing": fencing}}
     value, _ = status_object(cib, live, NOON)
-    (told,) = [each for each in value["problems"] if "GFS2" in each["text"]]
-    assert told["text"].startswith("GFS2, OCFS2 and shared volumes wait until b is fenced.")
-    assert told["next"] == next
+    (found,) = [each for each in value["problems"] if "GFS2" in each["text"]]
+    assert found["text"].startswith("GFS2, OCFS2 and shared volumes wait until b is fenced.")
+    assert found["next"] == next
 
 
 def test_blocked_cluster_file_systems_are_named_where_fencing_is_off():
@@ -72,6 +72,6 @@ def test_blocked_cluster_file_systems_are_named_where_fencing_is_off():
     histories = {"a": locks, "b": locks}
     cib = cluster("", histories=histories, attributes={"b": f"{LOST}=true"})
     value, _ = status_object(cib, None, NOON)
-    (told,) = [each for each in value["problems"] if "GFS2" in each["text"]]
-    assert "Fencing is off: switch the machine off" in told["text"]
-    assert told["next"] == "pcsx stonith confirm b"
+    (found,) = [each for each in value["problems"] if "GFS2" in each["text"]]
+    assert "Fencing is off: switch the machine off" in found["text"]
+    assert found["next"] == "pcsx stonith confirm b"

@@ -27,7 +27,7 @@ def action(
     )  # fmt: skip
 
 
-def told(transition: Transition, *failures: str) -> list[str]:
+def lines_of(transition: Transition, *failures: str) -> list[str]:
     story = carry_out(EMPTY, transition, wall=NOON, failures=failures)
     return [line.text for line in story.lines]
 
@@ -54,7 +54,7 @@ def test_the_expected_graphs_give_the_expected_executions(first: int) -> None:
 
 def test_an_action_waits_for_its_inputs_and_for_no_one_absent() -> None:
     transition = Transition((action(2, "start", 1), action(1, "stop", 77)))
-    assert told(transition) == [
+    assert lines_of(transition) == [
         "Resource action: vip             stop on a",
         "Resource action: vip             start on a",
     ]

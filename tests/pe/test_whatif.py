@@ -46,10 +46,10 @@ def test_what_is_carried_out_makes_the_document_newer_by_each_result() -> None:
 
 def test_scores_and_capacities_are_told_in_the_order_in_which_they_come_up() -> None:
     plan = ReplayPlan(NOON, NOON, schedule=True, scores=True, utilization=True)
-    told = play(RUNNING, plan).text
+    printed = play(RUNNING, plan).text
     marks = ("Original: a", "allocation score on a", "utilization on a", "Remaining: a")
-    places = [next(n for n, line in enumerate(told) if mark in line) for mark in marks]
-    assert "Assignment Scores and Utilization Information:" in told
+    places = [next(n for n, line in enumerate(printed) if mark in line) for mark in marks]
+    assert "Assignment Scores and Utilization Information:" in printed
     assert places == sorted(places)
 
 

@@ -38,9 +38,9 @@ def why(cib: Cib, name: str, on: str = "") -> str:
 
 def helps(cib: Cib, name: str) -> dict[str, bool | None]:
     """Return each command that is advised for *name*, and whether it helps on paper."""
-    told = story(cib)
-    told.of_resource(name)
-    return {each["command"] or each["aim"]: each["helps"] for each in told.data["advice"]}
+    explanation = story(cib)
+    explanation.of_resource(name)
+    return {each["command"] or each["aim"]: each["helps"] for each in explanation.data["advice"]}
 
 
 def rests(*names: str) -> str:
@@ -55,15 +55,15 @@ def failed(name: str, text: str = "no such port") -> str:
 def test_what_a_lost_node_ran_waits_for_its_fencing_and_tells_what_became_of_that() -> None:
     cib = cluster(primitive("web"), lost="b", fencing=True, histories={"b": started("web")})
     assert "It waits until b is fenced." in why(cib, "web")
-    told = story(cib)
+    explanation = story(cib)
     case = {"target": "b", "reason": "ipmi-b: off: cannot log in"}
-    told.fencing = {"open": [case], "failed": [{**case, "times": 2}]}
-    (line,) = [line for line in told.of_resource("web") if "It waits" in line]
+    explanation.fencing = {"open": [case], "failed": [{**case, "times": 2}]}
+    (line,) = [line for line in explanation.of_resource("web") if "It waits" in line]
     assert line == (
         "  It waits until b is fenced. Its fencing failed 2 times: ipmi-b: off: cannot log in. "
         "It is being retried."
     )
-    assert told.data["waits"] == {"b": line.strip()}
+    assert explanation.data["waits"] == {"b": line.strip()}
     calm = cluster(primitive("web"), fencing=True, histories={"b": started("web")})
     assert "It waits" not in why(calm, "web")
 
@@ -273,9 +273,9 @@ def test_exclusive_discovery_names_the_location_that_leaves_a_node_out() -> None
         constraints='<rsc_location id="x" rsc="web" node="a" score="9"'
         ' resource-discovery="exclusive"/>',
     )  # fmt: skip
-    told = "location x allows only other nodes (resource-discovery=exclusive)"
-    assert told in why(cib, "web", "b")
-    assert told not in why(cib, "web", "a")
+    explanation = "location x allows only other nodes (resource-discovery=exclusive)"
+    assert explanation in why(cib, "web", "b")
+    assert explanation not in why(cib, "web", "a")
     assert helps(cib, "web")["pcsx constraint delete x"] is True
 
 
@@ -440,9 +440,9 @@ def test_a_lost_node_is_fenced_for_a_reason() -> None:
     cib = cluster(
         primitive("web"), lost="b", fencing=True, histories={"b": started("web")}, nodes="a b c"
     )
-    told = story(cib)
-    assert "b is fenced (reboot)" in told.of_node("b")[0]
-    assert told.of_node("a") == ["a does not need to be fenced."]
+    explanation = story(cib)
+    assert "b is fenced (reboot)" in explanation.of_node("b")[0]
+    assert explanation.of_node("a") == ["a does not need to be fenced."]
 
 
 @pytest.mark.slow
@@ -451,13 +451,13 @@ def test_every_resource_of_every_golden_case_is_explained() -> None:
     silent, asked = [], 0
     for case in grade.cases():
         cib = Cib.from_bytes((SCHEDULER_CASES / "xml" / f"{case['name']}.xml").read_bytes())
-        told = CibExplanation(
+        explanation = CibExplanation(
             cib, grade._plan(cib, case["args"], scores=False).wall, sanitized=True
         )
-        for rsc in (rsc for top in told.work.resources for rsc in top.walk()):
-            for primitive_ in told.explainer.named(rsc.base_id):
+        for rsc in (rsc for top in explanation.work.resources for rsc in top.walk()):
+            for primitive_ in explanation.explainer.named(rsc.base_id):
                 asked += 1
-                each = told.explainer.explain(primitive_)
+                each = explanation.explainer.explain(primitive_)
                 if not each.head or not (each.texts or any(on.texts for on in each.nodes)):
                     silent.append((case["name"], each.resource))
                 assert not (primitive_.active and "is stopped" in each.head), each.head
@@ -506,9 +506,9 @@ def test_an_instance_is_told_which_one_leaves_no_room_and_where_the_other_clone_
         constraints='<rsc_colocation id="both" rsc="front" with-rsc="back" score="INFINITY"/>'
         '<rsc_location id="not-c" rsc="back" node="c" score="-INFINITY"/>',
     )  # fmt: skip
-    told = why(cib, "f:1", "a") + why(cib, "f:1", "c")
-    assert "f:0 is there" in told
-    assert "it must be with back (colocation both: INFINITY), back is on a, b" in told
+    explanation = why(cib, "f:1", "a") + why(cib, "f:1", "c")
+    assert "f:0 is there" in explanation
+    assert "it must be with back (colocation both: INFINITY), back is on a, b" in explanation
 
 
 def test_what_on_fail_stop_keeps_down_is_helped_by_a_cleanup() -> None:
@@ -522,8 +522,8 @@ def test_what_on_fail_stop_keeps_down_is_helped_by_a_cleanup() -> None:
 
 def test_stickiness_is_told_of_the_node_where_the_instance_is() -> None:
     cib = cluster(clone("all", primitive("w")), histories={n: started("w") for n in "ab"})
-    told = why(cib, "w:0")
-    assert told.count("resource-stickiness") == 1
+    explanation = why(cib, "w:0")
+    assert explanation.count("resource-stickiness") == 1
 
 
 def test_what_is_no_longer_configured_says_so_on_every_node() -> None:

@@ -77,7 +77,7 @@ class Site:
     brain_alive: bool = True
     stalled_until: int = 0
     tick_at: int | None = None
-    said: list[tuple[int, ToBrain]] = field(default_factory=list)
+    reported: list[tuple[int, ToBrain]] = field(default_factory=list)
     notices: StoreDeathNotices | None = None
     petted: list[int] = field(default_factory=list)
     disarmed: list[int] = field(default_factory=list)
@@ -193,14 +193,14 @@ class Network:
         """Be the crash kernel of *node*; return what it says, each to which node."""
         site = self.sites[node]
         assert not site.alive
-        said = []
+        reported = []
         for notice in () if site.notices is None else site.notices.notices:
             key = panic_key(notice.key)
             data = sealed_panic(key=key, session=notice.session, boot=site.boot)
             for link, address in enumerate(notice.addresses):
                 self._send(node, SendDatagram(link, address, data))
-                said.append((self.where[address][0], data))
-        return said
+                reported.append((self.where[address][0], data))
+        return reported
 
     def stall(self, node: int, ms: int) -> None:
         self.sites[node].stalled_until = self.now + ms
@@ -269,7 +269,7 @@ class Network:
         if isinstance(effect, SendDatagram):
             self._send(site.id, effect)
         elif isinstance(effect, ReportToBrain):
-            site.said.append((self.now, effect.frame))
+            site.reported.append((self.now, effect.frame))
         elif isinstance(effect, StoreDeathNotices):
             site.notices = effect
         elif isinstance(effect, ArmWatchdog):
@@ -307,7 +307,7 @@ class Network:
 
     def reported(self, node: int, kind: type[Frame]) -> list[tuple[int, Frame]]:
         """Return the frames of *kind* for the brain of *node*, each with its time."""
-        return [(at, frame) for at, frame in self.sites[node].said if isinstance(frame, kind)]
+        return [(at, frame) for at, frame in self.sites[node].reported if isinstance(frame, kind)]
 
     def states(self, node: int, peer: int) -> list[PeerState]:
         return [frame for _, frame in self.reported(node, PeerState) if frame.node == peer]

@@ -46,7 +46,7 @@ def test_id_of_a_removed_node_is_not_used_again() -> None:
 
 
 @pytest.mark.parametrize(
-    ("change", "said"),
+    ("change", "reason"),
     (
         (lambda c: newcomer(c, name="n1"), "already"),
         (lambda c: newcomer(c, name="a b"), "not a node's name"),
@@ -65,8 +65,8 @@ def test_id_of_a_removed_node_is_not_used_again() -> None:
         ),
     ),
 )
-def test_invalid_changes_are_refused_with_a_reason(change, said: str) -> None:  # type: ignore[no-untyped-def]
-    with pytest.raises(Failed, match=said):
+def test_invalid_changes_are_refused_with_a_reason(change, reason: str) -> None:  # type: ignore[no-untyped-def]
+    with pytest.raises(Failed, match=reason):
         change(config())
 
 

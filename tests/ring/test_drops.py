@@ -240,10 +240,10 @@ def test_flood_of_calls_and_forged_cookie_are_counted() -> None:
     forged = HEADER.pack(MAGIC, COOKIE, 0, 0, session, 0) + bytes(44)
     heart.step(Datagram(0, network.config.node(2).addresses[0], forged), now_at(network.now))
     out = heart.step(FromBrain((AskStats(),)), now_at(network.now))
-    told = [
+    noted = [
         e.frame for e in out if isinstance(e, ReportToBrain) and isinstance(e.frame, HeartStats)
     ]
-    assert json.loads(told[0].text)["drop"] == {"cookie": 1}
+    assert json.loads(noted[0].text)["drop"] == {"cookie": 1}
 
 
 def test_leaving_node_answers_no_calls() -> None:
@@ -305,7 +305,7 @@ def test_answer_to_an_earlier_call_is_dropped() -> None:
     for answer in (answers[-1], answers[0]):
         heart.step(Datagram(0, source, answer), now_at(network.now))
     out = heart.step(FromBrain((AskStats(),)), now_at(network.now))
-    told = [
+    noted = [
         e.frame for e in out if isinstance(e, ReportToBrain) and isinstance(e.frame, HeartStats)
     ]
-    assert json.loads(told[0].text)["drop"] == {"late": 1}
+    assert json.loads(noted[0].text)["drop"] == {"late": 1}

@@ -308,8 +308,8 @@ def test_flapping_node_is_held_out_longer_each_time() -> None:
         began_ms, noted = world.now_ms, len(world.sites[leader].notes)
         assert world.run(60_000, together), "it never came back"
         waits.append(world.now_ms - began_ms)
-        told = [note for note in world.sites[leader].notes[noted:] if "is held out" in note]
-        assert len(told) == (1 if len(waits) > 3 else 0), told
+        held_out = [note for note in world.sites[leader].notes[noted:] if "is held out" in note]
+        assert len(held_out) == (1 if len(waits) > 3 else 0), held_out
     assert max(waits[:3]) < 2000
     for wait_ms, hold_ms in zip(waits[3:], (5000, 10_000, 20_000), strict=True):
         assert hold_ms <= wait_ms < hold_ms + 2500
@@ -705,9 +705,9 @@ class Diarist(World):
             case Committed(index):
                 notes.append(("gives out", index, at_ms))
             case SendFrame(frame):
-                said = decode(frame.payload) if isinstance(frame, Transmit) else None
-                if isinstance(said, AppResp) and said.granted:
-                    notes.append(("answers", said.match, at_ms))
+                decoded = decode(frame.payload) if isinstance(frame, Transmit) else None
+                if isinstance(decoded, AppResp) and decoded.granted:
+                    notes.append(("answers", decoded.match, at_ms))
         super()._perform(site, effect)
 
 

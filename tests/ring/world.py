@@ -469,9 +469,9 @@ class World:
                 self._spin(site)
             case TakeSnapshot(index=index):
                 assert index == site.applied
-                self._at(1, self._told(site, SnapshotTaken(index, site.state)))
+                self._at(1, self._delivery(site, SnapshotTaken(index, site.state)))
             case Examine(snapshot):
-                self._at(1, self._told(site, SnapshotFetched(snapshot.index, snapshot)))
+                self._at(1, self._delivery(site, SnapshotFetched(snapshot.index, snapshot)))
             case Restore(index=index, state=state):
                 site.state, site.applied = state, index
             case Committed():
@@ -498,15 +498,15 @@ class World:
             case _:
                 pass
 
-    def _told(self, site: Site, event: MachineEvent) -> Callable[[], None]:
+    def _delivery(self, site: Site, event: MachineEvent) -> Callable[[], None]:
         """Return what gives *event* to the life that *site* has now, if it lives on."""
         machine = site.machine
 
-        def told() -> None:
+        def deliver() -> None:
             if site.machine is machine:
                 self.step(site, event)
 
-        return told
+        return deliver
 
     def _carry(self, sender: Site, receiver: Site, payload: bytes) -> None:
         if payload[1] == VOTE_RESP:
@@ -654,8 +654,8 @@ class World:
         log = site.delivered.setdefault(effect.view, [])
         assert effect.gseq == len(log) + 1, "E1: a place left out"
         log.append((effect.gseq, effect.sender, effect.payload))
-        said = (effect.sender, effect.payload)
-        assert self.places.setdefault((effect.view, effect.gseq), said) == said, "E1"
+        delivered = (effect.sender, effect.payload)
+        assert self.places.setdefault((effect.view, effect.gseq), delivered) == delivered, "E1"
         if effect.sender == site.id:
             site.got.append(effect.payload)
         if effect.payload.startswith(b"safe") and not site.transitional:

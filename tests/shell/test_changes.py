@@ -30,10 +30,10 @@ def test_a_dry_run_shows_the_difference_and_changes_nothing(shell: Shell) -> Non
 
 def test_a_dry_run_tells_what_the_cluster_would_do(shell: Shell) -> None:
     shell.path.write_bytes(RUNNING)
-    told = shell(f"{CREATE} --dry-run --json").json
-    assert told["plan"] == [{"do": "start", "resource": "a", "details": "n1", "because": ""}]
-    assert told["diff"]["before"] == ""
-    assert told["changed"] is True
+    shown = shell(f"{CREATE} --dry-run --json").json
+    assert shown["plan"] == [{"do": "start", "resource": "a", "details": "n1", "because": ""}]
+    assert shown["diff"]["before"] == ""
+    assert shown["changed"] is True
 
 
 DONE = b"""<lrm_resource id="%s" class="ocf" provider="test" type="Stateful"><lrm_rsc_op
@@ -114,9 +114,9 @@ def test_what_was_changed_since_is_not_undone(shell: Shell) -> None:
 
 def test_the_history_tells_command_and_effect(shell: Shell) -> None:
     shell.must(CREATE, "property set batch-limit=3")
-    told = shell("history --json").json["data"]
-    assert [record["id"] for record in told] == ["0.3", "0.2"]
-    assert told[0]["command"].endswith("property set batch-limit=3")
+    shown = shell("history --json").json["data"]
+    assert [record["id"] for record in shown] == ["0.3", "0.2"]
+    assert shown[0]["command"].endswith("property set batch-limit=3")
     assert "+ primitive a" in shell("history 2").out
 
 

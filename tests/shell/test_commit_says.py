@@ -13,7 +13,7 @@ __all__ = ["shell"]
 
 @pytest.mark.parametrize("command", ["configure load update", "config load", "apply"])
 @pytest.mark.parametrize(
-    ("text", "said", "refused"),
+    ("text", "message", "refused"),
     [
         ("primitive a ocf:test:Service params pth=/a", "pth", True),
         ("primitive a ocf:test:Service", "path", True),
@@ -22,12 +22,12 @@ __all__ = ["shell"]
     ],
 )
 def test_what_agents_say(
-    shell: Shell, tmp_path: Path, command: str, text: str, said: str, refused: bool
+    shell: Shell, tmp_path: Path, command: str, text: str, message: str, refused: bool
 ):
     file = tmp_path / "x.crm"
     file.write_text(f"{text}\n")
     ran = shell(f"{command} {file}")
-    assert said in ran.err
+    assert message in ran.err
     assert ran.status == int(refused)
     assert ("a" in shell.ids("primitive")) is not refused
     if refused:

@@ -227,12 +227,12 @@ def test_an_empty_argument_is_refused(shell: Shell, line: str):
 
 def test_other_arguments_that_are_not_what_they_seem(shell: Shell):
     shell.must("resource create a ocf:test:Newer op monitor interval=10s")
-    for line, said in [
+    for line, message in [
         ("resource update a op monitor interval=", "'' is not a valid interval value"),
         ("property set stonith-enabled = false", "missing value of 'stonith-enabled' option"),
         ("resource create b ocf:test:Never", "Did you mean: ocf:test:Newer?"),
     ]:
         ran = shell(line)
-        assert ran.status == 1 and said in ran.err, line
+        assert ran.status == 1 and message in ran.err, line
     assert "Did you mean" not in shell("resource create b ocf:test:Zzzz").err
     assert shell("resource description a", "").status == 0

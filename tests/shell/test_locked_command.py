@@ -56,18 +56,18 @@ def test_all_processes_of_the_command_end_when_the_lock_is_lost(tmp_path, script
 
 
 @pytest.mark.parametrize(
-    ("whom", "number", "said"),
+    ("whom", "number", "message"),
     [
         ("holder", signal.SIGTERM, "KeyboardInterrupt\n"),
         ("holder", signal.SIGKILL, ""),
         ("keeper", signal.SIGKILL, "Failed\n"),
     ],
 )
-def test_the_work_ends_before_the_last_process_that_holds_the_lock(tmp_path, whom, number, said):
+def test_the_work_ends_before_the_last_process_that_holds_the_lock(tmp_path, whom, number, message):
     holder = begun(tmp_path, f"echo $PPID >keeper; {WORK}; :")
     work = number_in(tmp_path / "pid")
     os.kill(holder.pid if whom == "holder" else number_in(tmp_path / "keeper"), number)
-    assert holder.communicate(timeout=30)[0] == said and not runs(work)
+    assert holder.communicate(timeout=30)[0] == message and not runs(work)
 
 
 def test_background_jobs_are_waited_for_and_daemons_run_on(tmp_path):

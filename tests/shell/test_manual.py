@@ -45,9 +45,9 @@ def commands(page: Path, where: str) -> list[list[str]]:
     return [shlex.split(line)[1:] for line in lines if line.startswith("pcsx ")]
 
 
-def agents_of(told: list[list[str]]) -> dict[str, dict]:
+def agents_of(commands: list[list[str]]) -> dict[str, dict]:
     """Return the agents that commands and recipes name; each takes what any of these sets."""
-    text = "\n".join([*map(" ".join, told), *(recipe.text for recipe in RECIPES.values())])
+    text = "\n".join([*map(" ".join, commands), *(recipe.text for recipe in RECIPES.values())])
     known = {name: {"type": "string"} for name in re.findall(r"([\w-]+)=", text)}
     found = re.findall(r"\b((?:ocf:\w+|systemd):[\w-]+)|\b(fence_\w+)", text)
     return {
@@ -110,7 +110,7 @@ def test_links_lead_somewhere(page: Path):
 
 def test_messages_of_the_table_exist():
     page = next(page for page in PAGES if "wrong" in page.stem)
-    said = "\n".join(
+    printed = "\n".join(
         text.replace("{}", " ")
         for path in sorted(ROOT.rglob("*.py"))
         for text in texts(ast.parse(path.read_text()))
@@ -118,7 +118,7 @@ def test_messages_of_the_table_exist():
     table = page.read_text().split("| message |")[1]
     for message in re.findall(r"^\| ([^-|][^|]*) \|", table, re.M):
         for part in message.split("…"):
-            assert part.strip().lower() in said, message
+            assert part.strip().lower() in printed, message
 
 
 @pytest.mark.parametrize(

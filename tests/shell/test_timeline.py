@@ -55,16 +55,16 @@ def test_action_that_is_decided_again_before_it_ended_is_told_once():
 
 def test_changes_of_a_file_are_told_by_resource(shell: Shell):
     shell.must("resource create a ocf:test:Newer", "resource create b ocf:test:Newer")
-    told = shell("history a").out
-    assert "create a" in told and "create b" not in told
+    printed = shell("history a").out
+    assert "create a" in printed and "create b" not in printed
     assert len(shell("history --since 1h --json").json["data"]) == 2
 
 
 def test_undo_of_a_restart_has_nothing_to_take_back(demo: DemoCluster):
     demo.must("resource restart service --wait=60")
     before = demo.must("config save - --format xml")
-    told = demo.must("undo")
-    assert "Nothing to undo" in told and "pcsx undo 0." in told
+    printed = demo.must("undo")
+    assert "Nothing to undo" in printed and "pcsx undo 0." in printed
     assert demo.must("config save - --format xml") == before
     assert demo.where("web")
 

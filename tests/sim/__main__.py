@@ -32,20 +32,20 @@ def main() -> int:
     parser.add_argument("--shrink", type=int, metavar="SEED", help="make a failing seed small")
     parser.add_argument("--soak", nargs="+", metavar=("HOURS", "NODES"), help="long quiet trouble")
     parser.add_argument("--profile", default="standard", help="the timers of a soak")
-    said = parser.parse_args()
-    if said.shrink is not None:
-        found = shrunk(said.shrink)
+    given = parser.parse_args()
+    if given.shrink is not None:
+        found = shrunk(given.shrink)
         print("it does not fail" if found is None else found.to_json())
         return 0
-    if said.soak is not None:
+    if given.soak is not None:
         return soak(
-            float(said.soak[0]), int(said.soak[1]) if len(said.soak) > 1 else 3, said.profile
+            float(given.soak[0]), int(given.soak[1]) if len(given.soak) > 1 else 3, given.profile
         )
-    if said.first is None:
+    if given.first is None:
         parser.error("name a seed, or the first and the last of a range")
-    if said.last is None:
-        return run_one(said.first)
-    return run_all(range(said.first, said.last + 1), said.jobs)
+    if given.last is None:
+        return run_one(given.first)
+    return run_all(range(given.first, given.last + 1), given.jobs)
 
 
 def run_one(seed: int) -> int:

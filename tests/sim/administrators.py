@@ -61,11 +61,11 @@ class _Asked:
 
 
 class Administrators:
-    """What they do to the cluster of *cluster_state*, by a chance of their own."""
+    """What they do to the cluster of *scene*, by a chance of their own."""
 
-    def __init__(self, cluster_state: Scene, chance: Random, *, unfenced: bool = False) -> None:
-        self.cluster_state, self.chance, self.unfenced = cluster_state, chance, unfenced
-        self.cluster = cluster_state.cluster
+    def __init__(self, scene: Scene, chance: Random, *, unfenced: bool = False) -> None:
+        self.scene, self.chance, self.unfenced = scene, chance, unfenced
+        self.cluster = scene.cluster
         self._asked: list[_Asked] = []
         self._olds: list[Any] = []
         """Documents that somebody has fetched and not given back."""
@@ -76,7 +76,7 @@ class Administrators:
 
     @property
     def _members(self) -> list[Machine]:
-        return [self.cluster.machines[id] for id in self.cluster_state.within()]
+        return [self.cluster.machines[id] for id in self.scene.within()]
 
     @property
     def config(self) -> RingConfig | None:
@@ -122,7 +122,7 @@ class Administrators:
 
     def then(self, call: Call | None, act: Callable[[Call], None], within_ms: int = 60_000) -> None:
         """Do *act* once *call* has its last answer, unless that takes too long."""
-        if call is None or within_ms <= 0 or self.cluster_state.over:
+        if call is None or within_ms <= 0 or self.scene.over:
             return
         if call.done:
             act(call)
@@ -152,7 +152,7 @@ class Administrators:
     def act(self) -> None:
         """Do one thing now."""
         deed = self.chance.choice(DEEDS)
-        self.cluster_state.say(f"administrator: {deed.__name__.strip('_')}")
+        self.scene.note(f"administrator: {deed.__name__.strip('_')}")
         deed(self)
 
     def join(self, machine: Machine | None = None) -> None:
@@ -167,7 +167,7 @@ class Administrators:
         newcomer = machine
         if not newcomer.is_up:
             self.cluster.boot(newcomer.id)
-        spoiled = not self.cluster_state.over and chance.random() < 0.1
+        spoiled = not self.scene.over and chance.random() < 0.1
 
         def enter(call: Call) -> None:
             if call.ok is None or not newcomer.is_up or not newcomer.disk.blank:
@@ -184,7 +184,7 @@ class Administrators:
         """Do *act* once *call* has its last answer, in peace too."""
         if call is not None and call.done:
             act(call)
-        elif call is not None and call.machine in self.cluster_state.within():
+        elif call is not None and call.machine in self.scene.within():
             self.cluster.at(OFTEN, lambda: self._when_done(call, act))
 
     def _links(self) -> int:
@@ -193,7 +193,7 @@ class Administrators:
 
     def _new(self, identity: bytes = b"") -> Machine:
         machine = self.cluster.add(identity)
-        self.cluster_state.ids.append(machine.id)
+        self.scene.ids.append(machine.id)
         return machine
 
     def _join_copies(self) -> None:
@@ -237,7 +237,7 @@ class Administrators:
             self.cluster.at(ask_ms + near_ms, lambda: self._boot(machine))
 
     def _boot(self, machine: Machine) -> None:
-        if not machine.is_up and machine.id not in self.cluster_state.removed:
+        if not machine.is_up and machine.id not in self.scene.removed:
             self.cluster.boot(machine.id)
 
     def _ask_later(self, request: Request, delay_ms: int) -> None:
@@ -365,12 +365,10 @@ class Administrators:
         if chance.random() < 0.5:
             name = chance.choice([machine.name for machine in self.cluster.machines.values()])
             value = chance.choice(("on", "off"))
-            call = self.cluster_state.edit(lambda tree: set_standby(tree, name, value))
+            call = self.scene.edit(lambda tree: set_standby(tree, name, value))
         else:
             value = chance.choice(("true", "false"))
-            call = self.cluster_state.edit(
-                lambda tree: set_property(tree, "maintenance-mode", value)
-            )
+            call = self.scene.edit(lambda tree: set_property(tree, "maintenance-mode", value))
         if call is not None:
             self._remember(call, self.cluster.machines[call.machine])
 
@@ -415,9 +413,7 @@ class Administrators:
             return
 
         def mode(value: str) -> Call | None:
-            return self.cluster_state.edit(
-                lambda tree: set_property(tree, "maintenance-mode", value)
-            )
+            return self.scene.edit(lambda tree: set_property(tree, "maintenance-mode", value))
 
         def stop(_: Call) -> None:
             if machine.is_up:

@@ -25,7 +25,7 @@ class _Boot:
     """The last place of the view that was delivered."""
     together: tuple[int, ...] | None = None
     """Set between the transitional configuration and the next view."""
-    said: list[bytes] = field(default_factory=list)
+    sent: list[bytes] = field(default_factory=list)
     heard: list[bytes] = field(default_factory=list)
 
 
@@ -45,12 +45,12 @@ class Chronicle:
         if node is None or node.member is None:
             return
         ring, boot = node.member.ring, _Boot()
-        boot.said = [payload for _, payload in ring.views._waiting]
+        boot.sent = [payload for _, payload in ring.views._waiting]
         self._boots[machine.node_id] = (ring, boot)
         honest_multicast, honest_take = ring.views.multicast, ring.out.take
 
         def multicast(payload: bytes, *, safe: bool, now_ms: int) -> None:
-            boot.said.append(payload)
+            boot.sent.append(payload)
             if safe:
                 self._safe.add(payload)
             honest_multicast(payload, safe=safe, now_ms=now_ms)
@@ -80,8 +80,8 @@ class Chronicle:
 
         def deliver(first: int, items: Any) -> None:
             for place, (sender, _, _, payload) in enumerate(items, first):
-                told = Deliver(shortcut.order.view.id, place, sender, payload)
-                self._delivered(machine.node_id, boot, told)
+                delivery = Deliver(shortcut.order.view.id, place, sender, payload)
+                self._delivered(machine.node_id, boot, delivery)
             honest_deliver(first, items)
 
         shortcut.deliver = deliver
@@ -108,22 +108,22 @@ class Chronicle:
         """Listen no more to the node that *machine* was."""
         self._boots.pop(machine.node_id, None)
 
-    def _delivered(self, me: int, boot: _Boot, told: Deliver) -> None:
-        if boot.view is None or told.view != boot.view.id:
-            self._fail("E4 in the view it was sent in", f"n{me} in {boot.view}: {told}")
+    def _delivered(self, me: int, boot: _Boot, delivery: Deliver) -> None:
+        if boot.view is None or delivery.view != boot.view.id:
+            self._fail("E4 in the view it was sent in", f"n{me} in {boot.view}: {delivery}")
             return
-        if told.gseq != boot.place + 1:
-            self._fail("E1 no place is left out", f"n{me} after {boot.place}: {told}")
-        boot.place = told.gseq
-        what = (told.sender, told.payload)
-        if self._places.setdefault((boot.view, told.gseq), what) != what:
-            self._fail("E1 one message at a place", f"n{me}: {told}")
-        if told.sender == me:
-            boot.heard.append(told.payload)
-        if told.payload in self._safe and boot.together is None:
-            self._is_held_by_all(boot.view, told)
+        if delivery.gseq != boot.place + 1:
+            self._fail("E1 no place is left out", f"n{me} after {boot.place}: {delivery}")
+        boot.place = delivery.gseq
+        what = (delivery.sender, delivery.payload)
+        if self._places.setdefault((boot.view, delivery.gseq), what) != what:
+            self._fail("E1 one message at a place", f"n{me}: {delivery}")
+        if delivery.sender == me:
+            boot.heard.append(delivery.payload)
+        if delivery.payload in self._safe and boot.together is None:
+            self._is_held_by_all(boot.view, delivery)
 
-    def _is_held_by_all(self, view: View | None, told: Deliver) -> None:
+    def _is_held_by_all(self, view: View | None, delivery: Deliver) -> None:
         assert view is not None
         for member in view.members:
             if member.node not in self._boots:  # removed meanwhile
@@ -131,8 +131,8 @@ class Chronicle:
             ring, boot = self._boots[member.node]
             order = ring.views.order
             lives_on = boot.view == view and ring._boot == member.boot and order is not None
-            if lives_on and order.view == view and order.upto < told.gseq:  # type: ignore[union-attr]
-                self._fail("E6 what is safe is held by all", f"not by n{member.node}: {told}")
+            if lives_on and order.view == view and order.upto < delivery.gseq:  # type: ignore[union-attr]
+                self._fail("E6 what is safe is held by all", f"not by n{member.node}: {delivery}")
 
     def _entered(self, me: int, boot: _Boot, view: View) -> None:
         if boot.view is not None and boot.together is not None:
@@ -148,12 +148,12 @@ class Chronicle:
         for me, (ring, boot) in self._boots.items():
             if boot.view is None or ring._left:
                 continue
-            if boot.heard != boot.said[: len(boot.heard)]:
+            if boot.heard != boot.sent[: len(boot.heard)]:
                 self._fail("E3 own messages in their order", f"n{me}")
-            if len(boot.said) > len(boot.heard) + _on_its_way(ring):
+            if len(boot.sent) > len(boot.heard) + _on_its_way(ring):
                 self._fail(
                     "E3 own messages come back",
-                    f"n{me}: {len(boot.said)} said, {len(boot.heard)} came back",
+                    f"n{me}: {len(boot.sent)} sent, {len(boot.heard)} came back",
                 )
 
 

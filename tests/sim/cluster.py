@@ -536,14 +536,16 @@ class Cluster:
             case out.PackedReplies(client, data):
                 while data:
                     end = HEADER.size + HEADER.unpack_from(data)[0]
-                    told, data = read_reply(data[HEADER.size : end]), data[end:]
-                    self._perform_one(machine, out.Reply(client, told["id"], told, "ok" in told))
+                    received, data = read_reply(data[HEADER.size : end]), data[end:]
+                    self._perform_one(
+                        machine, out.Reply(client, received["id"], received, "ok" in received)
+                    )
             case out.Reply(client, id, reply, last):
                 call = self.calls[(client, id)]
-                told = reply
+                received = reply
                 if not isinstance(reply, dict):  # as its client reads it
-                    told = read_reply(pack_reply(id, reply)[HEADER.size :])
-                call.replies.append(told)
+                    received = read_reply(pack_reply(id, reply)[HEADER.size :])
+                call.replies.append(received)
                 call.done |= last
                 call.ended_ms = self.now_ms
                 self.judge.replied(machine, call)
@@ -853,7 +855,7 @@ class Cluster:
         self._later(machine, 0, lambda: self._node(machine, asked))
         return call
 
-    def say(self, id: int, client: int, request: Any) -> Call:
+    def ask_as(self, id: int, client: int, request: Any) -> Call:
         """Have the client that already has the connection *client* on machine *id* ask more."""
         machine = self.machines[id]
         call = Call(id, request.to_json())

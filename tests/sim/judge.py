@@ -385,14 +385,14 @@ class Judge:
                 self._watch(machine, call)
 
     def _watch(self, machine: Machine, call: Call) -> None:
-        told = call.replies[-1].get("progress")
-        if told is None:
+        progress = call.replies[-1].get("progress")
+        if progress is None:
             return
-        boot, _, number = told["revision"].rpartition(":")
+        boot, _, number = progress["revision"].rpartition(":")
         seen_boot, _, seen = self._watched.get(id(call), "").rpartition(":")
-        self._watched[id(call)] = told["revision"]
+        self._watched[id(call)] = progress["revision"]
         if seen and (boot != seen_boot or int(number) != int(seen) + 1):
-            self.fail("S12 without gap, once", f"{machine.name}: {seen} then {told}")
+            self.fail("S12 without gap, once", f"{machine.name}: {seen} then {progress}")
 
     # --- at rest ----------------------------------------------------------------------------------
 

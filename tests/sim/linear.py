@@ -53,7 +53,9 @@ def first_impossible(history: Iterable[Operation], initial: Value = None) -> str
     by_key: dict[str, list[Operation]] = {}
     for operation in history:
         by_key.setdefault(operation.key, []).append(operation)
-    return next((key for key, told in sorted(by_key.items()) if not _fits(told, initial)), "")
+    return next(
+        (key for key, operations in sorted(by_key.items()) if not _fits(operations, initial)), ""
+    )
 
 
 def _fits(history: list[Operation], initial: Value) -> bool:

@@ -53,14 +53,14 @@ class Registers:
 
     def history(self) -> list[Operation]:
         """Return all that was done, with what its clients know of it."""
-        told: list[Operation] = [*self._reads]
+        operations: list[Operation] = [*self._reads]
         for key, old, new, began, call in self._changes:
             answer: dict[str, Any] = call.replies[-1] if call.done else {}
             if answer.get("error", {}).get("code") in UNDONE:
                 continue
             # A client that was told of an error does not know whether its change was made.
-            told.append(Change(key, began, call.ended_ms if call.ok else None, old, new))
-        return told
+            operations.append(Change(key, began, call.ended_ms if call.ok else None, old, new))
+        return operations
 
     def unexplained(self) -> str:
         """Return the key whose history no order explains, all nodes read once more; or nothing."""

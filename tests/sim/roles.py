@@ -162,7 +162,7 @@ def _in_operation(run: Scene, tasks: tuple[str, ...], strike: Callable[[Machine]
         if not cluster.active("app"):
             cluster.run(1000)
     cluster.snares.append(is_it)
-    run.say(f"operator: standby of the promoted node; a fault waits for a {task}")
+    run.note(f"operator: standby of the promoted node; a fault waits for a {task}")
     run.edit(change)
     cluster.run(run.chance.choice((3000, 12_000, 20_000)))
 
@@ -194,7 +194,7 @@ def delete_in_restart(run: Scene) -> None:
     for machine in run.cluster.members():
         if "spare" in machine.services:
             _restart(run, machine)
-    run.say("operator: spare is deleted")
+    run.note("operator: spare is deleted")
     run.edit(delete_spare)
 
 

@@ -12,7 +12,7 @@ from tests.sim.chaos import EXCLUSIVE, RESOURCES
 from tests.sim.cluster import Cluster, set_property
 
 
-def said(cluster: Cluster, turn: int) -> bool:
+def sets_turn(cluster: Cluster, turn: int) -> bool:
     """Have one of those that are no copies asked to set `turn`; return whether it did."""
     up = [m for m in cluster.members() if m.id in (1, 2) and m.node and m.node.member]
     if not up:
@@ -37,7 +37,7 @@ def test_a_copy_at_the_same_address_stays_out_and_costs_no_view(id: int, age: st
     copy.disk = disk
     view = cluster.machines[2].node.member.cluster_state.view
     cluster.boot(copy.id)  # from here on each step is judged as ever: terms, votes, entries
-    assert all(said(cluster, turn) for turn in range(3))
+    assert all(sets_turn(cluster, turn) for turn in range(3))
     # Both answer the calls of the others, which see the copy only when its answer is the first.
     cluster.until(lambda: copy.out == "ever", 60_000)
     assert "is a copy" in copy.node.life_cycle.misfit and not copy.services

@@ -323,7 +323,7 @@ def test_members_of_a_group_see_the_same_messages_in_the_same_order():
     for number in range(30):
         client = senders[number % 3]
         machine = made.machines[made.calls[client].machine]
-        made.say(machine.id, client[0], GroupSend("g", b"%d" % number))
+        made.ask_as(machine.id, client[0], GroupSend("g", b"%d" % number))
     made.run(3_000)
 
     heard = [
@@ -342,7 +342,7 @@ def test_messages_to_a_group_take_the_shortcut_and_hide_no_deadline_of_the_ring(
     client, _ = list(made.calls)[-1]
     quiet = 0
     for number in range(100):
-        made.say(2, client, GroupSend("g", b"%d" % number))
+        made.ask_as(2, client, GroupSend("g", b"%d" % number))
         made.run(7)
         for machine in made.machines.values():
             assert machine.node is not None and machine.node.member is not None
@@ -390,7 +390,7 @@ def test_what_no_message_carries_is_refused_in_words_and_ends_nobody():
     for id in (leader, follower):
         joined = made.ask(id, GroupJoin("g"))
         made.until(lambda c=joined: bool(c.replies), 10_000)  # type: ignore[misc]
-        sent = made.say(id, made._clients, GroupSend("g", noise))
+        sent = made.ask_as(id, made._clients, GroupSend("g", noise))
         changed = made.commit(id, lambda tree: tree.set("validate-with", noise.hex()))
         made.until(lambda c=sent, d=changed: c.done and d.done, 10_000)  # type: ignore[misc]
         assert "the message is too large" in str(sent.replies[-1]["error"])

@@ -150,6 +150,6 @@ def test_a_node_keeps_its_name_when_the_host_gets_another():
     for request, name in ((NodeStop(), "n2"), (Destroy("sim"), "web02")):
         done = made.ask(2, request)
         made.until(lambda done=done: done.done, 10_000)
-        told = made.ask(2, LobbyInfo())
+        call = made.ask(2, LobbyInfo())
         made.run(10)
-        assert told.ok["name"] == name
+        assert call.ok["name"] == name

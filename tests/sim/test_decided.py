@@ -16,14 +16,14 @@ def test_any_node_tells_the_decisions_of_the_one_in_charge_also_after_a_restart(
     leader = node.member.cluster_state.leader
     other = next(id for id in made.machines if id != leader)
 
-    def told(id: int) -> list[dict[str, Any]]:
+    def shown_by(id: int) -> list[dict[str, Any]]:
         call = made.ask(id, Transitions())
         made.run(2_000)
         assert call.ok is not None
         rows: list[dict[str, Any]] = call.ok["transitions"]
         return rows
 
-    rows = told(other)
+    rows = shown_by(other)
     assert rows and {row["node"] for row in rows} == {f"n{leader}"}
     whole = made.ask(other, Transitions(rows[0]["number"]))
     made.run(2_000)
@@ -31,4 +31,4 @@ def test_any_node_tells_the_decisions_of_the_one_in_charge_also_after_a_restart(
     made.kill(leader)
     made.at(500, lambda: made.boot(leader))
     made.until(made.at_rest, 20_000)
-    assert [row for row in told(leader) if row["node"] == f"n{leader}"][-len(rows) :] == rows
+    assert [row for row in shown_by(leader) if row["node"] == f"n{leader}"][-len(rows) :] == rows

@@ -30,7 +30,7 @@ class Talkers:
 
     def send(self, id: int, filler: bytes = b"") -> None:
         self.sent[id].append(b"%d %d " % (id, len(self.sent[id])) + filler)
-        self.made.say(id, self.joins[id][1], GroupSend("g", self.sent[id][-1]))
+        self.made.ask_as(id, self.joins[id][1], GroupSend("g", self.sent[id][-1]))
 
     def heard(self, id: int) -> list[bytes]:
         lines = [reply["progress"] for reply in self.joins[id][0].replies]

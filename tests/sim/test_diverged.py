@@ -59,8 +59,8 @@ def test_a_follower_that_diverged_tells_so_and_takes_the_leaders_state(both: boo
     cluster.until(lambda: not member.cluster_state.diverged, SOON_MS)
     cluster.run(1000)
 
-    told = [line for line in cluster.story if "does not match the log" in line]
-    assert len(told) == 1 + both
+    logged = [line for line in cluster.story if "does not match the log" in line]
+    assert len(logged) == 1 + both
     assert len(digests(cluster)) == 1
     assert property_of(member.ledger.replica.cib, "odd") is None
     assert not member.local.attributes.get(LOG)
@@ -71,7 +71,7 @@ def test_a_follower_that_diverged_tells_so_and_takes_the_leaders_state(both: boo
     cluster.until(cluster.at_rest, 40_000)
     written(cluster, odd, "second")
     cluster.run(1000)
-    assert len(digests(cluster)) == 1 and len(told) == 1 + both
+    assert len(digests(cluster)) == 1 and len(logged) == 1 + both
 
 
 def test_who_diverged_says_so_to_all_and_leads_no_more_before_it_is_mended():

@@ -136,11 +136,11 @@ def test_on_fail_fence_of_a_monitor_ends_too():
 def test_a_stop_that_fails_on_all_nodes_leaves_none_off_and_keeps_quorum(count):
     made = cluster(count, CLONE)
     fail(made, "stop")
-    told = len(made.story)
+    seen = len(made.story)
     restart(made)
     settle(made, count)
     assert len(offs(made)) == 2
-    assert count == 2 or not any("has no quorum" in line for line in made.story[told:])
+    assert count == 2 or not any("has no quorum" in line for line in made.story[seen:])
     assert made.active("web")
 
 
@@ -243,9 +243,9 @@ def test_a_fenced_boot_that_runs_on_enters_no_view_and_has_no_quorum_again():
     made.switch.habits = {"": "off"}
     made.partition((1, 2), (3,))
     made.until(lambda: member(made, 1).cluster_state.config.node(3).over > 0, 20_000)
-    fenced, told = member(made, 3), len(made.story)
+    fenced, seen = member(made, 3), len(made.story)
     made.faults = replace(made.faults, agent_ms=(2000, 2000))
     made.partition()
     made.until(lambda: not made.machines[3].is_up, 20_000)
     assert fenced.shutdown.verdict == "FENCED"
-    assert not [line for line in made.story[told:] if "has quorum" in line or "n1 n2 n3" in line]
+    assert not [line for line in made.story[seen:] if "has quorum" in line or "n1 n2 n3" in line]

@@ -100,13 +100,13 @@ def test_a_success_whose_word_was_lost_is_told_again_to_who_orders_the_case_agai
     done = messages.FenceResult(999, True, "", "fence", 3)
     executor.fences._results[999] = done  # told before the other was in charge
     order = messages.FenceOrder(executor.cluster_state.term, 999, 2, "n3", "reboot", 60_000)
-    told: list[messages.ViewMessage] = []
+    sent: list[messages.ViewMessage] = []
     member_port = replace(
-        executor.member_port, multicast=lambda message, now: told.append(message) or []
+        executor.member_port, multicast=lambda message, now: sent.append(message) or []
     )
     monkeypatch.setattr(executor.fences, "_member_port", member_port)
     executor.fences.order(order, now)
-    assert told == [done]
+    assert sent == [done]
 
 
 def test_a_case_that_is_closed_twice_ends_once():
@@ -145,10 +145,10 @@ def test_what_a_tool_does_needs_the_right_to_do_it():
     node = made.machines[1].node
     assert node is not None and node.member is not None
     now = made.machines[1].clock.now(made.now_ms)
-    said: list[Any] = []
+    replies: list[Any] = []
 
-    def answer(told: Any, last: bool) -> list[Any]:
-        said.append(told)
+    def answer(reply: Any, last: bool) -> list[Any]:
+        replies.append(reply)
         return []
 
     for user, words in (
@@ -162,5 +162,5 @@ def test_what_a_tool_does_needs_the_right_to_do_it():
             node.requests.node_port, Tool(words[0], words[1:]), Subject(user), answer
         )
         node.requests.serve(context.request.to_json(), context, now)
-    assert [isinstance(each, NotAuthorised) for each in said] == [True, True, True, False, False]
-    assert said[-1]["stdout"] == 'name="x" host="n1" value="1"\n'
+    assert [isinstance(each, NotAuthorised) for each in replies] == [True, True, True, False, False]
+    assert replies[-1]["stdout"] == 'name="x" host="n1" value="1"\n'

@@ -20,17 +20,17 @@ def test_a_change_is_told_once_in_the_journal_of_each_node():
     made.until(made.at_rest, 10_000)
     made.commit(3, partial(set_property, name="batch-limit", value="7"))
     made.run(2000)
-    told = {
+    logged = {
         name: [line for line in lines(made, name, "cib") if "->" in line]
         for name in ("n1", "n2", "n3")
     }
-    assert len(told["n1"]) == 1 and told["n1"] == told["n2"] == told["n3"]
+    assert len(logged["n1"]) == 1 and logged["n1"] == logged["n2"] == logged["n3"]
     made.power_off(2)
     made.run(8_000)
     made.power_on(2)
     made.run(20_000)
     assert made.at_rest() and "n2" in [each.name for each in made.members()]
-    assert [line for line in lines(made, "n2", "cib") if "->" in line] == told["n2"]
+    assert [line for line in lines(made, "n2", "cib") if "->" in line] == logged["n2"]
 
 
 def test_a_change_made_while_a_node_was_away_is_told_there_with_its_time():
@@ -43,8 +43,8 @@ def test_a_change_made_while_a_node_was_away_is_told_there_with_its_time():
     made.run(120_000)
     made.power_on(2)
     made.run(20_000)
-    (told,) = (line for line in lines(made, "n2", "cib") if "->" in line)
-    assert ", at 20" in told
+    (logged,) = (line for line in lines(made, "n2", "cib") if "->" in line)
+    assert ", at 20" in logged
     assert not any(", at 20" in line for line in lines(made, "n3", "cib"))
 
 
@@ -56,6 +56,6 @@ def test_the_loss_of_a_node_is_told_with_what_moves():
     made.power_off(int(where[1:]))
     made.until(lambda: made.active("db") not in ([], [where]), 60_000)
     (now,) = made.active("db")
-    said = [line for name in ("n1", "n2", "n3") for line in lines(made, name, "controller")]
-    assert any(line.startswith(f"fence {where} (reboot): ") for line in said), made.tail()
-    assert f"move db: {where} -> {now}" in said, said
+    logged = [line for name in ("n1", "n2", "n3") for line in lines(made, name, "controller")]
+    assert any(line.startswith(f"fence {where} (reboot): ") for line in logged), made.tail()
+    assert f"move db: {where} -> {now}" in logged, logged

@@ -84,9 +84,9 @@ def test_one_node_of_the_last_release_keeps_a_cluster_without_remote_nodes_at_le
         made.until(made.at_rest, 20_000)
     write(made, 2, "mixed")
     assert levels(made) == {1}
-    told = made.ask(3, RingStatus())
+    call = made.ask(3, RingStatus())
     made.run(500)
-    assert told.ok is not None and told.ok["feature"]["held_back"] == {"n2": "speaks 2 at most"}
+    assert call.ok is not None and call.ok["feature"]["held_back"] == {"n2": "speaks 2 at most"}
 
 
 def test_before_the_step_a_node_goes_back_to_the_old_program() -> None:
@@ -112,7 +112,7 @@ def upgraded() -> Cluster:
 def test_who_goes_back_after_the_step_is_refused_and_comes_back_when_it_is_upgraded() -> None:
     made = upgraded()
     install(made, 3, RELEASED)
-    made.until(lambda: _is_told(made, 3), 20_000)
+    made.until(lambda: _is_reported(made, 3), 20_000)
     call = made.ask(3, GetStatus())
     made.run(500)
     assert "speaks feature level 2 at most, and the cluster is at 3" in str(call.replies[-1])
@@ -130,16 +130,16 @@ def test_who_is_away_or_old_keeps_the_others_from_the_step_and_they_tell_who_it_
         install(made, id, NEW)
         made.run(5000)
     assert levels(made) == {1}
-    told = made.ask(1, RingStatus())
+    call = made.ask(1, RingStatus())
     made.run(500)
-    assert told.ok is not None
-    assert told.ok["feature"] == {"level": 1, "speaks": NEW, "held_back": {"n3": "is not here"}}
+    assert call.ok is not None
+    assert call.ok["feature"] == {"level": 1, "speaks": NEW, "held_back": {"n3": "is not here"}}
     made.boot(3)
     made.until(made.at_rest, 30_000)
-    told = made.ask(1, RingStatus())
+    call = made.ask(1, RingStatus())
     made.run(500)
-    assert told.ok is not None
-    assert told.ok["feature"]["held_back"] == {"n3": "speaks 1 at most"}
+    assert call.ok is not None
+    assert call.ok["feature"]["held_back"] == {"n3": "speaks 1 at most"}
 
 
 def test_who_refuses_one_that_missed_the_step_tells_why() -> None:
@@ -150,7 +150,7 @@ def test_who_refuses_one_that_missed_the_step_tells_why() -> None:
     disk.entries = [*takewhile(lambda entry: b'"level":' not in entry.payload, disk.entries)]
     made.machines[3].features = OLD
     made.boot(3)
-    made.until(lambda: _is_told(made, 3), 20_000)
+    made.until(lambda: _is_reported(made, 3), 20_000)
     made.run(5000)
     held_out = [member_of(made, id).ring.held_out.get(3, "") for id in (1, 2)]
     text = "refused: its pcsx speaks feature level 1 at most, and the cluster is at 3"
@@ -158,6 +158,6 @@ def test_who_refuses_one_that_missed_the_step_tells_why() -> None:
     assert f"n3 is {text}" in made.tail(60)
 
 
-def _is_told(made: Cluster, id: int) -> bool:
+def _is_reported(made: Cluster, id: int) -> bool:
     node = made.machines[id].node
     return node is not None and node.member is None and bool(node.life_cycle.misfit)

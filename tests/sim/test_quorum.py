@@ -29,9 +29,9 @@ def test_options_and_votes_change_while_the_cluster_runs():
     made = cluster(5)
     pairs = (("auto_tie_breaker", "1"), ("votes.n5", "0"))
     assert asked(made, 2, QuorumUpdate(pairs))["ok"]["changed"]
-    told = asked(made, 1, QuorumInfo())["ok"]
-    assert told["options"] == {"auto_tie_breaker": "1"}
-    assert told["expected_votes"] == 4
+    shown = asked(made, 1, QuorumInfo())["ok"]
+    assert shown["options"] == {"auto_tie_breaker": "1"}
+    assert shown["expected_votes"] == 4
     made.partition((1, 2), (3, 4, 5))
     made.run(8000)
     assert asked(made, 1, QuorumInfo())["ok"]["quorate"], "the half with the tie-breaker"
@@ -69,8 +69,8 @@ def test_a_node_that_waits_for_all_goes_on_by_a_persons_word():
         made.power_off(id)
     made.boot(1, 2)
     made.run(15_000)
-    told = asked(made, 1, QuorumInfo())["ok"]
-    assert told["blocked"] and not told["quorate"]
+    shown = asked(made, 1, QuorumInfo())["ok"]
+    assert shown["blocked"] and not shown["quorate"]
     assert asked(made, 1, QuorumUnblock())["ok"]["unblocked"]
     made.until(lambda: asked(made, 1, QuorumInfo())["ok"]["quorate"], 10_000)
     assert any("root ended the wait for all voters" in line for line in made.story)

@@ -40,8 +40,8 @@ def test_what_needs_a_ticket_runs_while_it_is_granted_and_on_every_node_it_is_th
     again = _asked(made, 3, TicketSet("sales", GRANT)).ok
     assert again is not None and not again["changed"]
     for at in (1, 2, 3):
-        told = _asked(made, at, GetCib()).ok
-        assert told is not None and '<ticket_state id="sales" granted="true"' in told["cib"]
+        reply = _asked(made, at, GetCib()).ok
+        assert reply is not None and '<ticket_state id="sales" granted="true"' in reply["cib"]
     _asked(made, 1, TicketSet("sales", (("standby", "true"),)))
     made.until(lambda: made.active("db") == [], 20_000)
     _asked(made, 1, TicketSet("sales", (("standby", "false"),)))
@@ -65,8 +65,8 @@ def test_a_ticket_outlives_the_loss_of_the_leader_and_a_restart_of_all_nodes():
     for id in made.machines:
         made.power_on(id)
     made.until(lambda: len(made.active("db")) == 1, 120_000)
-    told = _asked(made, 1, GetCib()).ok
-    assert told is not None and 'last-granted="' in told["cib"]
+    reply = _asked(made, 1, GetCib()).ok
+    assert reply is not None and 'last-granted="' in reply["cib"]
 
 
 def test_a_ticket_of_booth_outlives_a_node_but_not_the_whole_site():
@@ -93,9 +93,9 @@ def test_a_ticket_manager_finds_crm_ticket_as_it_knows_it():
     made = _made()
 
     def tool(line: str) -> tuple[int, str]:
-        said = _asked(made, 2, Tool("crm_ticket", tuple(line.split()))).ok
-        assert said is not None
-        return said["status"], said["stdout"]
+        reply = _asked(made, 2, Tool("crm_ticket", tuple(line.split()))).ok
+        assert reply is not None
+        return reply["status"], reply["stdout"]
 
     assert tool("-t sales -g") == (4, "")
     assert tool("-t sales -g --force") == (0, "")

@@ -23,12 +23,12 @@ def state(made: Cluster, id: int) -> dict[str, Any]:
     devices = member.fences.fencer.known.devices
     cluster = cluster_of(member.cluster_state, member.controller, devices=devices, version="x")
     live = {"cluster": cluster, "nodes": nodes_of(member.cluster_state)}
-    told = state_of(member.cluster_state.document(), live, machine.clock.now(made.now_ms).wall)
-    return told["state"] | {"lines": "\n".join(told["resources"])}
+    shown = state_of(member.cluster_state.document(), live, machine.clock.now(made.now_ms).wall)
+    return shown["state"] | {"lines": "\n".join(shown["resources"])}
 
 
-def texts(told: dict[str, Any]) -> str:
-    return "\n".join(f"{problem['text']} [{problem['next']}]" for problem in told["problems"])
+def texts(shown: dict[str, Any]) -> str:
+    return "\n".join(f"{problem['text']} [{problem['next']}]" for problem in shown["problems"])
 
 
 def made_of(resources: str = RESOURCES, **properties: str) -> Cluster:
@@ -45,13 +45,13 @@ def test_a_lost_node_is_shown_as_lost_with_the_time_until_takeover():
     made.power_off(int(where[1:]))
     made.run(5000)
     for machine in made.members():
-        told = state(made, machine.id)
-        assert f"Node {where} is lost; its services start elsewhere in " in texts(told)
-        assert "maintenance" not in texts(told) + told["lines"]
-        assert told["counts"]["nodes_online"] == 2
-        (node,) = [each for each in told["nodes"] if each["name"] == where]
+        shown = state(made, machine.id)
+        assert f"Node {where} is lost; its services start elsewhere in " in texts(shown)
+        assert "maintenance" not in texts(shown) + shown["lines"]
+        assert shown["counts"]["nodes_online"] == 2
+        (node,) = [each for each in shown["nodes"] if each["name"] == where]
         assert (node["state"], node["online"], node["maintenance"]) == ("LOST", False, False)
-        assert "(lost)" in told["lines"]
+        assert "(lost)" in shown["lines"]
     made.until(lambda: made.active("db") != [], 30_000)
     assert "is lost" not in texts(state(made, made.members()[0].id))
 
@@ -71,11 +71,11 @@ def test_services_that_run_without_their_daemon_are_named():
     made.run(1000)
     made._node(made.machines[int(where[1:])], events.Terminate())
     made.run(3000)
-    told = state(made, made.members()[0].id)
+    shown = state(made, made.members()[0].id)
     assert f"The daemon on {where} was stopped, but its services are still running: db" in texts(
-        told
+        shown
     )
-    (db,) = [each for each in leaves(told["resources"]) if each["id"] == "db"]
+    (db,) = [each for each in leaves(shown["resources"]) if each["id"] == "db"]
     assert db["nodes"] == [where]
 
 

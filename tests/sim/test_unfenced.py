@@ -34,7 +34,7 @@ def cut_off(made: Cluster, *ids: int) -> None:
     made.partition(ids, tuple(id for id in made.machines if id not in ids))
 
 
-def told(made: Cluster, id: int) -> str:
+def shown_by(made: Cluster, id: int) -> str:
     return next(line for line in made.story if f"n{id} counts as down" in line)
 
 
@@ -46,7 +46,7 @@ def test_a_cut_off_node_stops_all_before_anything_starts_elsewhere():
     stopped_ms = made.now_ms
     made.until(lambda: bool(made.active("vip")), 30_000, 10)
     assert made.now_ms > stopped_ms and place_of(made, "vip") != lost
-    assert "likely: three times the longest stops seen; no watchdog" in told(made, lost)
+    assert "likely: three times the longest stops seen; no watchdog" in shown_by(made, lost)
 
 
 def test_a_cut_off_daemon_that_restarts_stops_what_its_crash_left_running():
@@ -99,7 +99,7 @@ def test_proven_waits_for_the_longest_chain_of_timeouts():
     made.run(40_000)
     assert not made.active("vip"), "two stops of 20 s, one after the other, may still go on"
     made.until(lambda: bool(made.active("vip")), 40_000)
-    assert "the longest chain of stop timeouts" in told(made, lost)
+    assert "the longest chain of stop timeouts" in shown_by(made, lost)
 
 
 def test_a_lost_node_that_gets_another_name_is_still_waited_for():
@@ -194,14 +194,14 @@ def lose_at(made: Cluster, moment: str) -> None:
     made.judge.spawned = spawned  # type: ignore[method-assign]
     for machine in made.machines.values() if moment == "order" else ():
         member = machine.node.member
-        told = member.multicast
+        multicast = member.multicast
 
-        def tell(message, now, *, told=told, id=machine.id, **how):
+        def tell(message, now, *, multicast=multicast, id=machine.id, **how):
             if isinstance(message, Orders) and any(
                 (each.resource, each.task) == ("db", "start") for each in message.orders
             ):
                 mute(id)
-            return told(message, now, **how)
+            return multicast(message, now, **how)
 
         member.multicast = tell
 

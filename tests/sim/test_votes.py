@@ -44,10 +44,10 @@ def test_one_of_a_pair_that_lost_all_power_says_that_newer_changes_may_be_elsewh
         made.power_off(id)
     made.boot(1)
     made.run(15_000)
-    told = asked(made, 1, QuorumInfo())["ok"]
-    assert "newer changes may exist" in told["reason"]
-    assert "do not restore a backup. Start n2" in told["newer_elsewhere"]
-    assert "pcsx cluster force-new --accept-loss n2 --yes" in told["newer_elsewhere"]
+    shown = asked(made, 1, QuorumInfo())["ok"]
+    assert "newer changes may exist" in shown["reason"]
+    assert "do not restore a backup. Start n2" in shown["newer_elsewhere"]
+    assert "pcsx cluster force-new --accept-loss n2 --yes" in shown["newer_elsewhere"]
     made.boot(2)
     made.until(lambda: asked(made, 1, QuorumInfo())["ok"]["quorate"], 60_000)
     assert asked(made, 1, QuorumInfo())["ok"]["newer_elsewhere"] == ""

@@ -36,7 +36,7 @@ def cut_off(made: Cluster, id: int) -> None:
     made.partition((id,), tuple(other for other in made.machines if other != id))
 
 
-def said_of(made: Cluster, id: int) -> str:
+def notes_of(made: Cluster, id: int) -> str:
     """Return what the others know of the watchdog of *id*."""
     other = next(m for m in made.members() if m.id != id)
     return other.node.member.cluster_state.node_table.nodes[id].attributes.get(WATCHDOG, "")
@@ -49,7 +49,7 @@ def bites(made: Cluster) -> list[str]:
 def test_a_cut_off_node_is_ended_by_its_watchdog_before_anything_starts_elsewhere():
     made = watched(stonith_watchdog_timeout="-1")
     lost = place_of(made, "vip")
-    assert said_of(made, lost) == f"{BITE_MS}:quorum"
+    assert notes_of(made, lost) == f"{BITE_MS}:quorum"
     cut_off(made, lost)
     made.until(lambda: bool(bites(made)), 20_000, 10)
     bitten_ms = made.now_ms
@@ -93,16 +93,16 @@ def test_a_daemon_that_comes_back_in_its_cluster_keeps_its_machine():
 
 
 @pytest.mark.parametrize(
-    ("properties", "said"),
+    ("properties", "message"),
     [({}, f"{BITE_MS}"), ({"stonith_watchdog_timeout": "4s"}, f"{BITE_MS}")],
     ids=["not-asked-for", "shorter-than-the-watchdog"],
 )
 def test_what_fencing_does_not_rely_on_ends_no_node_and_frees_nothing(
-    properties: dict[str, str], said: str
+    properties: dict[str, str], message: str
 ):
     made = watched(**properties)
     lost = place_of(made, "vip")
-    assert said_of(made, lost) == said
+    assert notes_of(made, lost) == message
     cut_off(made, lost)
     made.run(45_000)
     assert not bites(made)
@@ -122,7 +122,7 @@ def test_a_device_for_watchdogs_says_for_which_nodes_they_count():
     made.boot()
     made.until(made.at_rest, 40_000)
     made.run(2000)
-    assert [said_of(made, id) for id in (1, 2, 3)] == ["5000:quorum", "5000:quorum", "5000"]
+    assert [notes_of(made, id) for id in (1, 2, 3)] == ["5000:quorum", "5000:quorum", "5000"]
     dc = next(m for m in made.members() if m.node.member.cluster_state.in_charge)
     (history,) = [
         node_state.history
@@ -134,7 +134,7 @@ def test_a_device_for_watchdogs_says_for_which_nodes_they_count():
 
 def test_neither_of_a_pair_ends_itself_with_the_link_between_them():
     made = watched(2, stonith_watchdog_timeout="-1")
-    assert said_of(made, 1) == f"{BITE_MS}"
+    assert notes_of(made, 1) == f"{BITE_MS}"
     cut_off(made, 1)
     made.run(60_000)
     assert not bites(made)

@@ -74,7 +74,7 @@ class Scene:
         up = self.within()
         return self.cluster.commit(self.chance.choice(up), change) if up else None
 
-    def say(self, text: str) -> None:
+    def note(self, text: str) -> None:
         """Put a line in the story."""
         self.cluster.story.append(f"{self.cluster.now_ms:>8} sim {text}")
 
@@ -99,7 +99,7 @@ def oneway(run: Scene) -> None:
     if len(run.ids) > 1:
         one, other = run.chance.sample(run.ids, 2)
         run.cluster.network.deaf.add((one, other))
-        run.say(f"n{other} cannot hear n{one}")
+        run.note(f"n{other} cannot hear n{one}")
 
 
 def bridge(run: Scene) -> None:
@@ -108,7 +108,7 @@ def bridge(run: Scene) -> None:
         between, *rest = run.chance.sample(run.ids, len(run.ids))
         cut = run.chance.randint(1, len(rest) - 1)
         run.cluster.partition(tuple(rest[:cut]), tuple(rest[cut:]))
-        run.say(f"n{between} sees both sides")
+        run.note(f"n{between} sees both sides")
 
 
 def flap(run: Scene) -> None:
@@ -128,14 +128,14 @@ def narrow(run: Scene) -> None:
     """Lose large packets between one machine and all others."""
     one = run.victim.id
     run.cluster.network.narrow |= {frozenset((one, id)) for id in run.ids if id != one}
-    run.say(f"n{one} is reached by small packets alone")
+    run.note(f"n{one} is reached by small packets alone")
 
 
 def unplug(run: Scene) -> None:
     """Take one of its two links from a machine, or the only one."""
     one, link = run.victim.id, run.chance.randrange(2)
     run.cluster.network.unplugged.add((one, link))
-    run.say(f"link {link} of n{one} is dead")
+    run.note(f"link {link} of n{one} is dead")
 
 
 # --- machines -------------------------------------------------------------------------------------
@@ -236,7 +236,7 @@ def gather_garbage(run: Scene) -> None:
         machine, for_ms = run.victim, run.chance.choice((50, 100, 250))
         cluster.at(at_ms, partial(hang, machine, for_ms))
         at_ms += run.chance.randint(50, 400)
-    run.say("collections hold brains up")
+    run.note("collections hold brains up")
 
 
 def starve(run: Scene) -> None:
@@ -282,7 +282,7 @@ def share_power(run: Scene) -> None:
         return
     run.cluster.power_off(machine.id)
     dead.add(machine.id)
-    run.say(f"the switch of {machine.name} has no power either")
+    run.note(f"the switch of {machine.name} has no power either")
     for_ms = run.chance.randint(500, 20_000)
     run.cluster.at(for_ms, lambda: dead.discard(machine.id))
     run.boot_later(machine.id, for_ms, for_ms + 5000)
@@ -299,7 +299,7 @@ def strike_fencer(run: Scene) -> None:
         member = machine.node.member if machine.node is not None else None
         leads = member.cluster_state.dc if member is not None else 0
         victim = cluster.machine_of(leads) if dc and leads else machine
-        run.say(f"{victim.name} is struck as {machine.name} fences")
+        run.note(f"{victim.name} is struck as {machine.name} fences")
         cluster.at(after_ms, lambda: cluster.power_off(victim.id) if victim.powered else None)
         run.boot_later(victim.id, after_ms + 500, after_ms + 15_000)
         return True
@@ -426,20 +426,20 @@ def set_standby(tree: etree._Element, node: str, value: str) -> None:
 def standby(run: Scene) -> None:
     """Have an operator empty a node, or give it work again."""
     name, value = run.victim.name, run.chance.choice(("on", "on", "off"))
-    run.say(f"operator: standby={value} of {name}")
+    run.note(f"operator: standby={value} of {name}")
     run.edit(lambda tree: set_standby(tree, name, value))
 
 
 def maintenance(run: Scene) -> None:
     """Have an operator take all resources out of the cluster's hands, and back."""
     value = run.chance.choice(("true", "false"))
-    run.say(f"operator: maintenance-mode={value}")
+    run.note(f"operator: maintenance-mode={value}")
     run.edit(lambda tree: set_property(tree, "maintenance-mode", value))
 
 
 def rotate(run: Scene) -> None:
     """Have an operator change the cluster's key."""
-    run.say("operator: another key")
+    run.note("operator: another key")
     run.ask(KeyRotate())
 
 
@@ -449,7 +449,7 @@ def options(run: Scene) -> None:
     pairs = ((option, run.chance.choice(("1", "0"))),)
     if run.chance.random() < 0.4 and len(run.ids) > 2:
         pairs = ((f"votes.{run.victim.name}", run.chance.choice(("0", "1", "2"))),)
-    run.say(f"operator: {pairs}")
+    run.note(f"operator: {pairs}")
     run.ask(QuorumUpdate(pairs))
 
 
@@ -462,7 +462,7 @@ def remove(run: Scene) -> None:
         run.cluster.power_off(machine.id)
     run.removed.add(machine.id)
     run.ids.remove(machine.id)
-    run.say(f"operator: {machine.name} is removed")
+    run.note(f"operator: {machine.name} is removed")
 
     calls: list[Call] = []
 
@@ -499,7 +499,7 @@ def remove(run: Scene) -> None:
 def fence(run: Scene) -> None:
     """Have an operator fence a node that may be healthy."""
     name = run.victim.name
-    run.say(f"operator: fence {name}")
+    run.note(f"operator: fence {name}")
     run.ask(Fence(name, "reboot", 60_000))
 
 
@@ -509,10 +509,10 @@ def restart(run: Scene) -> None:
     if machine.is_up:
         run.cluster.tell(machine, "sim", "SIGTERM")
         run.cluster._later(machine, 0, lambda: run.cluster._node(machine, events.Terminate()))
-        told = len(machine.quits)
+        before = len(machine.quits)
 
         def come_back() -> None:
-            if machine.is_up and len(machine.quits) == told:
+            if machine.is_up and len(machine.quits) == before:
                 run.cluster.at(1000, come_back)  # it has not left yet
             elif not machine.is_up and machine.id not in run.removed:
                 run.cluster.boot(machine.id)
@@ -543,13 +543,13 @@ def begin_anew(run: Scene) -> None:
     # The only node that is left has nobody to ask.
     longest = max(whole or here, key=lambda id: (states[id].last_term, states[id].last_index))
     if not whole or run.cluster.judge.decided_upto > states[longest].last_index:
-        run.say("what was decided was on the damaged disk alone: a person accepts the loss")
+        run.note("what was decided was on the damaged disk alone: a person accepts the loss")
         run.is_lost = True
         return
     left = run.cluster.machines[longest]
     lost = [run.cluster.machines[id] for id in here if id != longest]
     names = tuple(machine.name for machine in lost)
-    run.say(f"operator: {' '.join(names)} off, {left.name} begins anew")
+    run.note(f"operator: {' '.join(names)} off, {left.name} begins anew")
     for machine in lost:
         run.cluster.power_off(machine.id)
 

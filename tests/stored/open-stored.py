@@ -69,7 +69,7 @@ def opened(program, number):
                 )
         os.environ["PCSX_SOCKET"] = str(demo / "n1/run/pcsx.sock")
 
-        def said(*words):
+        def output_of(*words):
             done = subprocess.run([program, *words], capture_output=True, text=True)
             return (
                 done.stdout if done.returncode == 0 else f"status {done.returncode}: {done.stderr}"
@@ -77,7 +77,7 @@ def opened(program, number):
 
         deadline = time.monotonic() + 60
         while time.monotonic() < deadline:
-            text = said("status")
+            text = output_of("status")
             if (
                 "3 of 3 nodes online" in text
                 and re.search(r"web\s.*Started", text)
@@ -88,18 +88,18 @@ def opened(program, number):
         else:
             faults.append(f"not all runs after 60 s:\n{text}")
         try:
-            if configuration(said("cluster", "cib")) != configuration(
+            if configuration(output_of("cluster", "cib")) != configuration(
                 (base / "cib.xml").read_text()
             ):
                 faults.append("the configuration differs")
         except (ElementTree.ParseError, AttributeError) as error:
             faults.append(f"the configuration cannot be read: {error}")
-        now = said("history").split()
+        now = output_of("history").split()
         if missing := [
             word for word in (base / "history.txt").read_text().split() if word not in now
         ]:
             faults.append(f"the history lacks {missing[:5]}")
-        tickets = said("ticket", "show")
+        tickets = output_of("ticket", "show")
         if any(f"{name}Ticket: granted" not in tickets for name in ("east", "west")):
             faults.append(f"the tickets differ: {tickets}")
     finally:

@@ -188,8 +188,8 @@ class Clients:
     def _values(self, node: Node, _: random.Random) -> None:
         key, number = f"view.node.{node.name}.storm", next(self._numbers)
         boot, stored = _stored(node, key)
-        said = node.ask("tool", tool="attrd_updater", words=["-n", "storm", "-Q"])["stdout"]
-        known = [stored, *map(int, re.findall(r'value="(\d+)"', said) or [0])]
+        printed = node.ask("tool", tool="attrd_updater", words=["-n", "storm", "-Q"])["stdout"]
+        known = [stored, *map(int, re.findall(r'value="(\d+)"', printed) or [0])]
         before, least = self._written.get(node.name, ("", 0))
         if min(known) < least and before == _stored(node, key)[0]:
             self.records.forgotten.append(f"{node.name} has {known} after {least} was acknowledged")

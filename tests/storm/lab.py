@@ -246,8 +246,10 @@ class Node:
             return -1, "the node is off"
         self._lab.history.note(self.name, f"types {command[:100]}")
         status, text = self.run(PCSX, *command.split(), seconds=seconds)
-        said = text[-3000:] if status == 70 else text[:300] if status else ""
-        self._lab.history.note(self.name, f"typed {status} {command[:100]} {said and ':'} {said}")
+        detail = text[-3000:] if status == 70 else text[:300] if status else ""
+        self._lab.history.note(
+            self.name, f"typed {status} {command[:100]} {detail and ':'} {detail}"
+        )
         return status, text
 
     def processes(self) -> dict[int, str]:

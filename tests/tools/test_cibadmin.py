@@ -22,10 +22,10 @@ NEW = '<rsc_location id="new" rsc="a" node="n1" score="5"/>'
 
 def call(*words: str) -> tuple[int, list[str]]:
     """Return the status, and `id=score` of each location as it is then."""
-    said = answer("cibadmin", words, {}, FACTS)
-    assert (said.status == 0) or (said.stderr and said.cib is None)
-    tree = (said.cib or DOCUMENT).tree
-    return said.status, [f"{e.get('id')}={e.get('score')}" for e in tree.iter("rsc_location")]
+    result = answer("cibadmin", words, {}, FACTS)
+    assert (result.status == 0) or (result.stderr and result.cib is None)
+    tree = (result.cib or DOCUMENT).tree
+    return result.status, [f"{e.get('id')}={e.get('score')}" for e in tree.iter("rsc_location")]
 
 
 @pytest.mark.parametrize(

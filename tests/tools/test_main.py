@@ -54,8 +54,8 @@ def test_each_word_of_crm_leads_to_a_command(crm: str, ours: str):
 def crm(capsys: pytest.CaptureFixture[str], line: str) -> tuple[int, str]:
     capsys.readouterr()
     status = main("crm", line.split())
-    said = capsys.readouterr()
-    return status, said.out + said.err
+    printed = capsys.readouterr()
+    return status, printed.out + printed.err
 
 
 def test_crm_sets_and_shows_single_values(file: Shell, capsys):
@@ -79,8 +79,8 @@ def test_crm_sets_and_shows_single_values(file: Shell, capsys):
     ]:
         assert crm(capsys, line) == (0, shown), line
     assert crm(capsys, "resource meta g show nosuch")[0] == 0
-    status, told = crm(capsys, "--display=plain -w status")
-    assert status == 0 and "2 nodes configured" in told and "is DISABLED" in told
+    status, printed = crm(capsys, "--display=plain -w status")
+    assert status == 0 and "2 nodes configured" in printed and "is DISABLED" in printed
 
 
 @pytest.fixture
@@ -91,9 +91,9 @@ def called_crm(file: Shell, monkeypatch: pytest.MonkeyPatch) -> None:
 
 @pytest.mark.usefixtures("called_crm")
 def test_crm_shows_chosen_definitions_as_a_cib(capsys):
-    status, told = crm(capsys, "configure show xml b")
+    status, printed = crm(capsys, "configure show xml b")
     assert status == 0
-    root = etree.fromstring(told.encode())
+    root = etree.fromstring(printed.encode())
     assert [e.tag for e in root.iterfind("configuration/*")] == [
         "crm_config", "nodes", "resources", "constraints",
     ]  # fmt: skip
@@ -105,8 +105,8 @@ def test_crm_shows_chosen_definitions_as_a_cib(capsys):
 @pytest.mark.parametrize("words", ["property show", "rsc_defaults foo", "op_defaults a=1 foo"])
 def test_an_option_without_a_value_is_refused(file: Shell, capsys, words: str):
     before = file.path.read_bytes()
-    status, told = crm(capsys, f"configure {words}")
-    assert status == 1 and "missing value: " in told and file.path.read_bytes() == before
+    status, printed = crm(capsys, f"configure {words}")
+    assert status == 1 and "missing value: " in printed and file.path.read_bytes() == before
 
 
 @pytest.mark.usefixtures("called_crm")
@@ -119,8 +119,8 @@ def test_crm_lists_agents_with_their_providers(capsys):
 def test_crm_s_status_takes_all_its_arguments(file: Shell, capsys):
     assert "<crm_mon " in crm(capsys, "status xml")[1]
     assert "* 0/1\t(ocf:test" in crm(capsys, "status inactive brief")[1]
-    status, told = crm(capsys, "status inactive nosuch")
-    assert status == 64 and "unknown argument 'nosuch'" in told
+    status, printed = crm(capsys, "status inactive nosuch")
+    assert status == 64 and "unknown argument 'nosuch'" in printed
 
 
 @pytest.mark.parametrize(
@@ -295,8 +295,10 @@ def test_a_link_has_the_program_of_its_name(file: Shell, tmp_path: Path):
 
 
 def test_quotes_that_reach_crm_are_read_as_crmsh_does(file: Shell, capsys):
-    status, said = crm(capsys, """configure property $id="cib-bootstrap-options" batch-limit=20""")
-    assert status == 0, said
+    status, printed = crm(
+        capsys, """configure property $id="cib-bootstrap-options" batch-limit=20"""
+    )
+    assert status == 0, printed
     assert "batch-limit=20" in crm(capsys, "configure show")[1]
 
 

@@ -114,9 +114,9 @@ def call(line: str, **env: str) -> ToolResult:
 
 
 def shown(line: str, **env: str) -> str:
-    said = call(line, **env)
-    assert (said.status, said.stderr) == (0, ""), said
-    return said.stdout
+    result = call(line, **env)
+    assert (result.status, result.stderr) == (0, ""), result
+    return result.stdout
 
 
 @pytest.mark.parametrize(
@@ -154,8 +154,8 @@ def shown(line: str, **env: str) -> str:
     ],
 )
 def test_what_agents_write_is_a_transient_attribute(line: str, update: Any):
-    said = call(line, OCF_RESOURCE_INSTANCE="r")
-    assert (said.status, said.transient, said.cib) == (0, (update,), None), said
+    result = call(line, OCF_RESOURCE_INSTANCE="r")
+    assert (result.status, result.transient, result.cib) == (0, (update,), None), result
 
 
 @pytest.mark.parametrize(
@@ -234,9 +234,9 @@ def test_what_agents_read_has_the_fields_shape(line: str, output: str):
      "stonith_admin -s nothing", "crm_attribute -P ^zz -l reboot -G"],
 )  # fmt: skip
 def test_what_is_not_there_is_105_and_prints_nothing(line: str):
-    said = call(line)
-    assert (said.status, said.stdout) == (105, "")
-    assert said.stderr or line.startswith("stonith_admin -Q")
+    result = call(line)
+    assert (result.status, result.stdout) == (105, "")
+    assert result.stderr or line.startswith("stonith_admin -Q")
 
 
 @pytest.mark.parametrize(
@@ -250,8 +250,8 @@ def test_what_is_not_there_is_105_and_prints_nothing(line: str):
      "crm_attribute -t nonsense -n x", "cibadmin -Q --xpath //["],
 )  # fmt: skip
 def test_words_that_make_no_sense_are_a_usage_error(line: str):
-    said = call(line)
-    assert said.status == 64 and said.stderr
+    result = call(line)
+    assert result.status == 64 and result.stderr
 
 
 def test_several_short_options_can_be_one_word():
@@ -264,16 +264,16 @@ def test_the_node_is_the_one_that_the_agent_runs_on():
 
 
 def test_a_lasting_attribute_is_a_change_of_the_document():
-    said = call("crm_attribute -N n2 -l forever -n rack -v r2")
-    assert said.cib is not None and said.transient == ()
-    assert lasting_attributes(said.cib, "n2", "instance_attributes") == {"rack": "r2"}
-    assert b'<instance_attributes id="nodes-2">' in said.cib.to_bytes()
-    said = call("crm_attribute -t nodes --node n1 -z -n cpu -v 4")
-    assert said.cib is not None
-    assert lasting_attributes(said.cib, "n1", "utilization") == {"cpu": "4"}
-    said = call("crm_attribute -l forever -n rack -D")
-    assert said.cib is not None
-    assert lasting_attributes(said.cib, "n1", "instance_attributes") == {}
+    result = call("crm_attribute -N n2 -l forever -n rack -v r2")
+    assert result.cib is not None and result.transient == ()
+    assert lasting_attributes(result.cib, "n2", "instance_attributes") == {"rack": "r2"}
+    assert b'<instance_attributes id="nodes-2">' in result.cib.to_bytes()
+    result = call("crm_attribute -t nodes --node n1 -z -n cpu -v 4")
+    assert result.cib is not None
+    assert lasting_attributes(result.cib, "n1", "utilization") == {"cpu": "4"}
+    result = call("crm_attribute -l forever -n rack -D")
+    assert result.cib is not None
+    assert lasting_attributes(result.cib, "n1", "instance_attributes") == {}
 
 
 def test_what_is_so_already_is_no_change():
@@ -284,20 +284,20 @@ def test_what_is_so_already_is_no_change():
 
 
 def test_a_property_can_have_a_block_of_its_own():
-    said = call("crm_attribute --type crm_config --name r_REPL_INFO -s redis_replication -v n1")
-    assert said.cib is not None
-    assert property_of(said.cib, "r_REPL_INFO", "redis_replication") == "n1"
-    assert property_of(said.cib, "no-quorum-policy") == "freeze"
-    assert property_of(with_property(said.cib, "r_REPL_INFO", None), "r_REPL_INFO") is None
+    result = call("crm_attribute --type crm_config --name r_REPL_INFO -s redis_replication -v n1")
+    assert result.cib is not None
+    assert property_of(result.cib, "r_REPL_INFO", "redis_replication") == "n1"
+    assert property_of(result.cib, "no-quorum-policy") == "freeze"
+    assert property_of(with_property(result.cib, "r_REPL_INFO", None), "r_REPL_INFO") is None
 
 
 def test_a_move_prefers_the_node_until_it_is_cleared():
-    said = call("crm_resource --move -r db --node n2")
-    assert said.cib is not None
-    made = said.cib.tree.find("configuration/constraints/rsc_location")
+    result = call("crm_resource --move -r db --node n2")
+    assert result.cib is not None
+    made = result.cib.tree.find("configuration/constraints/rsc_location")
     assert made is not None
     assert (made.get("rsc"), made.get("node"), made.get("score")) == ("c", "n2", "INFINITY")
-    facts = replace(FACTS, cib=said.cib)
+    facts = replace(FACTS, cib=result.cib)
     cleared = answer("crm_resource", ("--clear", "-r", "db"), {}, facts)
     assert cleared.cib is not None and not cleared.cib.tree.findall(".//rsc_location")
     left = call("crm_resource --move -r db")  # the node where it is promoted
@@ -308,47 +308,49 @@ def test_a_move_prefers_the_node_until_it_is_cleared():
 
 
 def test_default_values_are_attributes_of_their_section():
-    said = call("crm_attribute -t rsc_defaults -n resource-stickiness -v 5")
-    assert said.cib is not None
-    assert said.cib.tree.find(".//rsc_defaults/meta_attributes").get("id") == "rsc_defaults-options"
-    facts = replace(FACTS, cib=said.cib)
+    result = call("crm_attribute -t rsc_defaults -n resource-stickiness -v 5")
+    assert result.cib is not None
+    assert (
+        result.cib.tree.find(".//rsc_defaults/meta_attributes").get("id") == "rsc_defaults-options"
+    )
+    facts = replace(FACTS, cib=result.cib)
     words = ("-t", "rsc_defaults", "-n", "resource-stickiness", "-G")
     shown = "scope=rsc_defaults  name=resource-stickiness value=5\n"
     assert answer("crm_attribute", words, {}, facts).stdout == shown
 
 
 def test_a_move_has_the_lifetime_and_the_role_that_are_asked_for():
-    said = call("crm_resource --move -r db --node n2 --promoted --lifetime PT1H")
-    assert said.cib is not None
-    (made,) = said.cib.tree.iter("rsc_location")
+    result = call("crm_resource --move -r db --node n2 --promoted --lifetime PT1H")
+    assert result.cib is not None
+    (made,) = result.cib.tree.iter("rsc_location")
     assert made.get("role") == "Promoted"
     assert [each.get("end") for each in made.iter("date_expression")] == ["2026-06-01 13:00:00Z"]
     assert call("crm_resource -B -r db -N n2 -u soon").status == 64
 
 
 def test_meta_attributes_belong_to_the_clone_around_a_resource():
-    said = call("crm_resource -r db -m -p target-role -v Stopped")
-    assert said.cib is not None and "on 'c', the parent of 'db'" in said.stdout
-    assert lasting_attributes(said.cib, "c", "meta_attributes", of="resource") == {
+    result = call("crm_resource -r db -m -p target-role -v Stopped")
+    assert result.cib is not None and "on 'c', the parent of 'db'" in result.stdout
+    assert lasting_attributes(result.cib, "c", "meta_attributes", of="resource") == {
         "promotable": "true", "target-role": "Stopped",
     }  # fmt: skip
-    facts = replace(FACTS, cib=said.cib)
+    facts = replace(FACTS, cib=result.cib)
     shown = answer("crm_resource", ("-r", "db", "-m", "-g", "target-role"), {}, facts)
     assert shown.stdout == "Stopped\n"
-    said = call("crm_resource -r db -m -p target-role -v Stopped --force")
-    assert said.cib is not None
-    assert lasting_attributes(said.cib, "db", "meta_attributes", of="resource") != {}
+    result = call("crm_resource -r db -m -p target-role -v Stopped --force")
+    assert result.cib is not None
+    assert lasting_attributes(result.cib, "db", "meta_attributes", of="resource") != {}
 
 
 def test_a_resources_values_are_set_before_its_operations():
-    said = call("crm_resource -r db:0 -z -p cpu -v 8")
-    assert said.cib is not None
-    assert lasting_attributes(said.cib, "db", "utilization", of="resource") == {"cpu": "8"}
-    text = said.cib.to_bytes()
+    result = call("crm_resource -r db:0 -z -p cpu -v 8")
+    assert result.cib is not None
+    assert lasting_attributes(result.cib, "db", "utilization", of="resource") == {"cpu": "8"}
+    text = result.cib.to_bytes()
     assert text.index(b"db-utilization") < text.index(b"<operations>")
-    said = call("crm_resource --resource=vm --utilization --delete-parameter=cpu")
-    assert said.cib is not None
-    assert lasting_attributes(said.cib, "vm", "utilization", of="resource") == {}
+    result = call("crm_resource --resource=vm --utilization --delete-parameter=cpu")
+    assert result.cib is not None
+    assert lasting_attributes(result.cib, "vm", "utilization", of="resource") == {}
 
 
 def test_the_status_is_found_by_the_patterns_of_agents():
@@ -377,8 +379,8 @@ def test_whether_instances_can_be_promoted_is_the_clones_word():
 
 @given(st.sampled_from(sorted(TOOLS)), st.lists(st.text(max_size=6), max_size=5))
 def test_any_words_have_an_answer(tool: str, words: list[str]):
-    said = answer(tool, tuple(words), {}, FACTS)
-    assert said.status in (0, 1, 3, 64, 105, 106)
+    result = answer(tool, tuple(words), {}, FACTS)
+    assert result.status in (0, 1, 3, 64, 105, 106)
 
 
 def test_failures_are_counted_over_operations_and_forgotten_with_their_times():
@@ -404,30 +406,32 @@ def test_failures_are_counted_over_operations_and_forgotten_with_their_times():
 
 
 def test_a_set_that_is_named_is_the_one_that_changes():
-    said = call("crm_attribute -N n1 -n rack -v r9 -l forever -s mine")
-    assert said.cib is not None
-    assert lasting_attributes(said.cib, "n1", "instance_attributes", block="mine") == {"rack": "r9"}
-    assert lasting_attributes(said.cib, "n1", "instance_attributes", block="nodes-1") == {
+    result = call("crm_attribute -N n1 -n rack -v r9 -l forever -s mine")
+    assert result.cib is not None
+    assert lasting_attributes(result.cib, "n1", "instance_attributes", block="mine") == {
+        "rack": "r9"
+    }
+    assert lasting_attributes(result.cib, "n1", "instance_attributes", block="nodes-1") == {
         "rack": "r1"
     }
 
 
 def test_a_ban_keeps_the_whole_clone_from_the_node():
-    said = call("crm_resource -B -r db:1 -N n2 -Q")
-    assert said.cib is not None
-    (found,) = said.cib.tree.findall("configuration/constraints/rsc_location")
+    result = call("crm_resource -B -r db:1 -N n2 -Q")
+    assert result.cib is not None
+    (found,) = result.cib.tree.findall("configuration/constraints/rsc_location")
     assert (found.get("rsc"), found.get("node"), found.get("score")) == ("c", "n2", "-INFINITY")
     assert call("crm_resource -B -r db -N nobody").status == 105
 
 
 def test_where_nothing_runs_is_told_beside_the_output():
-    said = call("crm_resource -r vm --locate")
-    assert (said.status, said.stdout, said.stderr) == (0, "", "resource vm is NOT running\n")
+    result = call("crm_resource -r vm --locate")
+    assert (result.status, result.stdout, result.stderr) == (0, "", "resource vm is NOT running\n")
 
 
 def test_a_pattern_means_each_attribute_that_the_node_has_and_fits():
-    said = call("attrd_updater -P ^(ping|lsn)$ -U 3 -d 5s")
-    assert said.transient == (
+    result = call("attrd_updater -P ^(ping|lsn)$ -U 3 -d 5s")
+    assert result.transient == (
         Update(1, PRIVATE + "lsn", "3", 5000),
         Update(1, "ping", "3", 5000),
     )
@@ -468,8 +472,8 @@ def test_operations_end_in_complete_or_pending():
     ],
 )
 def test_what_others_do_is_asked_of_them(line: str, wish: Any):
-    said = call(line)
-    assert (said.status, said.then) == (0, wish)
+    result = call(line)
+    assert (result.status, result.then) == (0, wish)
 
 
 def test_fencing_under_way_is_found_as_agents_look_for_it():
@@ -499,14 +503,14 @@ def test_what_a_ban_made_is_cleared():
     banned = call("crm_resource -B -r db -N n2").cib
     assert banned is not None
     facts = replace(FACTS, cib=banned)
-    said = answer("crm_resource", ("-U", "-r", "db"), {}, facts)
-    assert said.cib is not None and said.cib.tree.find("configuration/constraints") is not None
-    assert not said.cib.tree.findall("configuration/constraints/rsc_location")
+    result = answer("crm_resource", ("-U", "-r", "db"), {}, facts)
+    assert result.cib is not None and result.cib.tree.find("configuration/constraints") is not None
+    assert not result.cib.tree.findall("configuration/constraints/rsc_location")
 
 
 def test_without_quorum_its_query_fails_as_well():
-    said = answer("crm_node", ("-q",), {}, replace(FACTS, quorate=False))
-    assert (said.status, said.stdout) == (106, "0\n")
+    result = answer("crm_node", ("-q",), {}, replace(FACTS, quorate=False))
+    assert (result.status, result.stdout) == (106, "0\n")
 
 
 OCF = Path("/usr/lib/ocf")
@@ -527,8 +531,8 @@ def test_installed_agents_use_no_option_that_is_not_known():
             words = [word.strip("\"')],.\\") for word in text.split()]
             if words[0][:1] != "-":
                 continue  # prose
-            said = answer(tool, tuple(words), {"OCF_RESOURCE_INSTANCE": "db"}, FACTS)
-            assert "unknown option" not in said.stderr, f"{path}: {tool}{rest}: {said.stderr}"
+            result = answer(tool, tuple(words), {"OCF_RESOURCE_INSTANCE": "db"}, FACTS)
+            assert "unknown option" not in result.stderr, f"{path}: {tool}{rest}: {result.stderr}"
             seen.setdefault(tool, set()).update(word for word in words if word[:1] == "-")
     if (OCF / "resource.d/heartbeat/pgsql").exists():
         assert {"crm_attribute", "attrd_updater", "crm_node", "crm_resource"} <= seen.keys()
@@ -554,5 +558,5 @@ def test_fence_scsi_learns_the_cluster_and_its_nodes():
     ],
 )
 def test_an_empty_name_is_neither_everything_nor_this_node(words: tuple[str, ...]):
-    said = answer(words[0], words[1:], {}, FACTS)
-    assert (said.status, said.then, said.cib, said.transient) == (64, None, None, ())
+    result = answer(words[0], words[1:], {}, FACTS)
+    assert (result.status, result.then, result.cib, result.transient) == (64, None, None, ())

@@ -67,22 +67,22 @@ class Browser:
         shutil.rmtree(self._place, ignore_errors=True)
 
     async def _port(self) -> int:
-        told = self._place / "DevToolsActivePort"
+        port_file = self._place / "DevToolsActivePort"
         async with asyncio.timeout(60):
-            while not (told.exists() and "\n" in told.read_text()):
+            while not (port_file.exists() and "\n" in port_file.read_text()):
                 assert self._process.returncode is None, "the browser ended"
                 await asyncio.sleep(0.05)
-        return int(told.read_text().split()[0])
+        return int(port_file.read_text().split()[0])
 
     async def _read(self) -> None:
         async for message in self._socket:
-            told = json.loads(message.data)
-            if "id" in told:
-                self._answers.pop(told["id"]).set_result(told)
-            elif told["method"] == "Runtime.exceptionThrown":
-                self.errors.append(str(told["params"]["exceptionDetails"]))
-            elif told["method"] == "Log.entryAdded":
-                entry = told["params"]["entry"]
+            reply = json.loads(message.data)
+            if "id" in reply:
+                self._answers.pop(reply["id"]).set_result(reply)
+            elif reply["method"] == "Runtime.exceptionThrown":
+                self.errors.append(str(reply["params"]["exceptionDetails"]))
+            elif reply["method"] == "Log.entryAdded":
+                entry = reply["params"]["entry"]
                 if entry["level"] == "error":
                     self.errors.append(f"{entry['text']} {entry.get('url', '')}")
 
@@ -91,9 +91,9 @@ class Browser:
         self._number += 1
         answer = self._answers[self._number] = asyncio.get_running_loop().create_future()
         await self._socket.send_json({"id": self._number, "method": method, "params": params})
-        told = await asyncio.wait_for(answer, 60)
-        assert "result" in told, told
-        return told["result"]
+        reply = await asyncio.wait_for(answer, 60)
+        assert "result" in reply, reply
+        return reply["result"]
 
     async def resize(self, width: int, height: int, *, dark: bool = False) -> None:
         """Give the page that size, and the colours that the user's system asks for."""
@@ -110,11 +110,11 @@ class Browser:
 
     async def run(self, script: str) -> object:
         """Return the value of the JavaScript expression *script*; a promise is waited for."""
-        told = await self.send(
+        reply = await self.send(
             "Runtime.evaluate", expression=script, returnByValue=True, awaitPromise=True
         )
-        assert "exceptionDetails" not in told, told["exceptionDetails"]
-        return told["result"].get("value")
+        assert "exceptionDetails" not in reply, reply["exceptionDetails"]
+        return reply["result"].get("value")
 
     async def text(self, selector: str = "body") -> str:
         """Return what a person reads in the first element that *selector* finds."""
@@ -170,5 +170,5 @@ class Browser:
 
     async def picture(self, file: Path) -> None:
         """Write what is seen to *file*, as PNG."""
-        told = await self.send("Page.captureScreenshot", format="png")
-        file.write_bytes(base64.b64decode(told["data"]))
+        reply = await self.send("Page.captureScreenshot", format="png")
+        file.write_bytes(base64.b64decode(reply["data"]))

@@ -71,8 +71,10 @@ async def measure(resources: int, nodes: int) -> None:
 
 async def busy_ms(page: Browser) -> float:
     """Return how much processor time the page's main thread has taken."""
-    told = await page.send("Performance.getMetrics")
-    return next(1000 * each["value"] for each in told["metrics"] if each["name"] == "TaskDuration")
+    metrics = await page.send("Performance.getMetrics")
+    return next(
+        1000 * each["value"] for each in metrics["metrics"] if each["name"] == "TaskDuration"
+    )
 
 
 if __name__ == "__main__":

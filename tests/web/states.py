@@ -13,24 +13,24 @@ FAILOVER = [(round(at_s * 1000), state) for at_s, state in json.loads(
 
 def node(name: str, **facts: object) -> dict:
     """Return a node that is online, but for *facts*."""
-    told = {
+    fields = {
         "name": name, "type": "member", "state": "online", "online": True, "lost": False,
         "unclean": False, "pending": False, "standby": False, "maintenance": False, "dc": False,
         "running": 0, "reach": "up", "why": "", "since_s": 0,
     }  # fmt: skip
-    return told | facts
+    return fields | facts
 
 
 def service(id: str, *nodes: str, kind: str = "primitive", parts: tuple = (), **facts) -> dict:
     """Return a resource that runs on *nodes*, or one that holds *parts*."""
-    told = {"id": id, "kind": kind, "managed": True, "disabled": False, "active": bool(nodes)}
+    fields = {"id": id, "kind": kind, "managed": True, "disabled": False, "active": bool(nodes)}
     if parts:
-        return told | {"children": list(parts)} | facts
+        return fields | {"children": list(parts)} | facts
     more = {
         "name": id.partition(":")[0], "agent": "ocf:pcsx:dummy", "nodes": list(nodes),
         "role": "Started" if nodes else "Stopped", "failed": False, "blocked": False, "pending": "",
     }  # fmt: skip
-    return told | more | facts
+    return fields | more | facts
 
 
 def state(nodes: list, services: list, problems: tuple = (), **cluster: object) -> dict:

@@ -25,13 +25,13 @@ class Show:
     def __init__(self, process: asyncio.subprocess.Process):
         self.process = process
 
-    async def said(self, event: str) -> dict:
+    async def next_event(self, event: str) -> dict:
         """Return the next *event*."""
         assert self.process.stdout is not None
         while line := await asyncio.wait_for(self.process.stdout.readline(), 90):
-            told = json.loads(line)
-            if told.get("event") == event:
-                return told
+            report = json.loads(line)
+            if report.get("event") == event:
+                return report
         raise AssertionError(f"the demonstration ended before {event!r}")
 
 
@@ -41,7 +41,7 @@ async def play(place: Path) -> None:
     )
     show = Show(process)
     try:
-        link = (await show.said("page"))["link"]
+        link = (await show.next_event("page"))["link"]
         async with Browser(place / "profile") as page:
             await watch(page, show, link, place)
             assert page.errors == []
@@ -58,10 +58,10 @@ async def watch(page: Browser, show: Show, link: str, place: Path) -> None:
     assert "All services run" in await page.text("#head")
     assert "web" in await page.text("[data-row=service].full")
 
-    await show.said("kill")
+    await show.next_event("kill")
     await page.until("document.querySelector('#head.critical')")
     assert "service is down" in await page.text("#head")
-    summary = await show.said("summary")
+    summary = await show.next_event("summary")
     victim, survivor = summary["victim"], summary["survivor"]
     await page.until("document.querySelector('.failure.over')")
     await page.until("document.querySelector('#head.good')")

@@ -11,8 +11,8 @@ LOST = node("n3", online=False, unclean=True, state="UNCLEAN (offline)", why="si
 
 
 def headline(*args, **facts):
-    told = overview_of(state(*args, **facts))["headline"]
-    return told["level"], told["text"]
+    shown = overview_of(state(*args, **facts))["headline"]
+    return shown["level"], shown["text"]
 
 
 @pytest.mark.parametrize(
@@ -47,15 +47,15 @@ def test_headline_is_true_from_across_the_room(nodes, services, cluster, expecte
 
 
 def test_service_on_a_lost_node_counts_as_down_and_says_what_it_waits_for():
-    told = overview_of(
+    shown = overview_of(
         state(
             [*THREE[:2], LOST],
             [service("web", "n3")],
             fencing={"required": True, "devices": 1, "open": [{"target": "n3"}]},
         )
     )
-    assert told["rows"]["web"]["on"] == {"n3": [["web", "unknown"]]}
-    assert told["headline"]["facts"][0] == "waiting until n3 is fenced"
+    assert shown["rows"]["web"]["on"] == {"n3": [["web", "unknown"]]}
+    assert shown["headline"]["facts"][0] == "waiting until n3 is fenced"
 
 
 def test_group_is_down_while_one_of_its_parts_is():
@@ -72,9 +72,9 @@ def test_copies_may_be_fewer_than_nodes():
 def test_members_that_just_agree_on_a_view_are_not_called_lost():
     heard = node("n2", online=False, unclean=True, why="heard")
     problem = {"severity": "critical", "text": "Node n2 is UNCLEAN", "next": ""}
-    told = overview_of(state([node("n1"), heard], [service("web", "n2")], (problem,)))
-    assert told["headline"]["level"] == "good"
-    assert told["problems"] == []
+    shown = overview_of(state([node("n1"), heard], [service("web", "n2")], (problem,)))
+    assert shown["headline"]["level"] == "good"
+    assert shown["problems"] == []
 
 
 def test_what_is_down_comes_first_and_names_each_reason_once():

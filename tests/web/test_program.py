@@ -253,5 +253,7 @@ def fingerprint(machine: Machine, url: str) -> str:
 def asked(machine: Machine, url: str, value: dict[str, str], key: str = "") -> dict[str, Any]:
     """Return what the page answers to a POST from *machine*."""
     header = f"-H 'Authorization: Bearer {key}'"
-    told = machine.run(f"curl --silent --insecure {header} --data '{json.dumps(value)}' {url}").out
-    return dict(json.loads(told))
+    printed = machine.run(
+        f"curl --silent --insecure {header} --data '{json.dumps(value)}' {url}"
+    ).out
+    return dict(json.loads(printed))

@@ -60,9 +60,9 @@ class Visit:
             return answer.status, json.loads(text) if is_json else text, answer.headers
 
     async def enter(self):
-        _, told, _ = await self.ask("POST", "/enter", {"link": self.server.keys.new_link()})
-        self.key = told["key"]
-        return told
+        _, body, _ = await self.ask("POST", "/enter", {"link": self.server.keys.new_link()})
+        self.key = body["key"]
+        return body
 
 
 def visited(**facts):
@@ -95,10 +95,10 @@ def visited(**facts):
 @visited()
 async def test_link_is_good_once(visit):
     link = visit.server.keys.new_link()
-    status, told, _ = await visit.ask("POST", "/enter", {"link": link})
-    assert (status, bool(told["key"])) == (200, True)
-    status, told, _ = await visit.ask("POST", "/enter", {"link": link})
-    assert (status, "key" in told) == (401, False)
+    status, body, _ = await visit.ask("POST", "/enter", {"link": link})
+    assert (status, bool(body["key"])) == (200, True)
+    status, body, _ = await visit.ask("POST", "/enter", {"link": link})
+    assert (status, "key" in body) == (401, False)
 
 
 @visited()
@@ -107,9 +107,9 @@ async def test_nothing_of_the_cluster_is_told_without_a_key(visit):
         ("GET", "/events"), ("GET", "/then?ms=1000"), ("POST", "/why"), ("POST", "/plan"),
         ("POST", "/do"), ("POST", "/definition"),
     ):  # fmt: skip
-        status, told, _ = await visit.ask(method, path, {}, Authorization="Bearer x")
+        status, body, _ = await visit.ask(method, path, {}, Authorization="Bearer x")
         assert status == 401, path
-        assert "web" not in json.dumps(told)
+        assert "web" not in json.dumps(body)
 
 
 @visited()
@@ -170,8 +170,8 @@ async def test_past_moment_is_answered_from_what_was_seen(visit):
     await visit.enter()
     later = state([node("n1"), node("n2")], [service("<b>web</b>", "n2")])
     visit.server.cluster.saw(2000, overview_of(later))
-    _, told, _ = await visit.ask("GET", "/then?ms=1500")
-    assert list(told["overview"]["rows"]["<b>web</b>"]["on"]) == ["n1"]
+    _, body, _ = await visit.ask("GET", "/then?ms=1500")
+    assert list(body["overview"]["rows"]["<b>web</b>"]["on"]) == ["n1"]
     assert (await visit.ask("GET", "/then?ms=yesterday"))[0] == 409
 
 
@@ -179,8 +179,8 @@ async def test_past_moment_is_answered_from_what_was_seen(visit):
 async def test_plan_asks_for_a_dry_run_of_the_command_that_it_shows(visit):
     await visit.enter()
     wish = {"do": "move", "resource": "<b>web</b>", "node": "n2"}
-    _, told, _ = await visit.ask("POST", "/plan", wish)
-    assert told["commands"] == ["pcsx resource move '<b>web</b>' n2"]
+    _, body, _ = await visit.ask("POST", "/plan", wish)
+    assert body["commands"] == ["pcsx resource move '<b>web</b>' n2"]
     assert visit.server.helper.asked == [["--dry-run", "resource", "move", "<b>web</b>", "n2"]]
 
 
@@ -215,10 +215,10 @@ async def test_read_only_page_explains_and_changes_nothing(visit):
 @visited()
 async def test_bad_questions_get_one_clear_answer(visit):
     await visit.enter()
-    status, told, _ = await visit.ask("POST", "/why", ["web"])
-    assert (status, told["error"]["message"]) == (409, "the request is not a JSON object")
-    status, told, _ = await visit.ask("POST", "/why", {"resource": "broken"})
-    assert (status, told["error"]["hint"]) == (409, "Mend it.")
+    status, body, _ = await visit.ask("POST", "/why", ["web"])
+    assert (status, body["error"]["message"]) == (409, "the request is not a JSON object")
+    status, body, _ = await visit.ask("POST", "/why", {"resource": "broken"})
+    assert (status, body["error"]["hint"]) == (409, "Mend it.")
     assert (await visit.ask("POST", "/why", {"resource": "x" * 100_000}))[0] == 413
     assert (await visit.ask("POST", "/why", {"resource": "--help"}))[0] == 409
     assert (await visit.ask("GET", "/../keys.py"))[0] == 404

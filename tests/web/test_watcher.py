@@ -49,9 +49,11 @@ def test_each_change_is_seen(tmp_path: Path, is_old: bool):
 
 
 def test_daemon_that_does_not_answer_is_reported(tmp_path: Path):
-    told = threading.Event()
-    watcher = Watcher(str(tmp_path / "none"), lambda at_s, state: None, lambda reason: told.set())
+    is_reported = threading.Event()
+    watcher = Watcher(
+        str(tmp_path / "none"), lambda at_s, state: None, lambda reason: is_reported.set()
+    )
     watcher.start()
-    assert told.wait(20)
+    assert is_reported.wait(20)
     watcher.end()
     watcher.join(20)

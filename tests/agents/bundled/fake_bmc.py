@@ -131,9 +131,9 @@ class _Handler(BaseHTTPRequestHandler):
             self._reply(200 if path in found else 404, found.get(path, {}))
 
     def do_POST(self) -> None:
-        said = json.loads(self.rfile.read(int(self.headers.get("Content-Length") or 0)))
+        sent = json.loads(self.rfile.read(int(self.headers.get("Content-Length") or 0)))
         if self.path.rstrip("/") == SESSIONS:
-            if said != {"UserName": "admin", "Password": "secret"}:
+            if sent != {"UserName": "admin", "Password": "secret"}:
                 self._reply(401, {"error": {"message": "wrong password"}})
             elif token := self.bmc.log_in():
                 place = f"{SESSIONS}/{token}"
@@ -143,8 +143,8 @@ class _Handler(BaseHTTPRequestHandler):
         elif self.bmc.settles:
             self._reply(409, {"error": {"message": "the power is changing"}})
         elif self._may():
-            self.bmc.orders.append(said["ResetType"])
-            self.bmc.power = {"On": "On", "ForceOff": "Off"}[said["ResetType"]]
+            self.bmc.orders.append(sent["ResetType"])
+            self.bmc.power = {"On": "On", "ForceOff": "Off"}[sent["ResetType"]]
             self._reply(204)
 
     def do_DELETE(self) -> None:

@@ -142,16 +142,16 @@ def test_a_stateful_one_tells_its_role(host: Host):
 def test_a_stateful_one_tells_its_score_to_the_cluster(host: Host, tmp_path: Path):
     tools = tmp_path / "tools"
     tools.mkdir()
-    told = tmp_path / "told"
+    calls_file = tmp_path / "told"
     tool = tools / "crm_attribute"
-    tool.write_text(f'#!/bin/sh\necho "$@" >> {told}\n')
+    tool.write_text(f'#!/bin/sh\necho "$@" >> {calls_file}\n')
     tool.chmod(0o755)
     from dataclasses import replace
 
     with_tools = replace(host, compat_dir=str(tools))
     for task in ("start", "promote", "stop"):
         ask(with_tools, "stateful", task)
-    assert told.read_text().splitlines() == [
+    assert calls_file.read_text().splitlines() == [
         "--promotion=r --lifetime=reboot --update=5",
         "--promotion=r --lifetime=reboot --update=10",
         "--promotion=r --lifetime=reboot --delete",

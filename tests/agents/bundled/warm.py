@@ -38,10 +38,10 @@ for line in sys.stdin:
         agent.main()
     for _, end in pipes:
         os.close(end)
-    said = [open(pipes[n][0], "rb").read().decode(errors="replace") for n in (1, 2)]
+    outputs = [open(pipes[n][0], "rb").read().decode(errors="replace") for n in (1, 2)]
     os.close(pipes[0][0])
     code = os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
-    print(json.dumps([code, *said]), flush=True)
+    print(json.dumps([code, *outputs]), flush=True)
 """
 
 

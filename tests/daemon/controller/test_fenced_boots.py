@@ -20,7 +20,7 @@ START = GraphAction(
 )
 
 
-def told(effects, kind):
+def of_kind(effects, kind):
     return [
         e.message for e in effects if isinstance(e, MulticastOrder) and isinstance(e.message, kind)
     ]
@@ -36,7 +36,7 @@ def test_nothing_starts_if_the_target_has_had_a_later_boot(boot: int, starts: bo
     dc.controller.step(CaseOpened(10), dc.now)
     state.node_table.gone(LOST, Boot(boot, LOST), ReachReason.SILENCE, 0)
     state.ledger.apply(11, FenceClosed(10, "done", "", "power", 1, 5, 0))
-    assert bool(told(dc.controller.step(CaseClosed(10), dc.now), Orders)) == starts
+    assert bool(of_kind(dc.controller.step(CaseClosed(10), dc.now), Orders)) == starts
 
 
 def test_a_new_dc_does_not_order_again_what_it_heard_to_be_done():
@@ -45,7 +45,7 @@ def test_a_new_dc_does_not_order_again_what_it_heard_to_be_done():
     dc.cluster_state.ledger.apply(10, FenceIntent(LOST, 1, "reboot", 60_000, True, "", 0))
     cases.overheard(2, FenceResult(10, True, "", "power", 5))
     effects = cases.go_on(dc.now)
-    assert not told(effects, FenceOrder)
+    assert not of_kind(effects, FenceOrder)
     assert [(e.fact.verdict, e.fact.executor) for e in effects if isinstance(e, CommitFact)] == [
         ("done", 2)
     ]

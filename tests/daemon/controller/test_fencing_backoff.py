@@ -33,8 +33,8 @@ def test_after_too_many_failures_it_is_given_up_and_said_so():
     for _ in range(3):
         pauses.failed(2, "no answer", at(0), attempts_max=3)
     assert pauses.until_ms(2) == GIVEN_UP_MS
-    told = pauses.wait_text(2, "n2")
-    assert told.startswith(
+    text = pauses.wait_text(2, "n2")
+    assert text.startswith(
         "waiting for the fencing of n2, which failed 3 times: no answer; no more"
     )
 
@@ -51,10 +51,10 @@ def test_success_and_a_new_configuration_begin_anew():
 
 
 @pytest.mark.parametrize(
-    ("said", "most"),
+    ("value", "most"),
     [("3", 3), ("INFINITY", 1_000_000), ("0", 10), ("-4", 10), ("soon", 10), ("", 10)],
 )
-def test_how_often_fencing_may_fail_is_a_number_above_0_or_infinity(said: str, most: int):
+def test_how_often_fencing_may_fail_is_a_number_above_0_or_infinity(value: str, most: int):
     for name in ("stonith-max-attempts", "fencing-max-attempts"):
-        cib = cluster("", options=f"{name}={said}" if said else "")
+        cib = cluster("", options=f"{name}={value}" if value else "")
         assert cluster_options(cib).fencing_attempts_max == most

@@ -19,8 +19,10 @@ PROBE = GraphAction(
 
 def carry_out(dc: Dc, job: int) -> None:
     """Have the DC begin the same transition once more, and node 2 do what it says."""
-    told = dc.controller.step(Planned(job, Transition((PROBE,))), dc.now)
-    (order,) = [effect.message.orders[0] for effect in told if isinstance(effect, MulticastOrder)]
+    effects = dc.controller.step(Planned(job, Transition((PROBE,))), dc.now)
+    (order,) = [
+        effect.message.orders[0] for effect in effects if isinstance(effect, MulticastOrder)
+    ]
     record = replace(dc.record(1, "monitor", order.action), transition=order.transition)
     dc.controller.step(OpCame(2, record), dc.now)
 
@@ -49,6 +51,6 @@ def test_the_pause_ends_when_a_node_is_lost():
     dc = Dc(4)
     carry_out(dc, dc.job)
     decisions(dc, for_ms=20_000)
-    told = dc.controller.step(Came("the view changed", view=True), dc.now)
-    assert any(isinstance(effect, PlanTransition) for effect in told)
+    effects = dc.controller.step(Came("the view changed", view=True), dc.now)
+    assert any(isinstance(effect, PlanTransition) for effect in effects)
     assert not dc.controller.waits_for

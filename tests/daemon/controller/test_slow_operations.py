@@ -24,19 +24,19 @@ class Run:
     """A DC that carries out one transition."""
 
     def __init__(self, *actions):
-        self.dc, self.told = Dc(4), []
+        self.dc, self.effects = Dc(4), []
         self.orders = {}
         self.plan(*actions)
 
     def step(self, event, later_ms=0):
         self.dc.ms += later_ms
-        self.told = self.dc.controller.step(event, self.dc.now)
-        for effect in self.told:
+        self.effects = self.dc.controller.step(event, self.dc.now)
+        for effect in self.effects:
             if isinstance(effect, MulticastOrder):
                 self.orders |= {order.resource: order for order in effect.message.orders}
             elif isinstance(effect, PlanTransition):
                 self.dc.job = effect.job
-        return [effect for effect in self.told if isinstance(effect, PlanTransition)]
+        return [effect for effect in self.effects if isinstance(effect, PlanTransition)]
 
     def plan(self, *actions):
         self.step(Planned(self.dc.job, Transition(actions)))
@@ -55,13 +55,13 @@ def test_a_transition_is_made_around_a_slow_operation():
     assert plan.busy == (("r1", "n2"),)
     run.plan(action(1, "start", "r2"))
     assert not run.ended("r2")
-    assert not any(isinstance(effect, AtRest) for effect in run.told)
+    assert not any(isinstance(effect, AtRest) for effect in run.effects)
     run.step(Tick(), 3000)
     assert "start of r1 on n2, 4 of 60 s" in run.dc.controller.waits_for
     (plan,) = run.ended("r1")
     assert not plan.busy
     run.plan()
-    assert any(isinstance(effect, AtRest) for effect in run.told)
+    assert any(isinstance(effect, AtRest) for effect in run.effects)
 
 
 def test_a_slow_migration_concerns_both_of_its_nodes():

@@ -78,11 +78,11 @@ def test_who_does_not_want_an_event_is_not_called():
 
 def test_programs_run_a_few_at_a_time_and_too_many_events_are_dropped_with_a_note():
     alerts = made_alerts(Teller("a", "/x"))
-    told = [e for _ in range(PARALLEL + 1) for e in alerts.send(node_event("n", 1, "lost"), NOW)]
-    assert len(told) == PARALLEL
+    effects = [e for _ in range(PARALLEL + 1) for e in alerts.send(node_event("n", 1, "lost"), NOW)]
+    assert len(effects) == PARALLEL
     assert len(alerts.step(ChildExited(1, Exit(code=0)))) == 1
-    told = [e for _ in range(WAITING_MAX + 1) for e in alerts.send(node_event("n", 1, "x"), NOW)]
-    assert [type(effect) for effect in told] == [Note]
+    effects = [e for _ in range(WAITING_MAX + 1) for e in alerts.send(node_event("n", 1, "x"), NOW)]
+    assert [type(effect) for effect in effects] == [Note]
 
 
 def test_a_program_that_hangs_holds_up_no_other():

@@ -86,14 +86,14 @@ def test_a_sum_is_made_of_what_is_there(text: str, current: str, value: str):
 def test_the_last_word_on_each_attribute_is_told_in_the_end(
     story: list[tuple[int, str, str | None, int | None, int]],
 ):
-    attributes, told, wanted, ms = Attributes(), {}, {}, 0
+    attributes, reported, wanted, ms = Attributes(), {}, {}, 0
     for node, name, value, delay_ms, pause_ms in story:
         wanted[node, name] = value or ""
         changes = attributes.step(Update(node, name, value, delay_ms), at(ms))
         ms += pause_ms
         changes += attributes.step(Tick(), at(ms))
         for changed in changes:
-            told |= {(changed.node, name): value for name, value in changed.pairs}
+            reported |= {(changed.node, name): value for name, value in changed.pairs}
     for changed in attributes.step(Tick(), at(ms + 1000)):
-        told |= {(changed.node, name): value for name, value in changed.pairs}
-    assert told == wanted
+        reported |= {(changed.node, name): value for name, value in changed.pairs}
+    assert reported == wanted

@@ -80,9 +80,9 @@ class Rig:
         return Now(self.ms, datetime.fromtimestamp(1_700_000_000 + self.ms // 1000, UTC))
 
     def step(self, event: ExecutorEvent) -> list[ExecutorEffect]:
-        told = self.executor.step(event, self.now)
-        self.ended += [effect for effect in told if isinstance(effect, AgentCallEnded)]
-        self.effects = [effect for effect in told if not isinstance(effect, AgentCallEnded)]
+        effects = self.executor.step(event, self.now)
+        self.ended += [effect for effect in effects if isinstance(effect, AgentCallEnded)]
+        self.effects = [effect for effect in effects if not isinstance(effect, AgentCallEnded)]
         return self.effects
 
     def order(
@@ -196,14 +196,14 @@ def test_a_monitor_runs_again_its_interval_after_it_ended():
 
 def test_a_monitor_is_told_at_first_and_when_its_outcome_changes():
     rig = Rig()
-    told = []
+    reported = []
     rig.obey("monitor", interval_ms=10_000)
     for child, code in enumerate([0, 0, 7, 7, 0], 1):
         rig.end(child, code)
-        told += [(rig.ms, record.rc, record.changed_s) for record in rig.records()]
+        reported += [(rig.ms, record.rc, record.changed_s) for record in rig.records()]
         rig.tick_at(rig.executor.deadline_ms or 0)
-    assert [(ms, rc) for ms, rc, _ in told] == [(1000, 0), (21_000, 7), (41_000, 0)]
-    assert [changed_s - 1_700_000_000 for *_, changed_s in told] == [1, 21, 41]
+    assert [(ms, rc) for ms, rc, _ in reported] == [(1000, 0), (21_000, 7), (41_000, 0)]
+    assert [changed_s - 1_700_000_000 for *_, changed_s in reported] == [1, 21, 41]
 
 
 def test_a_time_out_after_a_failure_is_a_change_too():
@@ -528,8 +528,8 @@ def timed_out(rig: Rig, times: int) -> int:
     return 0
 
 
-@pytest.mark.parametrize(("manager", "fenced", "told"), [(1, 1, 4), (1, 0, 1), (0, 1, 1)])
-def test_a_monitor_that_waits_for_a_fencing_has_not_failed(manager: int, fenced: int, told: int):
+@pytest.mark.parametrize(("manager", "fenced", "status"), [(1, 1, 4), (1, 0, 1), (0, 1, 1)])
+def test_a_monitor_that_waits_for_a_fencing_has_not_failed(manager: int, fenced: int, status: int):
     rig = Rig()
     if manager:
         rig.obey("start", "dlm", agent=("ocf", "pacemaker", "controld"))
@@ -537,7 +537,7 @@ def test_a_monitor_that_waits_for_a_fencing_has_not_failed(manager: int, fenced:
     rig.fenced_s = 1_800_000_000 if fenced else 1_600_000_000
     rig.started("fs")
     rig.monitored(resource="fs")
-    assert timed_out(rig, 6) == told
+    assert timed_out(rig, 6) == status
 
 
 def test_what_is_in_flight_is_shown_with_its_age():
@@ -634,7 +634,7 @@ def test_whatever_is_ordered_every_order_is_answered_and_no_resource_does_two_th
     assert asked <= answered
 
 
-def said(rig: Rig, name: str) -> str:
+def parameter_of(rig: Rig, name: str) -> str:
     """Return the parameter that the last child was told."""
     spawn = [effect for effect in rig.effects if isinstance(effect, Spawn)][-1]
     return dict(spawn.invocation.env).get(f"OCF_RESKEY_{name}", "")
@@ -645,10 +645,10 @@ def test_a_resource_is_stopped_by_what_it_was_started_with_not_by_what_it_shall_
     rig.obey("start", params=(("ip", "10.0.0.1"),))
     rig.end(rig.spawned()[-1])
     rig.obey("stop", params=(("ip", "10.0.0.2"),))
-    assert said(rig, "ip") == "10.0.0.1"
+    assert parameter_of(rig, "ip") == "10.0.0.1"
     rig.end(rig.spawned()[-1])
     rig.obey("stop", params=(("ip", "10.0.0.2"),))
-    assert said(rig, "ip") == "10.0.0.2"
+    assert parameter_of(rig, "ip") == "10.0.0.2"
 
 
 def test_a_resource_whose_definition_is_gone_is_stopped_by_what_a_probe_found_it_with():
@@ -656,7 +656,7 @@ def test_a_resource_whose_definition_is_gone_is_stopped_by_what_a_probe_found_it
     rig.obey("monitor", params=(("device", "/dev/vda1"),), target_rc=7)
     rig.end(rig.spawned()[-1], 0)
     rig.obey("stop")
-    assert said(rig, "device") == "/dev/vda1"
+    assert parameter_of(rig, "device") == "/dev/vda1"
 
 
 def test_a_start_that_failed_is_undone_by_what_it_was_told():
@@ -664,7 +664,7 @@ def test_a_start_that_failed_is_undone_by_what_it_was_told():
     rig.obey("start", params=(("ip", "10.0.0.1"),))
     rig.end(rig.spawned()[-1], 1)
     rig.obey("stop", params=(("ip", "10.0.0.2"),))
-    assert said(rig, "ip") == "10.0.0.1"
+    assert parameter_of(rig, "ip") == "10.0.0.1"
 
 
 def test_what_waits_when_the_view_changes_is_never_begun_and_what_recurs_goes_on():
@@ -675,8 +675,10 @@ def test_what_waits_when_the_view_changes_is_never_begun_and_what_recurs_goes_on
     [child] = rig.spawned()
     waiting = rig.obey("start")
     assert rig.spawned() == []
-    told = rig.step(Anew())
-    assert [effect for effect in told if isinstance(effect, Refuse)] == [Refuse(waiting, "STALE")]
+    effects = rig.step(Anew())
+    assert [effect for effect in effects if isinstance(effect, Refuse)] == [
+        Refuse(waiting, "STALE")
+    ]
     rig.end(child)
     assert rig.spawned() == []
     rig.tick_at(rig.ms + 10_000)
@@ -710,7 +712,11 @@ def test_what_runs_is_stopped_by_the_agent_that_started_it():
     assert called(rig) == ("Dummy", "demote")
     rig.end(rig.spawned()[-1])
     rig.obey("stop", agent=OTHER, params=(("port", "80"),))
-    assert (called(rig), said(rig, "ip"), said(rig, "port")) == (("Dummy", "stop"), "10.0.0.1", "")
+    assert (called(rig), parameter_of(rig, "ip"), parameter_of(rig, "port")) == (
+        ("Dummy", "stop"),
+        "10.0.0.1",
+        "",
+    )
     rig.end(rig.spawned()[-1])
     assert rig.records()[-1].agent == AGENT
     rig.obey("start", agent=OTHER)
@@ -723,7 +729,7 @@ def test_a_monitor_of_another_agent_watches_what_runs():
     rig.obey("start", params=IP)
     rig.end(rig.spawned()[-1])
     rig.obey("monitor", agent=OTHER, interval_ms=1000)
-    assert (called(rig), said(rig, "ip")) == (("Dummy", "monitor"), "10.0.0.1")
+    assert (called(rig), parameter_of(rig, "ip")) == (("Dummy", "monitor"), "10.0.0.1")
     rig.end(rig.spawned()[-1])
     rig.tick_at(rig.ms + 1000)
     assert called(rig) == ("Dummy", "monitor")
@@ -767,13 +773,13 @@ def test_the_level_of_a_deep_monitor_is_not_passed_on_to_the_stop():
     rig.end(rig.spawned()[-1])
     rig.obey("stop", params=IP)
     assert "OCF_CHECK_LEVEL" not in str(rig.effects)
-    assert (said(rig, "ip"), said(rig, "only_here")) == ("10.0.0.1", "")
+    assert (parameter_of(rig, "ip"), parameter_of(rig, "only_here")) == ("10.0.0.1", "")
 
 
 def test_a_new_life_finds_what_the_agent_of_the_last_one_started():
     rig = left()
     rig.obey("monitor", agent=OTHER)
-    assert (called(rig), said(rig, "ip")) == (("Dummy", "monitor"), "10.0.0.1")
+    assert (called(rig), parameter_of(rig, "ip")) == (("Dummy", "monitor"), "10.0.0.1")
     rig.end(rig.spawned()[-1], 0)
     assert (rig.records()[-1].agent, rig.records()[-1].rc) == (AGENT, 0)
     rig.obey("stop", agent=OTHER)
@@ -785,7 +791,7 @@ def test_a_deleted_resource_is_probed_and_demoted_as_it_was_started():
     rig.obey("delete")  # as a DC of release 0.2.0 orders it
     for task in ("monitor", "demote"):
         rig.obey(task, params=())
-        assert (called(rig), said(rig, "ip")) == (("Dummy", task), "10.0.0.1")
+        assert (called(rig), parameter_of(rig, "ip")) == (("Dummy", task), "10.0.0.1")
         rig.end(rig.spawned()[-1], 0)
         assert not rig.executor.unprobed
 
@@ -810,9 +816,9 @@ def test_a_probe_tracks_a_resource_again_whose_history_was_deleted():
 def test_a_new_life_finds_what_was_started_with_other_parameters():
     rig = left()
     rig.obey("monitor", params=(("ip", "10.0.0.2"),))
-    assert said(rig, "ip") == "10.0.0.2"
+    assert parameter_of(rig, "ip") == "10.0.0.2"
     rig.end(rig.spawned()[-1], 7)
-    assert said(rig, "ip") == "10.0.0.1"
+    assert parameter_of(rig, "ip") == "10.0.0.1"
     rig.end(rig.spawned()[-1], 0)
     assert (rig.records()[-1].rc, rig.records()[-1].digest) == (0, digest_of(dict(IP)))
 

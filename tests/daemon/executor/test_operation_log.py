@@ -26,8 +26,8 @@ def test_run_times_are_told_by_their_middle_and_their_slowest():
     operation_log = OperationLog()
     for took_ms in range(1, 101):
         operation_log.take(order(), Exit(code=0, took_ms=took_ms), WELL, NOW)
-    (told,) = operation_log.times("web")
-    assert (told["runs"], told["p50_ms"], told["p99_ms"]) == (100, 51, 100)
+    (times,) = operation_log.times("web")
+    assert (times["runs"], times["p50_ms"], times["p99_ms"]) == (100, 51, 100)
 
 
 def test_many_quick_runs_advise_a_shorter_timeout_and_few_do_not():

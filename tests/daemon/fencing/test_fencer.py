@@ -105,7 +105,7 @@ class Rig:
         return self.spawned[-1].child
 
     @property
-    def said(self) -> dict[str, str]:
+    def options(self) -> dict[str, str]:
         """What the last agent was told on stdin."""
         lines = self.spawned[-1].invocation.stdin.decode().splitlines()
         return {key: value for key, _, value in (line.partition("=") for line in lines)}
@@ -118,7 +118,7 @@ class Rig:
 def test_the_agent_is_told_action_plug_and_node_and_its_success_is_the_answer():
     rig = Rig(device("d", ip="1.2.3.4"))
     rig.fence()
-    assert rig.said == {"action": "off", "ip": "1.2.3.4", "nodename": "b", "plug": "b"}
+    assert rig.options == {"action": "off", "ip": "1.2.3.4", "nodename": "b", "plug": "b"}
     assert rig.spawned[0].kind == "fence"
     rig.ms += 700
     rig.end(0)
@@ -164,7 +164,7 @@ def test_the_number_of_tries_is_the_devices():
 def test_an_action_can_go_by_another_name():
     rig = Rig(device("d", pcmk_off_action="diag"))
     rig.fence()
-    assert rig.said["action"] == "diag"
+    assert rig.options["action"] == "diag"
 
 
 def test_when_a_device_fails_the_next_one_is_asked():
@@ -190,14 +190,14 @@ def test_all_devices_of_a_level_must_succeed_and_then_the_next_level_is_tried():
 def test_a_reboot_by_two_devices_is_all_off_and_then_all_on():
     rig = Rig(device("d"), device("e"), levels=(DeviceLevel(1, ("d", "e"), target="b"),))
     rig.fence(action="reboot")
-    actions, told = [], []
+    actions, reported = [], []
     for code in (0, 0, 1, 1, 0):
-        actions.append(rig.said["action"])
+        actions.append(rig.options["action"])
         rig.end(code)
-        told += [(len(actions), done.ok, done.device) for done in rig.done]
-        assert rig.fencer.unanswered == (() if told else rig.fencer.cases)
+        reported += [(len(actions), done.ok, done.device) for done in rig.done]
+        assert rig.fencer.unanswered == (() if reported else rig.fencer.cases)
     assert actions == ["off", "off", "on", "on", "on"]  # the first `on` failed twice
-    assert told == [(2, True, "d,e")]
+    assert reported == [(2, True, "d,e")]
     assert not rig.fencer.cases
 
 
@@ -205,10 +205,10 @@ def test_a_reboot_by_two_devices_is_all_off_and_then_all_on():
 def test_a_reboot_is_reported_as_soon_as_the_target_is_off(actions: tuple[str, ...]):
     rig = Rig(device("d"), metadata=agent(*actions))
     rig.fence(action="reboot")
-    assert rig.said["action"] == "off"
+    assert rig.options["action"] == "off"
     rig.end(0)
     assert [done.ok for done in rig.done] == [True]
-    assert rig.said["action"] == "on"
+    assert rig.options["action"] == "on"
     rig.end(0)
     assert not rig.done and not rig.fencer.cases
 
@@ -219,7 +219,7 @@ def test_a_slow_off_leaves_the_whole_limit_for_switching_on_again():
     rig.ms += 55_000
     rig.end(0)
     assert [done.ok for done in rig.done] == [True]
-    assert rig.said["action"] == "on"
+    assert rig.options["action"] == "on"
     assert rig.spawned[0].invocation.timeout_ms == 60_000
 
 
@@ -239,13 +239,13 @@ def test_a_target_that_cannot_be_switched_on_again_is_off_all_the_same():
 def test_a_reboot_that_the_user_has_set_is_one_call(option: tuple[str, str]):
     rig = Rig(device("d", **dict([option])))
     rig.fence(action="reboot")
-    assert rig.said["action"] == "reboot"
+    assert rig.options["action"] == "reboot"
 
 
 def test_a_device_that_only_reboots_does_so():
     rig = Rig(device("d"), metadata=agent("off", "reboot"))
     rig.fence(action="reboot")
-    assert rig.said["action"] == "reboot"
+    assert rig.options["action"] == "reboot"
 
 
 def test_a_device_that_hangs_leaves_time_for_the_next_level():
@@ -333,31 +333,31 @@ def test_a_device_that_is_banned_here_is_not_used_here():
 def test_the_plug_comes_from_the_host_map():
     rig = Rig(device("d", hosts="", pcmk_host_map="b:outlet-3;c:outlet-4"))
     rig.fence()
-    assert rig.said["plug"] == "outlet-3" and rig.said["nodename"] == "b"
+    assert rig.options["plug"] == "outlet-3" and rig.options["nodename"] == "b"
 
 
 def test_a_device_without_lists_is_asked_for_its_own_and_the_answer_is_kept():
     rig = Rig(device("d", hosts=""))
     rig.fence()
-    assert rig.said == {"action": "list"}
+    assert rig.options == {"action": "list"}
     rig.end(0, stdout=b"b,alias on\nx2,c\n")
-    assert rig.said["action"] == "off"
+    assert rig.options["action"] == "off"
     rig.end(0)
     assert rig.done[0].ok
     rig.fence("e", case=8)
     assert rig.done[0].reason == "no fence device reaches it"
     rig.ms += KNOWN_MS + 1
     rig.fence("c", case=9)
-    assert rig.said == {"action": "list"}
+    assert rig.options == {"action": "list"}
 
 
 def test_where_the_list_fails_the_status_of_the_target_is_asked():
     rig = Rig(device("d", hosts=""), metadata=SAYS)
     rig.fence()
     rig.end(1)
-    assert rig.said["action"] == "status" and rig.said["plug"] == "b"
+    assert rig.options["action"] == "status" and rig.options["plug"] == "b"
     rig.end(2)
-    assert rig.said["action"] == "off"
+    assert rig.options["action"] == "off"
 
 
 def test_a_query_that_fails_is_never_taken_for_yes():
@@ -376,7 +376,7 @@ def test_a_device_that_could_not_be_asked_is_asked_again_soon():
     assert rig.fencer.known.candidates("b") == ("d",)
     rig.ms += FAILED_MS + 1
     rig.fence(case=8)
-    assert rig.said == {"action": "list"}
+    assert rig.options == {"action": "list"}
     rig.end(0, stdout=b"b\n")
     rig.end(0)
     assert rig.done[0].ok
@@ -407,7 +407,7 @@ def test_a_device_that_is_told_no_target_and_has_no_list_reaches_nobody():
 def test_without_metadata_only_a_list_is_believed():
     rig = Rig(device("d", hosts=""), metadata=None)
     rig.fence()
-    assert rig.said == {"action": "list"}
+    assert rig.options == {"action": "list"}
     rig.end(1)
     assert [done.ok for done in rig.done] == [False]
 
@@ -539,7 +539,7 @@ def test_an_off_is_believed_when_the_device_then_says_that_it_is_off():
     rig = Rig(device("d"), metadata=SAYS)
     rig.fence()
     rig.end(0)
-    assert (rig.said["action"], rig.done) == ("status", [])
+    assert (rig.options["action"], rig.done) == ("status", [])
     rig.end(2)
     assert rig.done[0].ok
 
@@ -680,7 +680,7 @@ def test_a_machine_that_is_off_in_place_of_the_target_is_switched_on_again():
         rig.step(Tick())
         if rig.spawned:
             break
-    assert rig.said["action"] == "on"
+    assert rig.options["action"] == "on"
     rig.end(0)
     assert [(done.ok, done.reason) for done in rig.done] == [
         (False, "d: reports off, but b is still heard")

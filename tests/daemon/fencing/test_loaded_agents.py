@@ -36,7 +36,7 @@ def test_silent_node_is_fenced_by_the_agent_that_was_loaded():
     [spawn] = rig.spawned
     assert spawn.child == child
     assert (spawn.invocation.argv, spawn.invocation.env) == (load.argv, load.env)
-    assert rig.said["action"] == "off"
+    assert rig.options["action"] == "off"
     rig.end(0)
     assert [done.ok for done in rig.done] == [True]
     rig.lose()

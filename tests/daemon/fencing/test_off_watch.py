@@ -37,10 +37,10 @@ class Slow(Watch):
         """Fence the node; return whether the device is asked beside the agent."""
         self.lose(bmc=ON)
         self.fence(action=action, boot=5)
-        assert self.said["action"] == "off"
+        assert self.options["action"] == "off"
         self.agent = self.child
         self.wait(CALL_MS * 3 // 2)
-        return bool(self.spawned) and self.said["action"] == "status"
+        return bool(self.spawned) and self.options["action"] == "status"
 
     def wait(self, ms: int) -> None:
         self.ms += ms
@@ -90,7 +90,7 @@ def test_trial_ends_when_a_node_is_lost():
 def test_questions_are_few_and_end_with_the_agent():
     rig = watched()
     for _ in range(QUESTIONS_MAX):
-        assert rig.said["action"] == "status" and not rig.done
+        assert rig.options["action"] == "status" and not rig.done
         rig.end(**ON)
     assert not rig.spawned
     rig.wait(10 * CALL_MS)
@@ -114,7 +114,7 @@ def test_node_is_switched_on_only_after_the_agent_has_ended(code: int):
     rig.end(**OFF)
     assert [done.ok for done in rig.done] == [True] and not rig.spawned
     rig.end(code, child=rig.agent)
-    assert rig.said["action"] == "on" and not rig.done
+    assert rig.options["action"] == "on" and not rig.done
 
 
 def test_agent_that_hangs_after_the_node_is_off_is_ended():
@@ -124,4 +124,4 @@ def test_agent_that_hangs_after_the_node_is_off_is_ended():
     rig.wait(LINGER_MS)
     assert rig.effects == [Kill(rig.agent)]
     rig.end(None, child=rig.agent, signal=9)
-    assert rig.said["action"] == "on"
+    assert rig.options["action"] == "on"

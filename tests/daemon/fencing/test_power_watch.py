@@ -84,7 +84,7 @@ def test_reboot_switches_the_node_on_again():
     rig.lose(bmc=OFF)
     rig.fence(action="reboot", boot=5)
     assert [done.ok for done in rig.done] == [True]
-    assert rig.said["action"] == "on"
+    assert rig.options["action"] == "on"
 
 
 @pytest.mark.parametrize(
@@ -100,7 +100,7 @@ def test_off_is_believed_only_after_on(before: dict[str, Any]):
     for spawn in rig.spawned:
         rig.end(child=spawn.child, **OFF)
     assert not fenced_without_a_blow(rig)
-    assert rig.said["action"] == "off"
+    assert rig.options["action"] == "off"
 
 
 def test_off_is_not_believed_for_another_boot():
@@ -175,10 +175,10 @@ def test_a_device_that_does_not_answer_is_tried_last():
     rig.lose(pdu=ON)
     rig.ms += 2000
     rig.fence(boot=5)
-    assert rig.said["ip"] == "pdu"
+    assert rig.options["ip"] == "pdu"
     rig.end(code=1)
     rig.end(code=1)
-    assert rig.said["ip"] == "bmc"
+    assert rig.options["ip"] == "bmc"
     assert any(isinstance(effect, Kill) for effect in rig.effects)
 
 
@@ -187,7 +187,7 @@ def test_levels_keep_their_order_where_all_answer():
     rig.well(bmc=ON, pdu=ON)
     rig.lose(bmc=ON, pdu=ON)
     rig.fence(boot=5)
-    assert rig.said["ip"] == "bmc"
+    assert rig.options["ip"] == "bmc"
 
 
 def test_an_answer_that_is_due_is_waited_for():
@@ -210,7 +210,7 @@ def test_an_answer_is_not_waited_for_without_end():
     rig.fence(boot=5)
     rig.ms += PATIENCE_MS
     rig.step(Tick())
-    assert rig.said["action"] == "off"
+    assert rig.options["action"] == "off"
     assert Kill(rig.asked["bmc"]) in rig.effects
 
 

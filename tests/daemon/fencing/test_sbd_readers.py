@@ -38,14 +38,14 @@ def test_a_node_that_was_seen_without_a_reader_is_not_fenced():
 def test_the_disks_decide_about_a_node_that_was_never_seen():
     rig = rig_with(None)
     rig.fence(action="reboot")
-    assert rig.spawned[0].invocation.argv[-1].endswith("sbd.py") and not rig.said["reader_disks"]
+    assert rig.spawned[0].invocation.argv[-1].endswith("sbd.py") and not rig.options["reader_disks"]
 
 
 @pytest.mark.parametrize(("wanted", "sent"), [("", "reboot"), ("off", "off"), ("list", "reboot")])
 def test_a_reboot_is_one_message_with_time_for_msgwait(wanted, sent):
     rig = rig_with(READS, *[("pcmk_reboot_action", wanted)] * bool(wanted))
     rig.fence(action="reboot", timeout_ms=rig.fencer.limit_ms("b", "reboot"))
-    assert (rig.said["action"], rig.said["reader_disks"]) == (sent, "a1,b2")
+    assert (rig.options["action"], rig.options["reader_disks"]) == (sent, "a1,b2")
     assert rig.spawned[0].invocation.timeout_ms > 126_000
     rig.end(0)
     assert rig.done[0].ok and not rig.spawned

@@ -43,7 +43,7 @@ def calls(rig: Rig) -> tuple[str, bool]:
     """Let each agent succeed; return the calls, and whether the case has succeeded."""
     found, done = [], rig.done
     while rig.spawned:
-        found.append(f"{rig.said['name']}:{rig.said['action']}")
+        found.append(f"{rig.options['name']}:{rig.options['action']}")
         rig.end(0)
         done += rig.done
     (result,) = done

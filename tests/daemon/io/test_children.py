@@ -271,10 +271,12 @@ def test_without_pidfds_children_are_found_by_looking(monkeypatch: pytest.Monkey
 
 
 def test_close_kills_what_runs_and_tells_nothing_more():
-    told: list[int] = []
+    reported: list[int] = []
 
     async def begin_and_close() -> int:
-        children = Children(asyncio.get_running_loop(), lambda number, exit: told.append(number))
+        children = Children(
+            asyncio.get_running_loop(), lambda number, exit: reported.append(number)
+        )
         children.spawn(1, shell("sleep 60"))
         pid = next(iter(children._children.values())).pid
         children.close()
@@ -283,7 +285,7 @@ def test_close_kills_what_runs_and_tells_nothing_more():
 
     pid = asyncio.run(begin_and_close())
     os.waitpid(pid, 0)
-    assert told == []
+    assert reported == []
 
 
 def test_of_a_child_near_its_limit_it_is_kept_what_it_does_and_holds(tmp_path: Path):

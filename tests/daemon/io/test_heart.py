@@ -47,8 +47,8 @@ class Hearts:
         self.config = _on_free_ports(ring_of(count, profile=profile), hosts or ("127.0.0.1",))
         self.pids: dict[int, int] = {}
         self.brains: dict[int, FrameSocket] = {}
-        self.said: dict[int, list[ToBrain]] = {n: [] for n in range(1, count + 1)}
-        for node in (alone,) if alone else self.said:
+        self.received: dict[int, list[ToBrain]] = {n: [] for n in range(1, count + 1)}
+        for node in (alone,) if alone else self.received:
             theirs, ours = pair()
             pid = os.fork()
             if not pid:
@@ -71,7 +71,7 @@ class Hearts:
         """Return the first frame like this that node *here* says; be a lively brain meanwhile."""
         limit = time.monotonic() + LIMIT_S
         while time.monotonic() < limit:
-            for frame in self.said[here]:
+            for frame in self.received[here]:
                 if isinstance(frame, wanted) and all(
                     getattr(frame, name) == value for name, value in facts.items()
                 ):
@@ -81,8 +81,10 @@ class Hearts:
                 if other in self.pids:
                     brain.flush()
                     brain.send(Pulse())
-                    said = brain.receive()
-                    self.said[other] += [frame for frame in said if isinstance(frame, ToBrain)]
+                    received = brain.receive()
+                    self.received[other] += [
+                        frame for frame in received if isinstance(frame, ToBrain)
+                    ]
         raise AssertionError(f"node {here} did not say {wanted.__name__} {facts}")
 
     def end(self, node: int, number: int) -> int:
@@ -136,9 +138,9 @@ def test_hearts_find_each_other_carry_a_megabyte_and_miss_one_that_is_killed(tri
     trio.brains[1].send(AskStats())
     stats = trio.listen(1, HeartStats)
     assert isinstance(stats, HeartStats)
-    told = json.loads(stats.text)
-    assert told["rt"] is False and told["io"]["brain.dropped"] == 0
-    assert told["peers"]["2"]["links"][0]["reaches"] is True
+    figures = json.loads(stats.text)
+    assert figures["rt"] is False and figures["io"]["brain.dropped"] == 0
+    assert figures["peers"]["2"]["links"][0]["reaches"] is True
 
 
 def test_what_is_not_ours_does_not_even_reach_the_heart(trio: Hearts) -> None:
@@ -243,7 +245,7 @@ def test_links_of_both_families_carry_at_once_and_the_loss_of_either_is_no_loss(
             hearts.listen(2, PeerMessage, node=1, payload=payload)
             hearts.configure(2, hearts.config)
             until_reaching(hearts, [True, True])
-        reaches = [f.reach for f in hearts.said[1] if isinstance(f, PeerState)]
+        reaches = [f.reach for f in hearts.received[1] if isinstance(f, PeerState)]
         assert reaches == [Reach.UP], "nobody was missed for a moment"
     finally:
         hearts.close()
@@ -254,7 +256,7 @@ def until_reaching(hearts: Hearts, wanted: list[bool]) -> None:
     limit = time.monotonic() + LIMIT_S
     links: list[bool] = []
     while links != wanted and time.monotonic() < limit:
-        hearts.said[1] = [f for f in hearts.said[1] if not isinstance(f, HeartStats)]
+        hearts.received[1] = [f for f in hearts.received[1] if not isinstance(f, HeartStats)]
         hearts.brains[1].send(AskStats())
         stats = hearts.listen(1, HeartStats)
         assert isinstance(stats, HeartStats)

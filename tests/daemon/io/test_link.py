@@ -100,8 +100,8 @@ def test_a_link_may_be_on_a_link_local_address() -> None:
     unshare = ("unshare", "--net", "--map-root-user")
     if subprocess.run((*unshare, "true"), capture_output=True, check=False).returncode:
         pytest.skip("no network namespaces here")
-    said = subprocess.check_output((*unshare, sys.executable, "-c", LOCAL), text=True)
-    assert said == "True fe80::7\n"
+    output = subprocess.check_output((*unshare, sys.executable, "-c", LOCAL), text=True)
+    assert output == "True fe80::7\n"
 
 
 def test_packets_that_are_sent_together_arrive_as_datagrams_of_their_own(link: BoundLink) -> None:

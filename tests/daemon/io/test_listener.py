@@ -148,11 +148,11 @@ def test_requests_are_taken_whole_however_they_are_cut(tmp_path: Path) -> None:
         *(pack_send(n, GroupSend("g", bytes(n))) for n in (2, 300, 4000)),
         pack({"id": 5000, "do": "store-get", "prefix": "x" * 300}),
     ]
-    said = b"".join(wishes)
+    sent = b"".join(wishes)
     chance = Random(1)
     for _ in range(20):
-        cuts = sorted(chance.sample(range(len(said)), 5))
-        parts = [said[a:b] for a, b in pairwise((0, *cuts, len(said)))]
+        cuts = sorted(chance.sample(range(len(sent)), 5))
+        parts = [sent[a:b] for a, b in pairwise((0, *cuts, len(sent)))]
         found = asyncio.run(_taken(str(tmp_path / "s"), parts))
         assert [event.id for event in found] == [1, 2, 300, 4000, 5000]
         assert [event.request for event in found[1:4]] == [
@@ -171,12 +171,12 @@ def test_whoever_sends_no_request_is_cut_off(tmp_path: Path, body: bytes) -> Non
 
 async def _taken(path: str, parts: list[bytes]) -> list[Requested]:
     """Return the requests that a daemon takes in where a client sends *parts*, one at a time."""
-    told: list[Requested] = []
+    received: list[Requested] = []
     gone = asyncio.Event()
 
     def hear(event: Requested | ClientGone) -> None:
         if isinstance(event, Requested):
-            told.append(event)
+            received.append(event)
         else:
             gone.set()
 
@@ -189,7 +189,7 @@ async def _taken(path: str, parts: list[bytes]) -> list[Requested]:
     writer.close()
     await gone.wait()
     await listener.stop()
-    return told
+    return received
 
 
 def test_the_log_says_once_that_clients_are_refused(
@@ -247,8 +247,8 @@ def test_one_user_uses_up_only_their_own_connections_and_memory(
     unfinished = HEADER.pack(listener.USER_UNFINISHED_MAX) + b'{"id":7,"do":"' + b"x" * 1000
 
     async def act() -> None:
-        told: asyncio.Queue[Requested | ClientGone] = asyncio.Queue()
-        server = Listener(path, "nobody", told.put_nowait, lambda: False)
+        received: asyncio.Queue[Requested | ClientGone] = asyncio.Queue()
+        server = Listener(path, "nobody", received.put_nowait, lambda: False)
         await server.start()
         kept = []
 
@@ -261,7 +261,7 @@ def test_one_user_uses_up_only_their_own_connections_and_memory(
 
         async def is_served(uid: int, data: bytes) -> bool:
             await ask(uid, data)
-            while not isinstance(event := await told.get(), Requested):
+            while not isinstance(event := await received.get(), Requested):
                 pass
             return event.caller.uid == uid
 
@@ -269,7 +269,7 @@ def test_one_user_uses_up_only_their_own_connections_and_memory(
         refusal = await (await ask(61001, unfinished)).read(1000)
         assert b'"id":7' in refusal
         assert b"other large requests" in refusal
-        assert isinstance(await told.get(), ClientGone)
+        assert isinstance(await received.get(), ClientGone)
         assert await is_served(61001, STATUS)
         assert b"user 61001 has 2 connections" in await (await ask(61001, b"")).read(1000)
         large = pack({"id": 1, "do": "x" * (1 << 20)})

@@ -38,7 +38,7 @@ class Node:
         )
         self.loop = asyncio.get_running_loop()
         self.children = Children(self.loop, self._exited)
-        self.told: asyncio.Queue[object] = asyncio.Queue()
+        self.received: asyncio.Queue[object] = asyncio.Queue()
         self._actions = count(1)
 
     def _exited(self, child: int, exit: Exit) -> None:
@@ -52,7 +52,7 @@ class Node:
                 case Kill(child):
                     self.children.kill(child)
                 case _:
-                    self.told.put_nowait(effect)
+                    self.received.put_nowait(effect)
         if (at_ms := self.executor.deadline_ms) is not None:
             pause_s = max(0, at_ms - boottime_ms()) / 1000
             self.loop.call_later(pause_s, lambda: self.children._null >= 0 and self.step(Tick()))
@@ -71,7 +71,7 @@ class Node:
 
     async def until(self, wanted: Callable[[object], bool]) -> object:
         async with asyncio.timeout(20):
-            while not wanted(effect := await self.told.get()):
+            while not wanted(effect := await self.received.get()):
                 pass
             return effect
 

@@ -29,8 +29,8 @@ def test_without_rights_each_refusal_is_told_and_the_process_goes_on() -> None:
     if not child:
         try:
             _give_up_rights()
-            told = "\n".join([*take_real_time(), str(granted())])
-            os.write(writes, told.encode())
+            output = "\n".join([*take_real_time(), str(granted())])
+            os.write(writes, output.encode())
         finally:
             os._exit(0)
     os.close(writes)

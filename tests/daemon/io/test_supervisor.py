@@ -48,7 +48,7 @@ class Story:
         self.groups = str(path.with_name("operations"))
         self.pid = 0
 
-    def say(self, *words: object) -> None:
+    def report(self, *words: object) -> None:
         with self.path.open("a") as file:
             file.write(" ".join(map(str, words)) + "\n")
 
@@ -108,7 +108,7 @@ def is_there(pid: int) -> bool:
 
 def heart_of(story: Story) -> Callable[[socket.socket, socket.socket], int]:
     def heart(brain: socket.socket, supervisor: socket.socket) -> int:
-        story.say("heart", os.getpid())
+        story.report("heart", os.getpid())
         return 3 if brain.recv(100) == b"" else 0
 
     return heart
@@ -116,7 +116,7 @@ def heart_of(story: Story) -> Callable[[socket.socket, socket.socket], int]:
 
 def idle(story: Story) -> Callable[[socket.socket, socket.socket], int]:
     def brain(heart: socket.socket, supervisor: socket.socket) -> int:
-        story.say("brain", os.getpid())
+        story.report("brain", os.getpid())
         while True:
             signal.pause()
 
@@ -126,7 +126,7 @@ def idle(story: Story) -> Callable[[socket.socket, socket.socket], int]:
 def test_an_orderly_leave_ends_everything_with_status_0(story: Story) -> None:
     def brain(heart: socket.socket, supervisor: socket.socket) -> int:
         signal.signal(signal.SIGTERM, lambda *_: sys.exit(0))
-        story.say("brain", os.getpid())
+        story.report("brain", os.getpid())
         while True:
             signal.pause()
 
@@ -163,7 +163,7 @@ def _no_pauses(monkeypatch: pytest.MonkeyPatch) -> None:
 @pytest.mark.usefixtures("_no_pauses")
 def test_a_loop_of_killed_brains_keeps_the_daemon_down(story: Story) -> None:
     def brain(heart: socket.socket, supervisor: socket.socket) -> int:
-        story.say("brain", os.getpid())
+        story.report("brain", os.getpid())
         os.kill(os.getpid(), signal.SIGKILL)
         return 0
 
@@ -180,7 +180,7 @@ def test_an_exception_is_kept_and_only_a_loop_of_them_keeps_the_daemon_down(
     story: Story, victim: str
 ) -> None:
     def fails(one: socket.socket, supervisor: socket.socket) -> int:
-        story.say(victim, os.getpid())
+        story.report(victim, os.getpid())
         raise KeyError("this cannot be")
 
     if victim == "brain":
@@ -200,7 +200,7 @@ def test_lives_that_were_ended_by_others_are_followed_by_any_number_of_new_ones(
     story: Story,
 ) -> None:
     def brain(heart: socket.socket, supervisor: socket.socket) -> int:
-        story.say("brain", os.getpid())
+        story.report("brain", os.getpid())
         return EXIT_ANEW if len(story.lines("brain")) < 12 else 0
 
     story.begin(heart_of(story), brain)
@@ -218,7 +218,7 @@ def test_a_program_that_was_replaced_is_started_in_place_of_the_old_one(
     monkeypatch.setattr(os, "execv", lambda *words: os._exit(55 if words[1] else 56))
 
     def brain(heart: socket.socket, supervisor: socket.socket) -> int:
-        story.say("brain", os.getpid())
+        story.report("brain", os.getpid())
         return EXIT_ANEW
 
     monkeypatch.setattr("pcsx.daemon.state.crash_records.PAUSES_S", (0.0,))
@@ -233,7 +233,7 @@ def test_a_stop_during_the_pause_after_a_crash_ends_the_daemon(
     monkeypatch.setattr("pcsx.daemon.state.crash_records.PAUSES_S", (60.0,))
 
     def brain(heart: socket.socket, supervisor: socket.socket) -> int:
-        story.say("brain", os.getpid())
+        story.report("brain", os.getpid())
         raise AssertionError("this cannot be")
 
     story.begin(heart_of(story), brain)
@@ -245,7 +245,7 @@ def test_a_stop_during_the_pause_after_a_crash_ends_the_daemon(
 
 def test_a_brain_that_cannot_be_here_is_not_started_again(story: Story) -> None:
     def brain(heart: socket.socket, supervisor: socket.socket) -> int:
-        story.say("brain", os.getpid())
+        story.report("brain", os.getpid())
         return EXIT_PLACE
 
     story.begin(heart_of(story), brain)
@@ -276,7 +276,7 @@ def test_running_operations_are_ended_before_the_will_and_services_live_on(story
         def heart(brain: socket.socket, supervisor: socket.socket) -> int:
             notices = StoreDeathNotices(Boot(7, 8), (DeathNotice((address,), 42, KEY),))
             supervisor.send(DEATH_NOTICES.encode(notices))
-            story.say("heart", os.getpid())
+            story.report("heart", os.getpid())
             return 3 if brain.recv(100) == b"" else 0
 
         def brain(heart: socket.socket, supervisor: socket.socket) -> int:
@@ -285,9 +285,9 @@ def test_running_operations_are_ended_before_the_will_and_services_live_on(story
             groups.begin(running)
             groups.begin(service)
             groups.end(service)
-            story.say("running", running)
-            story.say("service", service)
-            story.say("brain", os.getpid())
+            story.report("running", running)
+            story.report("service", service)
+            story.report("brain", os.getpid())
             while True:
                 signal.pause()
 
@@ -315,12 +315,12 @@ def test_the_next_supervisor_ends_the_operations_of_one_that_was_killed(story: S
         groups.begin(running)
         groups.begin(service)
         groups.end(service)
-        story.say("first", running, service, os.getpid())
+        story.report("first", running, service, os.getpid())
         while True:
             signal.pause()
 
     def second(heart: socket.socket, supervisor: socket.socket) -> int:
-        story.say("second", is_there(running), is_there(service))
+        story.report("second", is_there(running), is_there(service))
         return 0
 
     story.begin(heart_of(story), first)
@@ -364,7 +364,7 @@ def test_no_new_life_begins_beside_an_operation_that_cannot_be_killed(
     def brain(heart: socket.socket, supervisor: socket.socket) -> int:
         running = spawn()
         ProcessGroupNames(supervisor).begin(running)
-        story.say("brain", running)
+        story.report("brain", running)
         return 1
 
     story.begin(heart_of(story), brain, group_wait_s=0.1)

@@ -46,9 +46,9 @@ def work(path: Path) -> None:
     running, names = Running(path), iter(STEPS)
     running.close()
 
-    def answer(told):
+    def answer(event):
         os.access(f"{MARK}{next(names)}", os.F_OK)
-        running.answers.put(told)
+        running.answers.put(event)
 
     running.disk = disk.Disk(path, answer)
     for persist, _ in STEPS.values():

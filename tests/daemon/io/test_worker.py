@@ -100,9 +100,11 @@ def test_a_worker_answers_each_situation_as_the_engine_would() -> None:
             else:
                 assert planned.read == planned.decided == b""
             first, other = situation.states
-            told = list(first.resources)
-            told[job] = _history(_NAMES[job], "stop", 1, 0) if job % 2 else told[job]
-            situation = replace(situation, states=(replace(first, resources=tuple(told)), other))
+            received = list(first.resources)
+            received[job] = _history(_NAMES[job], "stop", 1, 0) if job % 2 else received[job]
+            situation = replace(
+                situation, states=(replace(first, resources=tuple(received)), other)
+            )
 
     _with_worker(act)
 
@@ -112,8 +114,8 @@ def test_a_worker_tells_the_state_of_a_document_and_none_where_it_cannot() -> No
         cib = _situation().document()
         live = {"cluster": {}, "nodes": {}}
         planner.submit(Depict(4, cib, live, NOON))
-        told = await asyncio.wait_for(answers.get(), 30)
-        assert told == Depicted(4, state_of(cib, live, NOON))
+        received = await asyncio.wait_for(answers.get(), 30)
+        assert received == Depicted(4, state_of(cib, live, NOON))
         planner.submit(Depict(5, cib, {}, NOON))
         planner.submit(PlanTransition(1, _situation(), NOON))
         assert await asyncio.wait_for(answers.get(), 30) == Depicted(5, None)
@@ -203,10 +205,10 @@ def test_a_trial_names_the_cause_and_holds_up_no_other_job(monkeypatch, fault, c
     async def act(planner, answers, _pid):
         planner.submit(TryPlan(2, bad, good, NOON))
         planner.submit(TryPlan(4, good, bad, NOON))
-        told = [await _planned(planner, answers, 1)]
-        told += [await asyncio.wait_for(answers.get(), 30) for _ in range(2)]
-        assert told.pop(2 if fault is _raise else 0).transition is not None
-        assert told == [PlanTried(2, cause), PlanTried(4, "")]
+        received = [await _planned(planner, answers, 1)]
+        received += [await asyncio.wait_for(answers.get(), 30) for _ in range(2)]
+        assert received.pop(2 if fault is _raise else 0).transition is not None
+        assert received == [PlanTried(2, cause), PlanTried(4, "")]
 
     _with_worker(act)
 
@@ -217,8 +219,8 @@ def test_a_worker_that_was_stopped_refuses_no_change():
         os.kill(pid, signal.SIGSTOP)
         planner.submit(TryPlan(2, _situation().configuration, small.cluster(""), NOON))
         planner.submit(Depict(4, _situation().document(), {}, NOON))
-        told = {await asyncio.wait_for(answers.get(), 30) for _ in range(2)}
-        assert told == {PlanTried(2, ""), Depicted(4, None)}
+        received = {await asyncio.wait_for(answers.get(), 30) for _ in range(2)}
+        assert received == {PlanTried(2, ""), Depicted(4, None)}
 
     _with_worker(act)
 

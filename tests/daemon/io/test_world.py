@@ -86,9 +86,9 @@ def test_the_end_of_a_thread_ends_the_brain(monkeypatch: pytest.MonkeyPatch):
 
 
 def test_a_request_beyond_the_bound_is_answered_as_busy_and_no_other_event_is_lost():
-    told: list[tuple[int, int, str]] = []
+    reported: list[tuple[int, int, str]] = []
     listener = SimpleNamespace(
-        reply=lambda client, id, reply: told.append((client, id, reply["error"]["message"]))
+        reply=lambda client, id, reply: reported.append((client, id, reply["error"]["message"]))
     )
     world = World.__new__(World)
     world._settings, world._listener = Settings(requests_max=2), listener  # type: ignore[assignment]
@@ -97,6 +97,6 @@ def test_a_request_beyond_the_bound_is_answered_as_busy_and_no_other_event_is_lo
     for id in (1, 2, 3):
         world._feed_asked(events.Requested(7, id, {"do": "status"}, nobody))
     world._feed_asked(events.ClientGone(7))
-    assert told == [(7, 3, "this node is busy: 2 requests of root wait")]
+    assert reported == [(7, 3, "this node is busy: 2 requests of root wait")]
     assert [getattr(world._asked.take(), "id", None) for _ in range(3)] == [1, 2, None]
     assert not world._asked

@@ -46,9 +46,11 @@ THREE = config("n1", "n2", "n3")
 OFFERED = Snapshot(40, 3, THREE, b"state")
 
 
-def told(said: dict[str, Any], key: str, known: RingConfig = THREE, *, quorate: bool = True) -> Any:
+def answer_to(
+    question: dict[str, Any], key: str, known: RingConfig = THREE, *, quorate: bool = True
+) -> Any:
     return answer_of_member(
-        said, key=public_of(identity(key)), config=known, keys=KEYS, quorate=quorate,
+        question, key=public_of(identity(key)), config=known, keys=KEYS, quorate=quorate,
         offered=lambda: OFFERED, here=OFFERED,
     )  # fmt: skip
 
@@ -62,38 +64,38 @@ def now(ms: int) -> Now:
 
 def test_a_node_of_the_cluster_is_given_its_keys_with_quorum_or_without():
     for quorate in (True, False):
-        given = told({"ask": "recall", "lineage": 7}, "n3", quorate=quorate)
+        given = answer_to({"ask": "recall", "lineage": 7}, "n3", quorate=quorate)
         assert given == {"keys": [key.hex() for key in KEYS], "quorate": quorate}
 
 
 def test_whom_the_cluster_does_not_know_gets_no_key_and_only_quorum_says_removed():
     gone = replace(THREE, nodes=THREE.nodes[:2])
-    assert told({"ask": "recall", "lineage": 7}, "n3", gone)["verdict"] == "REMOVED"
-    told_less = told({"ask": "recall", "lineage": 7}, "n3", gone, quorate=False)
-    assert set(told_less) == {"error"}
-    assert "keys" not in told({"ask": "rejoin", "lineage": 7}, "stranger")
+    assert answer_to({"ask": "recall", "lineage": 7}, "n3", gone)["verdict"] == "REMOVED"
+    short_answer = answer_to({"ask": "recall", "lineage": 7}, "n3", gone, quorate=False)
+    assert set(short_answer) == {"error"}
+    assert "keys" not in answer_to({"ask": "rejoin", "lineage": 7}, "stranger")
 
 
 def test_a_node_of_an_older_generation_hears_that_it_was_superseded_and_gets_no_key():
     anew = replace(THREE, lineage=next_lineage(7, bytes(7)))
-    assert told({"ask": "recall", "lineage": 7}, "n3", anew)["verdict"] == "SUPERSEDED"
-    assert set(told({"ask": "recall", "lineage": 8}, "n3")) == {"error"}
-    assert set(told({"ask": "recall", "lineage": anew.lineage}, "n3")) == {"error"}
+    assert answer_to({"ask": "recall", "lineage": 7}, "n3", anew)["verdict"] == "SUPERSEDED"
+    assert set(answer_to({"ask": "recall", "lineage": 8}, "n3")) == {"error"}
+    assert set(answer_to({"ask": "recall", "lineage": anew.lineage}, "n3")) == {"error"}
 
 
 def test_who_counts_in_the_cluster_keeps_its_log():
     anew = replace(THREE, lineage=next_lineage(7, bytes(7)))
-    assert set(told({"ask": "rejoin", "lineage": 7}, "n3", anew)) == {"error", "hint"}
+    assert set(answer_to({"ask": "rejoin", "lineage": 7}, "n3", anew)) == {"error", "hint"}
     learner = replace(
         anew, nodes=(*anew.nodes[:2], replace(anew.nodes[2], votes=0, boot=4, over=6))
     )
-    given = told({"ask": "rejoin", "lineage": 7}, "n3", learner)
+    given = answer_to({"ask": "rejoin", "lineage": 7}, "n3", learner)
     assert (given["me"], given["boot"], given["state"]) == (3, 6, OFFERED.state.hex())
-    assert "error" in told({"ask": "rejoin", "lineage": 7}, "n3", learner, quorate=False)
+    assert "error" in answer_to({"ask": "rejoin", "lineage": 7}, "n3", learner, quorate=False)
 
 
 @pytest.mark.parametrize(
-    "said",
+    "question",
     [
         {},
         {"ask": "recall"},
@@ -102,8 +104,8 @@ def test_who_counts_in_the_cluster_keeps_its_log():
         {"ask": "adopt", "lineage": 7},
     ],
 )
-def test_what_is_not_readable_or_not_allowed_is_told_and_gives_nothing(said: dict[str, Any]):
-    assert set(told(said, "n3")) == {"error"}
+def test_what_is_not_readable_or_not_allowed_is_told_and_gives_nothing(question: dict[str, Any]):
+    assert set(answer_to(question, "n3")) == {"error"}
 
 
 # --- the end that asks ----------------------------------------------------------------------------
@@ -143,10 +145,10 @@ class Call:
             match effect:
                 case SendStream(stream, data):
                     self._do(self.recall.step(StreamData(stream, data)))
-                case Returning(stream, cluster, key, said):
+                case Returning(stream, cluster, key, question):
                     assert cluster == THREE.cluster
                     word = answer_of_member(
-                        said, key=key, config=self.known, keys=KEYS, quorate=self.quorate,
+                        question, key=key, config=self.known, keys=KEYS, quorate=self.quorate,
                         offered=lambda: OFFERED,
                     )  # fmt: skip
                     assert isinstance(word, dict)

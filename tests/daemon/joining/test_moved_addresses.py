@@ -26,7 +26,7 @@ N3 = THREE.nodes[2]
 
 
 @pytest.mark.parametrize(
-    ("said", "host", "new"),
+    ("message", "host", "new"),
     [
         ({"lost": [0], "link": 0, "address": ""}, "192.0.2.33", "192.0.2.33"),
         ({"lost": [0], "link": 0, "address": "192.0.2.44"}, "192.0.2.33", "192.0.2.44"),
@@ -42,9 +42,9 @@ N3 = THREE.nodes[2]
     ],
 )
 def test_a_new_address_is_that_of_the_settings_or_of_the_connection(
-    said: dict[str, Any], host: str, new: str
+    message: dict[str, Any], host: str, new: str
 ):
-    assert moved(THREE, N3, said, host) == ({3: (Address(new, 5450),)} if new else {})
+    assert moved(THREE, N3, message, host) == ({3: (Address(new, 5450),)} if new else {})
 
 
 @pytest.mark.parametrize(

@@ -69,14 +69,14 @@ class Trip:
             match effect:
                 case SendStream(stream, data):
                     self._do(self.fetcher.step(StreamData(stream, data)))
-                case Returning(stream, _, key, said):
+                case Returning(stream, _, key, question):
                     word = answer_of_member(
-                        said, key=key, config=THREE, keys=KEYS, quorate=True,
+                        question, key=key, config=THREE, keys=KEYS, quorate=True,
                         offered=lambda: OFFERED,
                     )  # fmt: skip
                     if not isinstance(word, Snapshot):
                         self._answer(self.lobby.send_json(stream, word or {}))
-                    elif self.raw and said["raw"]:
+                    elif self.raw and question["raw"]:
                         self._answer(self.lobby.send(stream, spelled(word)))
                     else:
                         self._answer(self.lobby.send_json(stream, snapshot_as(word)))
@@ -120,8 +120,8 @@ def test_what_does_not_come_in_time_and_what_breaks_off_is_told_once() -> None:
     assert fetcher.look(now(2 * FETCH_MS)) == []
     (opening,) = fetcher.begin(ORDER, THREE, now(0))
     assert isinstance(opening, OpenStream)
-    told = fetcher.step(StreamClosed(opening.stream))
-    assert [type(each) for each in told] == [Fetched]
+    effects = fetcher.step(StreamClosed(opening.stream))
+    assert [type(each) for each in effects] == [Fetched]
 
 
 @given(st.binary(max_size=300), st.integers(0, 400))

@@ -31,17 +31,17 @@ class Street:
             lobby.is_node = lambda _key: True
         self.at: dict[int, str] = {}
         self.started: list[str] = []
-        self.told: list[dict[str, dict[str, Any]]] = []
+        self.answers: list[dict[str, dict[str, Any]]] = []
 
     def ask(self, known: Any = THREE) -> dict[str, dict[str, Any]]:
         self.known = known
         self._do(self.asker.ask("start", THREE.nodes[1:], THREE, self._answer, now(0)))
         self._do(self.asker.look(now(ASK_MS)))
-        assert len(self.told) == 1
-        return self.told[0]
+        assert len(self.answers) == 1
+        return self.answers[0]
 
-    def _answer(self, told: dict[str, dict[str, Any]]) -> list[Any]:
-        self.told.append(told)
+    def _answer(self, answers: dict[str, dict[str, Any]]) -> list[Any]:
+        self.answers.append(answers)
         return []
 
     def _do(self, effects: list[Any]) -> None:
@@ -68,9 +68,9 @@ class Street:
             match effect:
                 case SendStream(stream, data):
                     self._do(self.asker.step(StreamData(stream, data)))
-                case Returning(stream, cluster, key, said):
+                case Returning(stream, cluster, key, question):
                     word, starts = start_of_stopped(
-                        said, key=key, cluster=cluster, config=self.known, fault=""
+                        question, key=key, cluster=cluster, config=self.known, fault=""
                     )
                     self.started += [host] if starts else []
                     self._to_asker(host, self.lobbies[host].send_json(stream, word))
@@ -78,30 +78,34 @@ class Street:
 
 def test_stopped_nodes_start_and_one_that_is_off_is_told_with_what_to_do():
     street = Street("n2")
-    told = street.ask()
-    assert told["n2"] == {"ok": True, "already": False}
-    assert "n3 cannot be reached at 192.0.2.3 port 5450" in told["n3"]["error"]
+    answers = street.ask()
+    assert answers["n2"] == {"ok": True, "already": False}
+    assert "n3 cannot be reached at 192.0.2.3 port 5450" in answers["n3"]["error"]
     assert street.started == ["192.0.2.2"]
 
 
 def test_another_machine_at_the_address_is_not_asked():
     street = Street("n2", "stranger")
-    told = street.ask()
-    assert told["n3"]["error"] == "another machine answers at 192.0.2.3"
+    answers = street.ask()
+    assert answers["n3"]["error"] == "another machine answers at 192.0.2.3"
     assert street.started == ["192.0.2.2"]
 
 
 def test_a_node_that_the_stopped_one_does_not_know_starts_nothing():
     street = Street("n2", "n3")
-    told = street.ask(known=config("n8", "n2", "n3"))
-    assert {each["code"] for each in told.values()} == {STRANGER}
+    answers = street.ask(known=config("n8", "n2", "n3"))
+    assert {each["code"] for each in answers.values()} == {STRANGER}
     assert street.started == []
 
 
 def test_a_node_that_cannot_start_says_why():
-    said = {"ask": "start"}
+    question = {"ask": "start"}
     word, starts = start_of_stopped(
-        said, key=public_of(identity("n1")), cluster=THREE.cluster, config=THREE, fault="begun anew"
+        question,
+        key=public_of(identity("n1")),
+        cluster=THREE.cluster,
+        config=THREE,
+        fault="begun anew",
     )
     assert (word["error"], starts) == ("begun anew", False)
 
@@ -110,5 +114,5 @@ def test_a_result_becomes_the_same_answer_here_and_from_another_member():
     assert answer_of({"started": "n1", "already": True}) == {"ok": True, "already": True}
     assert answer_of({"started": "n1"}) == {"ok": True, "already": False}
     refusal = still_stopping("n1")
-    told = {"error": "n1 is still stopping", "hint": refusal.hint}
-    assert answer_of(refusal) == answer_of({"error": refusal.to_json()}) == told
+    expected = {"error": "n1 is still stopping", "hint": refusal.hint}
+    assert answer_of(refusal) == answer_of({"error": refusal.to_json()}) == expected

@@ -59,8 +59,8 @@ class Town:
                     self.facts.append(type(fact).__name__)
                     self.trust.apply(fact)
                     for each in sorted(self.up):
-                        told = self.nodes[each].decided(self.trust, self.now)
-                        todo += [(each, one) for one in told]
+                        done = self.nodes[each].decided(self.trust, self.now)
+                        todo += [(each, one) for one in done]
             self.all_can_speak()
 
     def all_can_speak(self) -> None:
@@ -72,8 +72,8 @@ class Town:
         for _ in range(0, ms, 500):
             self.ms += 500
             part = self.nodes[self.leader]
-            told = part.lead(self.trust, nodes=self.nodes, members=self.up, now=self.now)
-            self.do(self.leader, list(told))
+            done = part.lead(self.trust, nodes=self.nodes, members=self.up, now=self.now)
+            self.do(self.leader, list(done))
 
 
 @pytest.mark.parametrize("seed", range(8))
@@ -107,10 +107,10 @@ def test_a_leader_without_the_key_to_come_takes_the_preparation_back() -> None:
     fact = KeyPrepared(b"x" * 32, "the leader that had it is gone")
     town.trust.apply(fact)
 
-    told = town.nodes[1].lead(town.trust, nodes=[1, 2], members=[1, 2], now=town.now)
+    done = town.nodes[1].lead(town.trust, nodes=[1, 2], members=[1, 2], now=town.now)
 
-    assert told == [CommitKeyFact(KeyRetired(b""))]
-    town.do(1, list(told))
+    assert done == [CommitKeyFact(KeyRetired(b""))]
+    town.do(1, list(done))
     assert town.trust.pending == b""
 
 
@@ -131,8 +131,8 @@ def test_a_token_is_good_once_and_for_its_time() -> None:
 
 def test_who_was_away_goes_by_the_keys_that_a_member_gives_and_has_them_on_disk():
     back = Rotation(3, (OLD,))
-    told = back.recalled((NEW, OLD), sure=True)
-    assert told == [Keep((NEW, OLD)), Use((NEW, OLD))]
+    done = back.recalled((NEW, OLD), sure=True)
+    assert done == [Keep((NEW, OLD)), Use((NEW, OLD))]
     assert back.recalled((NEW, OLD), sure=True) == []
 
 

@@ -37,8 +37,8 @@ def test_orders_and_attributes_go_in_as_many_messages_as_they_need():
     pairs = tuple((f"a{at}", noise.randbytes(100_000).hex()) for at in range(20))
     payloads = list(in_parts(AttributesChanged(1, pairs)))
     assert max(map(len, payloads)) <= PAYLOAD_MAX
-    told = [messages.decode(payload).attributes for payload in payloads]  # type: ignore[union-attr]
-    assert tuple(pair for some in told for pair in some) == pairs
+    sent = [messages.decode(payload).attributes for payload in payloads]  # type: ignore[union-attr]
+    assert tuple(pair for some in sent for pair in some) == pairs
     assert len(list(in_parts(AttributesChanged(1, (("a", "b"),))))) == 1
 
 

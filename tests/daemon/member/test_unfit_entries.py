@@ -56,5 +56,5 @@ def test_a_cluster_starts_and_changes_with_an_entry_that_nobody_can_apply(
         assert property_of(cib, "before") == property_of(cib, "after") == "1"
         assert property_of(cib, BAD.decode()) is None
     # Who was late took the state of one that had left the entry out already.
-    told = [member.local.attributes.get(LOG, "") for member in members_of(cluster)]
-    assert any("skipped entry" in text and "RecursionError" in text for text in told)
+    reported = [member.local.attributes.get(LOG, "") for member in members_of(cluster)]
+    assert any("skipped entry" in text and "RecursionError" in text for text in reported)

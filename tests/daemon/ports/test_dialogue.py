@@ -60,8 +60,8 @@ class Call:
             match effect:
                 case SendStream(stream, data):
                     self.take(StreamData(stream, data))
-                case Returning(stream, _, _, said):
-                    self.asked.append(said)
+                case Returning(stream, _, _, question):
+                    self.asked.append(question)
                     self.answer(self.lobby.send_json(stream, {"ok": True}))
 
 

@@ -75,7 +75,7 @@ def test_requests_without_sense_are_answered_and_everybody_lives(seed: int) -> N
     assert all(machine.is_up for machine in made.machines.values())
 
 
-def told(made: Cluster, *words: str) -> dict[str, Any]:
+def answer_to(made: Cluster, *words: str) -> dict[str, Any]:
     call = made.ask(1, Tool(words[0], words[1:]))
     made.until(lambda: call.done, 20_000)
     return call.replies[-1].get("ok") or call.replies[-1]
@@ -100,14 +100,14 @@ def single() -> Cluster:
     ],
 )
 def test_odd_arguments_of_a_tool_get_its_own_refusal(single, words, status) -> None:
-    assert told(single, *words)["status"] == status
+    assert answer_to(single, *words)["status"] == status
 
 
 def test_a_bug_in_a_tool_ends_only_its_request(single, monkeypatch) -> None:
     monkeypatch.setattr("pcsx.tools.crm_node.shown", lambda *_: 1 // 0)
-    assert told(single, "crm_node", "-n")["error"]["code"] == "internal-error"
+    assert answer_to(single, "crm_node", "-n")["error"]["code"] == "internal-error"
     assert any("ZeroDivisionError" in line for line in single.story)
-    assert told(single, "crm_mon", "-1")["status"] == 0
+    assert answer_to(single, "crm_mon", "-1")["status"] == 0
 
 
 @pytest.mark.parametrize(
@@ -141,11 +141,11 @@ def test_xpath_and_patterns_are_left_to_a_child_and_their_changes_are_made(singl
     for words in (("cibadmin", "-Q", "-o", "nodes"), ("crm_resource", "-W", "-r", "db"),
                   ("crm_resource", "-r", "vm", "-z", "-g", "cpu")):  # fmt: skip
         assert answer(ToolCall(words[0], words[1:], {}, FACTS)).stdout
-    assert told(single, "cibadmin", "-D", "-A", "//nvpair[@id='db-s']")["status"] == 0
-    assert told(single, "cibadmin", "-Q", "-A", "//nvpair[@id='db-s']")["status"] == 105
-    told(single, "attrd_updater", "-n", "ping", "-U", "1")
-    assert told(single, "attrd_updater", "-P", "^pi", "-U", "2")["status"] == 0
-    assert told(single, "crm_attribute", "-Gq", "-l", "reboot", "-P", "ng$")["stdout"] == "2\n"
+    assert answer_to(single, "cibadmin", "-D", "-A", "//nvpair[@id='db-s']")["status"] == 0
+    assert answer_to(single, "cibadmin", "-Q", "-A", "//nvpair[@id='db-s']")["status"] == 105
+    answer_to(single, "attrd_updater", "-n", "ping", "-U", "1")
+    assert answer_to(single, "attrd_updater", "-P", "^pi", "-U", "2")["status"] == 0
+    assert answer_to(single, "crm_attribute", "-Gq", "-l", "reboot", "-P", "ng$")["stdout"] == "2\n"
 
 
 def test_a_user_has_only_so_many_open_requests(single, monkeypatch) -> None:

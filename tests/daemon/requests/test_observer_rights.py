@@ -24,8 +24,8 @@ def test_with_and_without_access_lists(lists):
     for at in (1, 2):
         number = asked(made, at, ask.Transitions(), OBSERVER)["ok"]["transitions"][0]["number"]
         for request in (ask.GetStatus(), ask.GetCib(), ask.Transitions(number)):
-            told = str(asked(made, at, request, OBSERVER)["ok"])
-            assert "fence_pcsx_demo" in told and "MARKER" not in told
+            shown = str(asked(made, at, request, OBSERVER)["ok"])
+            assert "fence_pcsx_demo" in shown and "MARKER" not in shown
         assert asked(made, at, ask.GetStory(), OBSERVER)["ok"]["count"]
         for request in (ask.ClusterToken(), ask.Changes(), ask.Tool("cibadmin", ("-Q",))):
             assert code_of(asked(made, at, request, OBSERVER)) == "not-authorised"

@@ -19,8 +19,8 @@ def test_a_refused_change_is_told_with_its_command():
 
 
 def test_other_requests_are_told_by_their_word():
-    (told,) = note(Fence("n2"), "root", NoQuorum("no quorum").to_json())
-    assert told.text.startswith("refused to root: fence: ") and told.priority is Priority.NOTICE
+    (noted,) = note(Fence("n2"), "root", NoQuorum("no quorum").to_json())
+    assert noted.text.startswith("refused to root: fence: ") and noted.priority is Priority.NOTICE
 
 
 def test_reading_is_told_where_the_right_is_missing():

@@ -136,21 +136,21 @@ class Alone:
     """The services of a node that is alone: what is said is delivered when asked for."""
 
     def __init__(self) -> None:
-        self.said: list[bytes] = []
-        self.told: list[Any] = []
+        self.sent: list[bytes] = []
+        self.replies: list[Any] = []
         self.place = 0
-        self.services = Services(1, Boot(1, 1), lambda id: f"n{id}", self._say)
+        self.services = Services(1, Boot(1, 1), lambda id: f"n{id}", self._send)
         self.services.view_begins(ViewId(1, 1), (1,), (1,))
         self.services.quorum_changed({"quorate": True, "view": [1, 1], "members": ["n1"]})
         self.deliver()
 
-    def _say(self, message: bytes, safe: bool) -> list[Any]:
-        self.said.append(message)
+    def _send(self, message: bytes, safe: bool) -> list[Any]:
+        self.sent.append(message)
         return []
 
     def deliver(self) -> None:
-        said, self.said = self.said, []
-        for message in said:
+        sent, self.sent = self.sent, []
+        for message in sent:
             self.place += 1
             self.services.receive(1, message, self.place)
 
@@ -160,8 +160,8 @@ class Alone:
     def keys(self, prefix: str) -> list[str]:
         return [entry.key for entry in self.services.store.read(prefix)]
 
-    def answer(self, told: Any, last: bool) -> list[Any]:
-        self.told.append(told)
+    def answer(self, reply: Any, last: bool) -> list[Any]:
+        self.replies.append(reply)
         return []
 
     def write(self, key: str, value: str) -> None:
@@ -190,8 +190,8 @@ def test_of_many_writes_at_once_those_beyond_the_room_are_refused_on_all_nodes()
         alone.write(f"view.shared.{number}", "x" * 60_000)
     alone.deliver()
     assert len(alone.keys("view.shared.")) == 4
-    done = [told for told in alone.told if not isinstance(told, Failed)]
-    assert len(done) == 4 and len(alone.told) == 8
+    done = [reply for reply in alone.replies if not isinstance(reply, Failed)]
+    assert len(done) == 4 and len(alone.replies) == 8
 
 
 def test_all_that_clients_may_have_fits_the_first_message_of_a_view() -> None:
@@ -211,11 +211,11 @@ def test_all_that_clients_may_have_fits_the_first_message_of_a_view() -> None:
     with pytest.raises(Failed, match="held or waited for"):
         alone.ask(LockAcquire("more"))
     alone.services.view_begins(ViewId(2, 1), (1,), (1,))
-    (said,) = alone.said
-    standing = CODEC.decode(said)
+    (sent,) = alone.sent
+    standing = CODEC.decode(sent)
     assert isinstance(standing, ServiceState)
     assert len(standing.groups) == groups.JOINED_MAX and len(standing.locks) == locks.LOCKS_MAX
-    assert len(packed(messages.encode(messages.Served(said)))) <= PAYLOAD_MAX
+    assert len(packed(messages.encode(messages.Served(sent)))) <= PAYLOAD_MAX
 
 
 def test_a_full_queue_says_try_again_and_takes_more_once_what_waits_has_its_place() -> None:
@@ -225,9 +225,9 @@ def test_a_full_queue_says_try_again_and_takes_more_once_what_waits_has_its_plac
     with pytest.raises(Failed) as refused:
         alone.write("view.shared.x", "more")
     assert "wait to be ordered" in str(refused.value) and "Try again" in refused.value.hint
-    assert len(alone.said) == UNORDERED_MAX and alone.told == []
+    assert len(alone.sent) == UNORDERED_MAX and alone.replies == []
     alone.deliver()
-    assert len(alone.told) == UNORDERED_MAX
+    assert len(alone.replies) == UNORDERED_MAX
     alone.write("view.shared.x", "more")
     alone.deliver()
     assert [entry.value for entry in alone.services.store.read("view.shared.x")] == ["more"]
@@ -289,7 +289,7 @@ def test_a_node_without_members_of_a_group_is_sent_its_messages_later_and_togeth
         order.on_agreed = recorded  # type: ignore[method-assign]
     client = next(number for number, call in made.calls.items() if call is streams[1])[0]
     for _ in range(5):
-        made.say(1, client, GroupSend("g", b"hello"))
+        made.ask_as(1, client, GroupSend("g", b"hello"))
         made.run(2)
     made.run(50)
     assert (sent.count(2), sent.count(3)) == (5, 1)
@@ -308,4 +308,4 @@ def test_a_grant_that_the_last_view_did_not_order_is_not_lost_at_once() -> None:
     for _ in range(2):
         alone.deliver()
         alone.services.locks.arbitrate(NOW, may_grant=True, over=())
-    assert [told["progress"]["granted"] for told in alone.told] == ["backup"]
+    assert [reply["progress"]["granted"] for reply in alone.replies] == ["backup"]

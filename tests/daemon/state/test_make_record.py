@@ -30,9 +30,9 @@ def record(order: ActionOrder, rc: int = 0, metadata: AgentDescription | None = 
 
 
 def test_a_record_names_its_order_and_its_outcome():
-    told = record(ORDER, 1)
-    assert (told.term, told.transition, told.action, told.target_rc) == (3, 2, 1, 0)
-    assert (told.rc, told.reason, told.call, told.changed_s) == (1, "why", 7, 9)
+    made = record(ORDER, 1)
+    assert (made.term, made.transition, made.action, made.target_rc) == (3, 2, 1, 0)
+    assert (made.rc, made.reason, made.call, made.changed_s) == (1, "why", 7, 9)
 
 
 def test_the_digest_is_of_all_parameters_whatever_is_known_of_the_agent():
@@ -41,9 +41,9 @@ def test_the_digest_is_of_all_parameters_whatever_is_known_of_the_agent():
 
 
 def test_names_are_told_whether_or_not_they_are_set():
-    told = record(ORDER, metadata=RELOADS)
-    assert (told.restart_params, told.restart_digest) == (" b c ", digest_of({"b": "2"}))
-    assert (told.secure_params, told.secure_digest) == (" c ", told.digest)
+    made = record(ORDER, metadata=RELOADS)
+    assert (made.restart_params, made.restart_digest) == (" b c ", digest_of({"b": "2"}))
+    assert (made.secure_params, made.secure_digest) == (" c ", made.digest)
 
 
 def test_an_agent_that_cannot_reload_has_no_names():
@@ -53,13 +53,13 @@ def test_an_agent_that_cannot_reload_has_no_names():
 
 def test_an_agent_whose_every_parameter_is_reloadable_never_restarts():
     every = replace(RELOADS, parameters=(Parameter("a", reloadable=True),))
-    told = record(ORDER, metadata=every)
-    assert told.restart_params.split() == [] and told.restart_digest == digest_of({})
+    made = record(ORDER, metadata=every)
+    assert made.restart_params.split() == [] and made.restart_digest == digest_of({})
 
 
 @pytest.mark.parametrize("task", ["monitor", "stop", "promote"])
 def test_only_moves_tell_from_where_to_where(task: str):
     meta = (("migrate_source", "n1"), ("migrate_target", "n2"))
     assert record(replace(ORDER, task=task, meta=meta)).migrate_source == ""
-    told = record(replace(ORDER, task="migrate_from", meta=meta))
-    assert (told.migrate_source, told.migrate_target) == ("n1", "n2")
+    made = record(replace(ORDER, task="migrate_from", meta=meta))
+    assert (made.migrate_source, made.migrate_target) == ("n1", "n2")

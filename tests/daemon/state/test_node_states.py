@@ -116,20 +116,20 @@ def test_of_a_lost_node_what_another_member_has_heard_later_is_taken_and_nothing
     started, stopped = replace(record("start", 0), call=4), replace(record("stop", 0), call=9)
     elsewhere = replace(started, resource="s", key="s_start_0", call=5)
 
-    def told(mine: list[OpRecord], theirs: list[OpRecord], *, boot_of_theirs: Boot = boot):
+    def table_after(mine: list[OpRecord], theirs: list[OpRecord], *, boot_of_theirs: Boot = boot):
         node_state = NodeTable()
         node_state.nodes[1] = NodeStatusTable(boot, NodeHistory(mine))
         lost = LostNode(1, boot_of_theirs, ReachReason.SILENCE, 0, (), tuple(theirs))
         node_state.take(3, NodeStatus(Boot(1, 1), 0, (), (), (lost,), (), (), (), 0, 0, 0))
         return node_state.nodes[1].history.active
 
-    assert told([], [started]) == told([started], []) == ["r"]
-    assert told([started], [stopped]) == told([stopped], [started]) == []
-    assert told([started], [elsewhere]) == ["r", "s"]
-    assert told([started], [stopped], boot_of_theirs=Boot(6, 1)) == ["r"]
+    assert table_after([], [started]) == table_after([started], []) == ["r"]
+    assert table_after([started], [stopped]) == table_after([stopped], [started]) == []
+    assert table_after([started], [elsewhere]) == ["r", "s"]
+    assert table_after([started], [stopped], boot_of_theirs=Boot(6, 1)) == ["r"]
     probed = replace(record("monitor", 7, wanted=7), call=1)
-    assert told([started], [], boot_of_theirs=Boot(8, 1)) == ["r"]
-    assert told([started], [probed], boot_of_theirs=Boot(8, 1)) == []
+    assert table_after([started], [], boot_of_theirs=Boot(8, 1)) == ["r"]
+    assert table_after([started], [probed], boot_of_theirs=Boot(8, 1)) == []
 
 
 def test_a_recovered_instance_is_not_failed_while_it_is_promoted():

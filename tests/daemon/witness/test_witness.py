@@ -124,7 +124,7 @@ class Stand:
         kept = self.writes.popleft()
         self.hubs(self.hub.step(SeatKept(kept.cluster, failure), self.ms))
 
-    def said(self, line: WitnessLine) -> list[Any]:
+    def received(self, line: WitnessLine) -> list[Any]:
         return [
             decode(each.payload)
             for each in self.got.get(id(line), [])
@@ -163,23 +163,23 @@ def test_a_cluster_enrolls_by_a_token_once_and_its_seat_is_on_the_disk_first():
 
 
 def test_who_is_no_node_of_the_cluster_does_not_enroll_it():
-    told = enroll(Stand(), name="stranger")
-    assert isinstance(told, SeatRefused) and "not in that cluster" in str(told.error)
+    outcome = enroll(Stand(), name="stranger")
+    assert isinstance(outcome, SeatRefused) and "not in that cluster" in str(outcome.error)
 
 
 def test_another_daemon_at_the_witnesss_address_is_not_believed():
-    told = enroll(Stand(key="impostor"))
-    assert isinstance(told, SeatRefused) and "another machine answers" in str(told.error)
+    outcome = enroll(Stand(key="impostor"))
+    assert isinstance(outcome, SeatRefused) and "another machine answers" in str(outcome.error)
 
 
 def test_a_cluster_that_enrolls_again_keeps_what_the_seat_must_never_forget():
     stand = seated(term=4, voted_for=2, last_term=4, last_index=9)
-    told = enroll(stand)
-    assert isinstance(told, Enrolled) and told.seat.nonce == 5
-    line = stand.line("n1", replace(PAIR, witness=told.seat))
+    outcome = enroll(stand)
+    assert isinstance(outcome, Enrolled) and outcome.seat.nonce == 5
+    line = stand.line("n1", replace(PAIR, witness=outcome.seat))
     stand.ms = PAIR.timers.down_ms
     stand.ask(line, Vote(5, 4, 8, 0))
-    (answer,) = stand.said(line)
+    (answer,) = stand.received(line)
     assert not answer.granted
 
 
@@ -193,7 +193,7 @@ def test_a_node_attends_by_its_key_and_is_answered():
     stand.ask(line, PreVote(1, 1, 1, 0))
     stand.ms = COMPARE_MS
     stand.ask(line, PreVote(1, 1, 1, 0))
-    first, second = stand.said(line)
+    first, second = stand.received(line)
     assert isinstance(first, PreVoteResp) and not first.granted and second.granted
 
 
@@ -232,11 +232,11 @@ def test_a_vote_leaves_only_once_the_disk_has_it_and_others_wait_meanwhile():
     stand.slow = True
     stand.ask(first, Vote(2, 1, 1, 0))
     stand.ask(second, Vote(2, 1, 1, 0))
-    assert stand.said(first) == stand.said(second) == []
+    assert stand.received(first) == stand.received(second) == []
     seat = Seat.from_bytes(stand.writes[0].data)
     assert (seat.term, seat.voted_for) == (2, 1)
     stand.written()
-    (mine,), (theirs,) = stand.said(first), stand.said(second)
+    (mine,), (theirs,) = stand.received(first), stand.received(second)
     assert isinstance(mine, VoteResp) and mine.granted and not theirs.granted
 
 
@@ -246,7 +246,7 @@ def test_a_seat_that_cannot_be_kept_answers_no_more():
     stand.slow = True
     stand.ask(line, Vote(2, 1, 1, 0))
     stand.written("no space left on device")
-    assert stand.said(line) == [] and not line.here
+    assert stand.received(line) == [] and not line.here
 
 
 def test_a_line_that_hears_nothing_ends_and_begins_anew():

@@ -95,7 +95,7 @@ def calls(chance: Random) -> Iterator[object]:
         }
         yield tool, [word[:300] for word in words], env
         with suppress(PcsxError):
-            said = answer(tool, words, env, FACTS)
-            (said.stdout + said.stderr).encode()
-            if said.cib is not None:
-                said.cib.to_bytes()
+            result = answer(tool, words, env, FACTS)
+            (result.stdout + result.stderr).encode()
+            if result.cib is not None:
+                result.cib.to_bytes()

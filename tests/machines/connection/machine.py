@@ -65,10 +65,10 @@ class Connection(ConnectionBase):
         except OSError as error:
             raise AnsibleConnectionFailure(f"{self.address}: {error}") from error
         out, _, status = b"".join(parts).rpartition(b"\0")
-        told = errors.read_bytes()
+        stderr = errors.read_bytes()
         given.unlink()
         errors.unlink()
-        return int(status or 255), out, told
+        return int(status or 255), out, stderr
 
     def put_file(self, in_path: str, out_path: str) -> None:
         """Copy a file into the machine."""
@@ -86,9 +86,9 @@ class Connection(ConnectionBase):
         shutil.move(shared, out_path)
 
     def _copy(self, source: str, target: str) -> None:
-        status, out, told = self.exec_command(shlex.join(["cp", source, target]))
+        status, out, stderr = self.exec_command(shlex.join(["cp", source, target]))
         if status:
-            raise AnsibleError(f"{source} was not copied to {target}: {(out + told).decode()}")
+            raise AnsibleError(f"{source} was not copied to {target}: {(out + stderr).decode()}")
 
     def _shared(self) -> Path:
         return self.folder / f"ansible-{uuid.uuid4().hex}"

@@ -7,8 +7,8 @@ TOLD = clone("c", primitive("x"), "notify=true")
 def test_what_runs_is_told_before_and_after_another_instance_starts() -> None:
     decision = Decision(cluster(TOLD, histories={"a": started("x")}))
     notes = [action for action in decision.transition.actions if action.task == "notify"]
-    told = sorted((action.key, action.node) for action in notes if action.node)
-    assert told == [
+    notified = sorted((action.key, action.node) for action in notes if action.node)
+    assert notified == [
         ("x:1_post_notify_start_0", "b"),
         ("x_post_notify_start_0", "a"),
         ("x_pre_notify_start_0", "a"),
@@ -18,13 +18,13 @@ def test_what_runs_is_told_before_and_after_another_instance_starts() -> None:
 
 
 def test_a_notification_carries_who_does_what_where() -> None:
-    told = dict(Decision(cluster(TOLD, histories={"a": started("x")})).step(KEY).meta)
-    assert told["notify_type"] == "pre"
-    assert told["notify_operation"] == "start"
-    assert (told["notify_start_resource"], told["notify_start_uname"]) == ("x:1", "b")
-    assert (told["notify_active_resource"], told["notify_active_uname"]) == ("x:0", "a")
-    assert told["notify_stop_resource"] == " "
-    assert told["notify_all_uname"] == "a b"
+    notified = dict(Decision(cluster(TOLD, histories={"a": started("x")})).step(KEY).meta)
+    assert notified["notify_type"] == "pre"
+    assert notified["notify_operation"] == "start"
+    assert (notified["notify_start_resource"], notified["notify_start_uname"]) == ("x:1", "b")
+    assert (notified["notify_active_resource"], notified["notify_active_uname"]) == ("x:0", "a")
+    assert notified["notify_stop_resource"] == " "
+    assert notified["notify_all_uname"] == "a b"
 
 
 def test_a_clone_without_notify_tells_nobody() -> None:

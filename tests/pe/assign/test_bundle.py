@@ -54,11 +54,11 @@ def test_asked_again_a_bundle_tells_its_scores_again_and_nothing_moves():
     work = bundle_work(1)
     assign(work, work.by_id["b"])
     where = places(work, "b-docker-0", "b-0", "x:0")
-    told = [line for line in work.score_lines if line.startswith("pcmk__bundle")]
+    scores = [line for line in work.score_lines if line.startswith("pcmk__bundle")]
     assign(work, work.by_id["b"])
     again = [line for line in work.score_lines if line.startswith("pcmk__bundle")]
     assert places(work, "b-docker-0", "b-0", "x:0") == where
-    assert len(again) == 2 * len(told)
+    assert len(again) == 2 * len(scores)
 
 
 def test_a_dependent_of_a_bundle_must_be_where_a_container_is():

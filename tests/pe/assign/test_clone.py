@@ -60,9 +60,9 @@ def test_an_instance_that_would_go_elsewhere_keeps_that_place_for_another_one():
         rsc.allowed[node_of(work, "a")] = 100
     assign(work, clone)
     assert places(clone) == {"c:0": "b", "c:1": "c", "c:2": "a"}
-    told = [line for line in work.score_lines if "primitive" in line and "c:0" in line]
-    assert told[0] == "pcmk__primitive_assign: c:0 allocation score on a: 100"
-    assert told[3] == "pcmk__primitive_assign: c:0 allocation score on a: -INFINITY"
+    found = [line for line in work.score_lines if "primitive" in line and "c:0" in line]
+    assert found[0] == "pcmk__primitive_assign: c:0 allocation score on a: 100"
+    assert found[3] == "pcmk__primitive_assign: c:0 allocation score on a: -INFINITY"
 
 
 def test_where_the_clone_may_not_be_no_instance_goes():
@@ -162,5 +162,5 @@ def test_only_the_place_that_was_kept_is_told_as_reason():
     for rsc in clone.walk():
         rsc.allowed[node_of(work, "a")] = 100
     assign(work, clone)
-    told = [(why, node) for why, rsc, node, _ in work.notes if rsc == "c:0"]
-    assert told == [(Why.STAYS, "b")]
+    found = [(why, node) for why, rsc, node, _ in work.notes if rsc == "c:0"]
+    assert found == [(Why.STAYS, "b")]

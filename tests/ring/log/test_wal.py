@@ -187,8 +187,8 @@ def test_the_commit_index_is_read_from_complete_batches(
     cut = data.draw(st.integers(ends[-2], len(whole)))
     found = replayed(whole[:cut])
     assert payloads_of(found) in ([p for p, _ in groups], [p for p, _ in groups[:-1]])
-    told = [number for number, (_, tells) in enumerate(groups, 1) if tells]
-    held = [number for number in told if number <= len(found.entries)]
+    reported = [number for number, (_, tells) in enumerate(groups, 1) if tells]
+    held = [number for number in reported if number <= len(found.entries)]
     assert found.decided == ((held[-1], 2) if held else (0, 0))
 
 

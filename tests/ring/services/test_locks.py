@@ -102,14 +102,14 @@ WORDS = st.one_of(
 @settings(max_examples=60, deadline=None)
 @given(st.lists(st.tuples(st.sampled_from((1, 2, 3)), WORDS), max_size=40))
 def test_equal_messages_give_equal_lock_tables(
-    said: list[tuple[int, Asked | Granted | Freed | HolderEnded]],
+    decisions: list[tuple[int, Asked | Granted | Freed | HolderEnded]],
 ) -> None:
     tables = [Locks(1), Locks(2)]
     holders: dict[str, Process] = {}
     tokens: dict[str, tuple[int, int]] = {}
     for locks in tables:
         locks.view_changed([1, 2, 3])
-    for place, (sender, word) in enumerate(said, 1):
+    for place, (sender, word) in enumerate(decisions, 1):
         first, second = (locks.hear(sender, word, (1, place)) for locks in tables)
         assert first == second
         for effect in first:

@@ -45,16 +45,16 @@ def test_an_unchanged_value_is_not_reported() -> None:
 
 
 def test_a_merge_follows_the_side_with_quorum_in_any_order() -> None:
-    said = {
+    standings = {
         1: standing(quorate=False, shared=(("view.shared.x", "str", "lonely"),)),
         2: standing(shared=(("view.shared.x", "str", "many"),)),
         3: standing(shared=(("view.shared.x", "str", "many"),)),
     }
-    for order in permutations(said):
+    for order in permutations(standings):
         store = Store()
         store.view_changed([1, 2, 3], ["n1", "n2", "n3"])
         for node in order:
-            store.hear(node, f"n{node}", said[node])
+            store.hear(node, f"n{node}", standings[node])
         assert store.get("view.shared.") == [StoreEntry("view.shared.x", "str", "many")]
 
 

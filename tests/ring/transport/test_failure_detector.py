@@ -41,17 +41,17 @@ def hear(made: Detector, now_ms: int, *peers: int, deaf_to: tuple[int, ...] = ()
         health.fresh = sum(1 << (n - 1) for n in everyone - {peer, *deaf_to})
 
 
-def states(said: list[ToBrain]) -> list[tuple[int, Reach]]:
-    return [(frame.node, frame.reach) for frame in said if isinstance(frame, PeerState)]
+def states(reported: list[ToBrain]) -> list[tuple[int, Reach]]:
+    return [(frame.node, frame.reach) for frame in reported if isinstance(frame, PeerState)]
 
 
 def run(made: Detector, start: int, end: int, *alive: int, deaf_to: tuple[int, ...] = ()) -> list:  # type: ignore[type-arg]
     """Tick every beat from *start* to *end* and return (time, node, reach) of what was said."""
-    said = []
+    reported = []
     for now_ms in range(start, end + 1, TIMERS.beat_ms):
         hear(made, now_ms, *alive, deaf_to=deaf_to)
-        said += [(now_ms, *state) for state in states(made.tick(now_ms, 0))]
-    return said
+        reported += [(now_ms, *state) for state in states(made.tick(now_ms, 0))]
+    return reported
 
 
 def test_silence_is_suspect_and_then_down() -> None:
@@ -139,8 +139,8 @@ def test_late_heartbeats_lengthen_the_timers_until_calm() -> None:
     for second in range(1, DOUBT_MAX + 1):
         now_ms = 1200 + second * (CALM_MS + 1)
         hear(made, now_ms, 2, 3)
-        said = made.tick(now_ms, 0)
-        assert Doubt(DOUBT_MAX - second, 0) in said
+        reported = made.tick(now_ms, 0)
+        assert Doubt(DOUBT_MAX - second, 0) in reported
 
 
 def test_a_doubtful_node_suspects_later() -> None:
@@ -171,9 +171,9 @@ def test_pressure_raises_self_doubt() -> None:
 
 def test_long_stall_delays_all_verdicts() -> None:
     made = detector(2, 3)
-    said = made.tick(6000, 2000)
-    assert states(said) == []
-    assert Doubt(1, 6000 + TIMERS.down_ms) in said
+    reported = made.tick(6000, 2000)
+    assert states(reported) == []
+    assert Doubt(1, 6000 + TIMERS.down_ms) in reported
     assert made.row.doubtful
     assert run(made, 6100, 8900) == []
     later = run(made, 9000, 12_000)
@@ -219,16 +219,16 @@ def test_own_row_drops_a_silent_or_ended_node() -> None:
     assert made.row.hears == 0b1100
     run(made, 4100, 4100, 3)
     assert made.row.hears == 0b1000
-    said = made.gone(made.health_of[3], ReachReason.LEFT, 4150)
+    reported = made.gone(made.health_of[3], ReachReason.LEFT, 4150)
     assert made.row.hears == 0
-    assert [type(frame) for frame in said] == [Rows, PeerState]
+    assert [type(frame) for frame in reported] == [Rows, PeerState]
 
 
 def test_known_death_is_reported_after_silence() -> None:
     made = detector(2, 3)
     run(made, 1100, 5000, 3, deaf_to=(2,))
-    said = made.gone(made.health_of[2], ReachReason.DIED, 5000)
-    assert [(f.reach, f.why) for f in said if isinstance(f, PeerState)] == [
+    reported = made.gone(made.health_of[2], ReachReason.DIED, 5000)
+    assert [(f.reach, f.why) for f in reported if isinstance(f, PeerState)] == [
         (Reach.DOWN, ReachReason.DIED)
     ]
     assert made.gone(made.health_of[2], ReachReason.DIED, 5001) == []

@@ -62,7 +62,7 @@ def stats(network: Network, node: int) -> Any:
 
 def forget(network: Network) -> None:
     for site in network.sites.values():
-        site.said.clear()
+        site.reported.clear()
 
 
 # --- life and death -------------------------------------------------------------------------------
@@ -113,7 +113,7 @@ def test_the_same_seed_gives_the_same_packets_and_frames() -> None:
         network.run(4000)
         network.kill(2)
         network.run(4000)
-        return network.wire, network.sites[1].said
+        return network.wire, network.sites[1].reported
 
     assert story() == story()
 
@@ -125,7 +125,7 @@ def test_a_quiet_cluster_sends_no_frames_to_the_brain() -> None:
     network.run(2000)
     forget(network)
     network.run(60_000)
-    assert all(site.said == [] for site in network.sites.values())
+    assert all(site.reported == [] for site in network.sites.values())
 
 
 def test_changed_beat_payload_is_reported_once_by_each_peer() -> None:
@@ -246,21 +246,21 @@ def test_panic_notice_counts_at_once_and_only_once() -> None:
     dead = network.kill(2)
     forget(network)
     before = network.now
-    said = network.panic(2)
+    reported = network.panic(2)
     network.run(5)
     for node in (1, 3):
         ((at, state),) = network.reported(node, PeerState)
         assert (state.reach, state.why, state.boot) == (Reach.DOWN, ReachReason.PANIC, dead.boot)
         assert at - before <= 2
     drops = stats(network, 1)["drop"].get("session", 0)
-    for target, data in said:
+    for target, data in reported:
         network.deliver(2, target, 0, data)
     network.run(5)
     assert len(network.states(1, 2)) == 1, "a replay says nothing"
     assert stats(network, 1)["drop"]["session"] == drops + 1
     network.boot(2, 2)
     network.run(1000)
-    for target, data in said:
+    for target, data in reported:
         network.deliver(2, target, 0, data)
     network.run(100)
     state = network.state(1, 2)
@@ -594,7 +594,7 @@ def test_packets_that_come_again_change_nothing() -> None:
     for source, target, link, data in network.wire:
         network.deliver(source, target, link, data)
     network.run(500)
-    assert all(site.said == [] for site in network.sites.values())
+    assert all(site.reported == [] for site in network.sites.values())
     assert stats(network, 2)["drop"]["replay"] > 40
 
 
@@ -611,7 +611,7 @@ def test_packets_of_an_earlier_boot_are_ignored() -> None:
     for source, target, link, data in network.wire:
         network.deliver(source, target, link, data)
     network.run(5000)
-    assert all(site.said == [] for site in network.sites.values())
+    assert all(site.reported == [] for site in network.sites.values())
 
 
 def test_replayed_calls_do_not_revive_a_lost_peer() -> None:
@@ -744,7 +744,7 @@ def test_clone_of_a_node_gets_the_verdict_cloned() -> None:
         frames = [frame for _, frame in network.reported(1, RefusedByPeer)]
         assert {(t.node, t.verdict) for t in frames} == {(2, "CLONED"), (3, "CLONED")}
         assert all(text in t.reason for t in frames)
-        assert copy.said and network.reported(1, PeerState) == []
+        assert copy.reported and network.reported(1, PeerState) == []
     state = network.state(2, 1)
     assert state is not None and state.boot == running.boot
 
@@ -841,7 +841,7 @@ def test_older_generation_gets_the_verdict_superseded(older: int, newer: int) ->
 
 def test_row_numbers_continue_in_a_new_lineage() -> None:
     network = settled(2)
-    said = max(
+    reported = max(
         row.seq for _, rows in network.reported(1, Rows) for row in rows.rows if row.node == 1
     )
     forget(network)
@@ -850,7 +850,7 @@ def test_row_numbers_continue_in_a_new_lineage() -> None:
         network.configure(node, anew)
     network.run(3000)
     later = [row.seq for _, rows in network.reported(1, Rows) for row in rows.rows if row.node == 1]
-    assert later and min(later) > said
+    assert later and min(later) > reported
 
 
 @pytest.mark.parametrize("gone", [1, 3])

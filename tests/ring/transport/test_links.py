@@ -89,8 +89,10 @@ def test_a_late_heartbeat_does_not_turn_the_echo_back() -> None:
 
 def test_packet_size_follows_the_peers_report() -> None:
     link = paths(0).links[0]
-    for said, size in ((0, 1200), (1432, 1432), (8932, 8932), (1500, 1432), (0, 1200)):
-        link.hear_beat(number=1, sent_ms=1, echo_ms=0, held_ms=0, reaches=True, size=said, now_ms=1)
+    for reported, size in ((0, 1200), (1432, 1432), (8932, 8932), (1500, 1432), (0, 1200)):
+        link.hear_beat(
+            number=1, sent_ms=1, echo_ms=0, held_ms=0, reaches=True, size=reported, now_ms=1
+        )
         assert link.size == size
 
 

@@ -28,8 +28,8 @@ def test_a_heartbeat_in_two_halves_is_read_as_one_with_or_without_padding(
     head: tuple[int, ...], tail: tuple[int, ...], payload: bytes, padding: int
 ) -> None:
     plain = pack_beat_head(*head) + pack_beat_tail(*tail, len(payload)) + payload
-    numbers, said = beat_of(plain + bytes(padding))
-    assert said == payload
+    numbers, carried = beat_of(plain + bytes(padding))
+    assert carried == payload
     assert Heartbeat(*numbers) == (*head, *tail, len(payload))
 
 

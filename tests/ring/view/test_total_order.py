@@ -95,13 +95,13 @@ class Party:
                     order.tick(self.now_ms)
             self.pass_on()
 
-    def say(self, node: int, payload: bytes, *, safe: bool = False) -> None:
+    def multicast(self, node: int, payload: bytes, *, safe: bool = False) -> None:
         self.orders[node].multicast(payload, safe=safe, now_ms=self.now_ms)
 
 
 def test_a_message_is_delivered_to_all_within_the_same_moment() -> None:
     party = Party()
-    party.say(2, b"hello")
+    party.multicast(2, b"hello")
     party.pass_on()
     assert party.delivered == {1: [b"hello"], 2: [b"hello"], 3: [b"hello"]}
 
@@ -110,7 +110,7 @@ def test_a_message_is_delivered_to_all_within_the_same_moment() -> None:
 def test_lost_messages_are_repaired_and_all_deliver_the_same_order(seed: int) -> None:
     party = Party(loss=0.3, seed=seed)
     for number in range(150):
-        party.say(1 + number % 3, b"%d" % number, safe=number % 7 == 0)
+        party.multicast(1 + number % 3, b"%d" % number, safe=number % 7 == 0)
         if number % 5 == 0:
             party.run(1)
     party.run(6000)
@@ -121,8 +121,8 @@ def test_lost_messages_are_repaired_and_all_deliver_the_same_order(seed: int) ->
 def test_a_safe_message_waits_until_all_hold_it() -> None:
     party = Party()
     party.deaf = {3}
-    party.say(2, b"careful", safe=True)
-    party.say(2, b"after it")
+    party.multicast(2, b"careful", safe=True)
+    party.multicast(2, b"after it")
     party.run(500)
     assert party.delivered == {1: [], 2: [], 3: []}
     party.deaf = set()
@@ -133,7 +133,7 @@ def test_a_safe_message_waits_until_all_hold_it() -> None:
 def test_messages_of_one_sender_keep_their_order() -> None:
     party = Party(loss=0.2, seed=4)
     for number in range(100):
-        party.say(3, b"%d" % number)
+        party.multicast(3, b"%d" % number)
     party.run(5000)
     assert party.delivered[2] == [b"%d" % n for n in range(100)]
 
@@ -141,7 +141,7 @@ def test_messages_of_one_sender_keep_their_order() -> None:
 def test_sender_keeps_to_its_window() -> None:
     party = Party()
     for number in range(3 * WINDOW_MESSAGES):
-        party.say(2, b"%d" % number)
+        party.multicast(2, b"%d" % number)
     offered = [message for _, _, message in party.collect() if isinstance(message, Data)]
     assert sum(len(message.offers) for message in offered) == WINDOW_MESSAGES
 
@@ -150,7 +150,7 @@ def test_coordinator_pauses_for_a_slow_member_and_names_it() -> None:
     party = Party()
     party.deaf = {3}
     for number in range(LAG_MAX + 300):
-        party.say(1, b"%d" % number)
+        party.multicast(1, b"%d" % number)
         party.run(1)
     assert len(party.delivered[2]) == LAG_MAX
     assert party.orders[1].slow(party.now_ms, 10_000) == ()
@@ -162,8 +162,8 @@ def test_coordinator_pauses_for_a_slow_member_and_names_it() -> None:
 
 def test_an_idle_view_sends_nothing() -> None:
     party = Party()
-    party.say(1, b"one", safe=True)
-    party.say(2, b"two")
+    party.multicast(1, b"one", safe=True)
+    party.multicast(2, b"two")
     party.run(1000)
     quiet = len(party.sent)
     party.run(2000)
@@ -173,10 +173,10 @@ def test_an_idle_view_sends_nothing() -> None:
 
 def test_end_of_a_view_returns_unordered_messages() -> None:
     party = Party()
-    party.say(2, b"placed")
+    party.multicast(2, b"placed")
     party.run(50)
     party.deaf = {1}
-    party.say(2, b"not placed", safe=True)
+    party.multicast(2, b"not placed", safe=True)
     party.pass_on()
     order = party.orders[2]
     assert order.upto == 1
@@ -188,7 +188,7 @@ def test_partly_held_safe_message_follows_the_transitional_configuration() -> No
     party = Party()
     party.deaf = {3}
     for payload, safe in ((b"a", False), (b"b", True), (b"c", False)):
-        party.say(1, payload, safe=safe)
+        party.multicast(1, payload, safe=safe)
     party.run(20)
     assert party.delivered[2] == [b"a"]
     late = party.orders[2].finish(3, 0)
@@ -200,7 +200,7 @@ def test_partly_held_safe_message_follows_the_transitional_configuration() -> No
 def test_many_large_messages_are_sent_in_pieces_that_a_packet_can_hold() -> None:
     party = Party()
     for number in range(6):
-        party.say(1, b"%d" % number * 200_000)
+        party.multicast(1, b"%d" % number * 200_000)
     party.run(10)
     sizes = [
         sum(len(item[-1]) for item in message.items)
@@ -225,8 +225,8 @@ def test_messages_are_batched_while_more_events_are_queued():
         sent = {message for _, _, message in party.collect()}
         assert [type(message) for message in sent] == [kind]
         (message,) = sent
-        said = message.items if isinstance(message, Ordered) else message.offers
-        assert [each[-1] for each in said] == [b"0", b"1", b"2", b"3", b"4"]
+        carried = message.items if isinstance(message, Ordered) else message.offers
+        assert [each[-1] for each in carried] == [b"0", b"1", b"2", b"3", b"4"]
 
 
 def test_single_messages_are_sent_at_once_and_many_are_batched():
@@ -257,8 +257,8 @@ def test_the_coordinator_delivers_its_own_message_at_once():
     order = party.orders[1]
 
     def fanned_out() -> list[bytes]:
-        said = (message for _, to, message in party.collect() if to == 3)
-        return [item[-1] for m in said if isinstance(m, Ordered) for item in m.items]
+        carried = (message for _, to, message in party.collect() if to == 3)
+        return [item[-1] for m in carried if isinstance(m, Ordered) for item in m.items]
 
     order.multicast(b"a", safe=False, now_ms=7)
     assert fanned_out() == [b"a"]
@@ -329,8 +329,8 @@ def _some(payload: bytes) -> set[int]:
 
 
 def _items(party: Party, to: int) -> list[bytes]:
-    said = (message for _, target, message in party.collect() if target == to)
-    return [item[-1] for m in said if isinstance(m, Ordered) for item in m.items]
+    carried = (message for _, target, message in party.collect() if target == to)
+    return [item[-1] for m in carried if isinstance(m, Ordered) for item in m.items]
 
 
 def test_members_where_nobody_reads_get_messages_later_and_together():
@@ -358,7 +358,7 @@ def test_only_the_sender_and_readers_get_a_message_at_once():
 
 def test_a_reader_outside_of_the_view_is_sent_nothing():
     party = Party(readers=lambda _payload: {1, 3, 4})
-    party.say(1, b"a")
+    party.multicast(1, b"a")
     party.run(1)
     assert [to for _, to, _ in party.sent] == [3]
 
@@ -423,7 +423,7 @@ def test_members_that_answer_each_other_are_seldom_kept_waiting():
 def test_a_member_that_loses_the_last_unread_messages_is_reminded():
     party = Party(readers=_some)
     party.deaf = {2, 3}
-    party.say(1, b"1:a")
+    party.multicast(1, b"1:a")
     party.run(UNREAD_MS + 1)
     party.deaf = set()
     party.run(1000)
@@ -443,7 +443,7 @@ def test_all_deliver_the_same_order_whoever_reads(seed: int) -> None:
     party = Party(loss=0.3, seed=seed, readers=_some)
     for number in range(150):
         readers = b"%d" % (1 + number % 5 % 3)
-        party.say(1 + number % 3, readers + b":%d" % number, safe=number % 17 == 0)
+        party.multicast(1 + number % 3, readers + b":%d" % number, safe=number % 17 == 0)
         if number % 5 == 0:
             party.run(1)
     party.run(6000)
@@ -461,7 +461,7 @@ def test_messages_without_a_gap_are_handled_as_all_others(seed: int, monkeypatch
         party, chance = Party(loss=0.05 * (seed % 3), seed=seed, readers=_some), Random(seed)
         for number in range(600):
             text = b"%d:%d" % (chance.randint(1, 3), number)
-            party.say(chance.randint(1, 3), text, safe=chance.random() < 0.03)
+            party.multicast(chance.randint(1, 3), text, safe=chance.random() < 0.03)
             party.run(chance.choice((0, 0, 1, 30)) if number > 300 else 0)
         party.run(3000)
         kept = [(order.have(), order.deadline_ms) for order in party.orders.values()]

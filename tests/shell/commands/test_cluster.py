@@ -99,21 +99,21 @@ def test_a_section_that_was_cut_out_is_pushed_alone(shell: Shell, tmp_path: Path
 
 
 @pytest.mark.parametrize(
-    ("scope", "said"),
+    ("scope", "message"),
     [
         ("constraints", "this is a <resources>, not a <constraints>"),
         ("configuration", "this is a <resources>, not a <configuration>"),
     ],
 )
 def test_a_section_is_pushed_as_itself_only(
-    shell: Shell, tmp_path: Path, scope: str, said: str
+    shell: Shell, tmp_path: Path, scope: str, message: str
 ) -> None:
     work = tmp_path / "resources.xml"
     shell.must(f"cluster cib {work} scope=resources")
     before = shell.path.read_bytes()
     ran = shell(f"cluster cib-push {work} scope={scope}")
     assert (ran.status, shell.path.read_bytes()) == (1, before)
-    assert said in ran.err
+    assert message in ran.err
 
 
 def test_a_document_without_the_section_pushes_nothing(shell: Shell, tmp_path: Path) -> None:
@@ -127,7 +127,7 @@ def test_a_document_without_the_section_pushes_nothing(shell: Shell, tmp_path: P
 
 
 @pytest.mark.parametrize(
-    ("fault", "said"),
+    ("fault", "message"),
     [
         (b'<resources bogus="1"/>', "bogus"),
         (
@@ -137,14 +137,14 @@ def test_a_document_without_the_section_pushes_nothing(shell: Shell, tmp_path: P
     ],
 )
 def test_what_a_cluster_would_refuse_is_pushed_into_no_file(
-    shell: Shell, tmp_path: Path, fault: bytes, said: str
+    shell: Shell, tmp_path: Path, fault: bytes, message: str
 ) -> None:
     work = tmp_path / "work.xml"
     work.write_bytes(EMPTY.replace(b"<resources/><constraints/>", fault))
     before = shell.path.read_bytes()
     ran = shell(f"cluster cib-push {work} --config")
     assert (ran.status, shell.path.read_bytes()) == (1, before)
-    assert said in ran.err
+    assert message in ran.err
     assert shell(f"cluster cib-push {work} --config --force").status == 0
 
 
@@ -172,9 +172,9 @@ def test_an_import_without_a_cluster_names_the_way_by_a_file(
     monkeypatch.setenv("PCSX_SOCKET", str(tmp_path / "none"))
     document = tmp_path / "old.xml"
     document.write_bytes(EMPTY)
-    told = shell.bare("--dry-run", "cluster", "import", str(document))
-    assert told.status == 5
-    assert f"pcsx -f new.xml cluster import {document}" in told.err
+    shown = shell.bare("--dry-run", "cluster", "import", str(document))
+    assert shown.status == 5
+    assert f"pcsx -f new.xml cluster import {document}" in shown.err
 
 
 def test_a_quorum_device_in_a_corosync_conf(shell: Shell, tmp_path: Path):
@@ -184,8 +184,8 @@ def test_a_quorum_device_in_a_corosync_conf(shell: Shell, tmp_path: Path):
     device = "sync_timeout=30000 model net host=q algorithm=ffsplit heuristics mode=on"
     shell.must(f"quorum device add --corosync_conf {file} {device}")
     assert "two_node" not in file.read_text()
-    told = json.loads(shell(f"cluster config --corosync_conf {file} --json").out)["data"]
-    assert told["quorum_device"] == {
+    shown = json.loads(shell(f"cluster config --corosync_conf {file} --json").out)["data"]
+    assert shown["quorum_device"] == {
         "model": "net", "model_options": {"algorithm": "ffsplit", "host": "q"},
         "generic_options": {"sync_timeout": "30000", "votes": "1"},
         "heuristics_options": {"mode": "on"},

@@ -60,8 +60,8 @@ def test_each_link_works_without_a_daemon(
     monkeypatch.setenv("PCSX_SOCKET", str(shell.path.with_name("no.sock")))
     monkeypatch.setattr(sys, "argv", [f"/usr/local/sbin/{name}", *line.split()])
     assert main() == status
-    said = capsys.readouterr()
-    assert text in said.out + said.err
+    printed = capsys.readouterr()
+    assert text in printed.out + printed.err
     monkeypatch.setenv("CIB_file", str(shell.path))
     assert main() in (0, 105) or name in NEEDS_CLUSTER
 

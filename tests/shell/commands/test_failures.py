@@ -51,7 +51,7 @@ def test_counts_are_summed_over_a_nodes_operations(failing: Shell, noun: str) ->
 
 
 @pytest.mark.parametrize(
-    ("words", "told"),
+    ("words", "expected"),
     [
         ("web node=n2", "Failcounts for resource 'web' on node 'n2'\n  n2: 3\n"),
         ("node=n1 operation=stop",
@@ -62,8 +62,8 @@ def test_counts_are_summed_over_a_nodes_operations(failing: Shell, noun: str) ->
         ("db node=n2", "No failcounts for resource 'db' on node 'n2'\n"),
     ],
 )  # fmt: skip
-def test_counts_are_filtered(failing: Shell, words: str, told: str) -> None:
-    assert failing(f"resource failcount show {words}").out == told
+def test_counts_are_filtered(failing: Shell, words: str, expected: str) -> None:
+    assert failing(f"resource failcount show {words}").out == expected
 
 
 @pytest.mark.parametrize(
@@ -112,7 +112,7 @@ class Desk:
 
 
 @pytest.mark.parametrize(
-    ("words", "given", "wish", "told"),
+    ("words", "given", "wish", "expected"),
     [
         ("", {}, Cleanup(), "Cleaned up all resources on all nodes"),
         ("web node=n1 operation=monitor interval=10s", {},
@@ -122,11 +122,11 @@ class Desk:
     ],
 )  # fmt: skip
 def test_cleanup_asks_for_what_its_words_say(
-    failing: Shell, words: str, given: dict[str, Any], wish: Cleanup, told: str
+    failing: Shell, words: str, given: dict[str, Any], wish: Cleanup, expected: str
 ) -> None:
     run: Any = Desk(failing, **given)
     state.cleanup(run, words.split())
-    assert (run.asked, run.printed) == ([wish], told)
+    assert (run.asked, run.printed) == ([wish], expected)
     assert isinstance(run, Desk) and not isinstance(run, Run)
 
 

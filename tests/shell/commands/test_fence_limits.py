@@ -27,9 +27,9 @@ def write(shell: Shell, name: str, value: str, *, rc: int = 0, agent: str = "fen
 
 def test_a_cleanup_is_the_remedy_for_a_resource_that_is_kept_off(shell: Shell):
     write(shell, "#kept-off:db", "its failed stop had n1 fenced twice")
-    told = shell("why db").out
-    assert "db is kept off, because its failed stop had n1 fenced twice" in told
-    assert "pcsx resource cleanup db" in told and "Would it run then?  yes" in told
+    printed = shell("why db").out
+    assert "db is kept off, because its failed stop had n1 fenced twice" in printed
+    assert "pcsx resource cleanup db" in printed and "Would it run then?  yes" in printed
     assert shell("status").out.count("is kept off") == 1
 
 
@@ -42,5 +42,5 @@ def test_a_node_that_quorum_depends_on_is_said_not_to_be_fenced(shell: Shell):
 
 def test_status_is_critical_if_the_only_fence_device_needs_sbd(shell: Shell):
     write(shell, "other", "true", agent="fence_sbd")
-    told = shell("status --check").out
-    assert told.startswith("CRITICAL") and "Fence device d can fence no node" in told
+    printed = shell("status --check").out
+    assert printed.startswith("CRITICAL") and "Fence device d can fence no node" in printed

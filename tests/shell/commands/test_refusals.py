@@ -75,8 +75,8 @@ def test_levels_are_told_as_json_and_as_the_commands_that_make_them(shell: Shell
     again = ["stonith level add 1 n1 f", "stonith level add 2 regexp%n.* f",
              "stonith level add 3 attrib%rack=1 f id=mine"]  # fmt: skip
     shell.must(device, *again)
-    told = shell("stonith level config --output-format json").json
-    assert told == {
+    answer = shell("stonith level config --output-format json").json
+    assert answer == {
         "target_node": [{"target": "n1", "id": "fl-n1-1", "index": 1, "devices": ["f"]}],
         "target_regex": [
             {"target_pattern": "n.*", "id": "fl-n.-2", "index": 2, "devices": ["f"]}
@@ -94,11 +94,11 @@ def test_levels_are_told_as_json_and_as_the_commands_that_make_them(shell: Shell
 
 def test_attributes_of_nodes_are_told_as_json_and_as_commands(shell: Shell) -> None:
     shell.must("node attribute n1 rack=1 zone=x")
-    told = shell("node attribute --output-format json").json["nodes"]
-    assert [node["uname"] for node in told] == ["n1", "n2"]
-    pairs = told[0]["instance_attributes"][0]["nvpairs"]
+    answer = shell("node attribute --output-format json").json["nodes"]
+    assert [node["uname"] for node in answer] == ["n1", "n2"]
+    pairs = answer[0]["instance_attributes"][0]["nvpairs"]
     assert [(pair["name"], pair["value"]) for pair in pairs] == [("rack", "1"), ("zone", "x")]
-    assert told[1]["instance_attributes"] == []
+    assert answer[1]["instance_attributes"] == []
     shown = shell("node attribute n1 --output-format cmd").out
     assert shown.strip() == "pcs -- node attribute n1 rack=1 zone=x"
     assert shell("node attribute --output-format xml").status == 1

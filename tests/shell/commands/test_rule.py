@@ -32,8 +32,8 @@ def test_a_rule_about_attributes_is_judged_for_each_node(shell: Shell) -> None:
 def test_a_configured_rule_is_found_by_its_id(shell: Shell) -> None:
     shell.must("resource create a ocf:test:Service path=/a")
     shell.must(f"constraint location a rule id=office {OFFICE}")
-    told = shell("rule next office --at 2026-12-24T17:00:00 --json").json["data"][0]
-    assert told["turns"].startswith("2026-12-25T09:00:00")
+    shown = shell("rule next office --at 2026-12-24T17:00:00 --json").json["data"][0]
+    assert shown["turns"].startswith("2026-12-25T09:00:00")
     assert shell("rule next nosuch").status == 1
 
 
@@ -58,11 +58,11 @@ def test_when_a_rule_turns(shell: Shell, rule: str, at: str, turn: str | None) -
 
 def test_what_a_user_can_do_is_told_place_by_place(shell: Shell) -> None:
     shell.must("acl role create see read xpath /cib", "acl user create ann see", "acl enable")
-    told = shell("acl can ann //constraints --json")
-    assert told.json["data"]["places"] == [
+    shown = shell("acl can ann //constraints --json")
+    assert shown.json["data"]["places"] == [
         {"path": "/cib/configuration/constraints", "read": True, "write": False}
     ]
-    assert told.status == 2
+    assert shown.status == 2
     assert shell("acl can ann //constraints read").status == 0
     assert shell("acl can bob //constraints read").status == 2
     assert shell("acl can root //constraints").status == 0

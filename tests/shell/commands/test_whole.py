@@ -116,10 +116,10 @@ def test_a_taken_over_cluster_is_told_part_by_part(shell: Shell, tmp_path: Path)
         "totem {\n    cluster_name: web\n    rrp_mode: none\n}\n"
         "nodelist {\n    node {\n        name: n1\n        ring0_addr: 10.0.0.1\n    }\n}\n"
     )
-    told = shell(f"cluster import {old} --corosync_conf {conf} --json").json["data"]
-    assert told["setup"] == "pcsx cluster setup web n1=10.0.0.1"
+    shown = shell(f"cluster import {old} --corosync_conf {conf} --json").json["data"]
+    assert shown["setup"] == "pcsx cluster setup web n1=10.0.0.1"
     assert {"what": "totem.rrp_mode=none", "verdict": "not supported"}.items() <= next(
-        row for row in told["rows"] if row["what"].startswith("totem.rrp")
+        row for row in shown["rows"] if row["what"].startswith("totem.rrp")
     ).items()
     assert shell.ids("clone") == ["m"]
 

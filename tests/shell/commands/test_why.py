@@ -107,9 +107,9 @@ def test_deep_checks_without_parameters_are_named(shell: Shell) -> None:
     path = str(shell.path)
     words = ("-x", path, "-S", "-q", "true", "-i", "vip_monitor_61000@a=6", "-O", path)
     assert shell.bare("simulate", *words).status == 0
-    told = shell("why vip").out
-    assert "pcsx resource op delete vip-monitor-interval-61s" in told, told
-    assert "Would it run then?" not in told
+    printed = shell("why vip").out
+    assert "pcsx resource op delete vip-monitor-interval-61s" in printed, printed
+    assert "Would it run then?" not in printed
 
 
 def test_containers_may_run_on_remote_nodes(

@@ -86,10 +86,10 @@ def test_booth_s_files_hold_what_was_said_and_refuse_what_cannot_be(
 
 def test_a_report_has_no_secret_and_names_what_it_lacks(shell: Shell, tmp_path: Path) -> None:
     shell.must("stonith create f fence_test ip=192.0.2.1 password=hunter2hunter2 --force")
-    told = shell("report", str(tmp_path / "r"), "--json").json
+    shown = shell("report", str(tmp_path / "r"), "--json").json
     with tarfile.open(tmp_path / "r.tar.gz") as tar:
         texts = {m.name: tar.extractfile(m).read() for m in tar if m.isfile()}  # type: ignore[union-attr]
-    assert told["ok"] and {"r/configuration.xml", "r/changes.txt", "r/README.txt"} <= set(texts)
+    assert shown["ok"] and {"r/configuration.xml", "r/changes.txt", "r/README.txt"} <= set(texts)
     assert not any(b"hunter2" in text for text in texts.values())
     assert b"fence_test" in texts["r/configuration.crm"]
     assert shell("report", str(tmp_path / "r")).status == 1  # nothing is written over
@@ -181,10 +181,10 @@ def test_defaults_that_do_not_hold_yet_say_so_unless_nobody_is_to_look(shell: Sh
         "resource defaults set create id=late meta priority=3 rule date gt 2090-01-01",
         "resource defaults set create id=old meta priority=3 rule date lt 2020-01-01",
     )
-    told = shell("resource defaults").out
-    assert "Meta Attrs (not yet in effect): late" in told and "old" not in told
-    told = shell("resource defaults --no-expire-check").out
-    assert "Meta Attrs: late" in told and "Meta Attrs: old" in told
+    shown = shell("resource defaults").out
+    assert "Meta Attrs (not yet in effect): late" in shown and "old" not in shown
+    shown = shell("resource defaults --no-expire-check").out
+    assert "Meta Attrs: late" in shown and "Meta Attrs: old" in shown
 
 
 def test_constraints_on_what_becomes_a_clone_are_on_the_clone(shell: Shell) -> None:
@@ -247,9 +247,9 @@ def test_on_a_file_an_agent_of_this_machine_checks_parameters(
 
 
 def test_a_fence_agents_description_has_what_every_device_takes(shell: Shell) -> None:
-    told = shell("stonith describe fence_test").out
-    assert "Stonith options:\n  ip (required)" in told and "\n  pcmk_host_list: " in told
-    assert "pcmk_off_timeout" not in told
+    shown = shell("stonith describe fence_test").out
+    assert "Stonith options:\n  ip (required)" in shown and "\n  pcmk_host_list: " in shown
+    assert "pcmk_off_timeout" not in shown
     assert "pcmk_off_timeout" in shell("stonith describe fence_test --full").out
 
 
@@ -280,6 +280,6 @@ def test_a_bundle_shows_its_software_and_the_older_word_for_promoted_copies(shel
     )
     assert "Rkt: image=x:1 promoted-max=2" in shell("resource config").out
     assert "container rkt" in shell("resource config --output-format=cmd").out
-    told = shell("resource config --output-format=json").json["bundles"][0]
-    assert told["container_type"] == "rkt"
-    assert told["container_options"]["promoted_max"] == 2
+    shown = shell("resource config --output-format=json").json["bundles"][0]
+    assert shown["container_type"] == "rkt"
+    assert shown["container_options"]["promoted_max"] == 2

@@ -29,11 +29,11 @@ def agent(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     monkeypatch.delenv("PCSX_AGENT_METADATA", raising=False)
     path = tmp_path / "resource.d" / "mine" / "probe"
     path.parent.mkdir(parents=True)
-    _say(path, "size")
+    _write_agent(path, "size")
     return path
 
 
-def _say(path: Path, name: str) -> None:
+def _write_agent(path: Path, name: str) -> None:
     path.write_text(AGENT.replace("NAME", name))
     path.chmod(0o755)
 
@@ -54,7 +54,7 @@ def test_an_agent_that_is_the_same_is_run_once(agent: Path) -> None:
 
 def test_an_agent_that_was_changed_is_asked_anew(agent: Path) -> None:
     assert _create(agent, "size") == 0
-    _say(agent, "colour")
+    _write_agent(agent, "colour")
     os.utime(agent, ns=(1, 1))
     assert (_create(agent, "size"), _create(agent, "colour"), _runs(agent)) == (1, 0, 2)
 

@@ -72,8 +72,8 @@ def test_it_offers_the_parameters_that_the_whole_shell_offers(
     assert params.main(words) == 0
     offered = capsys.readouterr().out.split()
     assert daemon == ["metadata"]
-    told = [offer.text for offer in replies(root, words)]
-    assert offered == [text for text in told if text.endswith("=")]
+    texts = [offer.text for offer in replies(root, words)]
+    assert offered == [text for text in texts if text.endswith("=")]
     assert line.endswith("old") or offered
 
 

@@ -31,7 +31,7 @@ def one(workspace: Workspace, name: str) -> Element:
     return found
 
 
-def said(text: str) -> str:
+def as_printed(text: str) -> str:
     """Return how *text* is printed, on one line each, without the nodes."""
     lines = show(written(text).root).replace(" \\\n\t", " ").splitlines()
     return "\n".join(line for line in lines if not line.startswith("node "))

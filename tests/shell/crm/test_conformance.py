@@ -82,8 +82,8 @@ def test_a_case_makes_the_configuration_that_it_should(name: str, tmp_path: Path
     index = {row["case"]: row for row in json.loads((CASES / "index.json").read_text("utf-8"))}
     taken, found = outcome(name, tmp_path)
     base = unseal(Cib.from_bytes((CASES / "base.xml").read_bytes()))
-    told = any(message.startswith("ERROR") for message in index[name]["messages"])
-    if index[name]["rc"] or (told and not taken):
+    has_error = any(message.startswith("ERROR") for message in index[name]["messages"])
+    if index[name]["rc"] or (has_error and not taken):
         assert not taken
         assert canonical(found) == canonical(base)
         return

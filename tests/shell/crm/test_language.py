@@ -9,7 +9,7 @@ from pcsx.errors import Refused
 from pcsx.shell.crm import Workspace, read, show
 from tests.outside import SCHEDULER_CASES, needs_scheduler_cases
 
-from .language import again, empty, one, said, written
+from .language import again, as_printed, empty, one, written
 
 DUMMIES = "primitive a Dummy\nprimitive b Dummy\nprimitive c Dummy\n"
 
@@ -113,18 +113,18 @@ def test_all_faults_of_a_text_are_told_at_once() -> None:
 
 
 def test_an_unnamed_provider_is_heartbeat_and_is_not_printed() -> None:
-    assert said("primitive a ocf:heartbeat:Dummy") == "primitive a Dummy"
+    assert as_printed("primitive a ocf:heartbeat:Dummy") == "primitive a Dummy"
 
 
 def test_a_part_of_a_bundle_may_be_told_in_pieces() -> None:
     text = "bundle b docker image=i network control-port=1 docker replicas=2 network host-netmask=9"
-    assert said(text) == (
+    assert as_printed(text) == (
         "bundle b docker image=i replicas=2 network control-port=1 host-netmask=9"
     )
 
 
 def test_unknown_options_of_an_operation_become_its_parameters() -> None:
-    assert said("primitive a Dummy op monitor interval=1 OCF_CHECK_LEVEL=5") == (
+    assert as_printed("primitive a Dummy op monitor interval=1 OCF_CHECK_LEVEL=5") == (
         "primitive a Dummy op monitor interval=1 op_params OCF_CHECK_LEVEL=5"
     )
 

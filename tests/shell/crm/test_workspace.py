@@ -6,7 +6,7 @@ from pcsx.cib.check import check
 from pcsx.errors import Refused
 from pcsx.shell.crm import Workspace, read, show
 
-from .language import again, empty, one, plain_cib, said, written
+from .language import again, as_printed, empty, one, plain_cib, written
 
 ABC = "primitive a Dummy\nprimitive b Dummy\nprimitive c Dummy\n"
 
@@ -77,7 +77,7 @@ def test_a_group_defined_anew_lets_former_members_stand_alone() -> None:
 
 def test_properties_are_merged_by_name() -> None:
     workspace = written("property b=3 c=4", written("property a=1 b=2"))
-    assert said("property a=1 b=3 c=4") in show(workspace.root).replace(" \\\n\t", " ")
+    assert as_printed("property a=1 b=3 c=4") in show(workspace.root).replace(" \\\n\t", " ")
 
 
 def test_attributes_of_a_node_are_merged_by_name() -> None:
@@ -137,8 +137,8 @@ def test_constraints_name_a_new_container_instead_of_its_members() -> None:
     )
     (group,) = read("group g a b")
     workspace.define([group], replace=False)
-    told = workspace.speak_for_members(group)
-    assert [text.split()[0] for text in told] == ["l", "o", "p", "k", "m"]
+    notes = workspace.speak_for_members(group)
+    assert [text.split()[0] for text in notes] == ["l", "o", "p", "k", "m"]
     lines = show(workspace.root).splitlines()
     assert [line for line in lines if line.startswith(("loc", "ord", "col", "tag"))] == [
         "tag t a",

@@ -100,8 +100,8 @@ def test_what_followed_a_failure_is_said_of_the_resource():
     value = {"resources": [{"id": "db", "nodes": ["n1"]}]}
     for task, followed in (("monitor", "check failed on n1 (full); it was restarted there."),
                            ("start", "start failed on n1 (full); it runs there now.")):  # fmt: skip
-        [told] = _failure_problems({**value, "failures": [{**failure, "task": task}]})
-        assert told["text"] == f"db: its {followed}"
+        [problem] = _failure_problems({**value, "failures": [{**failure, "task": task}]})
+        assert problem["text"] == f"db: its {followed}"
 
 
 def test_what_a_lost_node_ran_is_down():

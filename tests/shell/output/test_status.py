@@ -47,9 +47,9 @@ def test_the_value_tells_where_a_resource_runs(running: Shell) -> None:
 def test_a_lost_node_is_critical_and_has_a_next_command(running: Shell) -> None:
     _put(running, b"false", b"offline")
     value = running("status --json").json["data"]
-    told = [p for p in value["problems"] if "n2" in p["text"]]
-    assert [p["severity"] for p in told] == ["critical"]
-    assert told[0]["next"].startswith("pcsx ")
+    shown = [p for p in value["problems"] if "n2" in p["text"]]
+    assert [p["severity"] for p in shown] == ["critical"]
+    assert shown[0]["next"].startswith("pcsx ")
     assert running("status --check").status == 2
 
 
@@ -58,8 +58,8 @@ def test_a_lost_node_tells_how_its_fencing_stands() -> None:
     assert fencing_words({"open": []}, "n2") == ""
     assert fencing_words({"open": [case]}, "n2") == "Its fencing is under way."
     assert fencing_words({"failed": [{**case, "times": 1}]}, "n1") == ""
-    told = fencing_words({"failed": [{**case, "times": 1}]}, "n2")
-    assert told == "Its fencing failed once: no answer."
+    shown = fencing_words({"failed": [{**case, "times": 1}]}, "n2")
+    assert shown == "Its fencing failed once: no answer."
 
 
 def test_a_file_that_never_saw_a_cluster_blames_no_node(shell: Shell) -> None:
@@ -108,11 +108,11 @@ def test_json_goes_to_standard_output_and_nothing_else_does(running: Shell) -> N
 
 def test_without_a_fence_device_both_ways_out_are_told_with_the_risk(shell: Shell) -> None:
     shell.must("resource create a ocf:test:Service path=/srv")
-    told = shell("status").out
-    assert "Fencing is required, but no fence device exists: no resource will be started." in told
-    assert "pcsx stonith create NAME" in told
-    assert "stonith-enabled=false        disables fencing: if a lost node is still running" in told
-    assert "damage its data" in told
+    shown = shell("status").out
+    assert "Fencing is required, but no fence device exists: no resource will be started." in shown
+    assert "pcsx stonith create NAME" in shown
+    assert "stonith-enabled=false        disables fencing: if a lost node is still running" in shown
+    assert "damage its data" in shown
 
 
 FAILED = b"""<status>

@@ -71,8 +71,8 @@ def test_a_restart_of_the_host_s_daemon_touches_no_container():
     made.run(10_000)
     made.until(made.at_rest, 30_000)
     assert made.inside() == before and not made.judge.fencings
-    told = [line.split(maxsplit=3)[3] for line in made.story[since:] if " executor " in line]
-    assert not [text for text in told if " stop " in text or "demote" in text]
+    logged = [line.split(maxsplit=3)[3] for line in made.story[since:] if " executor " in line]
+    assert not [text for text in logged if " stop " in text or "demote" in text]
 
 
 @pytest.mark.parametrize("hangs", [False, True])
@@ -126,14 +126,14 @@ def test_a_removed_replica_is_demoted_and_stopped_before_its_container(replicas:
     made.add_bundle(replicas) if replicas else made.edit(remove)
     made.until(lambda: made.remote_id("box-1") == 0, 30_000)
     assert made.inside() == ({"box-podman-0/sql": "promoted"} if replicas else {})
-    told = [line.split()[3:] for line in made.story[since:] if " executor " in line]
-    assert [words[:3] for words in told if {"box-1", "box-podman-1"} & {words[0], words[-1]}][
+    logged = [line.split()[3:] for line in made.story[since:] if " executor " in line]
+    assert [words[:3] for words in logged if {"box-1", "box-podman-1"} & {words[0], words[-1]}][
         :4
     ] == [
         ["sql", "demote", "ok"], ["sql", "stop", "ok"], ["box-1", "stop", "ok"],
         ["box-podman-1", "stop", "ok"],
     ]  # fmt: skip
-    assert replicas == 0 or not [w for w in told if w[1] == "stop" and "box-0" in (w[0], w[-1])]
+    assert replicas == 0 or not [w for w in logged if w[1] == "stop" and "box-0" in (w[0], w[-1])]
     assert not [line for line in made.story[since:] if "fencing of" in line or "failed" in line]
 
 
@@ -144,8 +144,8 @@ def test_a_scaled_bundle_keeps_its_replicas():
     made.until(lambda: len(made.inside()) == 3, 20_000)
     made.until(made.at_rest, 20_000)
     assert before.items() <= made.inside().items()
-    told = [line.split(maxsplit=3)[3] for line in made.story[since:] if " executor " in line]
-    assert not [text for text in told if " stop " in text or "demote" in text]
+    logged = [line.split(maxsplit=3)[3] for line in made.story[since:] if " executor " in line]
+    assert not [text for text in logged if " stop " in text or "demote" in text]
 
 
 @pytest.mark.parametrize(("policy", "runs"), [("stop", False), ("freeze", True)])

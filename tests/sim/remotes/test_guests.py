@@ -135,5 +135,5 @@ def test_a_restart_of_the_host_s_daemon_leaves_the_guest_alone():
     made.until(made.at_rest, 30_000)
     made.until(lambda: made.online("n4"), 10_000)
     assert boot_of(made, "n4") == boot and made.active("db") == ["n4"]
-    told = [line.split(maxsplit=3)[3] for line in made.story[since:] if " executor " in line]
-    assert not [text for text in told if text.startswith(("vm st", "db st"))]
+    logged = [line.split(maxsplit=3)[3] for line in made.story[since:] if " executor " in line]
+    assert not [text for text in logged if text.startswith(("vm st", "db st"))]

@@ -60,9 +60,11 @@ def test_trouble_of_the_connection_touches_no_service_in_a_container(what: str):
         made.run(500)
         made.boot(killed)
     made.run(30_000)
-    told = made.story[since:]
-    touched = [line for line in told if "executor sql stop" in line or "executor sql demo" in line]
-    assert not touched and (made.inside(), made.processes) == before, "\n".join(told)
+    logged = made.story[since:]
+    touched = [
+        line for line in logged if "executor sql stop" in line or "executor sql demo" in line
+    ]
+    assert not touched and (made.inside(), made.processes) == before, "\n".join(logged)
     made.until(made.at_rest, 2000)
     assert made.online("box-0") and made.online("box-1")
 
