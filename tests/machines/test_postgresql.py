@@ -164,7 +164,7 @@ def test_a_replica_without_its_directory_is_copied_and_a_foreign_one_is_kept(
 def test_a_replica_with_a_damaged_log_is_copied_anew(database: Database, writer: Writer):
     node, cluster = others(database, database.primary())[0], database.cluster
     cluster.run(f"pcsx node standby {node} --wait")
-    cluster.run(f"shred --zero --iterations=0 {DATA}/pg_wal/????????????????????????", node)
+    cluster.run(f"echo damage | tee {DATA}/pg_wal/*.history", node)
     cluster.run(f"pcsx node unstandby {node} --wait")
     database.wait_until_whole()
     assert len(cluster.run(f"ls -d {DATA}.old* && rm -r {DATA}.old*", node).split()) == 1
