@@ -23,11 +23,11 @@ NAMED_MAX: Final = 20
 """Most resources that the error names."""
 
 
-def wait_for_wanted(run: Run) -> None:
+def wait_for_wanted(run: Run, spent_s: float = 0.0) -> None:
     """Wait for the state that *run* has asked for since its last wait, or raise an error.
 
     Every changing command with `--wait` ends here, whether or not it changed anything. A dry run, a
-    file and a command that only reads have nothing to wait for.
+    file and a command that only reads have nothing to wait for. *spent_s* of the limit are over.
     """
     path = run.path or tuple(run.words[:1])
     if run.changed is None or is_among(path, (*WAITS_ITSELF, *LOCAL)):
@@ -39,7 +39,7 @@ def wait_for_wanted(run: Run) -> None:
     wanted, run.wanted = run.wanted, WantedState()
     wanted.name_arguments(path, run.words[len(path) :])
     wanted.only_warns = is_called("pcs", "crm")
-    now, findings = _at_rest(run, wanted, run.wait_s or WAIT_S)
+    now, findings = _at_rest(run, wanted, run.wait_s or WAIT_S, spent_s)
     errors = _errors(findings)
     run.judge(each for each in findings if each not in errors and each not in run.findings)
     if errors:
@@ -49,12 +49,14 @@ def wait_for_wanted(run: Run) -> None:
         raise Failed(text, errors[0].hint or _why(now, errors[0].subject))
 
 
-def _at_rest(run: Run, wanted: WantedState, wait_s: float) -> tuple[Cib, list[Finding]]:
+def _at_rest(
+    run: Run, wanted: WantedState, wait_s: float, spent_s: float
+) -> tuple[Cib, list[Finding]]:
     """Return the cluster at rest, and its findings.
 
     Another change may arrive right after the rest, so errors count only if they are found twice.
     """
-    began, after = time.monotonic(), run.cib()
+    began, after = time.monotonic() - spent_s, run.cib()
     last = None
     while True:
         try:

@@ -26,7 +26,7 @@ for count in range(10**6):
     os.pwrite(synced, b"%9d" % (count + 1), 0)
     time.sleep(0.1)
 """
-"""Writes numbered lines; the file `name` outside of the machine has the number of synced ones."""
+"""Writes numbered lines; a file outside of the machine has the number of synced ones."""
 
 EXPECTED = (
     r"Initializing fsck|Validating resource group index\.|Reconciling bitmaps\.|\(level 1 passed\)|"

@@ -26,7 +26,7 @@ class Scripted(coming_up.ComingUp):
 
 @pytest.fixture(autouse=True)
 def at_once(monkeypatch):
-    monkeypatch.setattr(coming_up, "wait_for_wanted", lambda run: None)
+    monkeypatch.setattr(coming_up, "wait_for_wanted", lambda run, spent_s: None)
     monkeypatch.setattr(coming_up, "LOOK_S", 0)
 
 
@@ -41,3 +41,12 @@ def test_the_wait_lasts_until_the_check_passes():
 def test_a_service_that_its_check_has_stopped_is_not_up():
     with pytest.raises(Failed, match="has failed"):
         Scripted((0, ["refused"]), (1, [])).wait()
+
+
+def test_the_time_until_the_service_runs_counts_for_the_rest_of_the_wait(monkeypatch):
+    spent = []
+    monkeypatch.setattr(coming_up, "wait_for_wanted", lambda run, spent_s: spent.append(spent_s))
+    wait = Scripted((0, []))
+    wait._began_s -= 40
+    wait.wait()
+    assert spent[0] >= 40

@@ -39,7 +39,7 @@ class ComingUp:
         """Return when the service is up; raise `Failed` or `TimedOut` if it does not come up."""
         while not (self._look() and not self._unpromoted()) and not self._failures:
             self._go_on(self._unpromoted() or ["the service is still starting"])
-        wait_for_wanted(self._run)
+        wait_for_wanted(self._run, time.monotonic() - self._began_s)
         self._look()
         failures = self._failures
         while True:
