@@ -229,7 +229,8 @@ class Cluster:
         place.mkdir(parents=True, exist_ok=True)
         for node in self.machines.nodes:
             journal = self.machines.run(node, "journalctl --no-pager; pcsx status", check=False)
-            (place / f"{node}.journal").write_text(journal.out)
+            if journal.out:  # after the last test the machines are off
+                (place / f"{node}.journal").write_text(journal.out)
             samples = self.machines.folder(node) / "samples"
             if samples.exists():
                 (place / f"{node}.samples").write_bytes(samples.read_bytes())
