@@ -27,6 +27,7 @@ from __future__ import annotations
 
 import contextlib
 import ctypes
+import fcntl
 import os
 import shutil
 import socket
@@ -224,8 +225,11 @@ class Machines:
             plug.unlink()
 
     def power_on(self, node: str) -> None:
-        """Start the machine; its disk is as it was."""
-        self._rig("start", node)
+        """Start the machine, unless its BMC just has; its disk is as it was."""
+        with (self.folder(node) / "switch").open("w") as switch:
+            fcntl.flock(switch, fcntl.LOCK_EX)
+            if not _is_alive(int((self.folder(node) / "pid").read_text())):
+                self._rig("start", node)
         self._hurry(node)
 
     def cut_cable(self, node: str) -> None:

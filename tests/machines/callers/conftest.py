@@ -31,6 +31,7 @@ def lobbies(machines: Machines) -> Cluster:
     """Daemons without a cluster, on machines without the tools in /usr/sbin."""
     for node in machines.nodes:
         machines.cut_power(node)
+    for node in machines.nodes:  # only now, or the last test's cluster would fence them
         machines.power_on(node)
     for node in machines.nodes:
         until(lambda node=node: is_up(machines, node), PATIENCE_S, f"{node} is up")
