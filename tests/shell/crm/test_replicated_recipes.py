@@ -112,4 +112,5 @@ def test_galera_promotes_all_its_nodes_and_has_an_address_only_if_one_is_given(i
     values = recipe.completed({"id": "db", "nodes": "a,b,c,d,e", "ip": ip, "nic": "eth1"})
     text = recipe.text_of(recipe.extended(values))
     assert "promoted-max=5" in text and "location db-nodes db " in text
+    assert "ordered=true" in text, "servers that join together can break each other's transfer"
     assert ("db-ip db:Promoted" in text) == ("nic=eth1" in text) == bool(ip)

@@ -20,6 +20,8 @@ _VALUES: Final = """nodes: the names of the nodes, with a comma between; the las
     user=mysql: who runs it"""
 
 # A ping needs no password and no lock, so a donor passes. A joiner is not promoted yet.
+# Servers join one at a time (ordered): a second joiner can break the first one's transfer, and the
+# agent then waits for its whole timeout.
 _TEXT: Final = """
 primitive ${id}-server ocf:heartbeat:galera params wsrep_cluster_address="gcomm://$nodes" \\
 ?data  datadir=$data \\
@@ -29,7 +31,8 @@ primitive ${id}-server ocf:heartbeat:galera params wsrep_cluster_address="gcomm:
   op demote timeout=120s op monitor interval=20s timeout=30s \\
   op monitor interval=10s role=Promoted timeout=30s op monitor interval=30s role=Unpromoted \\
   timeout=30s
-clone $id ${id}-server meta promotable=true promoted-max=$node_count interleave=true
+clone $id ${id}-server meta promotable=true promoted-max=$node_count ordered=true \\
+  interleave=true
 ?ip primitive ${id}-ip ocf:heartbeat:IPaddr2 params ip=$ip \\
 ?ip_options  $ip_options \\
 ?ip   meta resource-stickiness=100 op monitor interval=10s timeout=20s
