@@ -182,6 +182,20 @@ def test_a_copy_that_does_not_start_is_not_made_again(database: Database, writer
     assert database.machines.run(node, f"ls -d {DATA}.old*", check=False).status
 
 
+def test_a_copy_whose_source_loses_power_goes_on_from_the_next_primary(
+    database: Database, writer: Writer
+):
+    lost, cluster = database.primary(), database.cluster
+    node = others(database, lost)[0]
+    cluster.run(f"pcsx node standby {node} --wait")
+    cluster.run("kill -STOP $(pgrep -f '[c]heckpointer')", lost)  # the copy waits for it
+    cluster.run(f"rm -r {DATA} && pcsx node unstandby {node}", node)
+    waits = "SELECT 1 FROM pg_stat_progress_basebackup"
+    until(lambda: database.sql(lost, waits), PATIENCE_S, "the copy has begun")
+    with database.machines.unplugged(lost):
+        until(lambda: "up to date" in database.health().get(node, ""), PATIENCE_S, "it replicates")
+
+
 def test_a_killed_primary_and_a_loss_of_all_power_need_no_hand(database: Database, writer: Writer):
     machines, fenced = database.machines, database.cluster.fenced()
     machines.run(database.primary(), f"kill -KILL $(head -1 {DATA}/postmaster.pid)")

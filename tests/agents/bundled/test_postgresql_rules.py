@@ -177,3 +177,14 @@ def test_nodes_with_similar_names_have_different_slots():
 )
 def test_only_errors_of_the_data_lead_to_a_new_copy(error: str, is_damage: bool):
     assert rules.is_damage(error) == is_damage
+
+
+def test_a_replica_that_only_waits_for_its_source_is_not_at_a_dead_end():
+    waits = ["FATAL:  could not connect to the primary server", "LOG:  waiting for WAL"]
+    assert not rules.is_dead_end(waits)
+    for line in (
+        "LOG:  new timeline 30 forked off current database system timeline 29 before current",
+        "ERROR:  requested starting point 0/5000000 on timeline 29 is not in this server's history",
+        "ERROR:  requested WAL segment 0000001D0000000000000005 has already been removed",
+    ):
+        assert rules.is_dead_end([line, *waits])

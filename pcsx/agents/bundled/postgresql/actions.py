@@ -26,10 +26,7 @@ from .peers import PeerServers
 from .primary import PrimaryRole
 from .rebuild import Rebuild
 from .replica import SCORE, ReplicaRole
-from .server import LocalServer, wait
-
-OPEN_S: Final = 10
-"""Longest wait for a server to open. A longer recovery goes on, and health shows it."""
+from .server import OPEN_S, LocalServer, wait
 
 
 class Agent:

@@ -14,6 +14,12 @@ from .server import LocalServer, output_of, quoted, rows_of, wait
 ANSWER_S: Final = 1.0
 """Longest wait for a server. A monitor that waits delays a promotion."""
 
+_LIMITS: Final = (
+    "connect_timeout=2 keepalives_idle=5 keepalives_interval=2 keepalives_count=5 "
+    "tcp_user_timeout=15000"
+)
+"""Without these, a copy or a rewind waits for hours for a source that has lost power."""
+
 _STANDING: Final = (
     "SELECT pg_is_in_recovery(), pg_last_wal_receive_lsn(), pg_last_wal_replay_lsn()",
     "IDENTIFY_SYSTEM",
@@ -31,7 +37,7 @@ class PeerServers:
     def source(self, node: str) -> str:
         """Return the connection string of another node's server, without a database."""
         host, port = self._cluster.addresses.get(node, node), self._server.parameters.port
-        return f"host={quoted(host)} port={port} user={ROLE} connect_timeout=2"
+        return f"host={quoted(host)} port={port} user={ROLE} {_LIMITS}"
 
     def _begin(self, node: str, *commands: str) -> subprocess.Popen[str]:
         is_local = node == self._me

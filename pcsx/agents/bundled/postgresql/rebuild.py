@@ -14,7 +14,7 @@ from typing import Final
 from .parameters import ActionFailed, read, remove, write
 from .peers import PeerServers
 from .rules import slot_of
-from .server import LocalServer, reason_in, sync, wait
+from .server import OPEN_S, LocalServer, reason_in, sync, wait
 
 RETRY_S: Final = 20
 """The delay before a rebuild that failed is tried again."""
@@ -92,13 +92,13 @@ class Rebuild:
         if may_rewind and server.has_data() and read(f"{server.own}/rewound") != str(timeline):
             with contextlib.suppress(ActionFailed):
                 self._rewind(primary, source, timeline)
-                server.start(STOP_S)
+                server.start(OPEN_S)
                 return
         server.stop(STOP_S)
         # If the last copy has never opened, more of them would only fill the disk.
         if not (server.has_data() and server.is_marked("copied")):
             self._copy(primary, source)
-        server.start(STOP_S)
+        server.start(OPEN_S)
 
     def _rewind(self, primary: str, source: str, timeline: int) -> None:
         server = self._server

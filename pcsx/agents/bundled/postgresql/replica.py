@@ -119,7 +119,10 @@ class ReplicaRole:
         except ActionFailed as trouble:
             return None, f"warning: cannot follow {primary}: {trouble}"
         has_forked = own is not None and not rules.can_follow(own, source, forks)
-        is_cut_off = own is not None and rules.is_log_gone(own, oldest, int(segment_bytes))
+        if own is not None:
+            is_cut_off = rules.is_log_gone(own, oldest, int(segment_bytes))
+        else:  # a server that cannot open answers no question
+            is_cut_off = not is_open and rules.is_dead_end(server.last_lines()[-8:])
         if has_forked or is_cut_off or not server.has_data() or self._rebuild.progress():
             self._rebuild.begin(primary, source.timeline, may_rewind=has_forked)
             return None, self._rebuild.progress()

@@ -116,6 +116,12 @@ def is_damage(error: str) -> bool:
     return re.search(signs, error) is not None and not _OF_THE_MACHINE.search(error)
 
 
+def is_dead_end(lines: Iterable[str]) -> bool:
+    """Return whether the *lines* of a replica's log show that its source cannot continue it."""
+    signs = "forked off current database system|not in this server's history|already been removed"
+    return any(re.search(signs, line) for line in lines)
+
+
 def wanted_replicas(
     streaming: Nodes, setting: Nodes, others: Nodes, *, may_be_alone: bool
 ) -> Nodes:

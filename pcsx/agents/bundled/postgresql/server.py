@@ -15,6 +15,8 @@ from typing import Final
 from .parameters import NOT_INSTALLED, ROLE, ActionFailed, Parameters, read, remove, write
 from .rules import NOBODY, Nodes, setting_text, slot_of, unused_histories
 
+OPEN_S: Final = 10
+"""Longest wait for a server to open. A longer recovery goes on, and health shows it."""
 NO_SOURCE: Final = "host=/no-primary"
 """A replica without a source still tries to connect, which shows that it has read its own log."""
 
@@ -238,17 +240,20 @@ class LocalServer:
                 return
         raise ActionFailed("processes of PostgreSQL do not end; a disk may hang")
 
-    def last_error(self) -> str:
-        """Return the last fatal error since the server's last start."""
+    def last_lines(self) -> list[str]:
+        """Return the end of the server's log, since its last start."""
         files = [f"{self.own}/start.log", *glob.glob(f"{glob.escape(self.own)}/log/*.log")]
         newest = max(filter(os.path.exists, files), key=os.path.getmtime, default="")
-        lines = []
         with contextlib.suppress(OSError), open(newest, "rb") as file:
             file.seek(max(0, os.path.getsize(newest) - 8192))
-            lines = file.read().decode(errors="replace").splitlines()
+            text = file.read().decode(errors="replace")
+            return text.rpartition("starting PostgreSQL")[2].splitlines()
+        return []
+
+    def last_error(self) -> str:
+        """Return the last fatal error since the server's last start."""
+        lines = self.last_lines()
         for index in reversed(range(len(lines))):
-            if "starting PostgreSQL" in lines[index]:
-                break
             if found := re.search(r"(?:FATAL|PANIC): +(.+)", lines[index]):
                 if "/no-primary" in found[1] or "database system is" in found[1]:
                     continue
