@@ -150,6 +150,7 @@ class Disk:
     def free(self) -> None:
         self.is_full = False
         (self.path / "filler").unlink(missing_ok=True)
+        sh("sync", self.path)  # or a power cut brings the file back
 
 
 class Node:
