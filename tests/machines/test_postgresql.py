@@ -196,6 +196,22 @@ def test_a_copy_whose_source_loses_power_goes_on_from_the_next_primary(
         until(lambda: "up to date" in database.health().get(node, ""), PATIENCE_S, "it replicates")
 
 
+def test_a_primary_whose_disk_is_full_does_not_keep_the_others_waiting(
+    database: Database, writer: Writer
+):
+    full, cluster, log = database.primary(), database.cluster, f"{DATA}/pg_wal"
+    cluster.run("pcsx resource disable db --wait")
+    size = f"$(($(du -sm {log} | cut -f1) + 8))m"
+    move = f"mount -t tmpfs -o size={size} tmpfs /mnt && cp -a {log}/. /mnt"
+    cluster.run(f"{move} && mount --bind /mnt {log} && umount /mnt", full)
+    cluster.run("pcsx resource enable db")
+    writer.wait_for_a_row()
+    assert database.primary() != full
+    until(lambda: "MB free" in database.health().get(full, ""), PATIENCE_S, "status has the reason")
+    cluster.run(f"pcsx node standby {full} --wait")
+    cluster.run(f"umount {log} && rm -r {DATA} && pcsx node unstandby {full}", full)
+
+
 def test_a_killed_primary_and_a_loss_of_all_power_need_no_hand(database: Database, writer: Writer):
     machines, fenced = database.machines, database.cluster.fenced()
     machines.run(database.primary(), f"kill -KILL $(head -1 {DATA}/postmaster.pid)")

@@ -16,6 +16,8 @@ from .server import LocalServer, literal, wait
 SCORE: Final = 100
 SCORE_OF_LAST_PRIMARY: Final = 200
 SCORE_FORCED: Final = 500
+ROOM_TO_PROMOTE: Final = 32 << 20
+"""The bytes for two new files of the log. A promotion that fails makes the others wait for it."""
 
 Report = tuple[int | None, str]
 """A promotion score, or None if the server must not be promoted, and a line of health."""
@@ -56,6 +58,12 @@ class ReplicaRole:
 
     def look(self, *, may_act: bool = True) -> Report:
         """Return score and health. If it *may_act*, make the server follow the primary."""
+        score, health = self._look(may_act=may_act)
+        if score is not None and (free := self._server.free_for_log()) < ROOM_TO_PROMOTE:
+            return None, f"warning: has only {free >> 20} MB free for its log, so is not promoted"
+        return score, health
+
+    def _look(self, *, may_act: bool) -> Report:
         if self._rebuild.is_running():
             return None, self._rebuild.progress()
         if self._server.is_open():

@@ -121,6 +121,11 @@ class LocalServer:
         """Return whether the directory is empty, or does not exist."""
         return not os.path.exists(self.data) or not os.listdir(self.data)
 
+    def free_for_log(self) -> int:
+        """Return the bytes that the server may still write to the disk of its log."""
+        disk = os.statvfs(f"{self.data}/pg_wal")
+        return disk.f_bavail * disk.f_frsize
+
     def is_replica(self) -> bool:
         """Return whether the server runs, or would start, as a replica."""
         return os.path.exists(f"{self.data}/standby.signal")
