@@ -37,7 +37,7 @@ def crm_node(call: ToolCall) -> ToolResult:
         id = next((node.id for node in facts.nodes if node.name == name), 0)
         return shown([name], element("node-info", {"nodeid": id, "uname": name}))
     found = facts.node(facts.me)
-    if command == "name-for-id" and value != "0":
+    if command == "name-for-id" and value.isdigit() and value != "0":  # else it means this node
         found = next((node for node in facts.nodes if str(node.id) == value), None)
     if found is None:
         raise ToolError("Node is not known to cluster", NO_HOST)

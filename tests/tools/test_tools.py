@@ -178,6 +178,7 @@ def test_what_agents_write_is_a_transient_attribute(line: str, update: Any):
         ("crm_node -p", "n1 n2 \n"),
         ("crm_node -q", "1\n"),
         ("crm_node -R n9 --force", ""),
+        ("crm_node -R --force -N n9", "n1\n"),
         ("attrd_updater -n ping -Q -A",
          'name="ping" host="n1" value="100"\nname="ping" host="n2" value="0"\n'),
         ("attrd_updater --query -n ping -N n2", 'name="ping" host="n2" value="0"\n'),
