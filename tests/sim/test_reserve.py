@@ -10,7 +10,7 @@ from pcsx.daemon.requests.tools import facts_of
 from pcsx.daemon.state.reserve_reports import FORECAST, OWN_FAULTS, READINESS
 from pcsx.pe.reserve.forecast import forecast
 from pcsx.pe.reserve.verdict import reserve_of
-from pcsx.protocol import CheckReadiness, GetStatus
+from pcsx.protocol import CheckReadiness, Cleanup, FailResource, GetStatus
 from tests.sim.cluster import Cluster, set_property
 
 WEB = '<primitive id="web" class="ocf" provider="pcsx" type="dummy"/>'
@@ -96,6 +96,16 @@ def test_the_reserve_is_unknown_from_a_change_to_its_forecast():
     made.run(100)
     assert reserve_of(made.facts(2))["state"] == "unknown"
     assert made.reserve()["state"] == "whole"
+
+
+def test_no_forecast_outlives_a_failure_or_its_cleanup():
+    made = started()
+    made.reserve()
+    for request in (FailResource("web", *made.active("web")), Cleanup("web")):
+        made.ask(1, request)
+        made.run(100)
+        assert reserve_of(made.facts(2))["state"] == "unknown"
+        assert made.reserve()["state"] == "whole"
 
 
 def test_a_service_that_cannot_start_elsewhere_loses_the_reserve_until_it_is_repaired():

@@ -98,12 +98,16 @@ def readiness_of(cluster_state: ClusterState) -> dict[str, dict[str, Any]]:
 
 
 def forecast_basis(cluster_state: ClusterState) -> str:
-    """Return a name for the configuration, the online nodes and the starts that would fail.
+    """Return a name for the configuration, the online nodes, their failures and unfit starts.
 
     After any other change, the last forecast stays in use until the next one has come.
     """
     version = cluster_state.ledger.replica.cib.version
-    present = [id for id, node in sorted(cluster_state.node_table.nodes.items()) if node.present]
+    present = [
+        (id, sorted(pair for pair in node.attributes.items() if pair[0].startswith("fail-count-")))
+        for id, node in sorted(cluster_state.node_table.nodes.items())
+        if node.is_shown
+    ]
     unfit = unfit_of(readiness_of(cluster_state))
     return checksum_of([repr((version.admin_epoch, version.epoch, present, unfit)).encode()])
 
