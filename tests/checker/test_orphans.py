@@ -41,9 +41,18 @@ def test_only_an_orphan_with_the_local_port_is_killed(monkeypatch, worker, host,
         waiting.join()
         if is_ended:
             until(lambda: not is_alive(pid), 30, "the worker ends")
-            socket.create_server(("127.0.0.1", port)).close()
+            # The kernel closes a process's sockets a moment after its files have left /proc.
+            until(lambda: is_free(port), 30, "the port is free")
         assert is_alive(pid) != is_ended
 
 
 def is_alive(pid):
     return os.path.exists(f"/proc/{pid}/fd/0")
+
+
+def is_free(port):
+    try:
+        socket.create_server(("127.0.0.1", port)).close()
+    except OSError:
+        return False
+    return True
