@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from pcsx.agents.find import UNIT_DIRS, InstalledAgents
 from tests.shell.support import Shell, shell
 from tests.shell.test_manual import PAGES, agents_of, commands, run_on_a_file
 
@@ -18,5 +19,8 @@ pytestmark = pytest.mark.live
 )
 def test_commands_work_with_debians_agents(page: Path, shell: Shell, monkeypatch, tmp_path: Path):
     monkeypatch.delenv("PCSX_AGENT_METADATA")
+    for unit in ("shop", "wiki"):  # they stand for the reader's own
+        (tmp_path / f"{unit}.service").write_text("[Service]\nExecStart=/bin/true\n")
+    monkeypatch.setattr(InstalledAgents.__init__, "__defaults__", ((*UNIT_DIRS, str(tmp_path)),))
     monkeypatch.chdir(tmp_path)
     run_on_a_file(page, shell)
