@@ -51,7 +51,11 @@ program()
 HOOK = "env -i PATH=/sbin:/usr/sbin:/bin:/usr/bin crm_attribute -n hooked"
 
 REFUSES = b"[Unit]\nRefuseManualStop=yes\n"
-ADDS_A_RESOURCE = b"[Service]\nExecStopPost=/usr/local/bin/pcsx resource create a ocf:pcsx:dummy\n"
+ADDS_A_RESOURCE = b"""[Service]
+# The checkout may be in /var/tmp.
+PrivateTmp=no
+ExecStopPost=/usr/local/bin/pcsx resource create a ocf:pcsx:dummy
+"""
 PRIMARY = ("master", "promoted")
 """What the agent's file says where it is promoted, by its release."""
 

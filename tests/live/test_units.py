@@ -97,6 +97,11 @@ def node() -> Iterator[Node]:
             (units / f"{name}.service").write_text(text)
         for name in ("pcsx-metrics.timer", *HARDENED):
             (units / name).write_bytes((CONTRIB / name).read_bytes())
+        if CONTRIB.is_relative_to("/var/tmp"):  # as in CI; these units have a /var/tmp of their own
+            for name in HARDENED:
+                (units / f"{name}.d").mkdir()
+                bound = f"[Service]\nBindReadOnlyPaths={CONTRIB.parent}\n"
+                (units / f"{name}.d/checkout.conf").write_text(bound)
         program = made.place / "seed/usr/bin/pcsx"
         program.parent.mkdir(parents=True)
         program.write_text(PROGRAM)
