@@ -1,4 +1,4 @@
-"""Whether a host's name or address is one of this machine."""
+"""The test for a name or an address of this machine."""
 
 from __future__ import annotations
 

@@ -61,7 +61,7 @@ class _Asked:
 
 
 class Administrators:
-    """What they do to the cluster of *scene*, by a chance of their own."""
+    """Administrators who change the cluster of *scene*, with their own random numbers."""
 
     def __init__(self, scene: Scene, chance: Random, *, unfenced: bool = False) -> None:
         self.scene, self.chance, self.unfenced = scene, chance, unfenced

@@ -89,7 +89,7 @@ class ReplicaRole:
         return self._without_primary(record)
 
     def give_up_if_damaged(self) -> bool:
-        """Have a server that its own data has ended copied anew; return whether it will be."""
+        """Mark the server for a new copy if damaged data has ended it; return whether it is."""
         server, record = self._server, self._cluster.record()
         if record is None or record.primary == self._me or server.is_marked("copied"):
             return False
