@@ -161,9 +161,13 @@ def test_a_replica_without_its_directory_is_copied_and_a_foreign_one_is_kept(
     cluster.run(f"mv {DATA} {DATA}.foreign && pcsx resource cleanup db", node)
 
 
-def test_a_replica_with_a_damaged_log_is_copied_anew(database: Database, writer: Writer):
+def test_a_replica_with_a_damaged_log_is_copied_anew_whatever_its_language(
+    database: Database, writer: Writer
+):
     node, cluster = others(database, database.primary())[0], database.cluster
     cluster.run(f"pcsx node standby {node} --wait")
+    cluster.run("ln -sfn C.utf8 /usr/lib/locale/de_DE.utf8", node)
+    cluster.run(f"echo \"lc_messages = 'de_DE.UTF-8'\" >>{DATA}/postgresql.conf", node)
     cluster.run(f"echo damage | tee {DATA}/pg_wal/*.history", node)
     cluster.run(f"pcsx node unstandby {node} --wait")
     database.wait_until_whole()

@@ -39,6 +39,7 @@ include {config}
 
 data_directory = {data}
 port = {port}
+lc_messages = 'C'  # pcsx reads the errors in the log
 hot_standby = on
 wal_log_hints = on
 max_slot_wal_keep_size = {log_max}
