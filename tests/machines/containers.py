@@ -113,11 +113,12 @@ def _names(node: str) -> dict[str, str]:
 def _first_process(outer: int) -> str:
     """Return the id of a machine's first process, seen from here, or nothing."""
     try:
-        if Path(f"/proc/{outer}/comm").read_text() != "unshare\n":
-            return ""  # It still prepares the machine.
-        return Path(f"/proc/{outer}/task/{outer}/children").read_text().strip()
+        child = Path(f"/proc/{outer}/task/{outer}/children").read_text().strip()
+        # The children that prepare the machine share our namespace.
+        is_inside = os.readlink(f"/proc/{child}/ns/pid") != os.readlink("/proc/self/ns/pid")
     except OSError:
         return ""
+    return child if is_inside else ""
 
 
 if __name__ == "__main__":

@@ -209,8 +209,8 @@ class Machines:
 
     def cut_power(self, node: str) -> None:
         """End the machine at once."""
+        group = int((self.folder(node) / "pid").read_text())  # its BMC may soon start another
         self._rig("kill", node)
-        group = int((self.folder(node) / "pid").read_text())
         until(lambda: not _is_alive(group), 20, f"{node} is off", 0.05)
 
     @contextlib.contextmanager
