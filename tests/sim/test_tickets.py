@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import pytest
+
 from pcsx.protocol import GetCib, TicketSet, Tool
 from tests.sim.chaos import RESOURCES
 from tests.sim.cluster import Call, Cluster
@@ -87,6 +89,23 @@ def test_a_ticket_of_booth_outlives_a_node_but_not_the_whole_site():
     assert made.active("db") == []
     _asked(made, 1, TicketSet("sales", GRANT))
     made.until(lambda: len(made.active("db")) == 1, 20_000)
+
+
+@pytest.mark.parametrize("granted", ["true", "false"])
+def test_a_site_that_starts_anew_forgets_the_lease_of_booth(granted: str):
+    """With an old lease, boothd would take a ticket that was revoked meanwhile."""
+    made = _made()
+    lease = (("owner", "5"), ("expires", "1"), ("term", "2"))
+    _asked(made, 1, TicketSet("sales", (("granted", granted), *lease)))
+    for id in made.machines:
+        made.power_off(id)
+    made.run(1000)
+    for id in made.machines:
+        made.power_on(id)
+    made.until(made.at_rest, 120_000)
+    reply = _asked(made, 2, Tool("crm_ticket", ("-t", "sales", "-q"))).ok
+    assert reply is not None and 'granted="false"' in reply["stdout"]
+    assert [name for name, _ in lease if f"{name}=" in reply["stdout"]] == []
 
 
 def test_a_ticket_manager_finds_crm_ticket_as_it_knows_it():

@@ -2,13 +2,14 @@
 
 The log keeps a grant through the loss of all nodes, and meanwhile booth may give the ticket to
 another site. boothd expects a new cluster to have no grant, and grants again what is still its own.
+The lease goes too, whoever had it: boothd would take it for lost, and claim a revoked ticket.
 """
 
 from __future__ import annotations
 
 from typing import Final
 
-from pcsx.cib.tickets import WORDS, is_granted
+from pcsx.cib.tickets import WORDS
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.ledger import TicketDecided
 from pcsx.daemon.state.left_running import is_record
@@ -16,6 +17,7 @@ from pcsx.values import Now, count_of
 
 EXPIRES: Final = "expires"
 """booth's attribute for the end of the lease, in seconds since 1970."""
+LEASE: Final = ("owner", EXPIRES, "term")
 
 
 def revocations(cluster_state: ClusterState, now: Now) -> list[TicketDecided]:
@@ -29,9 +31,7 @@ def revocations(cluster_state: ClusterState, now: Now) -> list[TicketDecided]:
     runs_on = any(map(is_record, ledger.tickets))
     by, wall_s = f"the cluster, from {cluster_state.name}", int(now.wall.timestamp())
     return [
-        TicketDecided(name, WORDS["revoke"], (), False, by, wall_s)
+        TicketDecided(name, WORDS["revoke"], LEASE, False, by, wall_s)
         for name, state in sorted(ledger.tickets.items())
-        if is_granted(state)
-        and EXPIRES in state
-        and not (runs_on and count_of(state[EXPIRES]) > wall_s)
+        if EXPIRES in state and not (runs_on and count_of(state[EXPIRES]) > wall_s)
     ]

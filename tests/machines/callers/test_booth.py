@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import shutil
+import time
 
 import pytest
 
@@ -37,6 +38,13 @@ def test_the_ticket_moves_after_the_loss_of_a_site(lobbies: Cluster, took: Took)
 
     def is_serving(site: str) -> bool:
         return "Started" in run("pcsx resource status shop", site)
+
+    def bring_back(site: str) -> None:
+        machines.power_on(site)
+        until(lambda: is_up(machines, site), PATIENCE_S, f"{site} has power")
+        run("systemctl start pcsx", site)
+        until(lambda: "Started" in run("pcsx resource status booth-booth-service", site),
+              PATIENCE_S, f"boothd runs at {site}")  # fmt: skip
 
     machines.everywhere("rm -f /etc/booth/booth.*")
     run(manual("pcsx booth setup"))
@@ -80,9 +88,7 @@ def test_the_ticket_moves_after_the_loss_of_a_site(lobbies: Cluster, took: Took)
 
     # The first site returns with the ticket in its log. It must not use it.
     since = run("date +@%s", "n2").strip()
-    machines.power_on("n1")
-    until(lambda: is_up(machines, "n1"), PATIENCE_S, "the first site has power")
-    run("systemctl start pcsx")
+    bring_back("n1")
     until(lambda: SITES["n2"] in machines.run("n1", "booth list", check=False).out,
           PATIENCE_S, "the first site learns the ticket's owner")  # fmt: skip
     assert serving() == ["n2"]
@@ -95,3 +101,13 @@ def test_the_ticket_moves_after_the_loss_of_a_site(lobbies: Cluster, took: Took)
     until(lambda: is_serving("n1"), PATIENCE_S, "the first site serves again")
     run("pcsx cluster stop --all && pcsx cluster start --all")
     until(lambda: len(serving()) == 1, PATIENCE_S, "one site serves")
+
+    # A site that was away when the ticket was revoked does not take it.
+    (owner,) = serving()
+    (away,) = set(SITES) - {owner}
+    machines.cut_power(away)
+    run("booth revoke sales", owner)
+    until(lambda: not is_serving(owner), PATIENCE_S, "no site serves")
+    bring_back(away)
+    time.sleep(EXPIRE_S)
+    assert serving() == []
