@@ -269,7 +269,9 @@ class Machines:
                 raise failure(
                     f"{node}: {line}: {error}: {b''.join(parts).decode()[-3000:]}"
                 ) from error
-        out, _, status = b"".join(parts).rpartition(b"\0")
+        out, has_ended, status = b"".join(parts).rpartition(b"\0")
+        if not has_ended:  # the machine lost its power in the middle of the answer
+            out, status = status, b""
         ran = Ran(int(status or 255), out.decode(errors="replace"))
         if check and ran.status:
             raise waiting.failure_of(ran.status)(f"{node}: {line}: {ran.status}: {ran.out[-3000:]}")
