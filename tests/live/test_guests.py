@@ -65,6 +65,7 @@ def hosted() -> Iterator[Cluster]:
         made.pcsx("resource create d1 ocf:pcsx:http port=8081")
         made.pcsx("constraint location d1 prefers guest1=100")
         until(lambda: made.where("d1") == ["guest1"], 60, "d1 runs in the guest")
+        made.settle()  # the status names the node as soon as the start begins
         yield made
 
 
