@@ -36,22 +36,22 @@ class Demo:
 
     def seconds(self) -> float:
         """Return the processor time that the daemons have used."""
-        daemons = [each for each in naming(self._home) if b"\0daemon\0" in command(each)]
+        daemons = [each for each in naming(self._home) if b"\0daemon\0" in words(each)]
         tasks = [task for folder in daemons for task in folder.glob("task/*/schedstat")]
         return sum(int(task.read_text().split()[0]) for task in tasks) / 1e9
 
 
-def command(process: Path) -> bytes:
-    """Return the command of a directory in /proc, or nothing if it has ended."""
+def words(process: Path) -> bytes:
+    """Return the command and environment of a directory in /proc, or nothing if it has ended."""
     try:
-        return (process / "cmdline").read_bytes()
+        return (process / "cmdline").read_bytes() + (process / "environ").read_bytes()
     except OSError:
         return b""
 
 
 def naming(place: Path) -> list[Path]:
-    """Return the directories in /proc of the processes whose command names *place*."""
-    return [each for each in Path("/proc").glob("[0-9]*") if bytes(place) in command(each)]
+    """Return the directories in /proc of the processes that name *place*, services included."""
+    return [each for each in Path("/proc").glob("[0-9]*") if bytes(place) in words(each)]
 
 
 def main(commit: str, seconds: float) -> None:
