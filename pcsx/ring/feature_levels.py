@@ -13,8 +13,8 @@ from typing import Final
 Range = tuple[int, int]
 """The lowest and the highest level that a program speaks."""
 
-FEATURES: Final[Range] = (1, 3)
-"""Levels that this program speaks. Release 0.1 speaks 1, 0.2 up to 2, and 0.3 up to 3."""
+FEATURES: Final[Range] = (1, 4)
+"""Levels that this program speaks. Release 0.1 speaks 1, and release 0.N up to N."""
 
 REMOTE_NODES: Final = 2
 """From this level on, log entries and messages about remote nodes are sent."""

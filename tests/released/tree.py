@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-RELEASED = "65e1a1e3"
-RELEASED_VERSION = "0.2.0"
+RELEASED = "060861c2"
+RELEASED_VERSION = "0.3.0"
 
 
 def unpack_released(place: Path) -> None:

@@ -40,7 +40,7 @@ from pcsx.pe.state import state_of
 from pcsx.pe.trial import try_plan
 from pcsx.protocol import HEADER, GroupSend
 from pcsx.ring.config import Address, RingConfig, RingNode
-from pcsx.ring.feature_levels import Range
+from pcsx.ring.feature_levels import FEATURES, Range
 from pcsx.ring.port import Note, Persist, Snapshot
 from pcsx.ring.transport import heart_port, packets
 from pcsx.ring.transport.direct import DirectPath
@@ -69,8 +69,10 @@ OPERATOR_MS: Final = 5_000
 Take = Callable[[Machine, Any], None]
 OLD: Final[Range] = (1, 1)
 RELEASED: Final[Range] = (1, 2)
-NEW: Final[Range] = (1, 3)
-"""The feature levels of the releases 0.1, 0.2 and 0.3."""
+NEW: Final[Range] = FEATURES
+"""The feature levels of release 0.1, of release 0.2, and of this version."""
+PREVIOUS: Final[Range] = (1, 3)
+"""The feature levels of release 0.3."""
 HOST: Final = Host(ocf_root="/nowhere", python="python3")
 
 
@@ -298,7 +300,7 @@ class Cluster:
             self._later_start(machine, 1000)
             return
         if self.upgrading is not None:
-            machine.features = self.upgrading.choice((OLD, RELEASED, NEW, NEW))
+            machine.features = self.upgrading.choice((OLD, RELEASED, PREVIOUS, NEW, NEW))
         machine.hung_ms.clear()
         machine.children.clear()
         machine.pending.clear()
