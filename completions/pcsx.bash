@@ -1,7 +1,7 @@
 # Completion of pcsx for bash. Made from the command tree: make generated.
 _pcsx_words() {
     case "$1" in
-        '') printf '%s\n' 'acl' 'agent' 'alert' 'apply' 'booth' 'cib' 'cluster' 'compat' 'completion' 'config' 'configure' 'constraint' 'corosync' 'daemon' 'demo' 'diff' 'dr' 'drill' 'group' 'history' 'install-unit' 'lock' 'maintenance' 'metrics' 'monitor' 'node' 'panic' 'property' 'quorum' 'recipe' 'redo' 'report' 'resource' 'ring' 'rule' 'sam' 'shell' 'simulate' 'status' 'stonith' 'store' 'tag' 'ticket' 'transition' 'undo' 'web' 'why' 'witness' ;;
+        '') printf '%s\n' 'acl' 'agent' 'alert' 'apply' 'booth' 'cib' 'cluster' 'compat' 'completion' 'config' 'configure' 'constraint' 'corosync' 'daemon' 'demo' 'diff' 'dr' 'drill' 'group' 'history' 'install-unit' 'lock' 'maintenance' 'metrics' 'monitor' 'node' 'panic' 'postgresql' 'property' 'quorum' 'recipe' 'redo' 'report' 'resource' 'ring' 'rule' 'sam' 'shell' 'simulate' 'status' 'stonith' 'store' 'tag' 'ticket' 'transition' 'undo' 'web' 'why' 'witness' ;;
         'acl') printf '%s\n' 'can' 'config' 'disable' 'enable' 'group' 'permission' 'role' 'user' ;;
         'acl can') printf '%s\n' 'read' 'write' ;;
         'acl group') printf '%s\n' 'create' 'delete' ;;
@@ -99,6 +99,7 @@ _pcsx_words() {
         'maintenance') printf '%s\n' 'off' 'on' 'status' ;;
         'node') printf '%s\n' 'attribute' 'drain' 'maintenance' 'rolling' 'rolling-release' 'rolling-resume' 'standby' 'unmaintenance' 'unstandby' 'utilization' ;;
         'pcsd') printf '%s\n' 'status' ;;
+        'postgresql') printf '%s\n' 'status' ;;
         'property') printf '%s\n' 'config' 'defaults' 'describe' 'set' 'unset' ;;
         'quorum') printf '%s\n' 'config' 'device' 'expected-votes' 'explain' 'simulate' 'status' 'unblock' 'update' 'witness' ;;
         'quorum device') printf '%s\n' 'add' 'remove' 'status' ;;
@@ -839,6 +840,8 @@ _pcsx_is() {
         'panic') printf '%s\n' open ;;
         'pcsd') printf '%s\n' closed ;;
         'pcsd status') printf '%s\n' open ;;
+        'postgresql') printf '%s\n' open ;;
+        'postgresql status') printf '%s\n' open ;;
         'property') printf '%s\n' open ;;
         'property config') printf '%s\n' open ;;
         'property defaults') printf '%s\n' open ;;

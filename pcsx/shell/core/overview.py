@@ -53,6 +53,7 @@ MORE: Final[Mapping[str, Mapping[str, str]]] = {
         "agent": "List and describe agents, and validate parameters.",
         "drill": "Move each service to each node and back; measure the outages.",
         "maintenance": "Pause the management of resources or nodes.",
+        "postgresql": "Configure, restart and repair a PostgreSQL database.",
         "report": "Collect logs and state in one file.",
         "ring": "Show the connections between the nodes.",
         "transition": "Show, draw and replay past decisions.",
