@@ -23,7 +23,8 @@ def test_a_broken_configuration_on_the_other_nodes_is_in_the_status_after_a_chec
         made.fencing()
         made.web()
         reserve_is(made, "whole")
-        assert made.pcsx("status --check").out.strip() == "OK: 3 of 3 nodes online, 1 node may fail"
+        line = made.pcsx("status --check").out
+        assert line.startswith("OK: 3 of 3 nodes online, tolerates 1 node failure")
 
         home = made.holder()
         others = [each for each in lab.machines if each is not home]

@@ -69,7 +69,7 @@ def texts(reserve: dict) -> list[str]:
 @pytest.mark.parametrize("count", [2, 3])
 def test_a_sound_cluster_has_a_whole_reserve_and_no_warning(count: int):
     reserve = started(count).reserve()
-    assert (reserve["state"], reserve["text"]) == ("whole", "1 node may fail")
+    assert (reserve["state"], reserve["text"]) == ("whole", "tolerates 1 node failure")
     assert [node["survives"] for node in reserve["nodes"]] == [True] * count
     assert not reserve["problems"] and not reserve["unknown"]
 
@@ -85,7 +85,7 @@ def test_a_sound_cluster_has_a_whole_reserve_and_no_warning(count: int):
 )
 def test_a_known_lack_loses_the_reserve_without_a_second_warning(count, properties, why):
     reserve = started(count, properties=tuple(properties.items())).reserve()
-    assert reserve["text"] == "no further node may fail" and not reserve["problems"]
+    assert reserve["text"] == "no redundancy left" and not reserve["problems"]
     assert all(why in node["why"] for node in reserve["nodes"])
 
 

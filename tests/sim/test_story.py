@@ -268,17 +268,17 @@ def test_commands_are_recorded_with_their_author(outside: Outside):
 
 def test_a_lost_reserve_gives_a_message_unless_it_is_part_of_an_incident(outside: Outside):
     made, home = started(action="off", kind=Planning)
-    made.until(lambda: "the reserve is whole" in texts(made, home), 30_000, 1000)
+    made.until(lambda: "failover is ready" in texts(made, home), 30_000, 1000)
     other = home % 3 + 1
     made.power_off(other)
     made.until(lambda: bool(outside.messages), 40_000)
     made.power_on(other)
-    made.until(lambda: texts(made, home).count("the reserve is whole") == 2, 60_000, 1000)
+    made.until(lambda: texts(made, home).count("failover is ready") == 2, 60_000, 1000)
     (message,) = outside.messages
-    assert "the reserve is lost: no further node may fail" in lines(message, "What failed")
+    assert "failover is not ready: no redundancy left" in lines(message, "What failed")
     made.ask(other, NodeStop())
     made.until(lambda: len(outside.messages) == 2, 40_000)
-    assert outside.messages[1]["title"] == "sim: the reserve is lost"
+    assert outside.messages[1]["title"] == "sim: failover is not ready"
 
 
 def test_an_orderly_stop_is_no_failure(outside: Outside):

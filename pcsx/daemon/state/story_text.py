@@ -22,8 +22,8 @@ _TEXTS: Final = {
     "void": "fencing of {node} was called off: {reason}",
     "command": "{reason}",
     "no-quorum": "{node} had no quorum: {reason}",
-    "reserve-lost": "the reserve is lost: {reason}",
-    "reserve-whole": "the reserve is whole",
+    "reserve-lost": "failover is not ready: {reason}",
+    "reserve-whole": "failover is ready",
 }
 
 

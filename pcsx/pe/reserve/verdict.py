@@ -44,12 +44,13 @@ def reserve_of(facts: Json | None) -> dict[str, Any]:
     nodes = [_node(name, found, is_known=not waits) for name, found in obstacles.items()]
     needed = [name for name, found in obstacles.items() if found]
     state = "lost" if needed else "unknown" if waits or not nodes else "whole"
-    lost = "no further node may fail"
+    lost = "no redundancy left"
     if len(needed) < len(nodes):
         lost = f"{listed(needed)} must not fail"
+    texts = {"whole": "tolerates 1 node failure", "unknown": "failover readiness unknown"}
     return {
         "state": state,
-        "text": {"whole": "1 node may fail", "lost": lost, "unknown": "reserve not known"}[state],
+        "text": texts.get(state, lost),
         "nodes": nodes,
         "unknown": [*waits, *_unchecked(facts, remarks)],
         "problems": [

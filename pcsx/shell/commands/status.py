@@ -143,7 +143,7 @@ def _check(run: Run, value: dict[str, Any]) -> None:
     running = f"{counts['nodes_online']} of {counts['nodes']} nodes online"
     reserve = reserve_text(value)
     if reserve and texts:
-        texts.append(f"Reserve: {reserve}.")
+        texts.append(f"Failover readiness: {reserve}.")
     run.print(f"{word}: {' '.join(texts) or ', '.join(filter(None, (running, reserve)))}")
 
 

@@ -69,7 +69,7 @@ def _terminal_width() -> int:
 
 
 def summary_line(value: Json) -> str:
-    """Return the state in one line: nodes, resources, and how many nodes may still fail."""
+    """Return the state in one line: nodes, resources, and failover readiness."""
     cluster, counts = value["cluster"], value["counts"]
     name = cluster["name"] or "Cluster"
     words = [f"{counts['nodes_online']} of {_count(counts['nodes'], 'node')} online"]
@@ -121,8 +121,8 @@ def _count(count: int, what: str) -> str:
 
 
 def _spare(votes: int) -> str:
-    """Return the text that says how many nodes may fail before quorum is lost."""
-    return f"{_count(votes, 'node')} may fail" if votes > 0 else "no further node may fail"
+    """Return how many node failures the quorum tolerates, as text."""
+    return f"tolerates {_count(votes, 'node failure')}" if votes > 0 else "no redundancy left"
 
 
 def _wanted(resources: Sequence[Json], online: set[str]) -> Iterator[Json]:
@@ -218,7 +218,7 @@ def status_lines(
     """Return the long form: headline, problems, nodes, and resources (*running*)."""
     lines = [headline(value)]
     if text := reserve_text(value):
-        lines.append(f"Reserve: {text}")
+        lines.append(f"Failover readiness: {text}")
         lines += [f"  unknown: {each}" for each in value["reserve"]["unknown"] if full]
     lines += [*_drill_lines(value), *_wait_lines(value)]
     found = value["problems"]

@@ -107,7 +107,7 @@ function drawSurvival({name, survives, why, next}) {
 export function showCluster(overview, {plan, readOnly}) {
   const {text, nodes = [], unknown = []} = overview.reserve;
   show(`Cluster ${overview.cluster.name}`,
-    el("h3", {}, text ? `Reserve: ${text}` : "Reserve"), ...nodes.map(drawSurvival),
+    el("h3", {}, text ? `Failover readiness: ${text}` : "Failover readiness"), ...nodes.map(drawSurvival),
     ...unknown.map((sentence) => el("p", {class: "dim"}, `Not known: ${sentence}.`)),
     readOnly ? null : el("section", {class: "actions"}, el("p", {}, maintain(wishes(plan), overview.cluster.maintenance, {}))));
 }

@@ -74,7 +74,7 @@ def shown(value: dict) -> list[str]:
 
 def test_all_is_well_on_twelve_lines():
     lines = shown(cluster())
-    assert lines[0] == "demo: 5 of 5 nodes online, all 40 resources run, 2 nodes may fail"
+    assert lines[0] == "demo: 5 of 5 nodes online, all 40 resources run, tolerates 2 node failures"
     assert len(lines) <= 12
     assert max(map(len, lines)) <= 100
     assert lines[2].startswith("n1 ")
