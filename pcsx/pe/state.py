@@ -42,7 +42,7 @@ from pcsx.pe.transition import REPORTED
 SCHEMA: Final = "pcsx-status/1"
 _OF_THE_DAEMON: Final = (
     "reach", "held_out", "log", "why", "since_s", "unseen", "watchdog_ms", "watchdog_bites",
-    "tools", "broken_paths",
+    "tools", "broken_paths", "must_rejoin",
 )  # fmt: skip
 NO_DEVICE: Final = "fencing is required, but no fence device exists"
 TWO_WAYS_OUT: Final = (
@@ -499,6 +499,12 @@ def _node_problems(node: Json, fencing: Json, at: str) -> Iterator[dict[str, str
         )
     elif node["pending"]:
         yield _problem("warning", f"Node {name} is joining.", "pcsx status --watch")
+    elif not node["online"] and node.get("must_rejoin"):
+        text = (
+            f"Node {name} is offline, and force-new restarted the cluster without it. It does not "
+            f"join automatically. Start pcsx on {name}, and run this command there."
+        )
+        yield _problem("warning", text, "pcsx cluster rejoin")
     elif not node["online"] and node.get("held_out"):
         yield _problem("warning", f"Node {name} is {node['held_out']}.", "pcsx ring links")
     elif not node["online"] and node.get("reach") == "up":

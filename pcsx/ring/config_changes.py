@@ -13,7 +13,7 @@ from typing import Final
 
 from pcsx.errors import Failed, unknown
 from pcsx.ring.config import MAX_LINKS, MAX_NODES, Address, RingConfig, RingNode
-from pcsx.ring.log.reconfiguration import LEFT, RESTORE, numbers_of, with_numbers
+from pcsx.ring.log.reconfiguration import LEFT, MUST_REJOIN, RESTORE, numbers_of, with_numbers
 from pcsx.values import NodeName
 
 LINK: Final = re.compile(r"link([0-7])_([a-z]+)")
@@ -66,7 +66,7 @@ def without_node(config: RingConfig, name: str) -> RingConfig:
     if not any(each.votes for each in nodes):
         raise Failed(f"{name} is the only voter: the others are still copying the log")
     config = replace(config, nodes=nodes)
-    for option in (RESTORE, LEFT):
+    for option in (RESTORE, LEFT, MUST_REJOIN):
         left = {id: value for id, value in numbers_of(config, option).items() if id != node.id}
         config = with_numbers(config, option, left)
     return config

@@ -19,6 +19,7 @@ from pcsx.daemon.fencing.switch_on import SwitchOn
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.ledger import FencedAlone
 from pcsx.daemon.state.node_states import NodeHistory
+from pcsx.ring.force_new import force_new_advice
 from pcsx.ring.port import Note, SoloIntent
 from pcsx.ring.quorum import has_quorum
 from pcsx.ring.ring import Ring
@@ -205,8 +206,8 @@ class Pair:
             return ""
         if not self._ring.log.solo.is_admitted:
             return (
-                f"this node started while {name} was away, and may not fence it: start {name}, or "
-                f"if it is gone for good `pcsx cluster force-new --accept-loss {name} --yes`"
+                f"this node started while {name} was away, and may not fence it: start {name}. "
+                f"{force_new_advice([name])}"
             )
         self.solo.see(self.look(now))
         return self.solo.words(now)

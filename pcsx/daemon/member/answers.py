@@ -22,6 +22,7 @@ from pcsx.daemon.state.node_states import ALERT_FAULTS, FENCE_FAULTS, LOG
 from pcsx.daemon.state.reserve_reports import WAITS_FOR
 from pcsx.daemon.state.takeover_wait import watchdog_of
 from pcsx.pe.agent_health import lines_in
+from pcsx.ring.force_new import must_rejoin
 from pcsx.ring.transport.frames import Reach
 
 SCHEMA = "pcsx-cluster/1"
@@ -231,6 +232,7 @@ def nodes_of(cluster_state: ClusterState) -> list[dict[str, Any]]:
                 "dc": node.id == cluster_state.dc,
                 "reach": Reach(reach).name.lower(),
                 "broken_paths": cluster_state.broken_paths(node.id),
+                "must_rejoin": must_rejoin(cluster_state.config, node.id),
                 "held_out": cluster_state.held_out.get(node.id, ""),
                 "log": node_state.attributes.get(LOG, "")
                 if present and node_state is not None

@@ -16,7 +16,8 @@ from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.errors import Finding, Refused
 from pcsx.ring.config import WITNESS, RingConfig
 from pcsx.ring.exposed_keys import EXPOSED
-from pcsx.ring.log.reconfiguration import owed_votes, without_leaver
+from pcsx.ring.force_new import force_new_advice, must_rejoin
+from pcsx.ring.log.reconfiguration import LEFT, MUST_REJOIN, owed_votes, without_leaver
 from pcsx.ring.quorum import Voters, is_on, tally, tie_breaker
 from pcsx.ring.ring import Ring
 from pcsx.values import Now
@@ -32,6 +33,7 @@ def explained(
         {
             "name": node.name, "id": node.id, "votes": node.votes, "owed": owed.get(node.id, 0),
             "present": node.id in cluster_state.members, "tie_breaker": node.id == tie,
+            "must_rejoin": must_rejoin(config, node.id),
         }
         for node in config.nodes
     ]  # fmt: skip
@@ -49,7 +51,7 @@ def explained(
         "admitted": ring.log.solo.is_admitted,
         "nodes": nodes,
         "options": {name: value for name, value in config.options if "_votes" not in name
-                    and name not in ("left_lives", EXPOSED)},
+                    and name not in (LEFT, MUST_REJOIN, EXPOSED)},
         "solo": pair.words(now),
         "newer_elsewhere": newer_elsewhere(cluster_state, ring),
         "waits": waits_of(cluster_state, controller, now),
@@ -122,9 +124,8 @@ def newer_elsewhere(cluster_state: ClusterState, ring: Ring) -> str:
         return ""
     return (
         "The last changes before this node started may be missing in what it shows: do not "
-        f"restore a backup. Start {' and '.join(away)}; if that is impossible, `pcsx cluster "
-        f"force-new --accept-loss {' '.join(away)} --yes` continues with the state on this node's "
-        "disk."
+        f"restore a backup. Start {' and '.join(away)}, or repair the network. "
+        f"{force_new_advice(away)} to continue with the state on this node's disk."
     )
 
 

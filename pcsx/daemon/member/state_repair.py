@@ -24,6 +24,7 @@ from pcsx.daemon.ports.part import (
 from pcsx.daemon.state.node_states import LOG
 from pcsx.daemon.state.reserve_reports import NO_VOTE
 from pcsx.ring import port
+from pcsx.ring.force_new import force_new_advice
 from pcsx.ring.ring import Ring
 from pcsx.values import Now
 
@@ -161,8 +162,9 @@ class StateRepair(Part):
             return text
         name = self._cluster_state.name
         return (
-            f"{text}. If no node leads: on {name}, pcsx cluster stop; on another node, pcsx "
-            f"cluster force-new --accept-loss {name}; on {name}, pcsx cluster rejoin"
+            f"{text}. If the other node is running too and no leader is elected, run `pcsx cluster "
+            f"stop` on {name} and continue on the other node. {force_new_advice([name])}, and then "
+            f"`pcsx cluster rejoin` on {name}"
         )
 
     def _restored(self, _news: LedgerRestored, now: Now) -> list[Effect]:

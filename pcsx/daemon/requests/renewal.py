@@ -8,6 +8,7 @@ from pcsx.daemon.state.ledger import FencedAlone
 from pcsx.errors import Failed, Finding, Refused
 from pcsx.protocol import ClusterForceNew, ClusterRejoin
 from pcsx.ring.config import LINEAGE_BYTES, next_lineage
+from pcsx.ring.force_new import force_new_advice
 from pcsx.ring.port import Proposed
 from pcsx.ring.transport.frames import Reach
 from pcsx.values import Now
@@ -39,10 +40,7 @@ def force_new(context: RequestContext, request: ClusterForceNew, now: Now) -> li
             findings.append(Finding.error("is-up", name, text, hint=hint))
         elif name not in request.lost:
             text = f"it is not confirmed that {name} is off"
-            hint = (
-                "Services still running there would run twice. Once these nodes are certainly off: "
-                f"pcsx cluster force-new --accept-loss {' '.join(others)} --yes"
-            )
+            hint = f"{force_new_advice(others)}."
             findings.append(Finding.error("not-answered-for", name, text, hint=hint))
     if findings:
         raise Refused(findings)

@@ -31,6 +31,8 @@ RESTORE: Final = "restore_votes"
 """Option with the votes that learners get back, as `id:votes` words."""
 LEFT: Final = "left_lives"
 """Option with the boots that ended when their nodes left in order, as `id:boot` words."""
+MUST_REJOIN: Final = "must_rejoin"
+"""Option with the nodes that `force-new` left out and their last boots, as `id:boot` words."""
 LMS_WINDOW_MS: Final = 10_000
 """Default of `last_man_standing_window`: ms until a missing voter counts as gone."""
 CAUGHT_UP: Final = 64

@@ -15,7 +15,13 @@ from dataclasses import replace
 
 from pcsx.ring.config import RingConfig
 from pcsx.ring.log.elections import Elections
-from pcsx.ring.log.reconfiguration import RESTORE, owed_votes, with_numbers, without_vote
+from pcsx.ring.log.reconfiguration import (
+    MUST_REJOIN,
+    RESTORE,
+    owed_votes,
+    with_numbers,
+    without_vote,
+)
 from pcsx.ring.log.state import Candidate, Leading, RaftState
 from pcsx.ring.port import EntryKind, ForceNew, Intended, LogEntry, Proposed, SoloIntent
 from pcsx.ring.quorum import Voters, has_quorum
@@ -82,7 +88,8 @@ def forced(
         replace(node, votes=votes, boot=boot) if node.id == me else node for node in config.nodes
     )
     anew = replace(config, lineage=lineage, nodes=nodes, witness=None)
-    return with_numbers(anew, RESTORE, owed)
+    left_out = {node.id: node.over for node in nodes if node.id != me}
+    return with_numbers(with_numbers(anew, RESTORE, owed), MUST_REJOIN, left_out)
 
 
 # --- applied to this node's log -------------------------------------------------------------------

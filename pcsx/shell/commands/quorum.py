@@ -87,7 +87,9 @@ def _waiting(wait: dict[str, Any]) -> str:
 
 def _node(node: dict[str, Any]) -> str:
     notes = []
-    if node["owed"]:
+    if node.get("must_rejoin"):
+        notes.append("left out by force-new; run pcsx cluster rejoin there")
+    elif node["owed"]:
         notes.append(f"{node['owed']} owed, once it has caught up")
     if node["tie_breaker"]:
         notes.append("tie-breaker")

@@ -7,6 +7,7 @@ import sys
 from pcsx.client import Client
 from pcsx.errors import Failed
 from pcsx.protocol import ClusterForceNew, ClusterRejoin, GetStatus
+from pcsx.ring.force_new import SPLIT_BRAIN_WARNING, force_new_advice
 from pcsx.shell.core.asking import typed, yes
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
@@ -30,10 +31,12 @@ def register(level: CommandGroup) -> None:
 def force_new(run: Run, words: list[str]) -> None:
     """Start the cluster again with this node alone, after most voters are lost for good.
 
-    This overrides quorum. First make sure that every other node is powered off, and name each of
-    them. Otherwise resources run twice and data is damaged. Changes that only the lost nodes have
-    are lost. Each named node is recorded as fenced by hand, with your name. The cluster refuses the
-    other nodes until you run pcsx cluster rejoin on each of them.
+    This overrides quorum. Another part of the cluster may still have quorum, including nodes that
+    joined while this one was offline and that it does not list. Resources would then run twice and
+    damage their data (split brain). So first verify that no other machine runs this cluster, and
+    name every other node. Changes that only the lost nodes have are lost. Each named node is
+    recorded as fenced by hand, with your name. The cluster refuses the other nodes until you run
+    pcsx cluster rejoin on each of them.
 
     \b
     Example:
@@ -44,19 +47,20 @@ def force_new(run: Run, words: list[str]) -> None:
     status = client.call(GetStatus())
     me, name = status["cluster"]["me"], status["cluster"]["name"]
     others = [node["name"] for node in status["nodes"] if node["name"] != me]
-    command = f"pcsx cluster force-new --accept-loss {' '.join(others)} --yes"
+    advice = f"{force_new_advice(others)}."
     if not run.flag("accept-loss"):
         raise Failed(
             "changes that only the lost nodes have will be lost, and services that still run there "
             "will run twice",
-            f"If quorum cannot come back: {command}",
+            advice,
         )
+    run.note(f"{SPLIT_BRAIN_WARNING}.")
     lost = list(dict.fromkeys(words))
     if sys.stdin.isatty() and not run.force:
         lost += [node for node in others if node not in lost and _is_off(node)]
     sure = run.force or run.flag("yes")
     if not sure and set(others) <= set(lost) and not typed(name, "to start it again without them"):
-        raise Failed("nothing was changed", f"Without a question: {command}")
+        raise Failed("nothing was changed", advice)
     answer = client.call(ClusterForceNew(tuple(lost)))
     run.changed = True
     run.give(answer)
