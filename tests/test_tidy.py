@@ -339,3 +339,9 @@ def test_nothing_speaks_of_how_it_was_made():
         text = file.read_text().lower()
         for word in words:
             assert word not in text, f"{file.name} says {word!r}"
+
+
+def test_no_python_that_pcsx_starts_imports_from_the_current_directory():
+    """`-m` and `-c` put it first on the path, unless `-P` or `-I` comes before them."""
+    unsafe = re.compile(r'(executable|python),(?:\s*"-[^PI]",)*\s*"-[mc]"')
+    assert [name_of(file) for file in FILES if unsafe.search(file.read_text("utf-8"))] == []

@@ -84,7 +84,7 @@ def _start(log: Path) -> subprocess.Popen[bytes] | None:
         return None
     with log.open("wb") as output:
         return subprocess.Popen(
-            [sys.executable, "-m", "pcsx", "corosync"], stdin=subprocess.DEVNULL,
+            [sys.executable, "-P", "-m", "pcsx", "corosync"], stdin=subprocess.DEVNULL,
             stdout=output, stderr=output, start_new_session=True, cwd="/",
         )  # fmt: skip
 

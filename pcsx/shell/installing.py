@@ -86,7 +86,7 @@ def _sources() -> Iterator[Path]:
 def program() -> list[str]:
     """Return the command line that starts this program."""
     path = os.path.realpath(sys.argv[0])
-    return [sys.executable, "-m", "pcsx"] if path.endswith("__main__.py") else [path]
+    return [sys.executable, "-P", "-m", "pcsx"] if path.endswith("__main__.py") else [path]
 
 
 def unit_text(text: str, command: list[str]) -> str:

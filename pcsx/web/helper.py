@@ -89,7 +89,7 @@ class Helper:
     def _running(self) -> subprocess.Popen[str]:
         if self._process is None or self._process.poll() is not None:
             self._process = subprocess.Popen(
-                [sys.executable, "-m", "pcsx", *self._words],
+                [sys.executable, "-P", "-m", "pcsx", *self._words],
                 stdin=subprocess.PIPE,
                 stdout=subprocess.PIPE,
                 env={**os.environ, "PCSX_SOCKET": self._path},

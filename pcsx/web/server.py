@@ -195,7 +195,7 @@ class PageServer:
         status, warned = 0, False
         for words in commands:
             process = await asyncio.create_subprocess_exec(
-                sys.executable, "-m", "pcsx", *words,
+                sys.executable, "-P", "-m", "pcsx", *words,
                 stdin=asyncio.subprocess.DEVNULL,
                 stdout=asyncio.subprocess.PIPE,
                 stderr=asyncio.subprocess.PIPE,

@@ -108,7 +108,7 @@ def _named(nodes: Nodes, name: str) -> DemoNode:
 def _pcsx(node: DemoNode, *words: str, quiet: bool = False) -> None:
     sink = subprocess.DEVNULL if quiet else None
     environment = {**os.environ, "PCSX_SOCKET": node.socket}
-    command = [sys.executable, "-m", "pcsx", *words]
+    command = [sys.executable, "-P", "-m", "pcsx", *words]
     subprocess.run(command, env=environment, stdout=sink, stderr=sink, check=False)
 
 

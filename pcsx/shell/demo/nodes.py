@@ -141,7 +141,7 @@ class Nodes:
         # The daemon must find pcsx where this process did, installed or not.
         environment["PYTHONPATH"] = os.pathsep.join(filter(None, sys.path))
         words = [
-            sys.executable, "-m", "pcsx", "daemon",
+            sys.executable, "-P", "-m", "pcsx", "daemon",
             "--config", os.devnull,
             "--name", node.name,
             "--state-dir", str(node.place / "state"),

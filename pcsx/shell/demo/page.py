@@ -19,7 +19,7 @@ class DemoPage:
     def __init__(self, socket: str) -> None:
         """Start the server as a client of the daemon at *socket*; raises `Failed`."""
         self._process = subprocess.Popen(
-            [sys.executable, "-m", "pcsx", "--json", "web"],
+            [sys.executable, "-P", "-m", "pcsx", "--json", "web"],
             env={**os.environ, "PCSX_SOCKET": socket},
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,

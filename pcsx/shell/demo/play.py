@@ -195,7 +195,7 @@ class Play:
         # the command starts, it can only be found by that and ended together with the node.
         marked = {"PCSX_SOCKET": node.socket, "PCSX_RUN_DIR": str(node.run_dir)}
         done = subprocess.run(
-            [sys.executable, "-m", "pcsx", *words],
+            [sys.executable, "-P", "-m", "pcsx", *words],
             env={**os.environ, **marked},
             stdin=subprocess.DEVNULL,
             capture_output=True,

@@ -120,9 +120,9 @@ def install(directory: str, *, python: str = "") -> None:
     names = TOOLS.keys() - set(_OF_PEOPLE)
     files = {name: _script(name, python, compiled).encode() for name in sorted(names)}
     for name in _OF_LOCKS:
-        call = shlex.join([sys.executable, "-m", f"pcsx.corosync.{name}"])
+        call = shlex.join([sys.executable, "-P", "-m", f"pcsx.corosync.{name}"])
         files[name] = f'#!/bin/sh\nexec {call} "$0" "$@"\n'.encode()
-    checker = shlex.join([sys.executable, "-m", "pcsx.checker"])
+    checker = shlex.join([sys.executable, "-P", "-m", "pcsx.checker"])
     files["pcsx-checker"] = f'#!/bin/sh\nexec {checker} "$@"\n'.encode()
     files[_COMPILED] = _compiled(_LAUNCHER)
     if _holds(Path(directory), files):
@@ -141,7 +141,7 @@ def install(directory: str, *, python: str = "") -> None:
 
 
 def _script(name: str, python: str, compiled: str) -> str:
-    whole = shlex.join([sys.executable, "-m", "pcsx.tools.main", name])
+    whole = shlex.join([sys.executable, "-P", "-m", "pcsx.tools.main", name])
     if name not in IN_THE_DAEMON:
         return f'#!/bin/sh\nexec {whole} "$@"\n'
     quick = shlex.join([python, "-I", "-S", compiled, sys.executable, name])

@@ -203,7 +203,7 @@ if __name__ == "__main__":
     ended = None if name == "crm_mon" and isatty(1) else main(name, arguments)
     if ended is None:
         try:
-            execv(python, [python, "-m", "pcsx.tools.main", name, *arguments])
+            execv(python, [python, "-P", "-m", "pcsx.tools.main", name, *arguments])
         except OSError as fault:  # XML that is too long for an argument
             sys.stderr.write(unreached(name, str(fault)))
         ended = DISCONNECTED
