@@ -34,6 +34,9 @@ _SET_OPTIONS: Final = reading(os.uname().machine) | 0x045704
 _DISABLE_CARD: Final = 1
 _INFO: Final = struct.Struct("II32s")
 _MAGIC_CLOSE: Final = 0x0100
+_IPMI: Final = "IPMI"
+"""The identity of Linux's `ipmi_watchdog`. It reports no options, but only `V` disarms it."""
+IPMI_ACTION: Final = "/sys/module/ipmi_watchdog/parameters/action"
 # linux/reboot.h
 _AUTOBOOT: Final = 0x01234567
 
@@ -90,11 +93,16 @@ class Watchdog:
 
         A driver may round the timeout or support only one.
         """
-        info = fcntl.ioctl(self._fd, _GET_SUPPORT, bytes(_INFO.size))
-        options, _, name = _INFO.unpack(info)
-        if not options & _MAGIC_CLOSE:
-            title = name.partition(b"\0")[0].decode(errors="replace")
-            self.refused = f"{title} at {self._path} stops counting when its holder ends"
+        options, identity = _support(self._fd)
+        if identity != _IPMI and not options & _MAGIC_CLOSE:
+            self.refused = f"{identity} at {self._path} stops counting when its holder ends"
+            return 0
+        # The other nodes would start this node's services while it goes on running them.
+        if identity == _IPMI and _ipmi_action() == "none":
+            self.refused = (
+                f"{identity} at {self._path} does not reset the machine, "
+                "because ipmi_watchdog was loaded with action=none"
+            )
             return 0
         with contextlib.suppress(OSError):
             fcntl.ioctl(self._fd, _SET_TIMEOUT, struct.pack("i", self._timeout_s))
@@ -119,6 +127,27 @@ class Watchdog:
             self._fd = -1
 
 
+def _support(fd: int) -> tuple[int, str]:
+    """Return the option flags and the identity that the driver reports."""
+    options, _, identity = _INFO.unpack(fcntl.ioctl(fd, _GET_SUPPORT, bytes(_INFO.size)))
+    return options, identity.partition(b"\0")[0].decode(errors="replace")
+
+
+def _ipmi_action() -> str:
+    """Return what the BMC does at the timeout. The driver's default is a reset."""
+    try:
+        return Path(IPMI_ACTION).read_text().strip()
+    except FileNotFoundError:
+        return "reset"
+
+
+def _is_ipmi(fd: int) -> bool:
+    try:
+        return _support(fd)[1] == _IPMI
+    except OSError:
+        return False
+
+
 def _opened(path: str, busy_s: float) -> int:
     """Open the device. The kernel releases it only some time after its holder has ended."""
     was_kept = _end_keepers(path)
@@ -141,7 +170,9 @@ def is_endless(fd: int) -> bool:
     """
     device = os.fstat(fd).st_rdev
     places = [f"/sys/dev/char/{os.major(device)}:{os.minor(device)}/nowayout"]
-    if os.major(device) == 10:  # /dev/watchdog is an alias of the first device
+    # /dev/watchdog is an alias of the first device, except for IPMI: there, watchdog0 belongs to
+    # another driver, whose setting could make us leave an armed device behind.
+    if os.major(device) == 10 and not _is_ipmi(fd):
         places.append("/sys/class/watchdog/watchdog0/nowayout")
     for place in places:
         with contextlib.suppress(OSError):

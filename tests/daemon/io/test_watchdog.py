@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import errno
 import os
+import struct
 import time
 from pathlib import Path
 from types import SimpleNamespace
@@ -113,3 +114,27 @@ def test_a_device_that_its_last_holder_has_not_released_yet_is_tried_again(tmp_p
     assert dog.arm() == 0 and "another program" in dog.refused
     assert dog.arm(600) == 5000
     dog.disarm()
+
+
+@pytest.mark.parametrize(
+    ("identity", "action", "refusal"),
+    [
+        (b"IPMI", "reset", ""),
+        (b"IPMI", "none", "does not reset the machine"),
+        (b"other", "reset", "stops counting"),
+    ],
+)
+def test_of_drivers_without_options_only_ipmi_with_an_action_is_armed(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, identity: bytes, action: str, refusal: str
+):
+    def ioctl(_fd, _request, argument):
+        return struct.pack("II32s", 0, 1, identity) if len(argument) > 4 else struct.pack("i", 7)
+
+    (tmp_path / "watchdog").touch()
+    (tmp_path / "action").write_text(f"{action}\n")
+    monkeypatch.setattr(watchdog.fcntl, "ioctl", ioctl)
+    monkeypatch.setattr(watchdog, "IPMI_ACTION", str(tmp_path / "action"))
+    device = Watchdog(str(tmp_path / "watchdog"), 7)
+    assert device.arm() == (0 if refusal else 7000)
+    assert refusal in device.refused
+    device.disarm()
