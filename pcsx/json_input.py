@@ -7,6 +7,7 @@ bits, and encode its texts. `json.loads` alone promises none of this.
 from __future__ import annotations
 
 import json
+import sys
 from typing import Any, Final
 
 DEPTH_MAX: Final = 64
@@ -71,6 +72,22 @@ def check_json(value: Any, *, depth_max: int = DEPTH_MAX) -> None:
             return
         level = below
     raise ValueError(_TOO_DEEP.format(depth_max))
+
+
+def memory_of(value: Any) -> int:
+    """Return about how many bytes of memory the checked *value* takes."""
+    size, level = 0, [value]
+    while level:
+        size += sum(map(sys.getsizeof, level))
+        below: list[Any] = []
+        for item in level:
+            if item.__class__ is dict:
+                below += item
+                below += item.values()
+            elif item.__class__ is list:
+                below += item
+        level = below
+    return size
 
 
 def is_text(value: object) -> bool:

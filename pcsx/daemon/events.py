@@ -192,7 +192,7 @@ class Requested:
     request: dict[str, Any] | GroupSend
     caller: Caller
     size: int = 0
-    """The bytes of the request on the socket."""
+    """The bytes of memory that the request takes."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -24,7 +24,7 @@ from pcsx.daemon.io.file_acl import allow_user
 from pcsx.daemon.io.journal import line
 from pcsx.errors import Failed
 from pcsx.group_wire import Arrived, Placed, is_json, pack_reply, read_send
-from pcsx.json_input import check_json, unchecked_json
+from pcsx.json_input import check_json, memory_of, unchecked_json
 from pcsx.protocol import HEADER, MAX_MESSAGE
 from pcsx.ring.port import Priority
 
@@ -37,6 +37,8 @@ DESCRIPTORS: Final = 8192
 """Open files that the brain asks for, so that clients leave enough for agents, disk and streams."""
 SMALL: Final = 64 << 10
 """Requests up to this many bytes are always read."""
+_TINY: Final = 256
+"""Requests up to this many bytes are limited by their number, so their memory is not measured."""
 UNFINISHED_MAX: Final = 4 * MAX_MESSAGE
 """Most bytes of the larger requests that are being read: of root, and of all others together."""
 USER_UNFINISHED_MAX: Final = MAX_MESSAGE
@@ -397,7 +399,9 @@ class _Connection(asyncio.BufferedProtocol):
             refusal = Failed(f"the request is invalid: {error}")
             self._listener.send(self._client, pack_reply(id, {"error": refusal.to_json()}))
         else:
-            self._listener.asked(Requested(self._client, id, message, caller, len(body)))
+            # Parsed, a request can take thirty times its size on the wire.
+            size = max(len(body), memory_of(message)) if len(body) > _TINY else len(body)
+            self._listener.asked(Requested(self._client, id, message, caller, size))
 
     def connection_lost(self, _fault: Exception | None) -> None:
         if self._writable is not None and not self._writable.done():

@@ -12,7 +12,7 @@ from pcsx.daemon.events import ClientGone, Requested
 from pcsx.protocol import MAX_MESSAGE
 
 WAITING_BYTES_MAX: Final = 2 * MAX_MESSAGE
-"""Most bytes of the waiting requests of one user."""
+"""Most bytes of memory for the waiting requests of one user."""
 
 _Sender = tuple[str, str]
 """A user, and the container in which the user is, if any."""
@@ -40,7 +40,7 @@ class RequestQueue:
             sender = (event.caller.user, event.caller.container)
             if len(self._queues.get(sender, ())) >= self._most:
                 return f"{self._most} requests of {event.caller.user} wait"
-            if self._sizes[sender] + event.size > WAITING_BYTES_MAX:
+            if self._sizes[sender] and self._sizes[sender] + event.size > WAITING_BYTES_MAX:
                 return f"{self._sizes[sender] >> 20} MiB of requests of {event.caller.user} wait"
             self._sizes[sender] += event.size
             if not event.caller.container:  # whose clients ask once, and are never reported as gone

@@ -282,3 +282,9 @@ def test_one_user_uses_up_only_their_own_connections_and_memory(
         await server.stop()
 
     asyncio.run(asyncio.wait_for(act(), 60))
+
+
+def test_request_is_charged_for_the_memory_that_it_takes_when_parsed(tmp_path: Path) -> None:
+    body = b'{"id":1,"do":"ring","x":[' + b"[]," * 10_000 + b"1]}"
+    [request] = asyncio.run(_taken(str(tmp_path / "s"), [HEADER.pack(len(body)) + body]))
+    assert request.size > 15 * len(body)
