@@ -1,8 +1,9 @@
 """The definition of a secret, and texts and command lines without secrets.
 
 A secret is the value of a parameter whose name `is_secret`, or that its agent declares private
-(*also*). In any other value, it is the password of a URL, or the value of a `name=value` with such
-a name. Everything that is printed for people, recorded or logged must pass through here.
+(*also*). In any other value, it is the password of a URL, the value of a `name=value` with such a
+name, or a password in a command line. Everything that is printed for people, recorded or logged
+must pass through here.
 """
 
 from __future__ import annotations
@@ -12,6 +13,7 @@ from collections.abc import Collection, Iterable, Iterator
 from itertools import pairwise, repeat
 from typing import Any, Final
 
+from pcsx.command_secrets import spans_in_line, spans_in_words
 from pcsx.plain_text import one_line
 from pcsx.values import is_secret
 
@@ -29,9 +31,9 @@ _ELEMENT: Final = r"""<[A-Za-z](?:=\s*+"[^"<]*+"|=\s*+'[^'<]*+'|[^<>])*+>"""
 """A start tag. The values of its attributes may contain `>`."""
 _NAME: Final = r"""\sname\s*=\s*(?:"([^"]*)"|'([^']*)')"""
 _XML_VALUE: Final = r"""(\svalue\s*=\s*)("[^"]*"|'[^']*')"""
-_IN_URL: Final = r"""://[^\s/:\[]*+:(?!\d*/)([^\s"<>]{1,256}?)@(?![^\s/,;"<>]{0,256}@)"""
+_IN_URL: Final = r"://[^/:\[]*+:(?!\d*+/)(.+?)@(?![^/,;@]*+@)"
 _NAMED: Final = r"(?<![\w-])([\w-]++)="
-_INNER_VALUE: Final = r""""[^"]+"|'[^']+'|(?:(?![,;&][\w-]++=)[^\s"'<>])+"""
+_INNER_VALUE: Final = r""""[^"]+"|'(?!"'"')[^']+'|(?:(?![,;&][\w-]++=)[^\s"'<>])+"""
 """A value within a value, up to a blank or the next pair of a list."""
 
 
@@ -39,7 +41,9 @@ def _places(name: str, value: str, also: Collection[str]) -> list[tuple[int, int
     """Return where the secrets are in the *value* of the parameter *name*, in order."""
     if name and is_secret(name, also):
         return [(0, len(value))] if value else []
-    found = [each.span(1) for each in re.finditer(_IN_URL, value)] if "://" in value else []
+    found = [*_url_passwords(value)] if "://" in value else []
+    if name and " " in value:  # a text without a name may be prose, which can mention an option
+        found += spans_in_line(value, also)
     end = 0
     for named in re.finditer(_NAMED, value) if "=" in value else ():
         is_new = named.start() >= end and is_secret(named[1], also)
@@ -53,6 +57,14 @@ def _places(name: str, value: str, also: Collection[str]) -> list[tuple[int, int
             end = max(end, earlier_end)
         places.append((start, end))
     return places
+
+
+def _url_passwords(value: str) -> Iterator[tuple[int, int]]:
+    """Yield where the passwords of the URLs in *value* are, however long they are."""
+    for word in re.finditer(r'[^\s"<>]+', value):
+        # Ending at the last `@` lets each search succeed, which keeps the time linear.
+        end = value.rfind("@", *word.span()) + 1
+        yield from (url.span(1) for url in re.compile(_IN_URL).finditer(value, word.start(), end))
 
 
 def _filled(value: str, places: list[tuple[int, int]], texts: Iterable[str]) -> str:
@@ -99,7 +111,9 @@ def redacted(text: str, also: Collection[str] = ()) -> str:
     """
 
     def pair(found: re.Match[str]) -> str:
-        return f"{found[1]}{found[2]}{HIDDEN}" if is_secret(found[1], also) else found[0]
+        if is_secret(found[1], also):
+            return f"{found[1]}{found[2]}{HIDDEN}"
+        return f"{found[1]}{found[2]}{_masked_in_quotes(found[1], found[3], also)}"
 
     def entry(found: re.Match[str]) -> str:
         if not is_secret(found[2], also):
@@ -123,6 +137,12 @@ def redacted(text: str, also: Collection[str] = ()) -> str:
     return masked("", re.sub(_JSON, entry, text) if ":" in text else text, also)
 
 
+def _masked_in_quotes(name: str, value: str, also: Collection[str]) -> str:
+    """Return *value* with stars for its secrets if it is quoted, and so may be a command line."""
+    is_quoted = value[0] in "\"'"
+    return f"{value[0]}{masked(name, value[1:-1], also)}{value[-1]}" if is_quoted else value
+
+
 def redacted_value(value: Any, also: Collection[str] = ()) -> Any:
     """Return *value*, which consists of JSON types, with all texts in it redacted."""
     if isinstance(value, str):
@@ -140,6 +160,9 @@ def redacted_command(text: str) -> str:
 _VALUE_OPTION: Final = r"(?s)(-[A-Za-z]*?[vUB]|--(?:attr-v|upd|parameter-v)[a-z-]*=?)(.*)"
 _NAME_OPTION: Final = r"(?s)(-[A-Za-z]*?[np]|--(?:na|attr-n|set-p)[a-z-]*=?)(.*)"
 """Options of Pacemaker's tools, also combined or shortened, and the argument in the same word."""
+_QUOTED_SETTING: Final = (
+    r"""(?<!\S)(?:'([\w.-]++)=[^']*+'|(?!id=)([\w.-]++)=)(?:'[^']*+'|"[^"]*+"|\S)*+"""
+)
 _SETTING: Final = r"(?s)([\w.-]+)=(.*)"
 
 
@@ -149,6 +172,8 @@ def redacted_words(words: Iterable[str], also: Collection[str] = ()) -> Iterator
     A value may be a separate word: `set x.password VALUE`, `-v VALUE -n password`.
     """
     words = list(words)
+    for index, (start, end) in sorted(spans_in_words(words, also), reverse=True):
+        words[index] = words[index][:start] + HIDDEN + words[index][end:]
     is_named = any(
         is_secret(found[2] or following, also)
         for word, following in pairwise([*words, ""])
@@ -172,6 +197,15 @@ def redacted_words(words: Iterable[str], also: Collection[str] = ()) -> Iterator
             announces or (is_name and is_secret(word.rpartition(".")[2], also))
         )
         before = word
+
+
+def without_arguments(command: str) -> str:
+    """Return a refused *command* without the values of its settings and the paths of its URLs.
+
+    The refusal may be for a mistyped name, under which a secret is not recognised.
+    """
+    command = re.sub(r"""(://[^\s/?'"]*+)[/?][^\s'"]++""", r"\1/…", redacted_command(command))
+    return re.sub(_QUOTED_SETTING, lambda pair: f"{pair[1] or pair[2]}=…", command)
 
 
 def without_values(text: bytes, hidden: Iterable[str]) -> bytes:

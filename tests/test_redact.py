@@ -16,6 +16,7 @@ from pcsx.redact import (
     redacted_words,
     secrets_in,
     unmasked,
+    without_arguments,
     without_values,
 )
 from pcsx.values import is_secret
@@ -174,3 +175,64 @@ def test_an_agents_output_loses_private_values_and_passwords_of_urls():
     params = {"pin": "4711", "url": "pg://app:p%40ss@db/shop", "user": "shop"}
     hidden = hidden_values(params, Host(), agent)
     assert without_values(b"shop 4711 p%40ss p@ss", hidden) == b"shop" + b" ********" * 3
+
+
+CHECK_COMMANDS = [
+    ["PGPASSWORD='hunter 2' psql -c 'select 1'"],
+    ['PGPASSWORD="hunter 2" psql'],
+    ["PGPASSWORD=hunter\\ 2 psql"],
+    ["env", "PGPASSWORD=hunter 2", "psql"],
+    ["sh", "-c", "cd /; PGPASSWORD='hunter 2' psql"],
+    ["mysqladmin", "ping", "--password", "hunter2"],
+    ["/usr/bin/mysqladmin -uroot -phunter2 ping"],
+    ["redis-cli", "-a", "hunter2", "ping"],
+    ["curl", "-H", "Authorization: Bearer hunter2", "http://localhost/"],
+    ["curl -fs -H 'X-Api-Key: hunter2' http://localhost/"],
+    ["curl", "-u", "app:hunter2", "http://localhost/"],
+]
+
+
+@pytest.mark.parametrize("command", CHECK_COMMANDS)
+def test_password_in_a_health_check_is_hidden_and_can_be_restored(command: list[str]):
+    stored = f"-- {shlex.join(command)}"
+    shown = masked("pcsx-check-1", stored)
+    assert "hunter" not in shown and "2" not in shown
+    assert len(shlex.split(shown)) == len(command) + 1
+    assert unmasked("pcsx-check-1", shown, stored) == stored
+
+
+@pytest.mark.parametrize("command", CHECK_COMMANDS)
+def test_password_in_a_health_check_is_not_recorded(command: list[str]):
+    typed = ["resource", "check", "add", "db", "--", *command]
+    by_meta = ["resource", "meta", "db", f"pcsx-check-1=-- {shlex.join(command)}"]
+    for words in (typed, by_meta):
+        assert "hunter" not in shlex.join(redacted_words(words))
+
+
+@pytest.mark.parametrize(
+    "value", ["-- psql --no-password shop", "-- pg_isready -p 5432", "-- curl -H 'Host: shop' x"]
+)
+def test_health_check_without_a_password_is_unchanged(value: str):
+    assert masked("pcsx-check-1", value) == value
+
+
+def test_prose_that_mentions_a_secret_option_is_unchanged():
+    assert redacted("option --password is required") == "option --password is required"
+
+
+def test_long_url_password_is_hidden():
+    assert masked("url", f"pg://app:{'x' * 5000}@db/shop") == f"pg://app:{HIDDEN}@db/shop"
+
+
+@pytest.mark.parametrize(
+    "command",
+    [
+        "pcsx alert create id=chat options url=https://chat.example/T0/hunter2",
+        "pcsx alert recipient add chat https://chat.example/T0/hunter2",
+        "pcsx stonith create f fence_x pasword=hunter2",
+        "pcsx stonith create f fence_x 'pasword=a hunter2' ip=1",
+    ],
+)
+def test_refused_command_is_logged_without_its_values(command: str):
+    logged = without_arguments(command)
+    assert "hunter2" not in logged and logged.split()[:4] == command.split()[:4]

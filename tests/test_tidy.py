@@ -24,6 +24,7 @@ LAYERS = {
     "pcsx.checksums": 1,
     "pcsx.errors": 1,
     "pcsx.redact": 1,
+    "pcsx.command_secrets": 1,
     "pcsx.json_input": 1,
     "pcsx.patterns": 1,
     "pcsx.pattern_syntax": 1,

@@ -47,8 +47,8 @@ class AgentRights:
         section = _section_of(path)
         if section != "resources":
             return section not in _HIDDEN_SECTIONS
-        is_check = element.get("name", "").startswith(PREFIX)
-        has_secret = is_check and secrets_in("", element.get("value", ""))
+        name = element.get("name", "")
+        has_secret = name.startswith(PREFIX) and secrets_in(name, element.get("value", ""))
         if not has_secret and all(each.tag != "instance_attributes" for each in path):
             return True
         return any(each.tag == "primitive" and each.get("id") in self.own for each in path)

@@ -37,7 +37,9 @@ class _Value(NamedTuple):
 
     @property
     def name(self) -> str:
-        """Return the name of the parameter, or nothing if this is not an `nvpair`."""
+        """Return the name of the parameter or of a bundle's command line; else nothing."""
+        if self.attribute in ("options", "run-command"):
+            return self.attribute
         return self.element.get("name", "") if self.element.tag == "nvpair" else ""
 
     @property

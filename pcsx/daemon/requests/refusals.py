@@ -6,6 +6,7 @@ from typing import Any
 
 from pcsx.errors import Conflict, InternalError, NotAuthorised
 from pcsx.protocol import Commit, Request, Tool
+from pcsx.redact import without_arguments
 from pcsx.ring.port import Note, Priority
 
 
@@ -20,6 +21,6 @@ def note(request: Request, user: str, error: dict[str, Any]) -> list[Note]:
     is_quiet = request.only_reads or isinstance(request, Tool)
     if (is_quiet and not is_serious) or error.get("code") == Conflict.code:
         return []
-    what = request.command if isinstance(request, Commit) else request.do
+    what = without_arguments(request.command) if isinstance(request, Commit) else request.do
     text = f"refused to {user}: {what}: {error.get('message', '')}"
     return [Note("requests", text, Priority.WARNING if is_serious else Priority.NOTICE)]
