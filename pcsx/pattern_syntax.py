@@ -36,6 +36,10 @@ class BadPattern(ValueError):
     """A pattern is invalid or beyond a limit. The text is a clause that says why."""
 
 
+class OversizedPattern(BadPattern):
+    """A pattern is beyond a limit of length or depth."""
+
+
 class PartKind(Enum):
     """The kinds of part in a pattern."""
 
@@ -86,7 +90,7 @@ class _Parser:
     ) -> tuple[tuple[PatternPart, ...], ...]:
         """Read up to the closing bracket. *scopes* open the groups around that set flags."""
         if depth > DEPTH_MAX:
-            raise BadPattern(f"it is nested more than {DEPTH_MAX} levels deep")
+            raise OversizedPattern(f"it is nested more than {DEPTH_MAX} levels deep")
         choices: list[list[PatternPart]] = [[]]
         while (token := self._token.match(self._text, self._at)) is not None:
             self._at, parts = token.end(), choices[-1]
@@ -140,7 +144,7 @@ class _Parser:
             end = int(digits, 16) if digits else 0xFFFF if named else ord(plain)
             self._ranges += min(end, 0xFFFF)  # `re` visits no higher codes
         if self._ranges > _RANGES_MAX:
-            raise BadPattern("its ranges of characters are too large")
+            raise OversizedPattern("its ranges of characters are too large")
 
 
 def _within(scopes: tuple[str, ...], source: str) -> str:

@@ -16,6 +16,7 @@ from typing import Any, Final
 
 from pcsx.pattern_syntax import ENDLESS, REPEATS, PartKind, PatternPart, parse
 from pcsx.pattern_syntax import BadPattern as BadPattern
+from pcsx.pattern_syntax import OversizedPattern as OversizedPattern
 
 LENGTH_MAX: Final = 16 << 10
 """Most characters of a pattern."""
@@ -42,12 +43,14 @@ class Pattern:
 
     def __init__(self, text: str) -> None:
         if len(text) > LENGTH_MAX:
-            raise BadPattern(f"it has more than {LENGTH_MAX} characters")
+            raise OversizedPattern(f"it has more than {LENGTH_MAX} characters")
         text = re.sub(r"\[:([a-z]+):\]", lambda m: _POSIX_CLASSES.get(m[1], m[0]), text)
         try:
             self._tree, self._quick = parse(text), _compile(text)
         except RecursionError:
-            raise BadPattern("it is nested too deeply") from None
+            raise OversizedPattern("it is nested too deeply") from None
+        except BadPattern:
+            raise
         except (re.error, OverflowError, ValueError) as error:
             raise BadPattern(str(error)) from None
         self._is_quick: dict[int, bool] = {}

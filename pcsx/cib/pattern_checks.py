@@ -1,4 +1,4 @@
-"""Warnings about invalid patterns in location constraints and fencing levels.
+"""Findings about invalid patterns in location constraints and fencing levels.
 
 A daemon does not check these, because compiling many patterns would hold up its loop.
 """
@@ -7,17 +7,24 @@ from __future__ import annotations
 
 from pcsx.cib.document import Cib
 from pcsx.errors import Finding
-from pcsx.patterns import BadPattern, compiled
+from pcsx.patterns import BadPattern, OversizedPattern, compiled
 
 
 def check_patterns(cib: Cib, old: Cib | None = None) -> list[Finding]:
-    """Return a warning for each invalid pattern in *cib* that *old* does not have."""
+    """Return a finding for each invalid pattern in *cib* that *old* does not have.
+
+    One beyond a limit is an error. Other faults are warnings, because pcs stores such patterns.
+    """
     found = _patterns_in(cib)
     known = set(_patterns_in(old)) if found and old is not None else set()
     findings = []
     for name, pattern in (each for each in found if each not in known):
         try:
             compiled(pattern.removeprefix("!"))
+        except OversizedPattern as error:
+            findings.append(
+                Finding.error("pattern", name, f"{name} has an invalid pattern: {error}")
+            )
         except BadPattern as error:
             text = f"{name}: /{pattern}/ is not a valid regular expression: {error}"
             findings.append(Finding.warning("pattern", name, text))

@@ -7,6 +7,7 @@ from pcsx.cib import Cib
 from pcsx.cib.change_check import check_change, check_cib
 from pcsx.cib.fencing import devices_of
 from pcsx.cib.leader_checks import CHECKS
+from pcsx.errors import Severity
 
 
 def cib_with(location: str, level: str) -> Cib:
@@ -42,3 +43,9 @@ def test_pattern_of_a_level_is_matched_once_for_a_node():
     before = patterns.compiled.cache_info()
     assert devices_of(cib_with("b", "^(n+)+7$")).levels_for("nn7") == (("d",),)
     assert patterns.compiled.cache_info() == before
+
+
+def test_pattern_beyond_a_limit_is_refused():
+    deep = cib_with("(" * 51 + "a" + ")" * 51, "b")
+    [finding] = [item for item in check_change(cib_with("a", "b"), deep) if item.code == "pattern"]
+    assert finding.severity is Severity.ERROR and "50 levels" in finding.text

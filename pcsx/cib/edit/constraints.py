@@ -230,7 +230,7 @@ def _rule(
     return rules.rule_element(conf, part, id or free_id(conf, clean_id(wanted)), attributes)
 
 
-def _condition(part: Element) -> tuple[str, ...]:
+def _condition(part: Element) -> str:
     """Return the condition of the rule or expression *part*, without order and ids.
 
     The role and the score of a rule are not part of it: two rules with the same condition are
@@ -241,8 +241,8 @@ def _condition(part: Element) -> tuple[str, ...]:
         own = {"boolean-op": own.get("boolean-op") or "or"}
     elif part.tag == "expression" and "value" in own:
         own.setdefault("type", "string")
-    inside = sorted(map(repr, map(_condition, part.iterchildren(etree.Element))))
-    return (str(part.tag), *map(repr, sorted(own.items())), *inside)
+    inside = sorted(map(_condition, part.iterchildren(etree.Element)))
+    return f"{part.tag!s}{sorted(own.items())}({','.join(inside)})"
 
 
 def _refuse_same_rule(conf: Element, made: Element) -> None:

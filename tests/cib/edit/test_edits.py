@@ -181,3 +181,18 @@ def test_a_rule_in_words_reads_back_as_it_was(part: object) -> None:
     from lxml import etree
 
     assert etree.tostring(once) == etree.tostring(again)
+
+
+def test_rule_at_the_depth_limit_is_stored() -> None:
+    words = ["a", "eq", "0"]
+    for level in range(rules.DEPTH_MAX - 1):
+        words = ["a", "eq", "1", ("and", "or")[level % 2], "(", *words, ")"]
+    cib = Cib.from_bytes(
+        b'<cib><configuration><resources><primitive id="web" type="t"/></resources>'
+        b"<constraints/></configuration></cib>"
+    )
+    subject = constraints.LocationSubject("web")
+    made = constraints.locate_by_rule(
+        cib, subject, rules.parse(words), options={}, attributes={"score": "1"}
+    )
+    assert len(made.tree.findall(".//rule")) == rules.DEPTH_MAX - 1
