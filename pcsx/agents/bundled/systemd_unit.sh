@@ -36,13 +36,14 @@ take() {
         case $unit in
             *.service) printf '[Service]\nRestart=no\n' ;;
         esac
-    } > "$dropin/50-pcsx.conf" || return 1
+    } > "$dropin/zz-pcsx.conf" || return 1
     systemctl daemon-reload
 }
 
 release() {
-    [ -f "$dropin/50-pcsx.conf" ] || return 0
-    rm -f "$dropin/50-pcsx.conf"
+    # Releases up to 0.3 wrote 50-pcsx.conf, which an override.conf overrides.
+    [ -f "$dropin/zz-pcsx.conf" ] || [ -f "$dropin/50-pcsx.conf" ] || return 0
+    rm -f "$dropin/zz-pcsx.conf" "$dropin/50-pcsx.conf"
     rmdir "$dropin" 2> /dev/null
     systemctl daemon-reload
 }

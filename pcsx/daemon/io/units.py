@@ -37,7 +37,10 @@ from pcsx.daemon.io.dbus import (
 UNIT: Final = "org.freedesktop.systemd1.Unit"
 SERVICE: Final = "org.freedesktop.systemd1.Service"
 DROP_INS: Final = "/run/systemd/system"
-DROP_IN: Final = "50-pcsx.conf"
+DROP_IN: Final = "zz-pcsx.conf"
+"""systemd applies drop-ins by name. After `override.conf`, our `Restart=no` has the last word."""
+_OLD_DROP_IN: Final = "50-pcsx.conf"
+"""The drop-in of a unit that release 0.3 or an earlier one started."""
 OURSELVES: Final = "pcsx.service"
 ORDER: Final = f"[Unit]\nBefore={OURSELVES}\n"
 """The part of a drop-in by which systemd stops the unit after this daemon."""
@@ -367,7 +370,8 @@ class Units:
         return Path(self._drop_ins) / f"{unit}.d" / DROP_IN
 
     def _has_drop_in(self, unit: str) -> bool:
-        return os.path.exists(self._drop_in(unit))
+        path = self._drop_in(unit)
+        return os.path.exists(path) or os.path.exists(path.with_name(_OLD_DROP_IN))
 
     def _write_drop_in(self, unit: str, text: str) -> bool:
         """Write the drop-in for *unit*; return whether the manager must reload its files."""
@@ -395,8 +399,11 @@ class Units:
             if self._states.get(unit) in RUNNING:
                 return
             path = self._drop_in(unit)
+            if not self._has_drop_in(unit):
+                return
             try:
-                path.unlink()
+                path.with_name(_OLD_DROP_IN).unlink(missing_ok=True)
+                path.unlink(missing_ok=True)
                 path.parent.rmdir()
             except OSError:
                 if path.exists():

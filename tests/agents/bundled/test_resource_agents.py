@@ -287,7 +287,7 @@ esac
         return run(made)
 
     assert [unit("known", task).code for task in ("monitor", "start", "monitor")] == [7, 0, 0]
-    dropin = tmp_path / "units" / "known.service.d" / "50-pcsx.conf"
+    dropin = tmp_path / "units" / "known.service.d" / "zz-pcsx.conf"
     assert "Restart=no" in dropin.read_text()
     assert [unit("known", task).code for task in ("stop", "monitor")] == [0, 7]
     assert not dropin.exists()

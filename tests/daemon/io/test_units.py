@@ -48,7 +48,7 @@ class Rig:
 
     @property
     def drop_in(self) -> Path:
-        return self.place / "system" / "web.service.d" / "50-pcsx.conf"
+        return self.place / "system" / "web.service.d" / "zz-pcsx.conf"
 
 
 async def until(true: Callable[[], bool]) -> None:
