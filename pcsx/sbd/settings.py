@@ -85,8 +85,11 @@ def with_variables(text: str, changed: Mapping[str, str]) -> str:
 
 
 def disks_in(text: str) -> tuple[str, ...]:
-    """Return the paths in a list of disks, which sbd separates by `;` and fence_sbd by `,`."""
-    return tuple(dict.fromkeys(filter(None, map(str.strip, re.split("[;,]", text)))))
+    """Return the paths in a list of disks, which sbd separates by `;` and fence_sbd by `,`.
+
+    A comma separates only before an absolute path, because the names in /dev/disk may have commas.
+    """
+    return tuple(dict.fromkeys(filter(None, map(str.strip, re.split(r";|,\s*(?=/|$)", text)))))
 
 
 def options_in(variables: Mapping[str, str]) -> list[tuple[str, str]]:
@@ -105,7 +108,7 @@ def settings_of(variables: Mapping[str, str]) -> SbdSettings:
     disks = disks_in(listed or variables.get("SBD_DEVICE", ""))
     if not 1 <= len(disks) <= DISKS_MAX:
         raise Failed(f"SBD_DEVICE must name 1 to {DISKS_MAX} disks, not {len(disks)}")
-    watchdog = options.get("-w") or variables.get("SBD_WATCHDOG_DEV") or "/dev/watchdog"
+    watchdog = options.get("-w") or variables.get("SBD_WATCHDOG_DEV", "").strip() or "/dev/watchdog"
     if watchdog == "/dev/null":
         raise Failed("SBD_WATCHDOG_DEV is /dev/null: without a watchdog, a hung node is not fenced")
     mode = variables.get("SBD_STARTMODE") or "always"

@@ -117,3 +117,9 @@ def test_the_settings_that_people_have_are_read_and_kept():
 def test_settings_that_cannot_work_are_named(line):
     with pytest.raises(Failed, match=f"SBD_{line.partition('=')[0]}"):
         settings_of(variables_in(f"SBD_DEVICE=/dev/a\nSBD_{line}"))
+
+
+def test_disk_with_a_comma_in_its_name_and_watchdog_with_blanks_are_read_as_sbd_does():
+    disk = "/dev/disk/by-path/ip-192.0.2.1:3260-iscsi-iqn.2026-01.example:a,b-lun-0"
+    read = settings_of({"SBD_DEVICE": f"{disk};/dev/b, /dev/c", "SBD_WATCHDOG_DEV": " /dev/wd "})
+    assert (read.disks, read.watchdog) == ((disk, "/dev/b", "/dev/c"), "/dev/wd")
