@@ -13,8 +13,10 @@ import base64
 import hashlib
 import json
 import os
+import re
 import ssl
 import sys
+import time
 from http.client import HTTPException, HTTPMessage, HTTPSConnection
 from urllib.parse import urlsplit
 
@@ -49,6 +51,9 @@ LOGOUT_S = 3
 """Longest time to end the session, in seconds: it delays the result of the fencing."""
 ANSWER_BYTES = 4 << 20
 REDIRECTS_MAX = 3
+PAGES_MAX = 64
+BUSY_S = 10
+"""Longest time in seconds for which one request waits for a BMC that asks for a retry."""
 
 
 class ErrorAnswer(Trouble):
@@ -69,7 +74,7 @@ class Connection:
     def ask(self, method: str, path: str, body: object = None) -> tuple[Any, HTTPMessage]:
         """Return the JSON object and the headers of the answer; raises `Trouble`."""
         for _ in range(REDIRECTS_MAX + 1):
-            status, headers, data = self._exchange(method, urlsplit(path).path, body)
+            status, headers, data = self._exchange_when_free(method, _local_part(path), body)
             if status not in (301, 302, 307, 308):
                 break
             path = headers.get("Location", "")  # only its path is used, so never another host
@@ -81,6 +86,22 @@ class Connection:
         if not 200 <= status < 300:
             raise ErrorAnswer(f"status {status} for {path}: {_message(answer)}".removesuffix(": "))
         return answer, headers
+
+    def _exchange_when_free(
+        self, method: str, path: str, body: object
+    ) -> tuple[int, HTTPMessage, bytes]:
+        """Send the request, and repeat it while the BMC reports that it is briefly busy."""
+        deadline = time.monotonic() + BUSY_S
+        while True:
+            status, headers, data = self._exchange(method, path, body)
+            delay = re.fullmatch(r"[0-9]{1,4}", headers.get("Retry-After", "").strip())
+            # Without a free session, the password works at once; waiting would delay the fencing.
+            if status != 503 or not delay or not self.login:
+                return status, headers, data
+            delay_s = max(0.2, int(delay[0]))
+            if time.monotonic() + delay_s > deadline:
+                return status, headers, data
+            time.sleep(delay_s)
 
     def _exchange(self, method: str, path: str, body: object) -> tuple[int, HTTPMessage, bytes]:
         headers = {"Accept": "application/json", "OData-Version": "4.0", **self.login}
@@ -157,8 +178,7 @@ class Redfish:
 
     def _find_system(self, root: Any, wanted: str) -> str:
         """Return the path of the system *wanted*, a path or its last part; else of the only one."""
-        listed, _ = self._bmc.ask("GET", _at(root, "Systems", "@odata.id") or f"{ROOT}Systems")
-        paths = [str(_at(member, "@odata.id")) for member in listed.get("Members") or ()]
+        paths = self._list_systems(_at(root, "Systems", "@odata.id") or f"{ROOT}Systems")
         if wanted:
             tail = "/" + wanted.strip("/")
             found = [path for path in paths if path.rstrip("/").endswith(tail)]
@@ -167,6 +187,16 @@ class Redfish:
         if len(found) != 1:
             raise Trouble(f"set systems_uri to one of its systems: {' '.join(paths) or 'none'}")
         return found[0]
+
+    def _list_systems(self, page: str) -> list[str]:
+        """Return the paths of all systems. The first page's only one may be another machine."""
+        paths: list[str] = []
+        for _ in range(PAGES_MAX):
+            listed, _headers = self._bmc.ask("GET", page)
+            paths += [str(_at(member, "@odata.id")) for member in listed.get("Members") or ()]
+            if not (page := str(listed.get("Members@odata.nextLink") or "")):
+                return list(dict.fromkeys(paths))
+        raise Trouble(f"its list of systems has more than {PAGES_MAX} pages")
 
     def close(self) -> None:
         """End the session; give up after `LOGOUT_S`."""
@@ -216,6 +246,12 @@ class Redfish:
             is_early = isinstance(trouble, ErrorAnswer) and self._reported.startswith("powering")
             text = f"{self._where}: cannot switch it {state}: {trouble}"
             raise (Unsettled if is_early else Trouble)(text) from None
+
+
+def _local_part(url: str) -> str:
+    """Return the path and query of *url*, without a host."""
+    parts = urlsplit(url)
+    return f"{parts.path}?{parts.query}" if parts.query else parts.path
 
 
 def _at(value: Any, *keys: str) -> Any:

@@ -28,6 +28,10 @@ class FakeBmc:
         """The state that follows the present one after two reads. Until then orders are refused."""
         self.orders: list[str] = []
         self.systems = [SYSTEM]
+        self.later_systems: list[str] = []
+        """The systems on a second page of the list."""
+        self.busy_reads = 0
+        """How many of the next reads of its machine it answers with 503 and Retry-After."""
         self.hangs_up = False
         """Whether it closes each connection after one answer, without saying so."""
         self.broken = False
@@ -122,7 +126,15 @@ class _Handler(BaseHTTPRequestHandler):
             f"{ROOT}/Managers/1": {"@odata.id": f"{ROOT}/Managers/1"},
             SYSTEM: system,
         }
+        if self.bmc.later_systems:
+            second = f"{ROOT}/Systems?$skip=1"
+            found[f"{ROOT}/Systems"]["Members@odata.nextLink"] = second
+            found[second] = {"Members": [{"@odata.id": id} for id in self.bmc.later_systems]}
         if path != ROOT and not self._may():
+            return
+        if path == SYSTEM and self.bmc.busy_reads:
+            self.bmc.busy_reads -= 1
+            self._reply(503, {"error": {"message": "busy"}}, Retry_After="0")
             return
         self.bmc.reads += path == SYSTEM
         if path == SYSTEM and self.bmc.broken:

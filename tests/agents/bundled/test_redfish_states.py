@@ -82,3 +82,14 @@ def test_one_of_several_systems_must_be_named(ask, bmc):
 
 def test_no_password_is_sent_to_a_bmc_with_another_certificate(ask, bmc):
     assert (ask("off", "n1", fingerprint="00").code, bmc.opened) == (1, 0)
+
+
+def test_systems_on_a_second_page_are_not_overlooked(ask, bmc):
+    bmc.later_systems = [f"{ROOT}/Systems/2"]
+    refused = ask("off", "n1")
+    assert (refused.code, bmc.orders) == (1, []) and b"set systems_uri" in refused.stderr
+
+
+def test_busy_bmc_is_asked_again(ask, bmc):
+    bmc.busy_reads = 2
+    assert ask("status").code == 0
