@@ -9,6 +9,7 @@ from pcsx.cib import Cib, Version
 from pcsx.cib.access import is_limited
 from pcsx.cib.change_rights import require_patch
 from pcsx.cib.replica import Change, ChangeCommitted, Proposal
+from pcsx.cib.subject import Subject
 from pcsx.daemon.border import reading_input
 from pcsx.daemon.effects import Depict, Effect
 from pcsx.daemon.events import Depicted
@@ -20,9 +21,10 @@ from pcsx.daemon.requests.checked_change import when_checked
 from pcsx.daemon.requests.context import RequestContext, reporting
 from pcsx.daemon.requests.newest import unchanged, when_newest
 from pcsx.daemon.requests.trial_plan import after_trial, must_try
+from pcsx.daemon.rights import WRITE, require_right
 from pcsx.daemon.state.change_size import check_members, check_size
-from pcsx.daemon.state.ledger import ChangeConfirmed, CibChange, encode
-from pcsx.errors import Failed, NoQuorum, PcsxError
+from pcsx.daemon.state.ledger import ChangeConfirmed, CibChange, Ledger, encode
+from pcsx.errors import Failed, NoQuorum, NotAuthorised, PcsxError
 from pcsx.protocol import (
     Changes,
     Commit,
@@ -204,8 +206,37 @@ def _commit(context: RequestContext, request: Commit, now: Now) -> list[Effect]:
 
 
 def confirm(context: RequestContext, request: Confirm, now: Now) -> list[Effect]:
-    """Confirm an unconfirmed change (or all of them), so that it stays."""
+    """Confirm an unconfirmed change (or all of them), so that it stays.
 
+    Users may confirm their own changes. Those of others need the right to write everything.
+    """
+    member = context.member
+
+    def may_confirm_any() -> bool:
+        cib, document = member.ledger.replica.cib, member.cluster_state.document
+        try:
+            require_right(cib, document, WRITE, request.do, context.subject)
+        except NotAuthorised:
+            return False
+        return True
+
+    return context.with_rights(may_confirm_any, partial(_confirm, context, request), now)
+
+
+def _is_author(subject: Subject, ledger: Ledger, name: str) -> bool:
+    """Return whether *subject* made the change *name*."""
+    try:
+        change = ledger.history.find(name).change
+    except Failed:
+        return False
+    # A remote node can claim any user, so there the change must also come from that node.
+    is_same_place = subject.node is None or change.origin == subject.node.name
+    return change.user == subject.user and is_same_place
+
+
+def _confirm(
+    context: RequestContext, request: Confirm, may_confirm_any: bool, now: Now
+) -> list[Effect]:
     def here(member: Member) -> list[Effect]:
         trials = member.ledger.trials
         if request.change and request.change not in trials:
@@ -213,6 +244,10 @@ def confirm(context: RequestContext, request: Confirm, now: Now) -> list[Effect]
         names = [request.change] if request.change else sorted(trials)
         if not names:
             raise Failed("no change is waiting for confirmation")
+        if not may_confirm_any:
+            names = [name for name in names if _is_author(context.subject, member.ledger, name)]
+        if not names:
+            raise NotAuthorised(context.subject.name, "confirm a change of another user")
         left = set(names)
         effects: list[Effect] = []
         for name in names:

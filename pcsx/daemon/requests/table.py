@@ -36,7 +36,7 @@ TABLE: Final[dict[type[ask.Request], tuple[Handler, Right]]] = {
     ask.NextChange: (cib.next_change, OPEN),
     ask.GetCib: (cib.cib, OPEN),
     ask.Commit: (cib.commit, OPEN),
-    ask.Confirm: (cib.confirm, WRITE),
+    ask.Confirm: (cib.confirm, OPEN),
     ask.Changes: (cib.changes, READ),
     ask.WaitIdle: (cib.wait, SOME),
     ask.Cleanup: (cluster.cleanup, STATUS),

@@ -9,6 +9,8 @@ from lxml import etree
 
 from pcsx import protocol as ask
 from pcsx.cib import Cib
+from pcsx.cib.attributes import with_attribute
+from pcsx.cib.patch import diff
 from pcsx.daemon.remote.words import wrapped
 from pcsx.daemon.requests.remote_rights import SERVED, remote_node
 from pcsx.daemon.state import messages
@@ -213,3 +215,26 @@ def test_access_lists_hold_on_a_stopped_node():
     assert stored_cib(recovered) == cib
     assert stored_cib(replace(recovered, snapshot=replace(disk.snapshot, state=b"{"))) is None
     assert code_of(asked(made, 3, ask.NodeStart(), user("ann", "admins"))) == 0
+
+
+@pytest.mark.parametrize("at", [1, 2])
+def test_operator_confirms_her_own_change_but_not_that_of_root(made, at):
+    def on_trial(caller, name):
+        cib = made.machines[at].node.member.ledger.replica.cib
+        new = with_attribute(cib, "web", name, f"at-{at}", "meta_attributes", of="resource")
+        version = cib.version
+        commit = ask.Commit(
+            patch=diff(cib, new).to_bytes().decode(), base_digest=cib.digest, confirm_ms=600_000,
+            base=(version.admin_epoch, version.epoch, version.num_updates),
+            command="test", client=f"{name}-{at}", seq=1,
+        )  # fmt: skip
+        assert code_of(asked(made, at, commit, caller)) == 0
+        made.run(500)
+        return max(made.machines[at].node.member.ledger.trials, key=lambda name: int(name[2:]))
+
+    of_root, of_carol = on_trial(ROOT, "theirs"), on_trial(CAROL, "mine")
+    assert code_of(asked(made, at, ask.Confirm(of_root), CAROL)) == DENIED
+    assert code_of(asked(made, at, ask.Confirm(of_carol), BOB)) == DENIED
+    assert code_of(asked(made, 4, ask.Confirm(of_root))) == DENIED
+    assert asked(made, at, ask.Confirm(), CAROL)["ok"] == {"kept": [of_carol]}
+    assert asked(made, at, ask.Confirm())["ok"] == {"kept": [of_root]}
