@@ -6,6 +6,8 @@ the same element, deny overrides write, and write overrides read. Without a perm
 denied. The lists apply only with `enable-acl`, and never to root, hacluster and the daemon on a
 cluster node.
 
+Health checks and other controls also need write access to their whole resource (`controls.py`).
+
 A remote node or container has the roles of its name, and its `AgentRights` unless a role denies
 them. A container is limited even without `enable-acl`. So is the account of the exporter, which
 reads all but secrets.
@@ -23,6 +25,7 @@ from lxml import etree
 from pcsx.cib.acl_checks import xpath_fault
 from pcsx.cib.agent_rights import COMMAND_LINE, AgentRights
 from pcsx.cib.cluster_options import cluster_options
+from pcsx.cib.controls import Controls
 from pcsx.cib.document import Cib
 from pcsx.cib.observed import hide_parameters
 from pcsx.cib.patch import Key
@@ -82,11 +85,12 @@ class _Roles:
 class Rights:
     """The rights of one subject in one CIB."""
 
-    __slots__ = ("_node", "_user")
+    __slots__ = ("_controls", "_node", "_user")
 
     def __init__(self, cib: Cib, subject: Subject, *, lists: Cib | None = None) -> None:
         """Find the rights of *subject* in *cib*, by the lists in *lists* or else in *cib*."""
         lists = cib if lists is None else lists
+        self._controls = Controls(cib.tree)
         self._user: _Roles | None = None
         self._node: tuple[_Roles, AgentRights] | None = None
         if not is_limited(lists, subject):
@@ -106,6 +110,13 @@ class Rights:
 
     def may_write(self, element: etree._Element) -> bool:
         """Return whether the subject may create, change and delete *element*."""
+        if not self._may_write_alone(element):
+            return False
+        # Without this, a role for meta attributes could have root run a health check's command.
+        guard = self._controls.guard_of(element)
+        return guard is None or all(map(self._may_write_alone, guard.iter(etree.Element)))
+
+    def _may_write_alone(self, element: etree._Element) -> bool:
         return self._may(element, _WRITES, lambda agents: agents.may_write(element))
 
     def may_set(self, element: etree._Element, node: str, name: str) -> bool:

@@ -2,7 +2,8 @@
 
 They read the status, and the configuration except access lists, alerts and the parameters of other
 resources. They write node attributes, properties that are not cluster options, some values of their
-own resources, and the bans of those. None of this makes another machine run a program.
+own resources, and the bans of those. None of this makes another machine run a program, or steers
+the failover of another resource (`controls.py`).
 """
 
 from __future__ import annotations
@@ -14,6 +15,7 @@ from typing import Final
 from lxml import etree
 
 from pcsx.cib.checks import PREFIX
+from pcsx.cib.controls import ABOUT_ITSELF, HEALTH, OF_A_NODE, OWN_PREFIX, Controls
 from pcsx.cib.document import Cib
 from pcsx.cib.elements import RESOURCES
 from pcsx.cib.options import CLUSTER
@@ -24,11 +26,6 @@ COMMAND_LINE: Final = frozenset(("options", "run-command"))
 """Attributes of a bundle's engine that agents do not see, because they may have passwords."""
 
 _HIDDEN_SECTIONS: Final = frozenset(("acls", "alerts"))
-_CONTROLS: Final = frozenset(
-    ("standby", "maintenance", "terminate", "shutdown", "resource-discovery-enabled", "site-name")
-)
-"""Node attributes on which the cluster itself acts, besides those that begin with `#`."""
-_OF_A_RESOURCE: Final = re.compile(r"(?:master|fail-count|last-failure)-([^:#]*)")
 _OPTION_NAME: Final = re.compile(r"\w[\w.\-]*")
 """The name of a secret parameter is that of a file on the host, so it must not be a path."""
 _TIES: Final = ("remote-", "container")
@@ -39,7 +36,7 @@ class AgentRights:
     """The rights that *node* has in *cib* for the sake of its agents."""
 
     def __init__(self, cib: Cib, node: AskingNode) -> None:
-        self._tree, self._node = cib.tree, node
+        self._tree, self._node, self._controls = cib.tree, node, Controls(cib.tree)
 
     def may_read(self, element: etree._Element) -> bool:
         """Return whether agents may see *element*."""
@@ -68,7 +65,7 @@ class AgentRights:
         owner, kind = path[-3], path[-2].tag
         match section:
             case "crm_config":
-                return name.replace("_", "-") not in CLUSTER
+                return self._may_set_property(path[-2].get("id", ""), name)
             case "nodes" if kind == "instance_attributes":
                 return self.may_set(owner.get("uname", ""), name)
             case "nodes":
@@ -82,17 +79,31 @@ class AgentRights:
 
         Agents of replicated services set attributes of their peers and of their hosts.
         """
+        if self._controls.is_database(self._controls.owner_of(name)):
+            return False  # its agent runs on cluster nodes only, and a force loses commits
         if node == self._node.name:
-            return True
-        if name in _CONTROLS or name.startswith("#"):
+            return not name.startswith(OWN_PREFIX) or name.startswith(ABOUT_ITSELF)
+        if name.startswith(HEALTH):  # a container may report its own health on its host
+            return name.removeprefix(HEALTH) in self.own
+        if name in OF_A_NODE or name.startswith(("#", OWN_PREFIX)):
             return False
-        about = _OF_A_RESOURCE.match(name)
-        return about is None or about[1] in self.own or about[1] not in self._resources
+        placed = self._controls.placed_by(name)
+        return self._is_unclaimed(name) and (not placed or not self.own.isdisjoint(placed))
+
+    def _may_set_property(self, set_id: str, name: str) -> bool:
+        is_pcsx_state = set_id.startswith(OWN_PREFIX) or name.startswith(OWN_PREFIX)
+        is_option = name.replace("_", "-") in CLUSTER
+        return not is_pcsx_state and not is_option and self._is_unclaimed(name)
+
+    def _is_unclaimed(self, name: str) -> bool:
+        """Return whether *name* is not the score or replication state of another resource."""
+        owner = self._controls.owner_of(name)
+        return not owner or owner in self.own
 
     @cached_property
     def own(self) -> frozenset[str]:
         """Return the ids of the node's primitives and of the resources around them."""
-        found = (self._resources.get(id) for id in self._node.resources)
+        found = (self._controls.resources.get(id) for id in self._node.resources)
         return frozenset(
             str(each.get("id"))
             for primitive in found
@@ -108,7 +119,7 @@ class AgentRights:
         if kind == "utilization" or (kind, name) == ("meta_attributes", "target-role"):
             return True
         is_inside = self._node.is_container and resource.tag == "primitive"
-        is_tie = kind == "meta_attributes" and name.startswith(_TIES)
+        is_tie = kind == "meta_attributes" and name.startswith((*_TIES, OWN_PREFIX))
         return is_inside and not is_tie and bool(_OPTION_NAME.fullmatch(name))
 
     def _is_own_ban(self, constraint: etree._Element) -> bool:
@@ -122,14 +133,7 @@ class AgentRights:
         return "id-ref" in pair.attrib or not ids.isdisjoint(self._referred)
 
     def _is_fence_device(self, primitive: etree._Element) -> bool:
-        templates = self._tree.iterfind("configuration/resources/template")
-        used = (each for each in templates if each.get("id") == primitive.get("template"))
-        return next(used, primitive).get("class") == "stonith"
-
-    @cached_property
-    def _resources(self) -> dict[str, etree._Element]:
-        sections = self._tree.iterfind("configuration/resources")
-        return {each.get("id", ""): each for part in sections for each in part.iter(*RESOURCES)}
+        return self._controls.definition_of(primitive).get("class") == "stonith"
 
     @cached_property
     def _referred(self) -> frozenset[str]:

@@ -9,9 +9,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Final
 
+from pcsx.cib.controls import HEALTH
 from pcsx.cib.transient import PRIVATE
 
-PREFIX: Final = f"{PRIVATE}pcsx-health-"
+PREFIX: Final = PRIVATE + HEALTH
 LINE_MAX: Final = 400
 """Longer lines are cut, in characters."""
 _SEVERITIES: Final = ("warning", "critical")

@@ -1,0 +1,108 @@
+"""Names in the configuration that make root run code or steer a failover, and their owners.
+
+These controls are ordinary meta attributes, properties and node attributes. Access lists would give
+them to any role that may stop a resource or put a node in standby, and to the agents of any remote
+node. So `access.py` and `agent_rights.py` ask here first. docs/SECURITY.md lists each control with
+the right that it needs.
+"""
+
+from __future__ import annotations
+
+import re
+from functools import cached_property
+from typing import Final
+
+from lxml import etree
+
+from pcsx.cib.elements import RESOURCES
+
+OWN_PREFIX: Final = "pcsx-"
+"""The beginning of the names and set ids in which pcsx keeps its own state."""
+OF_A_NODE: Final = frozenset(
+    ("standby", "maintenance", "terminate", "shutdown", "resource-discovery-enabled", "site-name")
+)
+"""Node attributes on which the cluster acts, besides those that begin with `#` or `pcsx-`."""
+HEALTH: Final = "pcsx-health-"
+"""The beginning of the attribute with a resource's line of health."""
+ABOUT_ITSELF: Final = (HEALTH, "pcsx-rolling")
+"""The beginnings of the `pcsx-` attributes that a remote node may set for itself."""
+HARMLESS_META: Final = frozenset(("pcsx-reserve", "pcsx-skip-checks"))
+"""The `pcsx-` meta attributes that run nothing. Any other one, also a future one, is protected."""
+
+_SCORE_OR_FAILURE: Final = re.compile(r"(?:master|fail-count|last-failure)-([^:#]*)")
+_ATTRIBUTE_USES: Final = ("attribute", "score-attribute", "node-attribute", "target-attribute")
+
+
+class Controls:
+    """The controls of the CIB with the root *tree*."""
+
+    def __init__(self, tree: etree._Element) -> None:
+        self._tree = tree
+
+    def guard_of(self, element: etree._Element) -> etree._Element | None:
+        """Return what a subject must be allowed to write as a whole to write *element*, or None."""
+        if element.tag != "nvpair" or (name := element.get("name")) is None:
+            return None
+        pairs, holder, *_ = (*element.iterancestors(), element, element)
+        if pairs.tag == "cluster_property_set" or holder.tag == "node":
+            owner = self.owner_of(name)
+            return self.resources[owner] if self.is_database(owner) else None
+        is_protected = name.startswith(OWN_PREFIX) and name not in HARMLESS_META
+        if pairs.tag != "meta_attributes" or not is_protected:
+            return None
+        if holder.tag == "rsc_defaults":
+            return self._tree.find("configuration/resources")
+        return holder
+
+    def owner_of(self, name: str) -> str:
+        """Return the resource whose state the attribute or property *name* holds, or "".
+
+        Agents of replicated services begin such names with their resource's id: `db-record`,
+        `redis_REPL_INFO`. The longest id counts, so that `db` does not own the names of `db-2`.
+        """
+        if about := _SCORE_OR_FAILURE.match(name):
+            return about[1] if about[1] in self.resources else ""
+        ends = [at for at, character in enumerate(name[:256]) if character in "-_"]
+        owner = next((name[:end] for end in reversed(ends) if name[:end] in self.resources), "")
+        return owner if owner and (self._is_cloned(owner) or self.is_database(owner)) else ""
+
+    def is_database(self, id: str) -> bool:
+        """Return whether *id* uses `ocf:pcsx:postgresql`, whose names decide which data is kept."""
+        if id not in self.resources:
+            return False
+        agent = self.definition_of(self.resources[id])
+        return (agent.get("provider"), agent.get("type")) == ("pcsx", "postgresql")
+
+    def placed_by(self, name: str) -> set[str]:
+        """Return the resources whose constraints test the node attribute *name*.
+
+        An empty id stands for a fencing level, or for a constraint with sets or a pattern.
+        """
+        return self._attribute_users.get(name, set())
+
+    def definition_of(self, primitive: etree._Element) -> etree._Element:
+        """Return the element that names the agent of *primitive*: its template, or itself."""
+        templates = self._tree.iterfind("configuration/resources/template")
+        used = (
+            template for template in templates if template.get("id") == primitive.get("template")
+        )
+        return next(used, primitive)
+
+    @cached_property
+    def resources(self) -> dict[str, etree._Element]:
+        """Return the elements of all resources, by id."""
+        sections = self._tree.iterfind("configuration/resources")
+        return {item.get("id", ""): item for part in sections for item in part.iter(*RESOURCES)}
+
+    def _is_cloned(self, id: str) -> bool:
+        return any(True for _ in self.resources[id].iterancestors("clone", "master", "bundle"))
+
+    @cached_property
+    def _attribute_users(self) -> dict[str, set[str]]:
+        users: dict[str, set[str]] = {}
+        for section in ("constraints", "fencing-topology"):
+            for constraint in self._tree.iterfind(f"configuration/{section}/*"):
+                names = (part.get(use) for part in constraint.iter("*") for use in _ATTRIBUTE_USES)
+                for name in filter(None, names):
+                    users.setdefault(name, set()).add(constraint.get("rsc", ""))
+        return users
