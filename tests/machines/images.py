@@ -39,7 +39,14 @@ printf '#!/bin/sh\\nexit 101\\n' >"$root/usr/sbin/policy-rc.d"
 chmod +x "$root/usr/sbin/policy-rc.d"
 chroot "$root" env DEBIAN_FRONTEND=noninteractive LANG=C.UTF-8 sh -ec '
     apt-get -qq update
-    apt-get -qqy --no-install-recommends install $(printf "%s\\n" "$@" | grep -v ^files:)
+    apt-get -qqy --no-install-recommends install $(printf "%s\\n" "$@" | grep -v :)
+    if older=$(printf "%s\\n" "$@" | grep ^bookworm:); then
+        awk "/^deb /{ \\$3 = \\"bookworm\\"; print; exit }" /etc/apt/sources.list >/tmp/older.list
+        mv /tmp/older.list /etc/apt/sources.list.d/
+        apt-get -qq update
+        apt-get -qqy --no-install-recommends install $(echo "$older" | cut -d: -f2)
+        rm /etc/apt/sources.list.d/older.list
+    fi
     for name in $(printf "%s\\n" "$@" | sed -n s/^files://p); do
         (cd /tmp && apt-get -qq download "$name" && dpkg-deb -x "$name"_*.deb / && rm "$name"_*.deb)
     done
@@ -49,6 +56,7 @@ chroot "$root" env DEBIAN_FRONTEND=noninteractive LANG=C.UTF-8 sh -ec '
 """Installs packages in the directory `$root`, and starts no service.
 
 Of `files:NAME` only the files are unpacked, without dependencies that would bring Pacemaker.
+`bookworm:NAME` is a package of Debian 12, such as one that an upgrade to Debian 13 leaves behind.
 """
 
 
