@@ -35,6 +35,11 @@ from tests.recorded import RECORDED
 FOLDERS: Final = {"scheduler": SCHEDULER_CASES, "scheduler-more": RECORDED / "scheduler-more"}
 BASELINE: Final = Path(__file__).parent / "baseline.json"
 GRADES: Final = ("transition", "summary", "scores")
+DELIBERATE: Final = {
+    "combined-colocations-1": "Pacemaker counts one colocation twice and drops another",
+    "combined-colocations-2": "Pacemaker drops colocations, a mandatory one among them",
+}
+"""Cases in which Pacemaker's recorded decision is wrong. docs/SCHEDULER.md lists them too."""
 _NO_SCHEMA: Final = (
     'Schema validation of configuration is disabled (support for validate-with set to "none" is '
     "deprecated and will be removed in a future release)"
@@ -171,7 +176,8 @@ def main() -> int:
     for case in chosen:
         failed, text = results[case["name"]]
         if failed:
-            by_group[case["group"]].append(f"{case['name']:42} {' '.join(failed)}")
+            group = "deliberate differences" if case["name"] in DELIBERATE else case["group"]
+            by_group[group].append(f"{case['name']:42} {' '.join(failed)}")
             if options.diff:
                 print(f"== {case['name']}: {case['title']}\n{text}")
     for group, lines in sorted(by_group.items()):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from pathlib import Path
 
 import pytest
 
@@ -16,3 +17,10 @@ from tests.pe import grade
 def test_no_golden_case_that_passed_is_lost(folder: str) -> None:
     results = grade.judge_all(grade.cases(folder), jobs=min(2, os.cpu_count() or 1))
     assert results and grade.lost(results) == []
+    still_equal = [name for name in grade.DELIBERATE if name in results and not results[name][0]]
+    assert still_equal == []
+
+
+def test_deliberate_differences_are_documented() -> None:
+    manual = (Path(__file__).parents[2] / "docs" / "SCHEDULER.md").read_text(encoding="utf-8")
+    assert [name for name in grade.DELIBERATE if name not in manual] == []

@@ -62,8 +62,8 @@ def _insert_with_this(found: list[Colocation], more: Iterable[Colocation]) -> No
 def _combined(sources: _Sources, insert: Callable[..., None]) -> list[Colocation]:
     """Return the colocations of all *sources* in one list.
 
-    The first list that is not empty is taken as it is. For a later list of N colocations, Pacemaker
-    inserts its first colocation N times, and none of the others. So does this function.
+    Pacemaker 3.0 inserts the first colocation of a later list N times and drops the others, which
+    breaks mandatory colocations. Here each one counts once.
     """
     lists, single = sources
     lists = [own for own in lists if own]
@@ -71,7 +71,7 @@ def _combined(sources: _Sources, insert: Callable[..., None]) -> list[Colocation
         return lists[0]
     found = list(lists[0]) if lists else []
     for own in lists[1:]:
-        insert(found, own[:1] * len(own))
+        insert(found, own)
     insert(found, single)
     return found
 
