@@ -325,15 +325,19 @@ def pcsd(run: Run, words: list[str]) -> None:
 def wait(run: Run, words: list[str]) -> None:
     """Wait until the cluster has finished all actions that its configuration asks for.
 
+    A node without quorum waits for it. If there is still none after TIME, the exit status is 7.
+
     \b
     Example:
         pcsx status wait 60
     """
+    from pcsx.shell.quorate_wait import wait_until_quorate_and_idle
+
     limit_ms = parse_duration_ms(words[0]) if words else 0
     if limit_ms is None:
         raise args.misused(run.usage)
     run.live_only("it waits for the cluster")
-    run.settle(limit_ms / 1000)
+    wait_until_quorate_and_idle(run, limit_ms / 1000)
 
 
 @command.verb(

@@ -15,7 +15,7 @@ from pcsx.cib.replica import Change
 from pcsx.cib.status import bare
 from pcsx.client import Client
 from pcsx.errors import Failed, NoQuorum, TimedOut
-from pcsx.protocol import Changes, Commit, GetCib, QuorumInfo, Request, WaitIdle
+from pcsx.protocol import Changes, Commit, GetCib, GetStatus, QuorumInfo, Request, WaitIdle
 
 Progress = Callable[[dict[str, Any]], None]
 
@@ -25,6 +25,12 @@ LOOK_S: Final = 5.0
 FAILURES_MAX: Final = 3
 ELECTION_S: Final = 10.0
 """Longest wait of a change for a leader while the votes are enough for one, in seconds."""
+
+
+def missing_quorum(call: Callable[[Request], dict[str, Any]]) -> str:
+    """Return why the node that answers *call* has no quorum; empty if it has quorum."""
+    cluster = call(GetStatus())["cluster"]
+    return "" if cluster["quorate"] else cluster["quorum_reason"] or "too few nodes are online"
 
 
 def fail_counts(cib: Cib) -> dict[str, int]:
@@ -162,6 +168,9 @@ class LiveSource:
                     raise Failed(text, f"pcsx why --failed {name}")
             if not answer["in_charge"]:
                 time.sleep(0.1)
+        if not waits_for and (reason := missing_quorum(self.call)):
+            hint = "pcsx status shows which nodes are missing."
+            raise TimedOut(f"this node has no quorum ({reason})", wait_s, hint)
         what = f"the cluster is {waits_for}" if waits_for else "the cluster is still busy"
         raise TimedOut(what, wait_s, "The cluster continues: pcsx status shows the progress.")
 
