@@ -9,6 +9,7 @@ from collections.abc import Callable
 from typing import Final
 
 from .cluster import Cluster
+from .founding import check_node, found
 from .parameters import (
     FAILED,
     FAILED_PROMOTED,
@@ -45,8 +46,6 @@ class Agent:
 
     def validate(self) -> int:
         """Check the parameters, and that the server could start on this node."""
-        from .founding import check_node
-
         self.parameters.check()
         try:
             record = self.cluster.record()
@@ -57,8 +56,6 @@ class Agent:
 
     def start(self) -> int:
         """Start as a replica. An empty directory gets the first database, or waits for one."""
-        from .founding import check_node, found
-
         server, parameters = self.server, self.parameters
         parameters.check()
         if self._is_primary():

@@ -5,13 +5,13 @@ from __future__ import annotations
 import os
 import re
 import shutil
-import socket
 from typing import Final
 
 from .cluster import Cluster
-from .parameters import NOT_INSTALLED, ROLE, VERSION_MIN, ActionFailed, given, read
+from .parameters import NOT_INSTALLED, ROLE, VERSION_MIN, ActionFailed, as_caller, given, read
+from .role import create_role
 from .rules import NOBODY, DatabaseRecord
-from .server import LocalServer, literal, sync
+from .server import LocalServer, sync
 
 ACCESS: Final = (
     f"host replication {ROLE} all scram-sha-256",
@@ -19,20 +19,6 @@ ACCESS: Final = (
 )
 """The lines of pg_hba.conf that the servers need."""
 _CLIENTS: Final = "host all all samenet scram-sha-256"
-
-_READS_FILES: Final = (
-    "pg_ls_dir(text, boolean, boolean)", "pg_stat_file(text, boolean)",
-    "pg_read_binary_file(text)", "pg_read_binary_file(text, bigint, bigint, boolean)",
-)  # fmt: skip
-"""The functions that pg_rewind calls."""
-_ROLE: Final = (
-    "SET log_statement = none",
-    "SET log_min_error_statement = panic",
-    f"DO $$BEGIN CREATE ROLE {ROLE}; EXCEPTION WHEN duplicate_object THEN END$$",
-    f"ALTER ROLE {ROLE} LOGIN REPLICATION PASSWORD {{password}}",
-    f"GRANT pg_monitor, pg_checkpoint TO {ROLE}",
-    f"GRANT EXECUTE ON FUNCTION {', '.join(_READS_FILES)} TO {ROLE}",
-)
 
 
 def check_node(server: LocalServer, cluster: Cluster, record: DatabaseRecord | None) -> None:
@@ -84,6 +70,9 @@ def _check_data(server: LocalServer, cluster: Cluster, record: DatabaseRecord | 
 
 
 def _is_taken(port: int) -> bool:
+    with as_caller():  # imported late, because it would slow every monitor
+        import socket
+
     with socket.socket() as test:
         test.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         try:
@@ -101,9 +90,7 @@ def found(server: LocalServer, cluster: Cluster) -> None:
     if server.is_blank():
         _initialise(server)
     server.configure()
-    commands = "\n".join(_ROLE).format(password=literal(parameters.password))
-    options = ("-D", server.data, f"--config-file={server.settings}", "--exit-on-error=on")
-    server.run("postgres", "--single", *options, "postgres", text=f"{commands}\n")
+    create_role(server)
     cluster.store(
         DatabaseRecord(server.system(), parameters.node, NOBODY, parameters.mode == "async")
     )

@@ -7,9 +7,9 @@ import time
 from collections.abc import Iterable, Mapping
 from typing import Final
 
-from . import rules
+from . import role, rules
 from .cluster import Cluster
-from .parameters import ROLE, ActionFailed, write
+from .parameters import ActionFailed, write
 from .peers import PeerServers
 from .replica import Candidacy, ReplicaRole, Report
 from .rules import NOBODY, DatabaseRecord, Nodes, Standing
@@ -28,9 +28,6 @@ SELECT current_setting('synchronous_standby_names'), pg_walfile_name(pg_current_
     pg_current_wal_flush_lsn(), current_setting('synchronous_commit');
 SELECT application_name, sync_state, flush_lsn FROM pg_stat_replication
 WHERE state = 'streaming' AND flush_lsn IS NOT NULL OR sync_state <> 'async'"""
-_ROLE: Final = f"""
-SET log_statement = none; SET log_min_error_statement = panic; SET log_min_duration_statement = -1;
-SET synchronous_commit = local; ALTER ROLE {ROLE} PASSWORD {{password}};"""
 
 
 class Senders:
@@ -133,7 +130,7 @@ class PrimaryRole:
 
     def set_password(self) -> None:
         """Give the role of the replication the configured password."""
-        self._server.sql(_ROLE.format(password=literal(self._parameters.password)))
+        role.set_password(self._server)
         write(f"{self._server.own}/password-set", "")
 
     def drop_senders(self, nodes: Iterable[str]) -> None:

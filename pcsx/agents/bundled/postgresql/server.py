@@ -20,6 +20,20 @@ OPEN_S: Final = 10
 NO_SOURCE: Final = "host=/no-primary"
 """A replica without a source still tries to connect, which shows that it has read its own log."""
 
+SESSION_SETTINGS: Final = (
+    # Without this, a user's function or operator in `public` could run as the superuser.
+    "search_path=pg_catalog,pg_temp",
+    # Limits that are set for the database's clients must not fail the agent's statements.
+    "statement_timeout=0", "lock_timeout=0", "idle_session_timeout=0",
+    "default_transaction_read_only=off", "default_transaction_isolation=read\\ committed",
+    "standard_conforming_strings=on", "role=none",
+)  # fmt: skip
+"""Settings of the agent's sessions. They override those of files, databases and roles."""
+_SUPERUSER_SETTINGS: Final = (
+    *SESSION_SETTINGS, "session_preload_libraries=", "local_preload_libraries=",
+    "log_transaction_sample_rate=0",
+)  # fmt: skip
+
 _SETTINGS: Final = """\
 # Written by pcsx at each start. Make your settings in the file that is included below.
 listen_addresses = '*'
@@ -77,9 +91,14 @@ class LocalServer:
     def __init__(self, parameters: Parameters) -> None:
         self.parameters, self.data, self.own = parameters, parameters.data, parameters.own
         self.settings = f"{self.own}/postgresql.conf"
-        self.environment = {
+        self._server_environment = {
             "PATH": os.environ.get("PATH", os.defpath), "HOME": parameters.account.pw_dir,
-            "LC_MESSAGES": "C", "PGAPPNAME": "pcsx", "PGPASSFILE": f"{self.own}/password",
+            "LC_MESSAGES": "C",
+        }  # fmt: skip
+        # The server must not inherit these: dblink and subscriptions would connect with them.
+        self.environment = self._server_environment | {
+            "PGAPPNAME": "pcsx", "PGPASSFILE": f"{self.own}/password",
+            "PGOPTIONS": _options(SESSION_SETTINGS),
         }  # fmt: skip
 
     # --- programs ---------------------------------------------------------------------------------
@@ -105,11 +124,20 @@ class LocalServer:
         lines = read(f"{self.data}/postmaster.pid").split("\n")
         if len(lines) < 5 or not lines[4]:
             raise ActionFailed("the server does not listen at a local socket")
-        return f"host={quoted(lines[4])} port={quoted(lines[3])} dbname=postgres"
+        options = quoted(_options(_SUPERUSER_SETTINGS))
+        return f"host={quoted(lines[4])} port={quoted(lines[3])} dbname=postgres options={options}"
 
     def sql(self, text: str) -> list[list[str]]:
         """Run SQL as the superuser; return the rows."""
         return rows_of(output_of(self.begin_sql(self.connection()), text))
+
+    def run_single_user(self, statements: Sequence[str]) -> None:
+        """Run *statements* as the superuser while the server is stopped."""
+        options = ["--" + setting.replace("\\", "") for setting in _SUPERUSER_SETTINGS]
+        self.run(
+            "postgres", "--single", "-D", self.data, f"--config-file={self.settings}",
+            "--exit-on-error=on", *options, "postgres", text="\n".join([*statements, ""]),
+        )  # fmt: skip
 
     # --- the directory ----------------------------------------------------------------------------
 
@@ -225,7 +253,7 @@ class LocalServer:
         with open(f"{self.own}/start.log", "w") as log:
             child = subprocess.Popen(
                 [self.parameters.program("postgres"), *words],
-                env=self.environment, cwd=self.data, start_new_session=True,
+                env=self._server_environment, cwd=self.data, start_new_session=True,
                 stdin=subprocess.DEVNULL, stdout=log, stderr=log,
             )  # fmt: skip
         wait(lambda: child.poll() is not None or self.postmaster(), self.parameters.timeout_s)
@@ -266,6 +294,10 @@ class LocalServer:
                 before = re.search(r"LOG: +(.+ line \d+.*|could not .+)", lines[index - 1])
                 return f"{before[1]}; {found[1]}" if before else found[1]
         return f"see its log in {self.own}"
+
+
+def _options(settings: Sequence[str]) -> str:
+    return " ".join(f"-c {setting}" for setting in settings)
 
 
 def output_of(process: subprocess.Popen[str], text: str = "") -> str:
