@@ -1,4 +1,4 @@
-"""Parameters of fence devices: which nodes they reach, by which plug, and after which delay.
+"""Parameters of fence devices: the plug of each node, delays and limits.
 
 These are Pacemaker's `pcmk_*` parameters, which are for the fencer and not for the agent.
 """
@@ -8,52 +8,21 @@ from __future__ import annotations
 import hashlib
 import re
 import sys
-from typing import Final
 
+from pcsx.cib.fence_reach import SEPARATORS, host_map
 from pcsx.cib.fencing import Device
 from pcsx.values import parse_count, parse_duration_ms
-
-_SEPARATORS: Final = re.compile(r"[\s,;]+")
 
 
 def names_in(output: bytes) -> frozenset[str]:
     """Return all names in the output of `list`: plugs and aliases, without their states."""
-    words = _SEPARATORS.split(output.decode("utf-8", "replace"))
+    words = SEPARATORS.split(output.decode("utf-8", "replace"))
     return frozenset(word for word in words if word and word.lower() not in ("on", "off"))
-
-
-def static_names(device: Device) -> frozenset[str]:
-    """Return the nodes in `pcmk_host_list` and `pcmk_host_map`."""
-    listed = _SEPARATORS.split(device.param("pcmk_host_list"))
-    return frozenset(name for name in listed if name) | host_map(device).keys()
 
 
 def plug_of(device: Device, target: str) -> str:
     """Return the plug of *target* at *device*: from the host map, or else its own name."""
     return host_map(device).get(target, target) if target else ""
-
-
-def host_map(device: Device) -> dict[str, str]:
-    """Return the plug of each node in `pcmk_host_map`, such as `node:plug;node:plug,plug`.
-
-    A backslash makes the next character an ordinary one.
-    """
-    found: dict[str, str] = {}
-    name: str | None = None
-    word = ""
-    text = iter(device.param("pcmk_host_map") + ";")
-    for char in text:
-        if char == "\\":
-            word += next(text, "")
-        elif char in ":=" and name is None:
-            name, word = word, ""
-        elif char in "; \t\n":
-            if name and word:
-                found[name] = word
-            name, word = None, ""
-        else:
-            word += char
-    return found
 
 
 def drawn_delay_ms(device: Device, target: str, *, case: int, node: str) -> int:

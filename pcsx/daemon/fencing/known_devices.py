@@ -15,10 +15,11 @@ from pcsx.agents.bundled import FENCE_AGENTS
 from pcsx.agents.outcome import INSTALLED
 from pcsx.agents.types import OperationStatus
 from pcsx.cib.evaluate import duration_ms_of
+from pcsx.cib.fence_reach import configured_host_check, is_configured_for
 from pcsx.cib.fencing import Device, Devices
 from pcsx.cib.unsupported_agents import NO_READER, UnusableDevice, cannot_fence
 from pcsx.daemon.effects import Spawn
-from pcsx.daemon.fencing.device_params import names_in, plug_of, static_names
+from pcsx.daemon.fencing.device_params import names_in, plug_of
 from pcsx.daemon.state.sbd_readers import SbdReaders
 from pcsx.fence_kinds import is_plugin
 from pcsx.lean import dataclass
@@ -237,9 +238,9 @@ class KnownDevices:
         """
         if (self.host.node if node is None else node) in device.banned:
             return False
+        if (configured := is_configured_for(device, target)) is not None:
+            return configured
         match self._check_of(device):
-            case "static-list":
-                return target in static_names(device)
             case "none":
                 return True
             case "dynamic-list":
@@ -261,12 +262,8 @@ class KnownDevices:
         A device that takes no plug and has no list of nodes could fence any node, so it counts as
         reaching none (`nobody`). If its metadata is unknown, only its own list is used.
         """
-        if configured := device.param("pcmk_host_check"):
+        if configured := configured_host_check(device):
             return configured
-        if device.param("pcmk_host_list") or device.param("pcmk_host_map"):
-            return "static-list"
-        if device.is_sbd:
-            return "none"  # its agent looks for the target's slot
         metadata = self.metadata_of(device.id)
         if metadata is None:
             return "dynamic-list"

@@ -9,13 +9,13 @@ import json
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any
 
+from pcsx.cib.fence_reach import is_configured_for
 from pcsx.cib.fencing import Device, Devices
 from pcsx.cib.remote import NodeKind
 from pcsx.daemon.controller.controller import Controller
 from pcsx.daemon.controller.scheduler_faults import scheduler_fault_of
 from pcsx.daemon.executor.local_node import TOOLS
 from pcsx.daemon.fencing.case_json import fencing_of
-from pcsx.daemon.fencing.device_params import static_names
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.ledger import Fencing
 from pcsx.daemon.state.node_states import ALERT_FAULTS, FENCE_FAULTS, LOG
@@ -106,13 +106,7 @@ def _waiting_bundles(cluster_state: ClusterState) -> Iterator[str]:
 
 def covering(name: str, devices: Devices) -> list[Device]:
     """Return the fence devices that may cover the node *name*, according to the configuration."""
-    return [
-        device
-        for device in devices.devices
-        if not (listed := static_names(device))
-        or name in listed
-        or device.param("pcmk_host_check") in ("none", "dynamic-list", "status")
-    ]
+    return [device for device in devices.devices if is_configured_for(device, name) is not False]
 
 
 def recovery_of(

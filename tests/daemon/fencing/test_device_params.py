@@ -6,15 +6,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from pcsx.cib.fence_reach import host_map, static_names
 from pcsx.cib.fencing import Device
-from pcsx.daemon.fencing.device_params import (
-    delay_max_ms,
-    drawn_delay_ms,
-    host_map,
-    names_in,
-    plug_of,
-    static_names,
-)
+from pcsx.daemon.fencing.device_params import delay_max_ms, drawn_delay_ms, names_in, plug_of
 
 
 def device(**params: str) -> Device:

@@ -74,6 +74,21 @@ def test_a_bad_level_or_device_is_refused(shell: Shell, line: str, text: str) ->
     assert (ran.status, text in ran.err) == (1, True)
 
 
+@pytest.mark.parametrize(
+    ("target", "before", "warning"),
+    [
+        ("n2", (), ""),
+        ("n1", (), "cannot fence n1, because the device f is for other nodes"),
+        ("regexp%n[12]", (), "cannot fence n1, because"),
+        ("n2", ("stonith disable f",), "cannot fence n2, because the device f is disabled"),
+    ],
+)
+def test_level_add_warns_of_a_device_that_cannot_fence_the_target(shell, target, before, warning):
+    shell.must(f"{DEVICE} pcmk_host_list=n2", *before)
+    ran = shell(f"stonith level add 1 {target} f")
+    assert ran.status == 0 and warning in ran.err and bool(ran.err) == bool(warning)
+
+
 def test_levels_are_shown_by_target(shell: Shell) -> None:
     shell.must(DEVICE, "stonith level add 2 n1 f", "stonith level add 1 regexp%n.* f")
     assert shell("stonith level").out == (

@@ -4,13 +4,17 @@ from __future__ import annotations
 
 import json
 from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
 
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import levels, read
 from pcsx.cib.edit.levels import LevelTarget
+from pcsx.cib.fence_reach import is_configured_for
+from pcsx.cib.fencing import DeviceLevel, devices_of
 from pcsx.errors import Failed, Finding, Refused
 from pcsx.shell.core import args
 from pcsx.shell.core.args import wrong_words
+from pcsx.shell.core.called import is_called
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import IGNORED, CommandGroup
 from pcsx.shell.output.levels import level_commands, level_lines, levels_object
@@ -70,7 +74,10 @@ def add(run: Run, words: list[str]) -> None:
     id = named[-1].removeprefix("id=") if named else ""
     if not devices:
         raise args.misused(run.usage)
-    run.judge(_faults(run.cib(), target, devices))
+    findings = [*_faults(run.cib(), target, devices)]
+    if not is_called("pcs"):  # its callers parse the output
+        findings += _useless_devices(run.cib(), target, devices)
+    run.judge(findings)
     run.change(lambda base: levels.add(base, index, target, devices, id=id))
 
 
@@ -100,6 +107,28 @@ def _faults(cib: Cib, target: LevelTarget, devices: Sequence[str]) -> Iterator[F
             f"Node '{target.node}' does not appear to exist in configuration",
             force="no-such-node",
         )
+
+
+def _useless_devices(cib: Cib, target: LevelTarget, ids: Sequence[str]) -> Iterator[Finding]:
+    """Warn of each device in *ids* that would make a level for *target* fail."""
+    level = DeviceLevel(
+        1, tuple(ids), target.node, target.pattern, (target.attribute, target.value)
+    )
+    configured, names = replace(devices_of(cib), levels=(level,)), read.node_names(cib)
+    targets = [name for name in names if configured.levels_for(name)]
+    for id in dict.fromkeys(id for id in ids if id in read.fence_devices(cib)):
+        device = configured.get(id)
+        if device is None:
+            missed, why = targets, "is disabled or cannot be run"
+        elif missed := [name for name in targets if is_configured_for(device, name) is False]:
+            why = "is for other nodes. Check its pcmk_host_list and pcmk_host_map"
+        else:
+            usable_from = {*names} - {*device.banned}
+            missed = [name for name in targets if device.banned and usable_from <= {name}]
+            why = "is banned from all other nodes"
+        if missed:
+            text = f"This level cannot fence {', '.join(missed)}, because the device {id} {why}"
+            yield Finding.warning("cannot-fence", id, text)
 
 
 def delete(run: Run, words: list[str]) -> None:

@@ -1,0 +1,63 @@
+"""Which nodes a fence device can fence according to its configuration.
+
+The fencer, failover readiness and `stonith level add` all use this rule.
+"""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+from pcsx.cib.fencing import Device
+
+SEPARATORS: Final = re.compile(r"[\s,;]+")
+
+
+def configured_host_check(device: Device) -> str:
+    """Return the `pcmk_host_check` that the parameters imply; empty if the metadata decides."""
+    if configured := device.param("pcmk_host_check"):
+        return configured
+    if device.param("pcmk_host_list") or device.param("pcmk_host_map"):
+        return "static-list"
+    return "none" if device.is_sbd else ""  # the agent of sbd looks for the target's slot
+
+
+def is_configured_for(device: Device, target: str) -> bool | None:
+    """Return whether *device* can fence *target*; None if only the device itself knows."""
+    match configured_host_check(device):
+        case "static-list":
+            return target in static_names(device)
+        case "none":
+            return True
+        case "" | "dynamic-list" | "status":
+            return None
+    return False
+
+
+def static_names(device: Device) -> frozenset[str]:
+    """Return the nodes in `pcmk_host_list` and `pcmk_host_map`."""
+    listed = SEPARATORS.split(device.param("pcmk_host_list"))
+    return frozenset(name for name in listed if name) | host_map(device).keys()
+
+
+def host_map(device: Device) -> dict[str, str]:
+    """Return the plug of each node in `pcmk_host_map`, such as `node:plug;node:plug,plug`.
+
+    A backslash makes the next character an ordinary one.
+    """
+    found: dict[str, str] = {}
+    name: str | None = None
+    word = ""
+    text = iter(device.param("pcmk_host_map") + ";")
+    for char in text:
+        if char == "\\":
+            word += next(text, "")
+        elif char in ":=" and name is None:
+            name, word = word, ""
+        elif char in "; \t\n":
+            if name and word:
+                found[name] = word
+            name, word = None, ""
+        else:
+            word += char
+    return found
