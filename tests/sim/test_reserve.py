@@ -184,4 +184,4 @@ def test_a_link_that_begins_to_lose_large_packets_is_named():
     made.network.narrow.add(frozenset((1, 2)))
     made.run(36_000)
     made.look()
-    assert "Link 0 from n1 to n2 has begun to lose large" in texts(reserve_of(made.facts(3)))[0]
+    assert "Link 0 from n1 to n2 drops large packets" in texts(reserve_of(made.facts(3)))[0]

@@ -346,6 +346,10 @@ class _Loop:
         stats = json.loads(frame.text)
         stats["io"] = dict(sorted(self._failed.items()))
         stats["io"]["brain.dropped"] = self._brain.dropped
+        for peer in stats.get("peers", {}).values():
+            for number, link in enumerate(peer["links"]):
+                if bound := self._links.get(number):
+                    link["route_size"] = bound.route_size(link["address"].partition(" ")[0])
         return HeartStats(json.dumps(stats, separators=(",", ":")).encode())
 
     # --- links --------------------------------------------------------------------------------

@@ -30,8 +30,10 @@ _SO_RCVBUFFORCE: Final = 33
 _SO_TIMESTAMPNS: Final = 35
 _SO_ATTACH_REUSEPORT_CBPF: Final = 51
 _IP_MTU_DISCOVER: Final = 10
+_IP_MTU: Final = 14
 _IP_FREEBIND: Final = 15
 _IPV6_MTU_DISCOVER: Final = 23
+_IPV6_MTU: Final = 24
 _IPV6_FREEBIND: Final = 78
 _PMTUDISC_PROBE: Final = 3
 _UDP_SEGMENT: Final = 103
@@ -101,6 +103,23 @@ class BoundLink:
     def send(self, data: bytes, to: Address) -> None:
         """Send one datagram; raise `OSError` if that fails."""
         send_all(self.socket, (data,), to)
+
+    def route_size(self, host: str) -> int | None:
+        """Return the largest datagram that the kernel's route to *host* carries; None if unknown.
+
+        This is the MTU of the interface, or a smaller one that a router has reported, less the
+        headers. No packet is sent.
+        """
+        is_ipv6 = self.socket.family == socket.AF_INET6
+        try:
+            with socket.socket(self.socket.family, socket.SOCK_DGRAM) as route:
+                route.bind(_place(Address(self.address.host, 0)))
+                route.connect((host.partition("%")[0], self.address.port))
+                if is_ipv6:
+                    return route.getsockopt(socket.IPPROTO_IPV6, _IPV6_MTU) - 48
+                return route.getsockopt(socket.IPPROTO_IP, _IP_MTU) - 28
+        except OSError:
+            return None
 
     def close(self) -> None:
         """Close the sockets."""

@@ -1,4 +1,4 @@
-"""Notices this node's faults that break nothing yet: dead links, the witness, the state disk."""
+"""Notices this node's faults that break nothing yet: bad links, the witness, the state disk."""
 
 from __future__ import annotations
 
@@ -6,13 +6,13 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from pcsx.daemon.effects import Effect, SendToHeart
+from pcsx.daemon.member.link_quality import LinkQuality
 from pcsx.daemon.member.own_report import OwnReport
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.reserve_reports import OWN_FAULTS, encoded
 from pcsx.ring.port import Note, Priority
 from pcsx.ring.ring import Ring
 from pcsx.ring.transport.frames import AskStats
-from pcsx.ring.transport.packets import PACKET_SIZES
 from pcsx.values import Now
 
 LASTS_MS: Final = 4000
@@ -29,39 +29,37 @@ class OwnFaults:
         self._cluster_state, self._ring, self._own_report = cluster_state, ring, own_report
         self._since_ms: dict[_Fault, int] = {}
         self._reported: list[_Fault] = []
-        self._wide: set[tuple[int, int, str]] = set()
-        """The peer, its boot and the address of each link that has carried large packets."""
+        self._qualities: dict[tuple[int, int, str], LinkQuality] = {}
+        """The links that are up, by the peer, its boot and its address."""
 
     def look(self, now: Now) -> list[Effect]:
         """Look at the witness, and ask the heart about the links. Called every few seconds."""
         state, log = self._cluster_state, self._ring.log
         is_away = log.voters.has_witness and not log.witness_reachable
         effects = self._see("witness", [("", 0)] * is_away, now)
-        if len(state.config.node(state.me).addresses) > 1:
+        if len(state.members) > 1:
             return [*effects, SendToHeart(AskStats())]
         return effects + self.links_counted({}, now)
 
     def links_counted(self, stats: Mapping[str, Any], now: Now) -> list[Effect]:
-        """Find the links to members in the heart's *stats* that are down, or lose large packets."""
+        """Find the links to members in the heart's *stats* that are down, lossy, or too narrow."""
         state, peers = self._cluster_state, stats.get("peers", {})
-        dead, narrow, wide = [], [], set()
+        timers, known, self._qualities = state.config.timers, self._qualities, {}
+        dead, narrow, lossy = [], [], []
         for id in filter(state.is_online, state.members):
             links = peers.get(str(id), {}).get("links", ())
-            for number, link in enumerate(links if len(links) > 1 else ()):
-                path, silent_ms = (id, state.newest_boot(id), link["address"]), link["silent_ms"]
-                if link["size"] > PACKET_SIZES[0] or path in self._wide:
-                    wide.add(path)
-                if (
-                    silent_ms is None
-                    or silent_ms > state.config.timers.down_ms
-                    or not link["reaches"]
-                ):
-                    dead.append((state.name_of(id), number))
-                    wide.discard(path)
-                elif path in wide and link["size"] == PACKET_SIZES[0]:
-                    narrow.append((state.name_of(id), number))
-        self._wide = wide
-        return [*self._see("links", dead, now), *self._see("narrow", narrow, now)]
+            for number, link in enumerate(links):
+                fault, silent_ms = (state.name_of(id), number), link["silent_ms"]
+                if silent_ms is None or silent_ms > timers.down_ms or not link["reaches"]:
+                    dead += [fault] * (len(links) > 1)  # the loss of the only link is the node's
+                    continue
+                path = (id, state.newest_boot(id), link["address"])
+                quality = self._qualities[path] = known.get(path) or LinkQuality()
+                quality.observe(link, timers, now.ms)
+                narrow += [fault] * quality.drops_large_packets
+                lossy += [fault] * quality.is_lossy
+        faults = {"links": dead, "narrow": narrow, "lossy": lossy}
+        return [effect for key in faults for effect in self._see(key, faults[key], now)]
 
     def disk_seen(self, fault: str, now: Now) -> list[Effect]:
         """Note whether the state directory is `full` or `gone`."""
@@ -79,6 +77,7 @@ class OwnFaults:
         report = {
             "links": [[peer, number] for kind, peer, number in lasting if kind == "links"],
             "narrow": [[peer, number] for kind, peer, number in lasting if kind == "narrow"],
+            "lossy": [[peer, number] for kind, peer, number in lasting if kind == "lossy"],
             "witness": any(kind == "witness" for kind, _, _ in lasting),
             "disk": next((word for kind, word, _ in lasting if kind == "disk"), ""),
         }
@@ -98,6 +97,7 @@ def _note(fault: _Fault, *, has_begun: bool) -> Note | None:
         "disk": f"the state directory is {word}",
         "links": f"link {number} to {word} is down",
         "narrow": f"link {number} to {word} is losing large packets",
+        "lossy": f"link {number} from {word} is losing packets",
     }[kind]
     if has_begun:
         return Note("node", text, Priority.WARNING)

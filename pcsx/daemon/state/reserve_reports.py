@@ -43,8 +43,11 @@ _FORMS: Final[dict[str, Any]] = {
     },
     READINESS: {"basis": str, "validated": [str], "files": {str: {str: str}}}
     | {kind: {str: str} for kind in KINDS},
-    OWN_FAULTS: {"links": [(str, int)], "narrow": [(str, int)], "witness": bool, "disk": str},
+    OWN_FAULTS: {"witness": bool, "disk": str}
+    | {kind: [(str, int)] for kind in ("links", "narrow", "lossy")},
 }
+_ADDED_KEYS: Final[dict[str, dict[str, Any]]] = {OWN_FAULTS: {"lossy": []}}
+"""Defaults for the keys that the reports of release 0.3 lack."""
 
 
 def encoded(report: Mapping[str, Any]) -> str:
@@ -61,7 +64,7 @@ def report_of(cluster_state: ClusterState, node: int, name: str) -> dict[str, An
 @lru_cache(maxsize=256)
 def _decoded(name: str, text: str) -> dict[str, Any] | None:
     try:
-        report = json_object(text)
+        report = _ADDED_KEYS.get(name, {}) | json_object(text)
     except ValueError:
         return None
     return report if _has_form(report, _FORMS[name]) else None

@@ -1,8 +1,8 @@
 """Problems that break nothing yet, and turn the next ordinary event into an outage.
 
 Each member reports its own: `links` (peer and number of each dead link), `narrow` (the same for
-links that lose large packets), `witness` (true if it does not answer) and `disk` (a key of
-`_DISKS`). The failure detector adds `slow`.
+links that drop large packets), `lossy` (for links that lose heartbeats), `witness` (true if it does
+not answer) and `disk` (a key of `_DISKS`). The failure detector adds `slow`.
 """
 
 from __future__ import annotations
@@ -28,6 +28,13 @@ _DISKS: Final = {
         "pcsx cluster node remove {name}",
     ),
 }
+_LOSSY: Final = (
+    "is losing packets, which can stall changes and get a node fenced. Check its cables, switch "
+    "ports and the members of its bond"
+)
+_NARROW: Final = (
+    "drops large packets. Set the same MTU on these nodes and on every switch port between them"
+)
 
 
 def silent_problems(faults: Faults) -> Iterator[dict[str, str]]:
@@ -42,7 +49,8 @@ def silent_problems(faults: Faults) -> Iterator[dict[str, str]]:
         text = f"The witness does not answer {listed(names)}. Start it, or repair its network"
         yield warning(text, "pcsx quorum witness status")
     yield from _bad_links(faults, "links", "is down. Check its cable, switch and firewall")
-    yield from _bad_links(faults, "narrow", "has begun to lose large packets. Check its MTU")
+    yield from _bad_links(faults, "lossy", _LOSSY)
+    yield from _bad_links(faults, "narrow", _NARROW)
 
 
 def _bad_links(faults: Faults, key: str, fault: str) -> Iterator[dict[str, str]]:

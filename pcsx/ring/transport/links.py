@@ -30,9 +30,9 @@ class Link:
     """One network path to a peer."""
 
     __slots__ = (
-        "address", "echo_at_ms", "echo_ms", "former", "former_left", "heard_ms", "index",
-        "loss", "number", "priority", "reaches", "received_bytes", "rtt_ms8", "sent_bytes", "size",
-        "size_heard", "size_heard_ms",
+        "address", "beats_expected", "beats_received", "echo_at_ms", "echo_ms", "former",
+        "former_left", "heard_ms", "index", "loss", "number", "priority", "reaches",
+        "received_bytes", "rtt_ms8", "sent_bytes", "size", "size_heard", "size_heard_ms",
     )  # fmt: skip
 
     def __init__(self, index: int, address: Address, priority: int) -> None:
@@ -54,6 +54,8 @@ class Link:
         """Whether the peer hears this node on the link."""
         self.number = 0
         """Number of the last heartbeat that came."""
+        self.beats_expected = self.beats_received = 0
+        """Heartbeats that the peer has sent, by their numbers, and those that have arrived."""
         self.loss = 0
         """Loss on the way here: a moving average, 65536 is everything."""
         self.rtt_ms8 = -1
@@ -116,7 +118,12 @@ class Link:
         size: int, now_ms: int,
     ) -> None:  # fmt: skip
         """Record the facts in a heartbeat about the link on which it arrived."""
+        # A late heartbeat counts too, because a busy heart reads its two sockets out of order.
+        # A size probe repeats the number of the heartbeat before it.
+        if number != self.number:
+            self.beats_received += 1
         if number > self.number:
+            self.beats_expected += number - self.number if self.number else 1
             loss = self.loss
             if self.number and number != self.number + 1:
                 for _ in range(min(number - self.number - 1, 64)):
@@ -150,6 +157,8 @@ class Link:
             "reaches": self.reaches,
             "rtt_ms": self.rtt_ms8 / 8 if self.rtt_ms8 >= 0 else None,
             "loss_percent": round(self.loss * 100 / _LOSS_ONE, 1),
+            "beats_expected": self.beats_expected,
+            "beats_received": self.beats_received,
             "size": self.size,
             "sent_bytes": self.sent_bytes,
             "received_bytes": self.received_bytes,

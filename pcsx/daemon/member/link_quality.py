@@ -1,0 +1,73 @@
+"""Finds links that are up, but lose packets or drop large ones, in the heart's counters."""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Mapping
+from typing import Any, Final
+
+from pcsx.ring.config import Profile
+from pcsx.ring.transport.links import SIZE_HELD_MS, SIZE_PROBE_BEATS
+from pcsx.ring.transport.packets import PACKET_SIZES
+
+SAMPLE_BEATS: Final = 25
+"""Fewest heartbeats in a sample. With fewer, a single lost one would be a high loss rate."""
+LOSSY_PERCENT: Final = 5
+"""Loss from which a sample is bad. Two of three messages of 27 kB then lose a fragment."""
+SAMPLES: Final = 4
+BAD_SAMPLES: Final = 3
+"""Bad samples among the last `SAMPLES` that make a link lossy. One short outage spoils two."""
+MISSED_PROBES: Final = 3
+"""Size probes that must be lost in a row, since any single packet may be lost."""
+
+
+class LinkQuality:
+    """Follows one link to one boot of a peer."""
+
+    def __init__(self) -> None:
+        self.is_lossy = False
+        self.drops_large_packets = False
+        self._counters: tuple[int, int] | None = None
+        """The expected and received heartbeats at the start of the present sample."""
+        self._samples: deque[bool] = deque(maxlen=SAMPLES)
+        """Whether each of the latest samples was bad."""
+        self._working_size = PACKET_SIZES[0]
+        """The packet size when nothing was wrong with it."""
+        self._too_small_since_ms: int | None = None
+
+    def observe(self, link: Mapping[str, Any], timers: Profile, now_ms: int) -> None:
+        """Update both verdicts from *link*, the heart's statistics of this link."""
+        self._observe_loss(link["beats_expected"], link["beats_received"])
+        self._observe_size(link["size"], link.get("route_size"), timers, now_ms)
+
+    def _observe_loss(self, expected: int, received: int) -> None:
+        # Heartbeats are numbered as they are sent, so a slow sender or reader loses none.
+        if self._counters is None or expected < self._counters[0]:
+            self._counters = expected, received
+        beats = expected - self._counters[0]
+        if beats < SAMPLE_BEATS:
+            return
+        lost = beats - (received - self._counters[1])
+        self._counters = expected, received
+        self._samples.append(100 * lost >= LOSSY_PERCENT * beats)
+        # It takes more to raise the warning than to keep it, or it would flap.
+        self.is_lossy = sum(self._samples) >= BAD_SAMPLES - self.is_lossy
+
+    def _observe_size(
+        self, size: int, route_size: int | None, timers: Profile, now_ms: int
+    ) -> None:
+        """Compare the *size* that arrives with what the kernel takes the route to carry.
+
+        A small MTU that the kernel knows is no fault. One that it does not know stalls TCP too.
+        """
+        limit = self._working_size if route_size is None else route_size
+        if not any(size < probed <= limit for probed in PACKET_SIZES):
+            self._working_size, self._too_small_since_ms = size, None
+        elif self.is_lossy:  # the probes are lost like any other packet
+            self._too_small_since_ms = None
+        elif self._too_small_since_ms is None:
+            # A size that worked has been failing for as long as the heart held on to it.
+            self._too_small_since_ms = now_ms - (SIZE_HELD_MS if size < self._working_size else 0)
+        since_ms = self._too_small_since_ms
+        probing_ms = MISSED_PROBES * SIZE_PROBE_BEATS * timers.calm_ms
+        self.drops_large_packets = since_ms is not None and now_ms - since_ms >= probing_ms
