@@ -80,8 +80,8 @@ def test_checks_go_on_after_a_restart_of_the_daemon(cluster: Cluster):
     checked.freeze(cluster)
 
 
-def test_a_node_of_the_last_release_runs_the_service_unchecked(tmp_path: Path):
-    unpack_released(tmp_path)
+def test_a_node_of_release_0_2_runs_the_service_unchecked(tmp_path: Path):
+    unpack_released(tmp_path, "0.2.0")
     with Lab(3) as lab:
         mixed = Mixed(lab, 3, tmp_path)
         mixed.form()

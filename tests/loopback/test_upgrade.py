@@ -16,11 +16,12 @@ import pcsx
 from pcsx.client import Client
 from pcsx.errors import Failed
 from pcsx.protocol import RingStatus
+from pcsx.ring.feature_levels import FEATURES
 from pcsx.ring.transport.first_trust import TrustChannel, TrustMethod
 from pcsx.shell import restarting
 from tests.loopback.conftest import Town
 from tests.loopback.test_witness import Stand
-from tests.released.tree import unpack_released
+from tests.released.tree import RELEASED_VERSION, unpack_released
 
 pytestmark = pytest.mark.gate
 
@@ -102,8 +103,6 @@ class Releases(Town):
 
 @pytest.fixture
 def town(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Releases]:
-    (tmp_path / "old").mkdir()
-    unpack_released(tmp_path / "old")
     made = Releases(tmp_path, monkeypatch)
     try:
         yield made
@@ -125,8 +124,14 @@ def answer_to_the_old_handshake(host: str, port: int, cluster: str) -> str:
     return channel.failure
 
 
-def test_node_by_node_and_then_only_the_new_handshakes(town: Releases, tmp_path: Path):
-    old = tmp_path / "old"
+def unpacked(tmp_path: Path, version: str = RELEASED_VERSION) -> Path:
+    (tmp_path / "old").mkdir()
+    unpack_released(tmp_path / "old", version)
+    return tmp_path / "old"
+
+
+def start_services(town: Releases, old: Path) -> dict[Path, int]:
+    """Form two nodes, a witness and a remote node of the release in *old*; run three services."""
     town.start_from(old, "n1", "n2", "n3", "witness")
     town.must(f"cluster setup web {' '.join(town.words('n1', 'n2'))} --profile=vm")
     town.must("property set stonith-enabled=false --force")
@@ -137,7 +142,35 @@ def test_node_by_node_and_then_only_the_new_handshakes(town: Releases, tmp_path:
         town.must(f"constraint location on-{name} prefers {name}")
     town.must("resource enable on-n1 on-n2 on-n3 --wait=60")
     services = town.services()
-    assert len(services) == 3 and town.feature()["speaks"] == [1, 2]
+    assert len(services) == 3
+    return services
+
+
+def test_rolling_upgrade_from_the_last_release_restarts_no_service(town: Releases, tmp_path: Path):
+    services = start_services(town, unpacked(tmp_path))
+    level = town.feature()["level"]
+    assert town.feature()["speaks"] == [1, level] and level < FEATURES[1]
+
+    town.upgrade("n1")
+    assert town.feature()["held_back"] == {"n2": f"speaks {level} at most"}
+    town.upgrade("n2")
+    assert set(town.feature()["held_back"]) == {"n3", "the witness"}
+    until(lambda: town.json("n2", "quorum", "witness", "status")["witness"]["here"], town.logs)
+    town.upgrade_itself("n3")
+    until(lambda: set(town.feature()["held_back"]) == {"the witness"}, town.logs)
+    assert town.feature()["level"] == level
+
+    town.stand.end()
+    town.start_from(HERE, "witness")
+    until(lambda: {town.feature(n)["level"] for n in ("n1", "n2")} == {FEATURES[1]}, town.logs)
+    assert town.services() == services
+
+
+@pytest.mark.slow
+def test_upgrade_from_0_2_ends_the_old_handshakes(town: Releases, tmp_path: Path):
+    old = unpacked(tmp_path, "0.2.0")
+    services = start_services(town, old)
+    assert town.feature()["speaks"] == [1, 2]
     (seat,) = (town.stand.place / "seats").iterdir()
     doors = [(town[name].address, 5450, seat.stem) for name in ("n1", "n2", "n3")]
     doors.append((town.stand.address, 5451, seat.stem))
@@ -154,7 +187,7 @@ def test_node_by_node_and_then_only_the_new_handshakes(town: Releases, tmp_path:
 
     town.stand.end()
     town.start_from(HERE, "witness")
-    until(lambda: town.feature("n1")["level"] == town.feature("n2")["level"] == 3, town.logs)
+    until(lambda: {town.feature(n)["level"] for n in ("n1", "n2")} == {FEATURES[1]}, town.logs)
     for door in doors:
         until(lambda door=door: "upgrade pcsx" in answer_to_the_old_handshake(*door), str(door))
     assert town.services() == services
@@ -166,12 +199,17 @@ def test_node_by_node_and_then_only_the_new_handshakes(town: Releases, tmp_path:
 
 
 @pytest.mark.parametrize("founder", ["n1", "n2"], ids=["old founder", "new founder"])
-def test_both_releases_form_a_cluster_and_join_it(town: Releases, tmp_path: Path, founder: str):
-    town.start_from(tmp_path / "old", "n1", "n3")
+@pytest.mark.parametrize(
+    ("version", "level"), [pytest.param("0.2.0", 1, marks=pytest.mark.slow), ("0.3.0", 3)]
+)
+def test_both_releases_form_a_cluster_and_join_it(
+    town: Releases, tmp_path: Path, founder: str, version: str, level: int
+):
+    town.start_from(unpacked(tmp_path, version), "n1", "n3")
     town.start_from(HERE, "n2", "n4")
     town.must(f"cluster setup web {' '.join(town.words('n1', 'n2'))} --profile=vm", founder)
     for issuer, name in (("n2", "n3"), ("n1", "n4")):
         token = town.must("cluster token", issuer).strip()
         town.must(f"cluster join {token} {town[name].address}", name)
     town.until_online("n4", 4)
-    assert town.feature("n4")["level"] == 1
+    assert town.feature("n4")["level"] == level

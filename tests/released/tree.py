@@ -1,4 +1,4 @@
-"""The last release, from the repository's history."""
+"""Earlier releases, from the repository's history."""
 
 from __future__ import annotations
 
@@ -7,16 +7,18 @@ from pathlib import Path
 
 import pytest
 
-RELEASED = "060861c2"
+COMMITS = {"0.1.0": "0d1a84d", "0.2.0": "65e1a1e3", "0.3.0": "060861c2"}
 RELEASED_VERSION = "0.3.0"
+"""The last release, from which the upgrade tests start."""
+RELEASED = COMMITS[RELEASED_VERSION]
 
 
-def unpack_released(place: Path) -> None:
-    """Put its sources without the tests into *place*, or skip the test."""
+def unpack_released(place: Path, version: str = RELEASED_VERSION) -> None:
+    """Put the sources of *version* without the tests into *place*, or skip the test."""
     # Root runs this in the clone of another user.
     git = ["git", "-c", "safe.directory=*", "-C", Path(__file__).parents[2]]
-    words = [*git, "archive", RELEASED, ".", ":!tests"]
+    words = [*git, "archive", COMMITS[version], ".", ":!tests"]
     archive = subprocess.run(words, capture_output=True, check=False)
     if archive.returncode:
-        pytest.skip(f"needs commit {RELEASED}: a clone with its history")
+        pytest.skip(f"needs commit {COMMITS[version]}: a clone with its history")
     subprocess.run(["tar", "-C", place, "-x"], input=archive.stdout, check=True)
