@@ -7,11 +7,12 @@ are restored.
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from typing import TYPE_CHECKING, Final
 
 from pcsx.cib import members
 from pcsx.cib.secrets import starred_names, with_secrets
-from pcsx.errors import Severity
+from pcsx.errors import Finding, Severity
 from pcsx.shell.secrets import learn_private_words, private_in
 from pcsx.shell.slips import slips
 
@@ -55,10 +56,22 @@ def checked(run: CommandContext, base: Cib, new: Cib, *, shape: bool) -> Cib:
             else not (is_checked_there or finding.force in run.accepted)
         )
     )
+    run.judge(_address_findings(run, base, new))
     run.judge(each for each in slips(base, new) if each not in run.findings)
     _warn_of_utilization(run, base, new)
     _warn_of_seconds(run)
     return new
+
+
+def _address_findings(run: CommandContext, base: Cib, new: Cib) -> Iterator[Finding]:
+    """Yield the conflicts of virtual IPs that this command has not printed as warnings yet."""
+    from pcsx.shell.validation.virtual_ips import check_virtual_ips
+
+    reported = {(finding.code, finding.text) for finding in run.findings}
+    for finding in check_virtual_ips(run, base, new):
+        is_accepted = run.force or finding.force in ("", *run.accepted)
+        if not (is_accepted and (finding.code, finding.text) in reported):
+            yield finding
 
 
 def _with_check_helpers(run: CommandContext, base: Cib, new: Cib) -> Cib:

@@ -17,7 +17,7 @@ __all__ = ["shell"]
     [
         ("primitive a ocf:test:Service params pth=/a", "pth", True),
         ("primitive a ocf:test:Service", "path", True),
-        ("primitive a ocf:test:Nowhere", "not installed", False),
+        ("primitive a ocf:test:Servic", "not installed", True),
         ("primitive a ocf:test:Service params path=/a op start timeout=1s", "timeout=1s", False),
     ],
 )

@@ -45,7 +45,7 @@ def test_a_parameter_that_its_agent_calls_private(shell: Shell, tmp_path: Path):
 
 def test_a_set_password_is_not_on_record(shell: Shell):
     shell.must("resource create x ocf:test:Service path=/x password=old --force")
-    shell.must("configure set x.password hunter2")
+    shell.must("configure set x.password hunter2 --force")
     assert "hunter2" not in shell("history").out + shell("history --json").out
     journals = (shell.path.parent / "state" / "files").glob("*.journal")
     commands = [json.loads(line)["command"] for path in journals for line in path.open()]
@@ -61,7 +61,7 @@ def test_the_prompt_keeps_no_line_with_a_secret(tmp_path: Path):
     history = CarefulHistory(str(tmp_path / "history"))
     for line in (
         "primitive x Dummy params api_key=hunter2",
-        "set x.password hunter2",
+        "set x.password hunter2 --force",
         "resource update x db_pass=hunter2",
         "show x",
     ):
@@ -73,7 +73,7 @@ def test_the_prompt_keeps_no_line_with_a_secret(tmp_path: Path):
 def test_an_id_that_does_not_tell_that_its_option_is_secret(shell: Shell):
     shell.must("resource create x ocf:test:Service path=/x password=old --force")
     shell.path.write_text(shell.path.read_text().replace("x-instance_attributes-password", "p1"))
-    shell.must("configure set x.password hunter2")
+    shell.must("configure set x.password hunter2 --force")
     assert "hunter2" not in shell("history --json").out + shell("history").out
 
 

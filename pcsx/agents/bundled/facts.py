@@ -6,6 +6,7 @@ a client reaches through the request that runs agents; that needs the right to c
 
 from __future__ import annotations
 
+import base64
 import contextlib
 import glob
 import json
@@ -14,13 +15,17 @@ import shutil
 import stat
 import subprocess
 import sys
-from collections.abc import Callable
+import zlib
+from collections.abc import Callable, Iterator
 from typing import Any, Final
 
 PATH: Final = f"{os.environ.get('PATH', '')}:/usr/sbin:/usr/bin:/sbin:/bin".lstrip(":")
-FILES_MAX: Final = 200
+FILES_MAX: Final = 10_000
 TEXT_MAX: Final = 1 << 20
 """Most characters that are read of one file."""
+PLAIN_MAX: Final = 16 << 10
+"""Longest answer that is not compressed. The daemon keeps only 64 KiB of an agent's output."""
+COMPRESSED: Final = "zlib:"
 TIMEOUT_S: Final = 20
 UNIMPLEMENTED: Final = 3
 
@@ -40,6 +45,18 @@ QUERIES: Final = {
 """Commands that only read, by name. `{}` stands for the caller's argument."""
 
 
+@contextlib.contextmanager
+def _unless_absent(name: str) -> Iterator[None]:
+    """Ignore that *name* does not exist, and fail for other errors: a file may hide behind them."""
+    try:
+        yield
+    except (FileNotFoundError, NotADirectoryError):
+        pass
+    except OSError as error:
+        if os.geteuid() == 0 or not isinstance(error, PermissionError):  # users only get defaults
+            sys.exit(f"ocf-exit-reason:cannot read {name}: {error.strerror}")
+
+
 def path(name: str) -> dict[str, Any]:
     """Return kind and size of the file *name*, and the mount point that it is or would be on."""
     mount = os.path.realpath(name)
@@ -47,7 +64,7 @@ def path(name: str) -> dict[str, Any]:
         mount = os.path.dirname(mount)
     kinds = {stat.S_IFREG: "file", stat.S_IFDIR: "directory", stat.S_IFBLK: "device"}
     kind, size = "", 0
-    with contextlib.suppress(OSError):
+    with _unless_absent(name):
         found = os.stat(name)
         kind, size = kinds.get(stat.S_IFMT(found.st_mode), "other"), found.st_size
     return {"kind": kind, "size": size, "mount": mount, "real": os.path.realpath(name)}
@@ -55,22 +72,28 @@ def path(name: str) -> dict[str, Any]:
 
 def paths(pattern: str) -> list[str]:
     """Return the paths that match *pattern*."""
-    return sorted(glob.glob(pattern))[:FILES_MAX]
+    matches = sorted(glob.glob(pattern))
+    if len(matches) > FILES_MAX:  # a part of the list would pass for the whole
+        sys.exit(f"ocf-exit-reason:more than {FILES_MAX} files match {pattern}")
+    return matches
 
 
 def lines(pattern: str) -> list[str]:
     """Return the lines of the files that match *pattern*, without empty ones and comments."""
     found: list[str] = []
     for name in filter(os.path.isfile, paths(pattern)):
-        with contextlib.suppress(OSError), open(name, errors="replace") as file:
-            found += map(str.strip, file.read(TEXT_MAX).splitlines())
+        with _unless_absent(name), open(name, errors="replace") as file:
+            text = file.read(TEXT_MAX + 1)
+            if len(text) > TEXT_MAX:  # the last value of a setting counts
+                sys.exit(f"ocf-exit-reason:{name} is larger than {TEXT_MAX >> 20} MiB")
+            found += map(str.strip, text.splitlines())
     return [line for line in found if line and not line.startswith(("#", ";"))]
 
 
 def head(name: str) -> str:
     """Return the first eight bytes of the file *name* in hexadecimal, or an empty string."""
     if os.path.isfile(name):
-        with contextlib.suppress(OSError), open(name, "rb") as file:
+        with _unless_absent(name), open(name, "rb") as file:
             return file.read(8).hex()
     return ""
 
@@ -91,10 +114,14 @@ def query(text: str) -> dict[str, Any]:
             words, env={"PATH": PATH, "LC_ALL": "C"}, stdin=subprocess.DEVNULL, text=True,
             errors="replace", capture_output=True, timeout=TIMEOUT_S, check=False,
         )  # fmt: skip
-    except OSError as error:
+    except FileNotFoundError as error:
         return {"status": 127, "out": "", "err": f"{words[0]}: {error.strerror}"}
+    except OSError as error:
+        sys.exit(f"ocf-exit-reason:cannot run {words[0]}: {error.strerror}")
     except subprocess.TimeoutExpired:
         sys.exit(f"ocf-exit-reason:{words[0]} did not end within {TIMEOUT_S} s")
+    if ran.returncode < 0:
+        sys.exit(f"ocf-exit-reason:{words[0]} was killed by signal {-ran.returncode}")
     return {"status": ran.returncode, "out": ran.stdout, "err": ran.stderr}
 
 
@@ -106,4 +133,7 @@ if __name__ == "__main__":
     question = QUESTIONS.get(os.environ.get("OCF_RESKEY_question", ""))  # noqa: SIM112
     if sys.argv[1:] != ["ask"] or question is None:
         sys.exit(UNIMPLEMENTED)
-    print(json.dumps(question(os.environ.get("OCF_RESKEY_about", ""))))  # noqa: SIM112
+    answer = json.dumps(question(os.environ.get("OCF_RESKEY_about", "")))  # noqa: SIM112
+    if len(answer) > PLAIN_MAX and os.environ.get("OCF_RESKEY_compress"):  # noqa: SIM112
+        answer = COMPRESSED + base64.b64encode(zlib.compress(answer.encode(), 9)).decode()
+    print(answer)

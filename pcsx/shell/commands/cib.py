@@ -138,14 +138,14 @@ def commit(run: Run, words: list[str]) -> None:
     """
     from pcsx.cib.change_check import check_change
     from pcsx.cib.patch import merge
+    from pcsx.shell.validation.change import validated
 
     name = _one(run, words)
     base, now = shadows.read(name)
     found = check_change(run.cib(), merge(base, now, run.cib()), schema=False)
     run.judge(finding for finding in found if finding.severity is Severity.WARNING)
-    if run.change(lambda current: merge(base, now, current), shape=True) and not run.flag(
-        "dry-run"
-    ):
+    has_changed = run.change(lambda cib: validated(run, cib, merge(base, now, cib)), shape=True)
+    if has_changed and not run.flag("dry-run"):
         shadows.write(name, run.cib())
         run.note(f"Committed {name}.")
 

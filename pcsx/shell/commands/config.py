@@ -284,23 +284,31 @@ def backup(run: Run, words: list[str]) -> None:
 def restore(run: Run, words: list[str]) -> None:
     """Restore the configuration from an archive, as one change that you can undo.
 
-    Nodes, links and votes of the ring stay. Without a file, standard input is read.
+    Nodes, links and votes of the ring stay. The ending .tar.bz2 can be left out. Without a file,
+    standard input is read.
 
     \b
     Example:
         pcsx config restore before.tar.bz2 --dry-run
     """
-    from pcsx.cib.sections import with_configuration
-    from pcsx.shell.sources.backup import read_archive, unpacked
+    from pcsx.shell.sources.backup import archive_path, read_archive, unpacked
 
     if run.flag("local"):
         raise Failed(
             "--local is not possible: all nodes have the same configuration",
             "Leave out --local, or restore into a file: pcsx -f FILE config restore ARCHIVE",
         )
-    path = words[0] if words else ""
-    past = unpacked(read_archive(path), path or "standard input")
-    run.change(lambda base: with_configuration(base, past), shape=True)
+    path = archive_path(words[0]) if words else ""
+    _restore(run, unpacked(read_archive(path), path or "standard input"))
+
+
+def _restore(run: Run, past: Cib) -> None:
+    """Replace the configuration by *past*, whose faults are only warnings."""
+    from pcsx.cib.sections import with_configuration
+    from pcsx.shell.validation.change import validated
+
+    run.is_import = True
+    run.change(lambda base: validated(run, base, with_configuration(base, past)), shape=True)
 
 
 command.verb("keep", usage="[CHANGE]")(changes.keep)
@@ -375,8 +383,6 @@ def restore_checkpoint(run: Run, words: list[str]) -> None:
     Example:
         pcsx config checkpoint restore 17 --dry-run
     """
-    from pcsx.cib.sections import with_configuration
     from pcsx.shell.changes import state_of
 
-    past = state_of(run, words[0])
-    run.change(lambda base: with_configuration(base, past), shape=True)
+    _restore(run, state_of(run, words[0]))

@@ -137,7 +137,8 @@ class ConfigureLevel:
         """Open a session for *run*; at a prompt, *confirm* asks the user before a commit."""
         self.run = run
         self.confirm = confirm
-        self.session = Session(run, is_strict=confirm is not None)
+        self.session = Session(run)
+        self.session.is_like_crmsh = confirm is None and (is_called("crm") or not run.is_live)
         self.commits_edit = False
         """Whether `edit` is a transaction of its own, so that a refused commit keeps the text."""
         self.ended = False

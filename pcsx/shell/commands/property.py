@@ -7,7 +7,6 @@ from datetime import UTC, datetime
 from typing import Final
 
 from pcsx.cib import options
-from pcsx.cib.cluster_options import cluster_options
 from pcsx.cib.document import Cib
 from pcsx.cib.edit import properties
 from pcsx.cib.property_sets import BOOTSTRAP, key_of, settings_under
@@ -15,6 +14,7 @@ from pcsx.errors import Finding, did_you_mean
 from pcsx.shell.core import args
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import IGNORED, CommandGroup
+from pcsx.shell.validation.options import WATCHDOG_TIMEOUT, is_watchdog_timeout_allowed
 
 command = CommandGroup(
     "property",
@@ -30,7 +30,6 @@ command = CommandGroup(
 WRITTEN: Final = ("cluster-name",)
 """Properties that this command does not set, because another command does."""
 _READ_ONLY: Final = (*WRITTEN, *(name for name, each in options.CLUSTER.items() if each.internal))
-_WATCHDOG: Final = "stonith-watchdog-timeout"
 
 SHOW_OPTIONS = {
     "all": "Include the default values.",
@@ -166,11 +165,6 @@ def describe(run: Run, words: list[str]) -> None:
         run.print(f"  It must be {option.expected}; default: {option.default or '(none)'}")
 
 
-def _is_watched(value: str, cib: Cib) -> bool:
-    """Return whether the watchdog's timeout may be *value*: all but 0 need a watchdog."""
-    return options.CLUSTER[_WATCHDOG].parse(value) == 0 or cluster_options(cib).have_watchdog
-
-
 def _faults(values: Mapping[str, str], cib: Cib, *, idempotent: bool) -> Iterator[Finding]:
     settings = [one for conf in cib.tree.iterfind("configuration") for one in settings_under(conf)]
     there = {each.key for each in settings}
@@ -187,7 +181,7 @@ def _faults(values: Mapping[str, str], cib: Cib, *, idempotent: bool) -> Iterato
                     f"'{BOOTSTRAP}'",
                     force="property-not-set",
                 )
-        elif key_of(name) == _WATCHDOG and not _is_watched(value, cib):
+        elif key_of(name) == WATCHDOG_TIMEOUT and not is_watchdog_timeout_allowed(value, cib):
             yield Finding.error(
                 "property-watchdog",
                 name,

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from pcsx.cib.document import Cib
 from pcsx.cib.editable import unseal
 from pcsx.cib.equivalence import completed, is_like, replaced
-from pcsx.errors import Failed, Finding
+from pcsx.errors import Failed, Finding, Severity
 from pcsx.shell.core import args
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
@@ -91,8 +91,8 @@ def show(run: Run, words: list[str]) -> None:
 def run_recipe(run: Run, words: list[str]) -> None:
     """Create the resources of a recipe, as one change; with --plan it is only shown.
 
-    Each node that may run the service is checked first; --force overrides what is found. With
-    --wait, the command fails unless the service comes up and passes its check.
+    Each node that may run the service is checked first, and must answer; --force overrides what is
+    found. With --wait, the command fails unless the service comes up and passes its check.
 
     With --idempotent, a second run changes nothing, and --update applies other values.
 
@@ -110,6 +110,7 @@ def run_recipe(run: Run, words: list[str]) -> None:
     given = args.pairs(words[1:])
     recipe.completed(given)  # wrong values are reported without a cluster, too
     session = Session(run)
+    session.tolerated_codes = ("agent-unknown",)  # only the nodes that run the service need it
     survey = _survey(run, recipe, given)
     values, findings = survey.defaults(given)
     if recipe.chosen is not None:
@@ -140,7 +141,8 @@ def run_recipe(run: Run, words: list[str]) -> None:
     elif is_live_service and session.changed and (serving := _kept_to(run.cib(), values["id"])):
         findings += survey.findings(values, serving)
     if is_live_service and session.changed:
-        findings += could_run(session.document(), names)
+        findings += survey.unanswered()
+        findings += map(_refuse_unchecked, could_run(session.document(), names))
     if findings and run.flag("idempotent"):  # the same recipe on another node may have started it
         run.was_overtaken = run.source.cib().version.epoch != session.base.version.epoch
     run.judge(findings)
@@ -153,6 +155,13 @@ def run_recipe(run: Run, words: list[str]) -> None:
         ComingUp(run, names).wait()
     if recipe.advice is not None and run.changed and not there and not run.flag("dry-run"):
         run.print(recipe.advice(values))
+
+
+def _refuse_unchecked(finding: Finding) -> Finding:
+    """Return *finding*, as an error if it says that a node did not answer at all."""
+    if (finding.code, finding.severity) != ("not-checked", Severity.WARNING):
+        return finding
+    return replace(finding, severity=Severity.ERROR, force="not-checked")
 
 
 def _survey(run: Run, recipe: Recipe, given: Values) -> NodeSurvey:

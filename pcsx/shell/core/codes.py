@@ -343,6 +343,10 @@ remote or guest nodes.
 
 # Creating the cluster, and its nodes
 address: The address is invalid, or other machines cannot reach it.
+address-in-use: A virtual IP has the address of a node, a fence device or the witness. Choose a \
+free address. With --force it is accepted, and the resource removes the address when it stops.
+address-removed: The change stops a virtual IP that has a node's own address, which cuts that node \
+off. The hint shows how to delete the resource without stopping it.
 address-twice: Two nodes have the same address.
 clock: The clocks of the nodes differ. A difference of more than 60 s is refused; synchronise them \
 by NTP.
@@ -366,7 +370,8 @@ cannot-start: A node could not start a resource that it may have to take over. R
 there, and ask again with pcsx cluster check.
 start-risk: A resource can start on the node, but a file differs between nodes, or its unit is \
 not fit for a cluster. The meta attribute pcsx-skip-checks leaves such a check out.
-not-checked: A node cannot find out whether a resource would start there. This is not a fault.
+not-checked: A node cannot find out whether a resource would start there, or did not answer. \
+As an error it refuses the change, because a check was left out; --force overrides that.
 reserve: The loss of one node, or the next fault of a link, would end a service.
 mtu: Large packets are lost on this link.
 name: The name of this machine does not resolve to an address that others can use.

@@ -89,6 +89,8 @@ class CommandContext:
         """The command is about shadow configurations, so it works on the cluster behind them."""
         self.accepted: set[str] = set()
         """Codes of errors that this command accepts with a warning, even without `--force`."""
+        self.is_import = False
+        """The change comes from a backup or another cluster, so its faults are only warnings."""
         self.remark = ""
         """A remark for undo that the history stores, such as the resource's previous node."""
         self.private: set[str] = set()

@@ -16,6 +16,8 @@ from pcsx.errors import Failed
 from pcsx.saved_text import encoding_of, text_of
 
 _DECLARATION: Final = re.compile(r"^\s*<\?xml[^>]*\?>")
+_ARCHIVE: Final = re.compile(rb"BZh\d1AY&SY|\x1f\x8b|\xfd7zXZ|.{257}ustar(?:\0|  \0)", re.DOTALL)
+"""The first bytes of bzip2, gzip, xz and tar."""
 
 
 def read_text(path: str, size_max: int = -1) -> str:
@@ -25,7 +27,16 @@ def read_text(path: str, size_max: int = -1) -> str:
     without a check of the encoding. The caller then refuses the file for its size.
     """
     data = read_bytes(path, size_max)
+    _refuse_archive(data, path)
     return data.decode("latin-1") if 0 <= size_max <= len(data) else text_of(data, path)
+
+
+def _refuse_archive(data: bytes, path: str) -> None:
+    """Raise `Failed` if *data* is compressed or a tar archive, as a backup is."""
+    if _ARCHIVE.match(data):
+        name = "standard input" if path == "-" else path
+        hint = f"To restore a backup: pcsx config restore {path}"
+        raise Failed(f"{name} is an archive, not text", hint)
 
 
 def read_bytes(path: str, size_max: int = -1) -> bytes:
@@ -69,6 +80,7 @@ def write_bytes(path: str, data: bytes, *, mode: int = 0o600) -> None:
 
 def xml_of(data: bytes, name: str) -> bytes:
     """Return XML in UTF-8; its own encoding comes from a byte-order mark or the declaration."""
+    _refuse_archive(data, name)
     if encoding_of(data) == "utf-8":
         return data
     return _DECLARATION.sub("", text_of(data, name)).encode()

@@ -2,16 +2,14 @@
 
 They report unknown agents, parameters and operations, shared values that must be unique, one power
 switch for two nodes, and timeouts shorter than an agent recommends. They are warnings, since agents
-differ between nodes; only a change can get errors.
+differ between nodes; `shell.validation` has the errors of a change.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Iterator
-from dataclasses import replace
+from collections.abc import Collection, Iterator
 from typing import TYPE_CHECKING, Final
 
-from pcsx.cib.edit.operations import faults
 from pcsx.cib.edit.read import (
     agents_everywhere,
     every_parameter,
@@ -19,6 +17,7 @@ from pcsx.cib.edit.read import (
     parameters,
 )
 from pcsx.errors import Finding, Severity
+from pcsx.shell.validation.resources import check_operation_names
 from pcsx.values import parse_duration_ms
 
 if TYPE_CHECKING:
@@ -26,9 +25,12 @@ if TYPE_CHECKING:
     from pcsx.cib.document import Cib
     from pcsx.shell.agents import Agents
 
-_STOPPING: Final = frozenset(("parameter-unknown", "parameter-missing", "parameter-value"))
-"""Findings that stop every commit, unless it is forced."""
-REFUSED: Final = _STOPPING | {"agent-unknown", "operation-name", "value-shared", "fence-action"}
+REFUSED: Final = frozenset(
+    (
+        "agent-unknown", "fence-action", "operation-name", "parameter-missing",
+        "parameter-unknown", "parameter-value", "value-shared",
+    )
+)  # fmt: skip
 """Findings for which `resource create` refuses a resource."""
 
 
@@ -41,26 +43,13 @@ def check_agents(cib: Cib, agents: Agents, only: Collection[str] | None = None) 
     return [each for each in found if only is None or each.subject in only]
 
 
-def check_changed_agents(old: Cib, new: Cib, agents: Agents, *, is_strict: bool) -> list[Finding]:
-    """Return the findings for resources that are new or changed in *new*.
-
-    Wrong parameters are errors that can be forced, and all of `REFUSED` if *is_strict*. So is an
-    unknown agent of a resource that had another agent before: the cluster would stop the resource
-    and could not start it again.
-    """
+def changed_advice(old: Cib, new: Cib, agents: Agents) -> list[Finding]:
+    """Return the warnings that *new* adds, except for what `shell.validation` refuses."""
     changed = _changed_agents(old, new)
     found = check_agents(new, agents, only=changed) if changed else []
-    known = check_agents(old, agents, only=changed) if found else []
-    before, after = dict(agents_everywhere(old)), dict(agents_everywhere(new))
-    replaced = {id for id in changed if before.get(id, after[id]) != after[id]}
-    return [
-        replace(each, severity=Severity.ERROR, force=each.code)
-        if each.code in (REFUSED if is_strict else _STOPPING)
-        or (each.code == "agent-unknown" and each.subject in replaced)
-        else each
-        for each in found
-        if each not in known
-    ]
+    found = [finding for finding in found if finding.code not in REFUSED]
+    known = set(check_agents(old, agents, only=changed)) if found else set()
+    return [finding for finding in found if finding not in known]
 
 
 def _changed_agents(old: Cib, new: Cib) -> frozenset[str]:
@@ -105,7 +94,8 @@ def _findings(cib: Cib, agents: Agents, only: Collection[str] | None) -> Iterato
         for finding in judge_parameters(name, metadata, given, kind=kind):
             if finding.severity is Severity.ERROR:
                 yield Finding.warning(finding.code, id, f"{id}: {finding.text}", hint=finding.hint)
-        yield from unknown_operations(id, dict(operations_of(cib, id)), metadata)
+        for finding in check_operation_names(list(dict(operations_of(cib, id))), metadata):
+            yield Finding.warning(finding.code, id, f"{id}: {finding.text}")
         for parameter in metadata.parameters:
             if parameter.unique and (value := given.get(parameter.name)):
                 shared.setdefault((agent, parameter.name, value), []).append(id)
@@ -142,17 +132,6 @@ def _switches(cib: Cib) -> Iterator[Finding]:
 
 _ADDRESS: Final = ("ip", "ipaddr")
 _OUTLET: Final = ("plug", "port", "pcmk_host_map")
-
-
-def unknown_operations(
-    id: str, names: Iterable[str], metadata: AgentDescription
-) -> Iterator[Finding]:
-    """Warn of each operation in *names* that the agent of the resource *id* does not have."""
-    known = [action.name for action in metadata.actions]
-    for name in names:
-        if name not in ("start", "stop", "monitor"):  # which some agents have, but do not list
-            for finding in faults([{"name": name}], known):
-                yield Finding.warning(finding.code, id, f"{id}: {finding.text}")
 
 
 def _timeouts(cib: Cib, id: str, metadata: AgentDescription) -> Iterator[Finding]:

@@ -105,7 +105,10 @@ def _read_op(cursor: Cursor) -> Element:
         elif word in _CLAUSES or not cursor.is_option():
             break
         elif name.lstrip("$") in _OP_ATTRIBUTES:
-            op.attributes[name.lstrip("$")] = cursor.take().partition("=")[2]
+            value = cursor.look().partition("=")[2]
+            if op.attributes.setdefault(name.lstrip("$"), value) != value:
+                cursor.fail(f"{name} is set more than once, with different values")
+            cursor.take()
         else:
             if params is None:
                 params = Element("instance_attributes")

@@ -9,18 +9,18 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
-from dataclasses import replace
 from typing import TYPE_CHECKING, Final
 
 from pcsx.cib import patch
 from pcsx.cib.change_check import check_change, check_cib
+from pcsx.cib.check import check
 from pcsx.cib.document import MAX_BYTES, Cib
 from pcsx.cib.edit.resources import set_meta
 from pcsx.cib.editable import Element, seal, unseal
 from pcsx.cib.elements import RESOURCES
 from pcsx.cib.status import bare
 from pcsx.cib.upgrade import read_document
-from pcsx.errors import Different, Failed, Finding, Refused, Severity
+from pcsx.errors import Different, Failed, Finding, Refused
 from pcsx.shell.change_check import with_members
 from pcsx.shell.core.files import read_text
 from pcsx.shell.crm import Workspace, read, show
@@ -32,6 +32,9 @@ from pcsx.shell.crm.reading import plain_agent, read_definition
 from pcsx.shell.crm.workspace import name_of
 from pcsx.shell.secrets import private_in
 from pcsx.shell.slips import slips
+from pcsx.shell.validation.change import added_findings, as_warning, validate_change
+from pcsx.shell.validation.crmsh import is_accepted_by_crmsh
+from pcsx.shell.validation.virtual_ips import check_virtual_ips
 from pcsx.values import parse_bool, parse_role
 
 if TYPE_CHECKING:
@@ -42,10 +45,6 @@ if TYPE_CHECKING:
 
 _PREFERRED: Final = ("heartbeat", "pacemaker")
 _FILTER_S: Final = 60.0
-TAKEN: Final = ("colocation-self", "operation-twice", "option-value", "order-loop", "order-self")
-"""Errors that Pacemaker's configurations may contain without effect: they become warnings."""
-
-
 _DECLARATION: Final = re.compile(r"^\s*<\?xml[^>]*\?>")
 """It names the file's encoding, which is wrong once the text is decoded."""
 
@@ -68,13 +67,15 @@ def refuse_to_empty(run: Run) -> None:
 class Session:
     """One working copy."""
 
-    def __init__(self, run: Run, *, is_strict: bool = False) -> None:
-        """Start with the configuration that *run* works on.
-
-        If *is_strict*, a commit refuses all that `resource create` refuses.
-        """
+    def __init__(self, run: Run) -> None:
+        """Start with the configuration that *run* works on."""
         self.run = run
-        self.is_strict = is_strict
+        self.waived: set[Finding] = set()
+        """Errors that the next commit accepts with a warning, without `--force`."""
+        self.tolerated_codes: tuple[str, ...] = ()
+        """Codes of errors that are only warnings, because the caller has a better check."""
+        self.is_like_crmsh = False
+        """Whether faults that crmsh accepts are only warnings."""
         self.base: Cib = run.cib()
         self.workspace = Workspace(unseal(self.base))
         self.findings: list[Finding] = []
@@ -123,15 +124,39 @@ class Session:
         from pcsx.shell.crm.advice import check_agents
 
         new = self.document()
-        of_change = self._of_agents(new)
-        texts = {each.text for each in of_change}
-        older = [each for each in check_agents(new, self.agents()) if each.text not in texts]
-        return [*check_cib(new), *of_change, *older, *slips(None, new)]
+        of_change = validate_change(self.run, self.base, new, self.agents())
+        of_change += check_virtual_ips(self.run, self.base, new)
+        reported = {(each.code, each.subject) for each in of_change}
+        older = [
+            each for each in check_agents(new, self.agents())
+            if (each.code, each.subject) not in reported
+        ]  # fmt: skip
+        findings = self._with_waivers([*check_cib(new), *of_change], new)
+        return [*findings, *older, *slips(None, new)]
 
-    def findings_of(self, new: Cib) -> list[Finding]:
-        """Return the findings that a commit of *new* would add to the configuration."""
-        found = self._lowered(check_change(self.base, new), new)
-        return [*found, *self._of_agents(new), *slips(self.base, new)]
+    def findings_of(self, new: Cib, *, with_addresses: bool = True) -> list[Finding]:
+        """Return the findings that a commit of *new* would add to the configuration.
+
+        The check of addresses asks the nodes; `Run.change` makes it in any case.
+        """
+        from pcsx.shell.crm.advice import changed_advice
+
+        findings = check_change(self.base, new)
+        if any(finding.force for finding in findings):  # a renamed element may bring them along
+            added = set(added_findings(check(self.base), check(new)))
+            self.waived |= {each for each in check(new) if each.force and each not in added}
+        if with_addresses or self.waived:
+            findings += check_virtual_ips(self.run, self.base, new)
+        lowered = self._with_waivers(findings, new)
+        # For this commit only; `run` is used for all commits.
+        self.run.accepted = {
+            finding.force
+            for finding, after in zip(findings, lowered, strict=True)
+            if finding != after
+        }
+        of_commands = validate_change(self.run, self.base, new, self.agents())
+        advice = changed_advice(self.base, new, self.agents())
+        return [*lowered, *self._with_waivers(of_commands, new), *advice, *slips(self.base, new)]
 
     def commit(self, *, agreed: bool = False, waits: bool = True) -> bool:
         """Commit the working copy; raises `Refused` with all errors.
@@ -153,7 +178,7 @@ class Session:
                 self._wait()
             return False
         if not agreed:
-            self.run.judge(self.findings_of(new))
+            self.run.judge(self.findings_of(new, with_addresses=False))
         self.run.source.begin_command()
         self.run.change(
             lambda present: new if present is base else patch.merge(base, new, present),
@@ -174,34 +199,30 @@ class Session:
             self.run.changed = bool(self.run.changed)
             wait_for_wanted(self.run)
 
-    def _of_agents(self, new: Cib) -> list[Finding]:
-        from pcsx.shell.crm.advice import check_changed_agents
+    def _with_waivers(self, findings: Iterable[Finding], new: Cib) -> list[Finding]:
+        """Return *findings*, with warnings in place of the errors that are waived."""
 
-        return check_changed_agents(self.base, new, self.agents(), is_strict=self.is_strict)
+        def is_accepted(finding: Finding) -> bool:
+            if finding in self.waived or finding.code in self.tolerated_codes:
+                return True
+            return self.is_like_crmsh and is_accepted_by_crmsh(
+                finding, self.base, new, self.agents()
+            )
 
-    def _lowered(self, findings: Sequence[Finding], new: Cib) -> Iterator[Finding]:
-        """Yield *findings*; errors that the language must be able to express become warnings.
-
-        Errors against the schema remain errors.
-        """
-        odd = {f.force for f in findings if f.force in TAKEN}
-        if odd and (self.run.force or not set(_misshapen(new)) <= set(_misshapen(self.base))):
-            odd = set()
-        self.run.accepted = odd  # for this commit only; `run` is used for all commits
-        for finding in findings:
-            taken = finding.force in odd
-            yield replace(finding, severity=Severity.WARNING, force="") if taken else finding
+        return [as_warning(finding) if is_accepted(finding) else finding for finding in findings]
 
     def begin_with(self, base: Cib, new: Cib | None = None) -> None:
         """Start again from *base*, with the uncommitted changes that lead to *new*."""
         self.base, self.workspace = base, Workspace(unseal(base if new is None else new))
         self._lines.clear()
+        self.waived.clear()
 
     def refresh(self) -> None:
         """Discard all changes since the last commit, and read the configuration again."""
         self.base = self.read_again(newest=False)
         self.workspace = Workspace(unseal(self.base))
         self.findings.clear()
+        self.waived.clear()
 
     # --- changes of others
 
@@ -598,10 +619,3 @@ def _advice_for(op: Element, metadata: AgentDescription) -> str:
         role = parse_role(op.get("role"))
         advised = [a for a in advised if a.role is role]
     return advised[0].timeout if advised else ""
-
-
-def _misshapen(cib: Cib) -> list[Finding]:
-    """Return the errors against the schema, which is loaded only when this is called."""
-    from pcsx.cib.schema import check_shape
-
-    return check_shape(cib)

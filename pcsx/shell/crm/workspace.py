@@ -529,8 +529,18 @@ def _is_same_set(mine: Element, other: Element) -> bool:
 def _merge_pairs(mine: Element, other: Element) -> None:
     """Give the set *mine* the values of *other*. All names of a cluster option are one pair."""
     key = key_of if mine.tag == "cluster_property_set" else str
+
+    def named_like(pair: Element, block: Element) -> list[Element]:
+        return [p for p in block.all("nvpair") if key(p.get("name")) == key(pair.get("name"))]
+
     for pair in other.all("nvpair"):
-        same = [p for p in mine.all("nvpair") if key(p.get("name")) == key(pair.get("name"))]
+        same = named_like(pair, mine)
+        values = {rival.get("value") for rival in named_like(pair, other)}
+        if len(values) > 1:
+            if values == {old.get("value") for old in same}:  # the text repeats a stored fault
+                continue
+            text = f"{pair.get('name')} is set more than once, with different values"
+            raise Refused([_error("option-twice", pair.get("name"), text)])
         if not same:
             mine.children.append(pair)
         for old in same:

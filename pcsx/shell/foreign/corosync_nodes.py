@@ -5,7 +5,32 @@ from __future__ import annotations
 import ipaddress
 from collections.abc import Iterator, Mapping
 
-from pcsx.shell.foreign.corosync_conf import Section
+from pcsx.errors import Failed
+from pcsx.shell.core.files import read_text
+from pcsx.shell.foreign.corosync_conf import Section, parse
+
+
+def read_corosync_conf(path: str) -> Section:
+    """Return the sections of the file *path*; raise `Failed` unless it is a whole corosync.conf."""
+    hint = "Name Corosync's file with --corosync_conf FILE; usually /etc/corosync/corosync.conf."
+    try:
+        text = read_text(path)
+    except Failed as error:
+        raise Failed(str(error), error.hint or hint) from error
+    root = parse(text)
+    lines = [line for line in map(str.strip, text.splitlines()) if not line.startswith("#")]
+    if not text.strip():
+        fault = "is empty"
+    elif text.lstrip().startswith("<"):
+        fault = "contains XML, not Corosync's settings"
+    elif not any(section.name in ("totem", "nodelist") for section in root.inside):
+        fault = "has neither a totem nor a nodelist section"
+    elif sum(line.endswith("{") for line in lines) > lines.count("}"):
+        # The missing part may have had further nodes, or a quorum device.
+        fault = "ends inside a section, so it is incomplete"
+    else:
+        return root
+    raise Failed(f"{path} {fault}", hint)
 
 
 def nodes_of(root: Section, names: Mapping[str, str]) -> list[tuple[str, tuple[str, ...]]]:

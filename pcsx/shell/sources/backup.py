@@ -10,6 +10,7 @@ import gzip
 import io
 import json
 import lzma
+import os
 import sys
 import tarfile
 import time
@@ -121,6 +122,13 @@ def _document(tar: tarfile.TarFile, entry: tarfile.TarInfo, name: str) -> Cib:
         raise Failed(f"the configuration in {name} is larger than {MAX_BYTES >> 20} MiB")
     file: Any = tar.extractfile(entry)
     return read_document(file.read(MAX_BYTES + 1))
+
+
+def archive_path(name: str) -> str:
+    """Return the file that *name* means: `config backup` adds the ending, so it may be left out."""
+    if name == "-":
+        return ""
+    return name + ENDING if not os.path.isfile(name) and os.path.isfile(name + ENDING) else name
 
 
 def read_archive(path: str) -> bytes:

@@ -13,10 +13,8 @@ from typing import Final
 from pcsx.cib.document import Cib
 from pcsx.errors import Failed
 from pcsx.protocol import SetupNode
-from pcsx.shell.core.files import read_text
 from pcsx.shell.displacing import original
-from pcsx.shell.foreign import corosync_conf
-from pcsx.shell.foreign.corosync_nodes import nodes_of
+from pcsx.shell.foreign.corosync_nodes import nodes_of, read_corosync_conf
 from pcsx.shell.takeover.compare import MAINTENANCE, not_ready
 
 COROSYNC_CONF: Final = "/etc/corosync/corosync.conf"
@@ -85,12 +83,7 @@ def ring_of(path: str, names: Mapping[str, str]) -> tuple[str, tuple[SetupNode, 
 
     *names* maps Pacemaker's node ids to node names.
     """
-    try:
-        root = corosync_conf.parse(read_text(path))
-    except (Failed, ValueError) as error:
-        raise Failed(
-            f"cannot read {path}: {error}", "Use another file: --corosync_conf FILE"
-        ) from error
+    root = read_corosync_conf(path)
     name = "cluster"
     for section in root.inside:
         if section.name == "totem":

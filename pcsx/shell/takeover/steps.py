@@ -114,6 +114,7 @@ def _import(context: Context) -> None:
     taken, _ = takeover.take_over(old)
     run.reread()
     taken, _ = takeover.with_members(compare.with_maintenance(taken, "true"), run.cib())
+    run.is_import = True
     run.change(lambda base: with_configuration(base, taken))
     client = context.client
     for node, name, value in compare.transient_attributes(old):

@@ -91,12 +91,38 @@ def test_nodes_that_differ_in_a_default_are_refused_unless_the_value_is_given():
     assert "differ" not in str(surveyed("web ip=192.0.2.80 configfile=/a", *nodes))
 
 
-def test_a_node_that_cannot_answer_gets_a_note():
+def test_node_that_cannot_answer_refuses_the_recipe():
     def refuse(*_: str) -> None:
         raise Failed("its pcsx is older than 0.3")
 
     _, (finding,) = surveyed("web ip=192.0.2.80", MachineFacts("n1", refuse))
-    assert (finding.severity, finding.subject) == (Severity.INFO, "n1")
+    assert (finding.severity, finding.subject) == (Severity.ERROR, "n1")
+
+
+def test_findings_before_a_failed_question_are_kept():
+    node = machine("n1", DEBIAN)
+
+    def fail(name: str, argument: str = ""):
+        raise Failed("the answer is too long")
+
+    node.query = fail
+    _, findings = surveyed("web ip=192.0.2.80", node)
+    assert "Apache is not installed" in findings[0].text and findings[-1].code == "not-checked"
+
+
+def test_unit_is_unknown_if_systemd_does_not_answer():
+    answers = {"query": {"status": 1, "out": "", "err": "timed out"}, "path": {"kind": "directory"}}
+    with pytest.raises(Failed, match="timed out"):
+        MachineFacts("n1", lambda question, _: answers[question]).unit("mariadb")
+
+
+def test_long_answer_arrives_whole_or_not_at_all(tmp_path):
+    path, node = tmp_path / "long.conf", local_facts()
+    path.write_text("".join(f"setting-{number} = a value\n" for number in range(5000)))
+    assert len(node.lines(str(path))) == 5000
+    path.write_text("a\n" * 600_000)
+    with pytest.raises(Failed, match="larger than"):
+        node.lines(f"{tmp_path}/*.conf")
 
 
 @pytest.mark.parametrize(

@@ -36,7 +36,8 @@ def test_a_plan_changes_nothing_and_tells_by_its_status(shell: Shell, file: Path
 
 def test_what_the_file_does_not_name_stays(shell: Shell, file: Path) -> None:
     shell.must("resource create own ocf:test:Service path=/own", f"apply {file}")
-    file.write_text(FILE.replace("group g a b", "group g a").replace("primitive b", "primitive d"))
+    text = FILE.replace("group g a b", "group g a").replace("primitive b", "primitive d")
+    file.write_text(text.replace("path=/b", "path=/d"))
     shell.must(f"apply {file}")
     assert sorted(shell.ids("primitive")) == ["a", "b", "c", "d", "own"]
 

@@ -116,7 +116,8 @@ def test_what_is_defined_twice_is_defined_once(shell: Shell, line: str) -> None:
 
 
 def test_what_is_defined_otherwise_is_a_conflict_that_update_solves(shell: Shell) -> None:
-    shell.must(*BASE, "configure group g a", "configure fencing_topology n1: f", "configure show")
+    shell.must(*BASE, "configure group g a", "stonith create f fence_test ip=192.0.2.1")
+    shell.must("configure fencing_topology n1: f", "configure show")
     before = shell.cib
     for line in (
         "configure primitive a ocf:test:Service params path=/other",

@@ -110,22 +110,6 @@ def test_changes_are_counted_and_dropped(shell: Shell) -> None:
     assert interpreter.pending() == 1
 
 
-def test_what_one_commit_took_with_a_warning_is_judged_anew_by_the_next(
-    shell: Shell, capsys: pytest.CaptureFixture[str]
-) -> None:
-    interpreter = Interpreter(Tree(cli.root), ["-f", str(shell.path)])
-    primitives = "primitive a ocf:test:Stateful\nprimitive b ocf:test:Stateful\n"
-    assert interpreter.do(f"configure\n{primitives}order o a b\norder p b a\ncommit") == 0
-    assert interpreter.level.run.forced == ("order-loop",)
-    nowhere = "xml <tag id='t' bogus='1'><obj_ref id='a'/></tag>\n"
-    assert interpreter.do("delete o p\ncommit") == 0
-    assert interpreter.level.run.forced == ()
-    capsys.readouterr()
-    assert interpreter.do(f"order q a b\norder r b a\n{nowhere}commit") == 1
-    assert "Error: Orders form a loop" in capsys.readouterr().err
-    assert "q" not in shell.ids("rsc_order")
-
-
 def test_a_question_after_a_definition_explains_it_and_defines_nothing(
     shell: Shell, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -188,16 +172,17 @@ TWO = "primitive a ocf:test:Service params path=/a\nprimitive b ocf:test:Service
 
 
 @pytest.mark.parametrize("text", ODD)
-def test_what_a_document_holds_though_it_does_nothing_is_told_and_taken(
+def test_fault_that_pacemaker_stores_needs_force_and_reads_back(
     shell: Shell, tmp_path: Path, text: str
 ) -> None:
     (tmp_path / "one.crm").write_text(TWO + text + "\n")
-    ran = shell("configure load update", str(tmp_path / "one.crm"))
+    assert shell("configure load update", str(tmp_path / "one.crm")).status == 1
+    ran = shell("configure --force load update", str(tmp_path / "one.crm"))
     assert (ran.status, "Warning: " in ran.err) == (0, True)
     made = shell.path.read_bytes()
     (tmp_path / "back.crm").write_text(shell("configure show").out)
     shell.path.write_bytes(EMPTY)
-    assert shell("configure load replace", str(tmp_path / "back.crm")).status == 0
+    assert shell("configure --force load replace", str(tmp_path / "back.crm")).status == 0
     assert shell.cib.tree.find("configuration") is not None
     assert Cib.from_bytes(made).sections == shell.cib.sections
 

@@ -2,14 +2,16 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from pathlib import Path
 
 from pcsx.cib import patch, sections, upgrade
 from pcsx.cib.change_check import check_cib
-from pcsx.cib.document import MAX_BYTES, SECTIONS
+from pcsx.cib.document import MAX_BYTES, SECTIONS, Cib
 from pcsx.errors import Failed
 from pcsx.shell.core import args, editor
 from pcsx.shell.core.args import wrong_words
+from pcsx.shell.core.called import is_called
 from pcsx.shell.core.files import read_bytes, xml_of
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
@@ -74,6 +76,15 @@ def _read(path: str) -> bytes:
     return xml_of(read_bytes(path, MAX_BYTES + 1), path)
 
 
+def _change(run: Run, edit: Callable[[Cib], Cib]) -> None:
+    """Commit the result of *edit*, unless the commands would refuse a part of it."""
+    from pcsx.shell.validation.change import validated
+
+    # Scripts for pcs force single commands on a file, and then push it without --force.
+    run.is_import = is_called("pcs")
+    run.change(lambda base: validated(run, base, edit(base)), shape=True)
+
+
 def cib_push(run: Run, words: list[str]) -> None:
     """Load a CIB file into the cluster: the whole file, one section, or only your changes.
 
@@ -100,9 +111,9 @@ def cib_push(run: Run, words: list[str]) -> None:
             run.note("The new CIB is the same as the original CIB, nothing to push.")
             run.changed = False
             return
-        run.change(lambda base: patch.rebase(base, change), shape=True)
+        _change(run, lambda base: patch.rebase(base, change))
     elif scope:
-        run.change(lambda base: sections.from_section(base, text, scope), shape=True)
+        _change(run, lambda base: sections.from_section(base, text, scope))
     else:
         new, base = upgrade.read_document(text), run.cib()
         if new.version < base.version and not run.force:
@@ -110,7 +121,7 @@ def cib_push(run: Run, words: list[str]) -> None:
                 f"Unable to push cib: the file is at {new.version}, the cluster at {base.version}",
                 "Use diff-against=ORIGINAL or --config.",
             )
-        run.change(lambda base: sections.with_configuration(base, new), shape=True)
+        _change(run, lambda base: sections.with_configuration(base, new))
     run.done("CIB updated")
 
 
@@ -147,7 +158,7 @@ def edit(run: Run, words: list[str]) -> None:
 
     def commit(path: str) -> None:
         new = sections.from_section(base, Path(path).read_bytes(), scope)
-        run.change(lambda current: patch.merge(base, new, current), shape=True)
+        _change(run, lambda current: patch.merge(base, new, current))
 
     before = sections.section_bytes(base, scope) if scope else base.to_bytes()
     load = "pcsx cluster cib-push {}" + (f" scope={scope}" if scope else "")

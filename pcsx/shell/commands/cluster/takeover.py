@@ -7,8 +7,7 @@ from dataclasses import asdict
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final
 
-from pcsx.errors import Failed, Finding, NoCluster
-from pcsx.shell.core.files import read_text
+from pcsx.errors import Finding, NoCluster
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
 
@@ -111,6 +110,7 @@ def _commit(run: Run, taken: Cib) -> None:
         run.changed = True
         run.write_file(run.file, taken.to_bytes())
         return
+    run.is_import = True
     run.change(lambda base: with_configuration(base, taken))
 
 
@@ -176,13 +176,9 @@ def ring_rows(path: str, names: Mapping[str, str]) -> tuple[list[TakeoverRow], s
     *names* are the nodes' names by their ids in Pacemaker.
     """
     from pcsx.cib.takeover import CHANGED, UNSUPPORTED, TakeoverRow
-    from pcsx.shell.foreign.corosync_conf import parse
-    from pcsx.shell.foreign.corosync_nodes import nodes_of
+    from pcsx.shell.foreign.corosync_nodes import nodes_of, read_corosync_conf
 
-    try:
-        root = parse(read_text(path))
-    except ValueError as error:
-        raise Failed(f"cannot read {path}: {error}") from error
+    root = read_corosync_conf(path)
     rows: list[TakeoverRow] = []
     sections = {section.name: section for section in root.inside}
     for name, table in (("totem", _TOTEM), ("quorum", _QUORUM)):

@@ -11,7 +11,7 @@ from pcsx.cib.edit.tree import by_id
 from pcsx.cib.equivalence import is_like
 from pcsx.errors import PcsxError, Refused
 from pcsx.shell.commands.resource import defaults
-from pcsx.shell.commands.resource.update import warn_of_operations
+from pcsx.shell.commands.resource.update import judge_operation_names
 from pcsx.shell.core import args
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
@@ -34,7 +34,7 @@ def add(run: Run, words: list[str]) -> None:
         pcsx resource op add fs monitor interval=60s timeout=30s OCF_CHECK_LEVEL=20
     """
     operation = {"name": words[1], **args.pairs(words[2:])}
-    warn_of_operations(run, words[0], words[1:2])
+    judge_operation_names(run, words[0], words[1:2])
     if run.flag("idempotent") and _has(run.cib(), words[0], operation):
         run.changed = False
         return

@@ -53,18 +53,20 @@ def change(run: Run, words: list[str], *, kind: str) -> None:
     agent = read.agent_of(cib, id)
     if agent is not None:
         _judge(run, id, agent, given, kind=kind)
-        warn_of_operations(run, id, [operation["name"] for operation in ops])
+        judge_operation_names(run, id, [operation["name"] for operation in ops])
     run.change(lambda base: resources.update(base, id, instance=given, meta=meta_pairs, ops=ops))
 
 
-def warn_of_operations(run: Run, id: str, names: list[str]) -> None:
-    """Warn of operations in *names* that the agent of the resource *id* does not have."""
-    agent = read.agent_of(run.cib(), id) if names else None
-    name = parse_agent(":".join(part for part in agent if part)) if agent is not None else None
+def judge_operation_names(run: Run, id: str, names: list[str]) -> None:
+    """Refuse new operations in *names* that the agent of the resource *id* does not have."""
+    stored = dict(read.operations_of(run.cib(), id))
+    names = [name for name in names if name not in stored]
+    agent = dict(read.agents_everywhere(run.cib())).get(id) if names else None
+    name = parse_agent(agent) if agent is not None else None
     if name is not None and (metadata := Agents(run).metadata(name)) is not None:
-        from pcsx.shell.crm.advice import unknown_operations
+        from pcsx.shell.validation.resources import check_operation_names
 
-        run.judge(unknown_operations(id, names, metadata))
+        run.judge(check_operation_names(names, metadata))
 
 
 def _judge(

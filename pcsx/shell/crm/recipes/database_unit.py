@@ -36,12 +36,11 @@ def data_of(node: MachineFacts, unit: str) -> UnitData:
         setting = f"pg_conftool {server[1]} {server[2]} set data_directory {{}}"
         return UnitData(postgresql_setting(node, unit, "data_directory"), "postgres", setting)
     if unit in _PING:
-        given = re.findall("^--datadir=(.+)", node.query("mysql-options").out, re.MULTILINE)
+        given = re.findall("^--datadir=(.+)", node.output("mysql-options"), re.MULTILINE)
         folder = next(iter(node.paths("/etc/mysql/*.conf.d")), "/etc/my.cnf.d")
         setting = f"printf '[mysqld]\\ndatadir={{}}\\n' >{folder}/zz-mirror.cnf"
         return UnitData(given[-1] if given else "/var/lib/mysql", "mysql", setting)
-    lines = node.query("unit-places", unit).out.splitlines()
-    found = dict(line.partition("=")[::2] for line in lines)
+    found = node.unit_properties("unit-places", unit)
     pgdata = re.findall(r"\bPGDATA=(\S+)", found.get("Environment", ""))
     states = [join("/var/lib", name) for name in found.get("StateDirectory", "").split()]
     return UnitData(next(iter(pgdata + states), ""), found.get("User", ""))

@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+import json
 import re
 from collections.abc import Callable
 from functools import cache
+from ipaddress import IPv4Address, IPv6Address, ip_address
 from typing import Any, Final, NamedTuple
+
+from pcsx.errors import Failed
 
 DEBIAN: Final = "debian"
 RED_HAT: Final = "rhel"
@@ -31,6 +35,15 @@ class QueryOutput(NamedTuple):
     status: int
     out: str
     err: str
+
+
+class InterfaceAddress(NamedTuple):
+    """An address of a node. A floating one looks as if it was added beside the node's own."""
+
+    interface: str
+    ip: IPv4Address | IPv6Address
+    prefix: int
+    is_floating: bool
 
 
 class MachineFacts:
@@ -90,12 +103,50 @@ class MachineFacts:
         """Return the result of a command of the agent's `QUERIES`."""
         return QueryOutput(**self._ask("query", f"{name} {argument}"))
 
+    def output(self, name: str, argument: str = "") -> str:
+        """Return the output of a query; an empty string only if its program is not installed."""
+        result = self.query(name, argument)
+        if result.status not in (0, 127):
+            reason = " ".join(result.err.split()) or f"exit status {result.status}"
+            raise Failed(f"the query {name} failed with {reason}")
+        return result.out
+
+    def interfaces(self) -> dict[str, list[InterfaceAddress]]:
+        """Return the addresses of each network interface; none if `ip` is not installed."""
+        try:
+            links = json.loads(self.output("addresses") or "[]")
+            return {
+                link["ifname"]: [
+                    _interface_address(link["ifname"], entry)
+                    for entry in link.get("addr_info", [])
+                    if "local" in entry
+                ]
+                for link in links
+                if "ifname" in link
+            }
+        except (ValueError, KeyError) as error:
+            raise Failed("the list of its interfaces is unreadable") from error
+
     def unit(self, name: str) -> UnitFacts:
         """Return the state of the unit *name*. Without systemd, no unit exists."""
-        found = dict(line.partition("=")[::2] for line in self.query("unit", name).out.splitlines())
+        found = self.unit_properties("unit", name)
         return UnitFacts(
             found.get("LoadState") == "loaded",
             found.get("UnitFileState") == "enabled",
             found.get("ActiveState") in ("active", "activating", "reloading"),
             bool(re.search(r"path=\S*/true ;", found.get("ExecStart", ""))),
         )
+
+    def unit_properties(self, query: str, name: str) -> dict[str, str]:
+        """Return what the *query* shows of the unit *name*."""
+        result = self.query(query, name)
+        # If a busy systemd does not answer, a running unit must not pass for a missing one.
+        has_failed = result.status and self.kind("/run/systemd/system")
+        text = self.output(query, name) if has_failed else result.out
+        return dict(line.partition("=")[::2] for line in text.splitlines())
+
+
+def _interface_address(interface: str, entry: dict[str, Any]) -> InterfaceAddress:
+    ip, prefix = ip_address(entry["local"]), entry["prefixlen"]
+    is_added = entry.get("secondary") or prefix == ip.max_prefixlen
+    return InterfaceAddress(interface, ip, prefix, bool(is_added and not entry.get("dynamic")))

@@ -49,7 +49,7 @@ _PROVIDERS: Final = ("/usr/lib*/galera*/libgalera_smm.so", "/usr/lib*/libgalera_
 
 def _options(node: MachineFacts) -> dict[str, str]:
     """Return the server's settings as it reads them; names have `_`, and the last value counts."""
-    lines = (line.removeprefix("--") for line in node.query("mysql-options").out.splitlines())
+    lines = (line.removeprefix("--") for line in node.output("mysql-options").splitlines())
     pairs = (line.partition("=") for line in lines)
     return {
         name.replace("-", "_").removeprefix("loose_"): value if equals else "ON"

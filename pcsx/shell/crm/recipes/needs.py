@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import ipaddress
-import json
 import re
 from collections.abc import Iterable, Iterator
 from pathlib import PurePosixPath
@@ -82,17 +81,15 @@ def address(node: MachineFacts, ip: str, nic: str = "") -> Iterator[Unmet]:
     except ValueError:
         yield Unmet(f"{ip} is not an IP address")
         return
-    output = node.query("addresses")
-    if output.status:
+    if not (links := node.interfaces()):
         yield from program(node, "ip", install(node, "iproute2", red_hat="iproute"))
         return
-    links = {link["ifname"]: link.get("addr_info", []) for link in json.loads(output.out)}
-    own = [
-        ipaddress.ip_interface(f"{each['local']}/{each['prefixlen']}")
+    near = [
+        own.ip
         for addresses in links.values()
-        for each in addresses
+        for own in addresses
+        if wanted in ipaddress.ip_network((own.ip, own.prefix), strict=False)
     ]
-    near = [each.ip for each in own if wanted in each.network]
     if nic and nic not in links:
         yield Unmet(f"the interface {nic} does not exist; there are {', '.join(links)}")
     elif not nic and not near:

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import base64
 import json
+import zlib
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
@@ -19,6 +21,7 @@ from pcsx.shell.crm.recipes.needs import Unmet
 from pcsx.shell.crm.recipes.recipe import Recipe, Values, nodes_in
 
 _AGENT: Final = "ocf:pcsx:facts"
+_COMPRESSED: Final = "zlib:"
 _TIMEOUT_S: Final = 30
 _Result = TypeVar("_Result")
 
@@ -44,13 +47,16 @@ def _through_daemon(request: RunAgent) -> dict[str, Any]:
 
 
 def _ask(call: Callable[[RunAgent], dict[str, Any]], node: str, question: str, about: str) -> Any:
-    params = (("question", question), ("about", about))
+    params = (("question", question), ("about", about), ("compress", "true"))
     answer = call(RunAgent(_AGENT, "ask", "facts", params, (), _TIMEOUT_S * 1000, node))
     if answer["rc"] or answer["status"]:
-        raise Failed(answer["reason"] or answer["stderr"].strip())
+        raise Failed(answer["reason"] or answer["stderr"].strip() or "it gave no reason")
+    text = answer["stdout"]
     try:
-        return json.loads(answer["stdout"])
-    except ValueError:
+        if text.startswith(_COMPRESSED):
+            text = zlib.decompress(base64.b64decode(text.removeprefix(_COMPRESSED)))
+        return json.loads(text)
+    except (ValueError, zlib.error):
         raise Failed(f"the answer about {about} is too long") from None
 
 
@@ -64,12 +70,13 @@ def _differences(answers: Mapping[str, Values]) -> Iterator[tuple[str, str]]:
 
 
 class NodeSurvey:
-    """The answers of *nodes* about one *recipe*. A node that cannot answer is left out."""
+    """The answers of *nodes* about one *recipe*. A node that cannot answer is an error."""
 
     def __init__(self, recipe: Recipe, nodes: Sequence[MachineFacts]) -> None:
         self._recipe, self._nodes = recipe, nodes
         self._silent: dict[str, str] = {}
         """The reason of each node that did not answer."""
+        self._reported: set[str] = set()
 
     def defaults(self, given: Values) -> tuple[dict[str, str], list[Finding]]:
         """Return all values, and an error for each default in which the nodes differ."""
@@ -89,7 +96,7 @@ class NodeSurvey:
         return values, findings
 
     def findings(self, values: Values, serving: Collection[str] = ()) -> Iterator[Finding]:
-        """Yield what the nodes lack for *values*, and a note for the nodes that cannot answer.
+        """Yield what the nodes lack for *values*, and an error for each that cannot answer.
 
         The nodes *serving* have the service already, and are only compared with the others.
         """
@@ -114,8 +121,19 @@ class NodeSurvey:
                 hint = "Make the nodes alike."
                 yield Finding.error("cannot-start", id, text, hint=hint, force="cannot-start")
         yield from self._conflicts(values)
-        for node, why in sorted(self._silent.items()):
-            yield Finding.info("not-checked", node, f"The recipe cannot check {node}: {why}")
+        yield from self.unanswered()
+
+    def unanswered(self) -> Iterator[Finding]:
+        """Yield an error for each node that did not answer, and was not reported yet.
+
+        Such a node may have data that the new service would overwrite.
+        """
+        for node in self._nodes:
+            if node.name in self._silent and node.name not in self._reported:
+                self._reported.add(node.name)
+                text = f"the recipe cannot check {node.name} ({self._silent[node.name]})"
+                hint = "Repeat the command when the node answers, or leave it out with nodes=."
+                yield Finding.error("not-checked", node.name, text, hint=hint, force="not-checked")
 
     def _conflicts(self, values: Values) -> Iterator[Finding]:
         id, compare = values["id"], self._recipe.conflicts
@@ -124,14 +142,20 @@ class NodeSurvey:
             for text in compare(values, nodes) if compare else ():
                 yield Finding.error("cannot-start", id, text, force="cannot-start")
         except PcsxError as error:
-            yield Finding.info("not-checked", id, f"The recipe cannot compare the nodes: {error}")
+            text = f"the recipe cannot compare the nodes ({error})"
+            yield Finding.error("not-checked", id, text, force="not-checked")
 
     def _unmet(self, values: Values, serving: Collection[str], node: MachineFacts) -> list[Unmet]:
         if node.name in serving:
             return []
-        own = list(self._recipe.needs(values, node)) if self._recipe.needs else []
-        if values.get("ip"):
-            own += needs.address(node, values["ip"], values.get("nic", ""))
+        own: list[Unmet] = []
+        try:
+            for unmet in self._recipe.needs(values, node) if self._recipe.needs else ():
+                own.append(unmet)
+            if values.get("ip"):
+                own += needs.address(node, values["ip"], values.get("nic", ""))
+        except PcsxError as error:  # the user must see what is known before choosing --force
+            self._silent[node.name] = str(error)
         return own
 
     def _of_each(self, read: Callable[[MachineFacts], _Result]) -> dict[str, _Result]:

@@ -1,0 +1,81 @@
+"""Validate a change that was not made by the commands, with the rules of the commands."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Iterator
+from dataclasses import replace
+from typing import TYPE_CHECKING, Final
+
+from pcsx.cib.change_check import check_change
+from pcsx.errors import Finding, Severity
+from pcsx.shell.agents import Agents
+from pcsx.shell.validation.constraints import check_constraints
+from pcsx.shell.validation.options import check_changed_properties, check_duplicate_options
+from pcsx.shell.validation.resources import check_changed_resources
+
+if TYPE_CHECKING:
+    from pcsx.cib.document import Cib
+    from pcsx.shell.core.context import CommandContext
+
+_TOLERABLE: Final = (
+    "colocation-self",
+    "operation-twice",
+    "option-value",
+    "order-loop",
+    "order-self",
+)
+"""Errors that Pacemaker accepts in a stored configuration."""
+
+
+def validate_change(
+    run: CommandContext, old: Cib, new: Cib, agents: Agents | None = None
+) -> list[Finding]:
+    """Return the faults that *new* adds to *old*; `--force` overrides each error."""
+
+    def check_whole(cib: Cib) -> list[Finding]:
+        return [*check_duplicate_options(cib), *check_constraints(cib, is_live=run.is_live)]
+
+    after = check_whole(new)
+    return [
+        *check_changed_resources(old, new, agents or Agents(run)),
+        *check_changed_properties(old, new, is_live=run.is_live),
+        *added_findings(check_whole(old) if after else (), after),
+    ]
+
+
+def validated(run: CommandContext, old: Cib, new: Cib) -> Cib:
+    """Return *new*, or raise `Refused` with its faults; those of an import are only warnings."""
+    findings = validate_change(run, old, new)
+    if run.is_import:
+        of_document = [
+            each for each in check_change(old, new, schema=False) if each.force in _TOLERABLE
+        ]
+        run.accepted |= {finding.force for finding in of_document}
+        findings = [as_warning(finding) for finding in (*of_document, *findings)]
+    run.judge(findings)
+    return new
+
+
+def added_findings(before: Iterable[Finding], after: Iterable[Finding]) -> Iterator[Finding]:
+    """Yield the findings of *after* that are new; a renamed element keeps its old findings."""
+    known, present = dict.fromkeys(before), dict.fromkeys(after)
+    vanished = Counter(_anonymous(finding) for finding in known if finding not in present)
+    for finding in present:
+        if finding in known:
+            continue
+        if vanished[_anonymous(finding)]:
+            vanished[_anonymous(finding)] -= 1
+        else:
+            yield finding
+
+
+def _anonymous(finding: Finding) -> tuple[str, str]:
+    return finding.code, finding.text.removeprefix(finding.subject)
+
+
+def as_warning(finding: Finding) -> Finding:
+    """Return *finding* as a warning if it is an error."""
+    if finding.severity is not Severity.ERROR:
+        return finding
+    return replace(finding, severity=Severity.WARNING, force="")

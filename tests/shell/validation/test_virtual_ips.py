@@ -1,0 +1,91 @@
+"""A virtual IP never has the address of a node, a fence device or the witness."""
+
+from __future__ import annotations
+
+import pytest
+
+from pcsx.errors import Failed, NotAuthorised
+from pcsx.shell.crm.recipes.facts import MachineFacts
+from tests.shell.validation.support import LiveShell, live
+from tests.shell.validation.test_every_way_in import IP, store
+
+__all__ = ["live"]
+
+OTHERS = """
+primitive bmc stonith:fence_test params ip=192.0.2.101
+primitive redfish stonith:fence_test params ip="https://[2001:db8::b]:8443/redfish"
+primitive r1 ocf:pacemaker:remote params server=192.0.2.50
+primitive vm ocf:test:Newer meta remote-node=g1 remote-addr=192.0.2.60
+"""
+
+
+@pytest.mark.parametrize(
+    ("address", "owner"),
+    [
+        ("192.0.2.2", "node n2"), ("192.0.2.2/24", "node n2"), ("192.000.002.002", "node n2"),
+        ("2001:DB8:0:0::0001", "node n1"), ("2001:db8::2%eth0", "node n2"), ("N2", "node n2"),
+        ("::ffff:192.0.2.1", "node n1"), ("192.0.2.011", "the witness"),
+        ("192.0.2.101", "the fence device bmc"), ("2001:db8::b", "the fence device redfish"),
+        ("192.0.2.50", "the remote node r1"), ("192.0.2.60", "the guest node g1"),
+        ("203.0.113.2", "node n2 (eth1)"),
+    ],
+)  # fmt: skip
+def test_address_in_use_is_refused(live: LiveShell, address: str, owner: str):
+    store(live, OTHERS)
+    definition = f'primitive vip {IP} params ip="{address}"'
+    ran = live(f"apply {live.file(definition)} --force --json")
+    assert any(finding["message"].endswith(owner) for finding in ran.json["findings"])
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "resource update vip ip=192.0.2.2",
+        "configure set vip.ip 192.0.2.2",
+        "resource create six ocf:heartbeat:IPv6addr ipv6addr=2001:db8::1",
+        "resource bundle create box container podman image=a replicas=2 network "
+        "ip-range-start=192.0.2.8",
+        "stonith create bmc fence_test ip=192.0.2.20",
+    ],
+)
+def test_conflict_is_refused_from_either_side(live: LiveShell, line: str):
+    live.must(f"resource create vip {IP} ip=192.0.2.20")
+    ran = live(line)
+    assert ran.status == 1 and "cannot be both the virtual IP" in ran.err
+
+
+def test_address_from_a_template_is_refused(live: LiveShell):
+    text = f"rsc_template t {IP} params ip=192.0.2.1\nprimitive vip @t"
+    assert "address of node n1" in live(f"apply {live.file(text)}").err
+    assert not live.ids("primitive")
+
+
+def test_floating_address_is_adopted(live: LiveShell):
+    ran = live(f"resource create vip {IP} ip=203.0.113.20")
+    assert ran.status == 0 and "n2 has 203.0.113.20 on eth1" in ran.err
+    assert live(f"resource create direct {IP} ip=192.0.2.30").err == ""
+
+
+@pytest.mark.parametrize(("error", "status"), [(Failed("late"), 1), (NotAuthorised("a", "b"), 0)])
+def test_node_without_an_answer_refuses(live: LiveShell, monkeypatch, error, status: int):
+    def fail(*_: str):
+        raise error
+
+    monkeypatch.setattr("pcsx.shell.crm.recipes.survey.facts_of", lambda n: MachineFacts(n, fail))
+    ran = live(f"resource create vip {IP} ip=192.0.2.20")
+    assert ran.status == status and "cannot check whether n1" in ran.err
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "resource delete vip", "resource disable site", "resource update vip ip=192.0.2.20",
+        "resource update vip nic=eth1", "configure rename vip other", "configure erase",
+    ],
+)  # fmt: skip
+def test_stop_of_a_nodes_address_needs_force(live: LiveShell, line: str):
+    store(live, f"primitive vip {IP} params ip=192.0.2.2\ngroup site vip")
+    live.must("resource create other-service ocf:test:Newer", "resource meta vip priority=1")
+    ran = live(line)
+    assert ran.status == 1 and "removes 192.0.2.2 from node n2" in ran.err
+    assert "removes 192.0.2.2" in live(f"{line} --force").err
