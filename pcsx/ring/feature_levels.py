@@ -37,6 +37,9 @@ OWED_NOTIFICATIONS: Final = 3
 STORY: Final = 3
 """From this level on, the log keeps failures, moves, the reasons of fencing, and incidents."""
 
+FENCE_TURNS: Final = 4
+"""Programs that speak this level take turns in a fence race, whichever level is active."""
+
 ON_DEMAND: Final[dict[int, str]] = {REMOTE_NODES: "remote_nodes"}
 """Levels that become active only if the quorum option with this name is on, or on the way up.
 

@@ -29,6 +29,7 @@ def main() -> int:
     parser.add_argument("first", type=int, nargs="?", help="the seed to run, or the first of many")
     parser.add_argument("last", type=int, nargs="?", help="the last seed")
     parser.add_argument("--jobs", type=int, default=1, help="how many processes run seeds")
+    parser.add_argument("--nodes", type=int, help="of a range, only the seeds with so many nodes")
     parser.add_argument("--shrink", type=int, metavar="SEED", help="make a failing seed small")
     parser.add_argument("--soak", nargs="+", metavar=("HOURS", "NODES"), help="long quiet trouble")
     parser.add_argument("--profile", default="standard", help="the timers of a soak")
@@ -45,7 +46,11 @@ def main() -> int:
         parser.error("name a seed, or the first and the last of a range")
     if given.last is None:
         return run_one(given.first)
-    return run_all(range(given.first, given.last + 1), given.jobs)
+    seeds = range(given.first, given.last + 1)
+    chosen = [s for s in seeds if not given.nodes or len(Chaos(s).cluster.machines) == given.nodes]
+    if not chosen:
+        parser.error("the range has no such seed")
+    return run_all(chosen, given.jobs)
 
 
 def run_one(seed: int) -> int:
@@ -72,7 +77,7 @@ def reason_of(seed: int) -> str:
     return ""
 
 
-def run_all(seeds: range, jobs: int) -> int:
+def run_all(seeds: list[int], jobs: int) -> int:
     """Run all *seeds* in *jobs* processes; name those that fail, each in one line."""
     failed = 0
     with ProcessPoolExecutor(max(1, jobs), multiprocessing.get_context("fork")) as pool:

@@ -10,7 +10,7 @@ from lxml import etree
 
 from pcsx.cib.attributes import property_of
 from pcsx.protocol import Cleanup
-from tests.sim import half_alive, roles, trouble
+from tests.sim import fence_races, half_alive, roles, trouble
 from tests.sim.administrators import Administrators
 from tests.sim.cluster import NEW, Call, Cluster
 from tests.sim.faults import Faults
@@ -146,14 +146,17 @@ class Chaos:
         self.skip = skip
         self.menu: tuple[str, ...] = trouble.EARLY
         self.unfenced = False
-        if seed >= SWARM_FROM:
+        if fence_races.is_race(seed):
+            self.cluster = self._race(seed, without)
+            without |= {ADMINISTRATORS}
+        elif seed >= SWARM_FROM:
             self.cluster = self._swarm(seed, without)
         else:
             count = self.chance.choice((3, 3, 4, 5))
             profile = self.chance.choice(("fast", "standard"))
             faults = _spared(faults_of(self.chance), without)
             self.cluster = Cluster(seed, count, profile=profile, faults=faults, resources=RESOURCES)
-        if seed >= POWER_FROM:
+        if seed >= POWER_FROM and not fence_races.is_race(seed):
             self._report_power(Random(f"power {seed}"))
         self.cluster_state = trouble.Scene(self.cluster, self.chance)
         self.registers = Registers(self.cluster)
@@ -162,6 +165,7 @@ class Chaos:
         if seed >= RARE_FROM:  # long enough for who is lost to be fenced, and then some
             self._calm_ms *= 2
         self.upgrades = seed >= SWARM_FROM and seed % UPGRADES_EVERY == 1
+        self.upgrades &= not fence_races.is_race(seed)
         if self.upgrades:
             self.cluster.upgrading = Random(f"upgrade {seed}")
         faults = self.cluster.faults
@@ -175,6 +179,20 @@ class Chaos:
         if works:
             chance = Random(f"administrators {seed}")
             self.administrators = Administrators(self.cluster_state, chance, unfenced=self.unfenced)
+
+    def _race(self, seed: int, without: frozenset[str]) -> Cluster:
+        """Draw two nodes with slow devices, of which one must survive each cut of their link."""
+        faults, chance = fence_races.race_faults(seed), self.chance
+        fence_races.slow_down_devices(faults, seed)
+        self.menu = fence_races.MENU_NAMES
+        profile = chance.choice(("fast", "standard"))
+        resources = fence_races.with_foreign_agent(RESOURCES)
+        cluster = Cluster(
+            seed, 2, profile=profile, faults=_spared(faults, without), resources=resources
+        )
+        cluster.switch.report({})
+        cluster.judge.one_survives = True
+        return cluster
 
     def _swarm(self, seed: int, without: frozenset[str]) -> Cluster:
         """Draw a cluster, and the few kinds of trouble that it gets."""
@@ -191,6 +209,8 @@ class Chaos:
         self.rounds = chance.randint(2, 4)
         properties = {}
         faults = more_faults(faults_of(chance), chance)
+        if count == 2:
+            fence_races.slow_down_devices(faults, seed)
         if self.unfenced:
             properties["stonith-enabled"] = "false"
             menu = [name for name in menu if name not in trouble.NEEDS_FENCING]
@@ -292,7 +312,7 @@ class Chaos:
 
     def _trouble(self) -> None:
         name = self.chance.choice(self.menu)
-        (trouble.MENU | half_alive.MENU | roles.MENU)[name](self.cluster_state)
+        (trouble.MENU | fence_races.MENU | half_alive.MENU | roles.MENU)[name](self.cluster_state)
 
     def _administrate(self, number: int) -> None:
         """Have administrators do some things in this round, now and then two at once."""

@@ -37,3 +37,5 @@ class Faults:
     fence_hangs: float = 0.0
     fence_late_ms: tuple[int, int] | None = None
     """The power switch takes an order at once and acts so much later, whoever has died by then."""
+    fence_unverified_ms: tuple[int, int] | None = None
+    """The same, but the agent reports success as soon as the switch has taken the order."""

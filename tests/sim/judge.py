@@ -1,4 +1,4 @@
-"""What must never break, judged at every step of every node: S1 to S15."""
+"""What must never break, judged at every step of every node: S1 to S17."""
 
 from __future__ import annotations
 
@@ -72,6 +72,8 @@ class Judge:
         self._chronicle = Chronicle(self.fail)
         self.acknowledged: list[str] = []
         self.fencings: list[tuple[int, str, str]] = []
+        self.one_survives = False
+        """Whether S17 is promised: nothing but the link between two nodes fails."""
         self.removals: list[tuple[Call, int]] = []
         """Wishes to remove a machine, and which."""
         self.recalled = 0
@@ -326,6 +328,8 @@ class Judge:
         self.fencings.append((self.cluster.now_ms, target.name, action))
         if action == "on":
             return
+        if self.one_survives and target.powered and not by.powered:
+            self.fail("S17 one of two nodes survives", f"{by.name} and {target.name} are both off")
         member = _member(by)
         named = member.cluster_state.config.named(target.name) if member is not None else None
         # A machine that was lost before it came has a number in the cluster, and does not know it.

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import deque
+from functools import partial
 from typing import TYPE_CHECKING, Final
 
 from pcsx.agents.types import Exit, Invocation
@@ -104,7 +105,11 @@ class Switch:
         if action in ("off", "reboot", "on") and target is not None:
             if cluster.random.random() < cluster.faults.fence_fails:
                 return Exit(code=1, stderr=b"power switch does not answer", took_ms=50)
-            self.act(machine, invocation, target, target.node_id)
+            act = partial(self.act, machine, invocation, target, target.node_id)
+            if action != "on" and cluster.faults.fence_unverified_ms is not None:
+                cluster.at(cluster.random.randint(*cluster.faults.fence_unverified_ms), act)
+            else:
+                act()
         if action == "status" and target is not None:
             return self._report(target, _lines(invocation).get("side", ""))
         if action == "list":

@@ -75,9 +75,9 @@ def test_fencing_on_request_has_time_for_a_long_msgwait():
 
 
 def test_both_shoot_and_both_come_back():
-    made = pair(faults=Faults(fence_late_ms=(2500, 2500)))
+    made = pair(faults=Faults(fence_late_ms=(20_000, 20_000)))
     made.partition((1,), (2,))
-    made.until(lambda: len(made.judge.fencings) == 2, 12_000)
+    made.until(lambda: len(made.judge.fencings) == 2, 45_000)
     assert {name for _, name, _ in made.judge.fencings} == {"n1", "n2"}
     made.partition()
     made.until(lambda: len(made.members()) == 2 and made.at_rest(), 120_000)

@@ -85,8 +85,9 @@ def test_services_start_when_a_slow_device_reports_off_not_when_its_agent_ends(c
     made.run(WELL_MS + 20_000)
     (where,) = made.active("db")
     lost = made.machines[int(where[1:])]
+    yields_ms = 15_000 if count == 2 and role(made, where) == "leads" else 0
     made.pause(lost.id, 60_000)
-    assert made.until(partial(runs_elsewhere, made, where), 30_000) < 9000
+    assert made.until(partial(runs_elsewhere, made, where), 30_000) < 9000 + yields_ms
     assert blows(made) == [(where, "off")] and not lost.powered
     made.until(lambda: lost.powered, 20_000)
 

@@ -8,7 +8,8 @@ as success; an unclear result is a failure. After *off*, the device must also re
 
 `PowerWatch` asks the devices beforehand: a target without power need not be switched off, and a
 level with a device that does not answer is tried last. `LoadedAgents` has the agents started
-beforehand, and `OffWatch` asks a slow device beside its agent.
+beforehand, `OffWatch` asks a slow device beside its agent, and `PowerPoll` asks again and again
+while something waits for an absent node.
 """
 
 from __future__ import annotations
@@ -32,11 +33,14 @@ from pcsx.daemon.fencing.device_params import (
     delay_max_ms,
     drawn_delay_ms,
 )
+from pcsx.daemon.fencing.fence_race import MARGIN_MS, POWER_CUT_MS
 from pcsx.daemon.fencing.known_devices import LEAST_MS, KnownDevices, Metadata
 from pcsx.daemon.fencing.loaded_agents import LoadedAgents
 from pcsx.daemon.fencing.off_watch import OffWatch, SwitchingOff
+from pcsx.daemon.fencing.power_poll import PollPower, PowerPoll
 from pcsx.daemon.fencing.power_watch import (
     IS_OFF,
+    IS_ON,
     PATIENCE_MS,
     LostNodes,
     Power,
@@ -69,6 +73,9 @@ PATTERNS_MS: Final = 1000
 
 LINGER_MS: Final = 15_000
 """Longest time for which an agent may go on after its target was seen off, in ms."""
+
+STILL_ON_MS: Final = 500
+"""Pause between status calls while a device that has accepted *off* still reports *on*, in ms."""
 
 NO_POWER: Final = "it had no power"
 """The reason of a success for which no device had to switch."""
@@ -122,7 +129,15 @@ class AskDevices:
 
 
 FencerEvent = (
-    FenceTarget | Withdraw | Cede | AskDevices | LostNodes | WellNodes | ChildExited | Tick
+    FenceTarget
+    | Withdraw
+    | Cede
+    | AskDevices
+    | LostNodes
+    | WellNodes
+    | PollPower
+    | ChildExited
+    | Tick
 )
 
 
@@ -176,6 +191,8 @@ class _Case:
     switched: bool = False
     silent_by_ms: int | None = None
     """When the target must be silent, in ms, once all devices have switched it off."""
+    off_by_ms: int | None = None
+    """When the devices of the level must report *off*, in ms, once one has still reported *on*."""
     reported: bool = False
     """Whether success was reported. The steps that are left only switch the target on again."""
     contradicted: str = ""
@@ -224,8 +241,9 @@ class Fencer:
         self._done: dict[int, FenceDone] = {}
         self.power = PowerWatch(
             children, self.known.reaching, self._power_question, self.known.metadata_of,
-            lambda id: self._off.is_trying(id) or bool(self._calls_of(id)),
+            self._is_in_use,
         )  # fmt: skip
+        self.poll = PowerPoll(children, self.known, self.power)
         self._off: OffWatch = OffWatch(children, self.known, self.power)
         self._loaded = LoadedAgents(children, self._off_calls)
 
@@ -236,6 +254,7 @@ class Fencer:
         """Return when the next delay ends, or when another part is due."""
         wakes = [case.wake_ms for case in self._cases.values() if case.wake_ms is not None]
         others_ms = earlier(self.power.look_ms, self._loaded.deadline_ms)
+        others_ms = earlier(others_ms, self.poll.deadline_ms)
         return earlier(earlier(min(wakes, default=None), others_ms), self._off.deadline_ms)
 
     @property
@@ -270,6 +289,9 @@ class Fencer:
         if self.power.lost.get(target) != boot:
             return ()
         return self.power.level_without_power(self.known.levels(target, now), target, boot, now)
+
+    def _is_in_use(self, id: str) -> bool:
+        return self._off.is_trying(id) or self.poll.is_calling(id) or bool(self._calls_of(id))
 
     def _power_question(self, device: Device, target: str) -> Invocation | None:
         asked = None if device.is_sbd else self.known.inquiry(device.id, target)
@@ -324,6 +346,11 @@ class Fencer:
                     effects += asked
                 if not effects and not self._cases and not self.power.lost:
                     effects += self._off.try_device(names, now)
+            case PollPower():
+                effects = [*self.poll.follow(event)]
+            case ChildExited(child, exit) if self.poll.owns(child):
+                self.poll.answered(child, exit, now)
+                effects = []
             case ChildExited(child, exit) if self._off.owns(child):
                 self._off.answered(child, exit, now)
                 effects = []
@@ -337,7 +364,7 @@ class Fencer:
             case Tick():
                 self.power.tick(now)
                 effects = [*self._loaded.tick(now)]
-        return effects + self._go(now)
+        return [*effects, *self._go(now), *self.poll.call_due_devices(now)]
 
     def _fence(self, fence: FenceTarget, now: Now) -> list[FencerEffect]:
         assert fence.action in POWER, fence.action
@@ -508,7 +535,7 @@ class Fencer:
 
     def _next_level(self, case: _Case, now: Now) -> list[FencerEffect]:
         """Begin the next level. Levels whose devices answer come first."""
-        case.silent_by_ms = None
+        case.silent_by_ms = case.off_by_ms = None
         case.delayed.clear()
         number, target = case.fence.case, case.fence.target
         if level := self._level_off(case, now):
@@ -654,7 +681,8 @@ class Fencer:
         case.tries += 1
         case.switched = True
         case.child = self._loaded.take(device.id, case.fence.target)
-        return [*self.power.free(device.id, now), Spawn(case.child, made, "fence")]
+        ended = [*self.power.free(device.id, now), *self.poll.free(device.id)]
+        return [*ended, Spawn(case.child, made, "fence")]
 
     def _share_ms(self, case: _Case, device: Device, step: _Step, now: Now) -> int:
         """Return how long *step* may take: its own limit, or its share of the case's time.
@@ -696,7 +724,10 @@ class Fencer:
         if exit.code == wanted and not exit.timed_out:
             return self._step_done(case, step)
         why = outcome_of("stonith", step.action, exit).reason
-        if step.action == "status" and exit.code == 0:
+        if step.action == "status" and exit.code == IS_ON:
+            if self._may_still_cut_power(case, step, now):
+                case.wake_ms = now.ms + STILL_ON_MS
+                return []
             why = "it was switched off and is still on"
         if self._may_try_again(case, step, now):
             story = f"case {case.fence.case}: {step.device} {step.action}: {why}; again"
@@ -711,6 +742,20 @@ class Fencer:
         case.steps.pop(0)
         case.doing = None
         return []
+
+    def _may_still_cut_power(self, case: _Case, step: _Step, now: Now) -> bool:
+        """Return whether to wait for a device that has accepted *off* and still reports *on*.
+
+        Some agents return before the power is cut. A failure here would send a second *off*, which
+        could reach the node after it was switched on again, and leave it off.
+        """
+        device = self.known.devices.get(step.device)
+        if device is None or device.param("pcmk_status_retries"):
+            return False
+        if self.known.cuts_storage(device.id):
+            return False
+        case.off_by_ms = case.off_by_ms or now.ms + POWER_CUT_MS + MARGIN_MS
+        return now.ms + STILL_ON_MS < min(case.off_by_ms, case.until_ms - LEAST_MS)
 
     def _may_try_again(self, case: _Case, step: _Step, now: Now) -> bool:
         if case.reported and step.action == "off":

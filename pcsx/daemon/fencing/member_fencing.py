@@ -19,6 +19,7 @@ from pcsx.daemon.fencing.left_off import LeftOff
 from pcsx.daemon.fencing.level_patterns import LevelPatterns
 from pcsx.daemon.fencing.pair import Pair
 from pcsx.daemon.fencing.pair_duel import SoloEffect
+from pcsx.daemon.fencing.power_poll import PollPower
 from pcsx.daemon.fencing.silent_nodes import SilentNodes
 from pcsx.daemon.fencing.switch_on import CASE as SWITCH_ON
 from pcsx.daemon.fencing.unfencing import unfencers
@@ -302,7 +303,12 @@ class Fences(Part):
         effects = self._patterns.look(now) + self.silent.look(now)
         for effect in self._left_off.look(now):
             effects += self.step(effect, now) if isinstance(effect, FenceTarget) else [effect]
-        return effects + self._look_at_pair(now) if self.pair.concerned else effects
+        if self.pair.concerned:
+            effects += self._look_at_pair(now)
+        polled = frozenset(self.pair.awaited)
+        if polled != self.fencer.poll.targets:
+            effects += self.step(PollPower(polled), now)
+        return effects
 
     def _look_at_pair(self, now: Now) -> list[Effect]:
         solo_effects = self.pair.solo.step(self.pair.look(now), now)

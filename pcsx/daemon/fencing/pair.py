@@ -7,18 +7,21 @@ the log decides whose end would let this node go on alone, and `Solo` acts on it
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from typing import Final
 
 from pcsx.cib import Cib
 from pcsx.cib.cluster_options import cluster_options
 from pcsx.cib.fencing import priorities_of
 from pcsx.daemon.executor.running import running_on
+from pcsx.daemon.fencing.fence_race import MARGIN_MS, Racer, Turns, timing_of, turns_of
 from pcsx.daemon.fencing.fencer import FenceDone, Fencer, FenceTarget
 from pcsx.daemon.fencing.pair_duel import Look, Proven, Solo
+from pcsx.daemon.fencing.power_watch import Power
 from pcsx.daemon.fencing.switch_on import SwitchOn
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.ledger import FencedAlone
 from pcsx.daemon.state.node_states import NodeHistory
+from pcsx.lean import dataclass
+from pcsx.ring.feature_levels import FENCE_TURNS, speaks
 from pcsx.ring.force_new import force_new_advice
 from pcsx.ring.port import Note, SoloIntent
 from pcsx.ring.quorum import has_quorum
@@ -26,13 +29,14 @@ from pcsx.ring.ring import Ring
 from pcsx.ring.transport.frames import Reach, ReachReason
 from pcsx.values import Now
 
-HANDICAP_MS: Final = 1000
-"""How long the node that did not lead waits before it fences, in ms, so that not both do.
 
-A `priority-fencing-delay` replaces it.
-"""
-SBD_HANDICAP_MS: Final = 5000
-"""The same with sbd, whose agent does not write once it finds the other node's message."""
+@dataclass(frozen=True, slots=True)
+class _Race:
+    target: tuple[int, int]
+    turns: Turns
+    partner_from_ms: int
+    """From when on the other node may have given its order."""
+    partner_turn_ms: int
 
 
 class Pair:
@@ -52,6 +56,12 @@ class Pair:
         self._looked_ms = 0
         self._alone_since_ms = 0
         self._last_leader = 0
+        self._legacy: set[int] = set()
+        """The nodes that ran a release without turns when they were last in the view."""
+        self._race: _Race | None = None
+        """The race since the other node was lost. Later changes are not known to both nodes."""
+        self._exposed_until_ms = 0
+        """Until when an order that the other node gave in an earlier race may take effect."""
 
     # --- what is told -----------------------------------------------------------------------------
 
@@ -72,7 +82,8 @@ class Pair:
     @property
     def concerned(self) -> bool:
         """Return whether the solo rule may have anything to do: in a pair, or until it is done."""
-        return bool(self._ring.log.solo.partner) or self.solo.busy or self._switch_on.is_needed
+        is_busy = self.solo.busy or self._race is not None or self._switch_on.is_needed
+        return is_busy or bool(self._ring.log.solo.partner)
 
     def deadline_ms(self) -> int | None:
         """Return when to look again, if time alone may change the facts."""
@@ -94,8 +105,10 @@ class Pair:
         cib = self._cluster_state.ledger.replica.cib
         partner = target[0] if target is not None else self._ring.log.solo.partner
         name = self._cluster_state.name_of(partner) if partner else ""
+        self._follow_race(target, partner, now)
         if target is None:
             return Look(None, name)
+        assert self._race is not None
         action = cluster_options(cib).fencing_action
         lost_at_ms = self._lost_at_ms(partner)
         able = cluster_options(cib).fencing_enabled and bool(self._fencer.known.candidates(name))
@@ -106,12 +119,20 @@ class Pair:
             and now.ms >= lost_at_ms
             and now.ms >= self._doubt_until_ms,
             able=able,
-            delay_ms=self._delay_ms(partner, cib),
+            delay_ms=self._race.turns.delay_ms,
+            period_ms=self._race.turns.period_ms,
             action=action,
             timeout_ms=self._fencer.limit_ms(name, action),
-            has_no_power=bool(self._fencer.level_without_power(name, target[1], now)),
+            has_no_power=bool(self._fencer.level_without_power(name, target[1], now))
+            or self._fencer.poll.power(name) is Power.OFF,
             why_not=self._why_not(name, lost_at_ms, able=able, now=now),
         )
+
+    @property
+    def awaited(self) -> tuple[str, ...]:
+        """Return the other node while this one waits for its turn: its power may end the wait."""
+        target = self._ring.log.solo.target if self.solo.is_waiting else None
+        return (str(self._cluster_state.name_of(target[0])),) if target is not None else ()
 
     def switch_on(self, now: Now) -> list[FenceTarget | Note]:
         """Switch the other node on if an earlier boot of this node may have left it off.
@@ -157,21 +178,60 @@ class Pair:
             return known.since_ms + down_ms
         return self._alone_since_ms + down_ms
 
-    def _delay_ms(self, partner: int, cib: Cib) -> int:
-        """Return how long this node must wait before it fences, in ms.
+    # --- the fence race ---------------------------------------------------------------------------
 
-        The node whose services have the lower priority waits, or else the node that did not lead.
-        """
-        wanted_ms = cluster_options(cib).priority_fencing_delay_ms
+    def _follow_race(self, target: tuple[int, int] | None, partner: int, now: Now) -> None:
+        """End the race when the other node is back or gone, and begin one when it is lost."""
+        race = self._race
+        if race is not None and race.target != target:
+            self._race = None
+            is_back = self._ring.log.solo.subject == race.target
+            if is_back and now.ms >= race.partner_from_ms:
+                self._exposed_until_ms = now.ms + race.partner_turn_ms
+        if target is not None:
+            self._race = self._race or self._begin_race(target, now)
+        elif self._cluster_state.config.level >= FENCE_TURNS:
+            self._legacy.clear()
+        elif partner in self._cluster_state.members:
+            for id, features in self._ring.log.spoken.items():
+                (self._legacy.discard if speaks(features, FENCE_TURNS) else self._legacy.add)(id)
+
+    def _begin_race(self, target: tuple[int, int], now: Now) -> _Race:
+        state, partner = self._cluster_state, target[0]
+        cib = state.ledger.replica.cib
+        mine, theirs = self._racer(state.me, partner, cib), self._racer(partner, state.me, cib)
+        turns, reach = turns_of(mine, theirs), state.reach.get(partner)
+        has_panicked = reach is not None and reach.why is ReachReason.PANIC
+        if has_panicked or not self._fencer.known.somebodys(state.name):
+            turns = Turns()  # the other node cannot fence
+        elif not turns.delay_ms and (
+            now.ms < self._exposed_until_ms or state.me in state.ledger.being_fenced
+        ):
+            # An order to switch this node off may be on its way: from before the link last came
+            # back, or for a case of the log. Going first now would leave both nodes off.
+            turns = Turns(turns.period_ms or theirs.timing.turn_ms, turns.period_ms)
+        partner_from_ms = now.ms + turns_of(theirs, mine).delay_ms - MARGIN_MS
+        return _Race(target, turns, partner_from_ms, theirs.timing.turn_ms)
+
+    def _racer(self, node: int, other: int, cib: Cib) -> Racer:
+        """Return the facts about *node* as it fences *other*."""
+        state, known = self._cluster_state, self._fencer.known
+        target = str(state.name_of(other))
+        levels = known.devices.levels_for(target) or (known.somebodys(target)[:1],)
+        level = [device for id in levels[0] if (device := known.devices.get(id))]
+        # This node has timed only its partner's devices, so it assumes that its own are alike.
+        partner = str(state.name_of(other if node == state.me else node))
+        usual = (self._fencer.power.usual_ms(device, partner) for device in known.reaching(partner))
+        history = (case for _, case in sorted(state.ledger.fencings.items(), reverse=True))
+        leader = self._last_leader if self._last_leader in (node, other) else min(node, other)
         priorities = priorities_of(cib)
-        mine, theirs = (self._weight(id, priorities) for id in (self._cluster_state.me, partner))
-        if wanted_ms and mine != theirs:
-            return wanted_ms if mine < theirs else 0
-        first = self._last_leader or min(self._cluster_state.me, partner)
-        if first == self._cluster_state.me:
-            return 0
-        has_sbd = any(device.is_sbd for device in self._fencer.known.devices.devices)
-        return SBD_HANDICAP_MS if has_sbd else HANDICAP_MS
+        matters_less = self._weight(node, priorities) < self._weight(other, priorities)
+        return Racer(
+            timing_of(level, target, history, status_ms=max(filter(None, usual), default=0)),
+            was_leader=node == leader,
+            priority_delay_ms=cluster_options(cib).priority_fencing_delay_ms if matters_less else 0,
+            is_legacy=node in self._legacy,
+        )
 
     def _weight(self, node: int, priorities: dict[str, int]) -> int:
         node_state = self._cluster_state.node_table.nodes.get(node)

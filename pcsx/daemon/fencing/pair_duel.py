@@ -5,11 +5,13 @@ node's confirmed end would let this node go on alone. `Solo` waits its delay, lo
 intent stored, orders the fencer to act, and returns the proof. It does not depend on clocks: the
 delay decides which node fences first, not which one may. If the other node is heard again before an
 agent was called, nothing is done. Once begun, a fencing runs to its end, and its success is a proof
-as long as the log still needs one.
+as long as the log still needs one. `fence_race.py` computes the delay and the turns for retries.
 """
 
 from __future__ import annotations
 
+from collections import deque
+from dataclasses import replace
 from typing import Final
 
 from pcsx.daemon.fencing.fencer import FenceDone, FenceTarget, Withdraw
@@ -19,6 +21,10 @@ from pcsx.values import Now, Tick
 
 RETRY_MS: Final = 2_000
 RETRY_MAX_MS: Final = 60_000
+TURN_START_MS: Final = 2_500
+"""How long after the start of its turn a node may still begin. The turn's margin covers that."""
+ATTEMPTS_MAX: Final = 20
+"""How many failed attempts are kept for the fencing history."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,7 +33,8 @@ class Look:
 
     *target* is the node and boot whose end would let this node go on alone, or None. *ready*: the
     target is certainly lost, and this node does not doubt itself. *able*: a device here may reach
-    the target. *delay_ms*: how long this node must wait before it fences.
+    the target. *delay_ms*: how long this node must wait before it fences. *period_ms*: how often
+    its turn comes again; 0 if it may retry at any time.
     """
 
     target: tuple[int, int] | None
@@ -35,6 +42,7 @@ class Look:
     ready: bool = False
     able: bool = False
     delay_ms: int = 0
+    period_ms: int = 0
     action: str = "reboot"
     timeout_ms: int = 60_000
     has_no_power: bool = False
@@ -60,6 +68,19 @@ class Proven:
     ended_s: int
 
 
+@dataclass(frozen=True, slots=True)
+class Attempt:
+    """A fencing that is under way, or has failed for *reason*. Without quorum no log records it."""
+
+    case: int
+    target: tuple[int, int]
+    action: str
+    began_s: int
+    reason: str = ""
+    took_ms: int = 0
+    ended_s: int = 0
+
+
 # --- states ---------------------------------------------------------------------------------------
 
 
@@ -72,6 +93,8 @@ class _Idle:
 class _Waiting:
     target: tuple[int, int]
     until_ms: int
+    earliest_ms: int
+    """When the wait ends if the target has no power."""
     why: str
 
 
@@ -79,31 +102,42 @@ class _Waiting:
 class _Intending:
     target: tuple[int, int]
     ticket: int
-
-
-@dataclass(frozen=True, slots=True)
-class _Fencing:
-    target: tuple[int, int]
-    case: int
-    action: str
-    began_s: int
+    has_no_power: bool
 
 
 class Solo:
     """The survivor's side of a pair that lost contact: wait, store the intent, fence, prove."""
 
     def __init__(self) -> None:
-        self._state: _Idle | _Waiting | _Intending | _Fencing = _Idle()
+        self._state: _Idle | _Waiting | _Intending | Attempt = _Idle()
         self._look = Look(None)
-        self._failures = 0
+        self._first_turn_ms: int | None = None
+        """When this node's first turn began or begins, since the other node was last lost."""
         self._tickets = 0
+        self.failures = 0
+        """How many attempts have failed since the other node was last lost."""
+        self.last_failure: Attempt | None = None
+        self.failed: deque[Attempt] = deque(maxlen=ATTEMPTS_MAX)
+        """The last failed attempts of this boot, for the fencing history."""
         self.proven: Proven | None = None
         """The proof of the last successful fencing, until the log has taken it."""
 
     @property
     def deadline_ms(self) -> int | None:
         """Return when this part wants to look again."""
-        return self._state.until_ms if isinstance(self._state, _Waiting) else None
+        if not isinstance(self._state, _Waiting):
+            return None
+        return self._state.earliest_ms if self._look.has_no_power else self._state.until_ms
+
+    @property
+    def is_waiting(self) -> bool:
+        """Return whether this node waits for its turn."""
+        return isinstance(self._state, _Waiting)
+
+    @property
+    def running(self) -> Attempt | None:
+        """Return the attempt that is under way."""
+        return self._state if isinstance(self._state, Attempt) else None
 
     @property
     def busy(self) -> bool:
@@ -126,7 +160,7 @@ class Solo:
                 return f"{why} {name} in {max(0, until_ms - now.ms) / 1000:.1f} s"
             case _Intending():
                 return f"recording that {name} is to be fenced"
-            case _Fencing():
+            case Attempt():
                 return f"fencing {name}"
         if self._look.target is not None:
             return self._look.why_not
@@ -146,7 +180,7 @@ class Solo:
                 return self._done(event, now)
             case Proposed():
                 if event.index:
-                    self.proven, self._failures = None, 0
+                    self.proven, self.failures = None, 0
                 return []
 
     def _looked(self, now: Now) -> list[SoloEffect]:
@@ -154,29 +188,43 @@ class Solo:
         state = self._state
         wanted = look.target if look.ready and look.able else None
         match state:
-            case _Fencing(target, case) if look.target != target:
+            case Attempt(case, target) if look.target != target:
                 return [Withdraw(case)]  # of no effect once an agent was told to switch
-            case _Fencing() | _Intending():
+            case Attempt() | _Intending():
                 return []
             case _ if wanted is None:
                 self._state = _Idle()
+                if look.target is None:
+                    self._first_turn_ms, self.failures = None, 0
                 return []
             case _Waiting(target) if target == wanted:
-                if now.ms < state.until_ms and not (look.has_no_power and not self._failures):
-                    return []
-                return self._intend(wanted)
+                return [] if now.ms < (self.deadline_ms or 0) else self._intend(wanted)
         assert wanted is not None
-        if (look.delay_ms <= 0 or look.has_no_power) and not self._failures:
+        if self._first_turn_ms is None:
+            self._first_turn_ms = now.ms + look.delay_ms
+        if look.has_no_power or self._next_turn_ms(now.ms) <= now.ms:
             return self._intend(wanted)
-        return self._wait(wanted, look.delay_ms, "fences", now)
+        return self._wait(wanted, now.ms, "fences", now)
 
-    def _wait(self, target: tuple[int, int], wait_ms: int, why: str, now: Now) -> list[SoloEffect]:
-        self._state = _Waiting(target, now.ms + wait_ms, why)
+    def _next_turn_ms(self, earliest_ms: int) -> int:
+        """Return the first moment from *earliest_ms* on at which this node may begin to fence."""
+        first_ms, period_ms = self._first_turn_ms or 0, self._look.period_ms
+        if earliest_ms <= first_ms or not period_ms:
+            return max(earliest_ms, first_ms)
+        late_ms = (earliest_ms - first_ms) % period_ms
+        # An order late in the turn could still be on its way when the other node gives its own.
+        return earliest_ms if late_ms <= TURN_START_MS else earliest_ms - late_ms + period_ms
+
+    def _wait(
+        self, target: tuple[int, int], earliest_ms: int, why: str, now: Now
+    ) -> list[SoloEffect]:
+        self._state = _Waiting(target, self._next_turn_ms(earliest_ms), earliest_ms, why)
+        wait_ms = self._state.until_ms - now.ms
         return [Note("solo", f"{why} {self._look.name} in {wait_ms} ms, unless it is heard")]
 
     def _intend(self, target: tuple[int, int]) -> list[SoloEffect]:
         self._tickets += 1
-        self._state = _Intending(target, self._tickets)
+        self._state = _Intending(target, self._tickets, self._look.has_no_power)
         return [Intend(self._tickets, *target)]
 
     def _intended(self, ticket: int, refusal: str, now: Now) -> list[SoloEffect]:
@@ -188,33 +236,37 @@ class Solo:
             return []
         case = -self._tickets
         look = self._look
-        self._state = _Fencing(state.target, case, look.action, int(now.wall.timestamp()))
+        self._state = Attempt(case, state.target, look.action, int(now.wall.timestamp()))
         _, boot = state.target
         note = (
             f"fence {look.name} ({look.action}) without quorum: this pair has lost it in its boot "
             f"{boot}"
         )
-        fence = FenceTarget(case, look.name, look.action, look.timeout_ms, boot=boot)
+        delay_ms = -1 if state.has_no_power else 0  # the devices' delays only decide the race
+        fence = FenceTarget(case, look.name, look.action, look.timeout_ms, delay_ms, boot=boot)
         return [Note("solo", note), fence]
 
     def _done(self, done: FenceDone, now: Now) -> list[SoloEffect]:
         state = self._state
-        if not isinstance(state, _Fencing) or state.case != done.case:
+        if not isinstance(state, Attempt) or state.case != done.case:
             return []
         self._state = _Idle()
+        ended_s = int(now.wall.timestamp())
         if done.ok:
             node, boot = state.target
-            ended_s = int(now.wall.timestamp())
             self.proven = Proven(
                 node, boot, state.action, done.device, done.took_ms, state.began_s, ended_s
             )
             return [Note("solo", f"fencing of {self._look.name} is confirmed"), self.proof()]
         if done.reason == "void":
             return [Note("solo", f"{self._look.name} is heard again, and not fenced")]
-        self._failures += 1
-        wait_ms = min(RETRY_MS * self._failures, RETRY_MAX_MS)
+        self.failures += 1
+        failure = replace(state, reason=done.reason, took_ms=done.took_ms, ended_s=ended_s)
+        self.last_failure = failure
+        self.failed.append(failure)
+        retry_ms = now.ms + min(RETRY_MS * self.failures, RETRY_MAX_MS)
         note = Note("solo", f"fencing of {self._look.name} failed: {done.reason}")
-        return [note, *self._wait(state.target, wait_ms, "fences again", now)]
+        return [note, *self._wait(state.target, retry_ms, "fences again", now)]
 
     def proof(self) -> FenceProof:
         """Return the proof for the log. The caller adds a ticket and the record."""

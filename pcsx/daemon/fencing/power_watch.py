@@ -197,6 +197,11 @@ class PowerWatch:
             return None
         return known.took_ms
 
+    def has_wrong_plug(self, device: Device, target: str) -> bool:
+        """Return whether *device* last reported *target* as off while it was running."""
+        known = self._known.get((device.id, target))
+        return known is not None and known.device == device and known.power is Power.OFF
+
     def knows(self, target: str) -> bool:
         """Return whether a device has reported the power of the lost node *target*."""
         reported = (Power.ON, Power.OFF)

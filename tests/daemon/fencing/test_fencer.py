@@ -564,8 +564,24 @@ def test_an_off_that_the_device_does_not_own_up_to_is_a_failure(code: int):
     rig.fence()
     rig.end(0)
     rig.end(code)
+    rig.ms += 15_000
+    if not rig.spawned:
+        rig.step(Tick())
     rig.end(code)
     assert [done.ok for done in rig.done] == [False]
+
+
+def test_device_that_cuts_the_power_after_its_agent_returned_gets_no_second_off():
+    rig = Rig(device("d"), metadata=SAYS)
+    rig.fence()
+    rig.end(0)
+    for _ in range(10):
+        rig.end(0)
+        rig.ms += 1000
+        rig.step(Tick())
+        assert rig.options["action"] == "status"
+    rig.end(2)
+    assert [done.ok for done in rig.done] == [True]
 
 
 def test_no_device_is_believed_while_the_target_is_heard_and_the_next_level_follows():

@@ -1,0 +1,133 @@
+"""Polls fence devices for the power of absent nodes, for as long as something waits for them.
+
+Unlike the answers of `PowerWatch`, these prove nothing: the device may never have reported the
+node as on. An *off* only ends a wait, and the node is then fenced as usual.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final
+
+from pcsx.agents import Exit
+from pcsx.daemon.effects import Kill, Spawn
+from pcsx.daemon.fencing.known_devices import KnownDevices
+from pcsx.daemon.fencing.power_watch import Power, PowerWatch, cuts_power, power_in
+from pcsx.lean import dataclass
+from pcsx.values import Now
+
+INTERVAL_MIN_MS: Final = 1_000
+INTERVAL_MAX_MS: Final = 15_000
+"""The interval is a quarter of the time for which the node has been polled, within these limits."""
+FAILED_INTERVAL_MAX_MS: Final = 300_000
+"""The limit after a failed call, because a BMC may lock an account that fails often."""
+BUSY_MS: Final = 200
+"""How soon a device is tried again that is serving another call."""
+
+
+@dataclass(frozen=True, slots=True)
+class PollPower:
+    """Poll the devices of *targets* from now on, and of no other node."""
+
+    targets: frozenset[str]
+
+
+@dataclass(slots=True)
+class _Poll:
+    began_ms: int
+    due_ms: int
+    child: int = 0
+    power: Power = Power.UNKNOWN
+    repeats: int = 0
+    """How many answers in a row were *power*."""
+
+
+class PowerPoll:
+    """The repeated status calls, by device and node."""
+
+    def __init__(self, children: Iterator[int], known: KnownDevices, watch: PowerWatch) -> None:
+        self._children, self._known, self._watch = children, known, watch
+        self._polls: dict[tuple[str, str], _Poll] = {}
+        self.targets: frozenset[str] = frozenset()
+
+    @property
+    def deadline_ms(self) -> int | None:
+        """Return when the next call is due."""
+        return min((poll.due_ms for poll in self._polls.values() if not poll.child), default=None)
+
+    def owns(self, child: int) -> bool:
+        """Return whether *child* is one of these calls."""
+        return any(poll.child == child for poll in self._polls.values())
+
+    def is_calling(self, device: str) -> bool:
+        """Return whether a call to *device* is under way."""
+        return any(poll.child for (id, _), poll in self._polls.items() if id == device)
+
+    def power(self, target: str, *, repeats: int = 1) -> Power:
+        """Return `ON`, `OFF` or `UNKNOWN` for *target*.
+
+        It is off if no device reports on, and all devices of a level, which may feed several power
+        supplies, have reported off *repeats* times in a row.
+        """
+        polls = {id: poll for (id, name), poll in self._polls.items() if name == target}
+        if any(poll.power is Power.ON for poll in polls.values()):
+            return Power.ON
+        off = {
+            id for id, poll in polls.items() if poll.power is Power.OFF and poll.repeats >= repeats
+        }
+        is_off = bool(off) and any({*level} <= off for level in self._known.levels(target, None))
+        return Power.OFF if is_off else Power.UNKNOWN
+
+    def follow(self, event: PollPower) -> list[Kill]:
+        """Forget the nodes that are not polled any more."""
+        self.targets = event.targets
+        ended = [self._polls.pop(key) for key in list(self._polls) if key[1] not in self.targets]
+        return [Kill(poll.child) for poll in ended if poll.child]
+
+    def call_due_devices(self, now: Now) -> list[Spawn]:
+        """Begin the calls that are due."""
+        for target in sorted(self.targets):
+            for id in self._known.candidates(target):
+                if (id, target) not in self._polls and self._can_report(id, target):
+                    self._polls[id, target] = _Poll(now.ms, now.ms)
+        effects = []
+        for (id, target), poll in list(self._polls.items()):
+            if poll.child or now.ms < poll.due_ms:
+                continue
+            inquiry = self._known.inquiry(id, target) if self._can_report(id, target) else None
+            if inquiry is None:
+                poll.power, poll.due_ms = Power.UNKNOWN, now.ms + INTERVAL_MAX_MS
+            elif self._watch.is_idle(id):
+                poll.child = next(self._children)
+                effects.append(Spawn(poll.child, inquiry[1], "fence"))
+            else:
+                poll.due_ms = now.ms + BUSY_MS
+        return effects
+
+    def _can_report(self, id: str, target: str) -> bool:
+        device = self._known.devices.get(id)
+        if device is None or not cuts_power(device, self._known.metadata_of(id), target):
+            return False
+        # A device with a wrong plug always says off, and would end every wait at once.
+        return not device.is_sbd and not self._watch.has_wrong_plug(device, target)
+
+    def free(self, device: str) -> list[Kill]:
+        """End the calls to *device*: it is needed to fence, and may serve one caller only."""
+        effects = []
+        for (id, _), poll in self._polls.items():
+            if id == device and poll.child:
+                effects.append(Kill(poll.child))
+                poll.child = 0
+        return effects
+
+    def answered(self, child: int, exit: Exit, now: Now) -> None:
+        """Store a device's answer, and plan the next call."""
+        poll = next(poll for poll in self._polls.values() if poll.child == child)
+        power = power_in(exit)
+        poll.repeats = poll.repeats + 1 if power is poll.power else 1
+        poll.child, poll.power = 0, power
+        interval_ms = min((now.ms - poll.began_ms) // 4, INTERVAL_MAX_MS)
+        if power is Power.SILENT:
+            backoff_ms = INTERVAL_MIN_MS << min(poll.repeats, 10)
+            interval_ms = min(backoff_ms, FAILED_INTERVAL_MAX_MS)
+        poll.due_ms = now.ms + max(INTERVAL_MIN_MS, interval_ms)
