@@ -232,7 +232,7 @@ function __pcsx_words
         case 'resource bundle update'
             printf '%s\n' 'container' 'network' 'port-map' 'add' 'delete' 'remove' 'storage-map' 'meta'
         case 'resource check'
-            printf '%s\n' 'add	Add a check to a resource.' 'list	List the checks of a resource, or of all, and the nodes where a check of the network fails.' 'remove	Remove a check, named as it was added or by its number in the list; or --all checks.' 'run	Try the checks of a resource once, and show the answers.'
+            printf '%s\n' 'add	Add a check to a resource.' 'list	List the checks of a resource, or of all, and the nodes where they fail.' 'remove	Remove a check, named as it was added or by its number in the list; or --all checks.' 'run	Try the checks of a resource once, and show the answers.'
         case 'resource check run'
             printf '%s\n' 'node='
         case 'resource cleanup'

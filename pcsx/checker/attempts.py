@@ -20,9 +20,10 @@ import struct
 import subprocess
 import time
 from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, Final, cast
+from typing import TYPE_CHECKING, Final, cast
 from urllib.parse import quote, unquote, unquote_to_bytes, urlsplit
 
+from pcsx.checker.lookup import Address, Resolver
 from pcsx.cib.checks import Check
 from pcsx.redact import redacted, secrets_in, without_values
 from pcsx.values import parse_bool
@@ -46,7 +47,6 @@ running_commands: Final[set[int]] = set()
 
 _Attempt = Callable[[float], str]
 """Gets the time at which it must end, by `time.monotonic`."""
-_Address = tuple[int, tuple[Any, ...]]
 
 
 def attempt_of(check: Check) -> Callable[[], str]:
@@ -86,39 +86,30 @@ class _Host:
     """The addresses of a host. They are looked up again after a miss, and kept if that fails."""
 
     def __init__(self, name: str, port: int) -> None:
-        self._name, self._port = name, port
-        self._addresses: list[_Address] = []
+        self._resolver = Resolver(name, port)
 
-    def ask(self, until: float, question: Callable[[_Address, float], str]) -> str:
+    def ask(self, until: float, question: Callable[[Address, float], str]) -> str:
         """Return the answer to *question* from the first address that is reached."""
-        if not self._addresses:
-            self._look_up()
+        addresses = self._resolver.addresses(until)
         try:
-            for address in self._addresses[:-1]:
+            for address in addresses[:-1]:
                 try:
                     return question(address, until)
                 except OSError:
                     # The others come first next time, in case this one has used up the time.
-                    self._addresses.append(self._addresses.pop(0))
+                    addresses.append(addresses.pop(0))
                     if time.monotonic() >= until:
                         raise
-            return question(self._addresses[0], until)
+            return question(addresses[0], until)
         except OSError:
-            with contextlib.suppress(OSError):
-                self._look_up()
+            self._resolver.refresh()
             raise
-
-    def _look_up(self) -> None:
-        found = socket.getaddrinfo(self._name, self._port, type=socket.SOCK_STREAM)
-        addresses: list[_Address] = [(each[0], each[4]) for each in found]
-        if {*addresses} != {*self._addresses}:
-            self._addresses = addresses
 
 
 def _tcp(check: Check) -> _Attempt:
     host = _Host(*server_of(check))
 
-    def connect(address: _Address, until: float) -> str:
+    def connect(address: Address, until: float) -> str:
         with socket.socket(address[0]) as link:
             link.settimeout(_left_s(until))
             link.connect(address[1])
@@ -134,17 +125,18 @@ def _http(check: Check) -> _Attempt:
     context = _tls_context(check) if check.kind == "https" else None
     name, port = server_of(check)
     host = _Host(name, port)
+    server_name = check.option("sni") or urlsplit(f"//{check.option('host')}").hostname or name
     request, text = _request(check), check.option("contains")
     accepted = {b"%d" % status for status in range(200, 600) if check.accepts_status(status)}
 
-    def get(address: _Address, until: float) -> str:
+    def get(address: Address, until: float) -> str:
         link = socket.socket(address[0])
         try:
             link.settimeout(_left_s(until))
             link.connect(address[1])
             if context is not None:
                 link.settimeout(_left_s(until))
-                link = context.wrap_socket(link, server_hostname=name)
+                link = context.wrap_socket(link, server_hostname=server_name)
             link.sendall(request)
             answer = _received(link, until, ANSWER_MAX if text else _CHUNK)
         finally:
@@ -175,8 +167,10 @@ def _tls_context(check: Check) -> ssl.SSLContext:
 def _request(check: Check) -> bytes:
     url = urlsplit(check.target)
     path = quote((url.path or "/") + (f"?{url.query}" if url.query else ""), "%/?:@!$&'()*+,;=[]")
-    host = url.netloc.rpartition("@")[2]
-    host = host if host.isascii() else host.encode("idna").decode()
+    host = check.option("host") or url.netloc.rpartition("@")[2]
+    if not host.isascii():
+        name, colon, port = host.partition(":")
+        host = name.encode("idna").decode() + colon + port
     lines = [f"GET {path} HTTP/1.1", f"Host: {host}", "User-Agent: pcsx-check", "Connection: close"]
     if url.username is not None:
         login = unquote_to_bytes(f"{url.username}:{url.password or ''}")
@@ -296,7 +290,7 @@ def _ping(check: Check) -> _Attempt:
     return lambda until: host.ask(until, _echo)
 
 
-def _echo(address: _Address, until: float) -> str:
+def _echo(address: Address, until: float) -> str:
     """Send one echo request (RFC 792, RFC 4443), and wait for its reply."""
     is_four = address[0] == socket.AF_INET
     protocol, request, reply = (socket.IPPROTO_ICMP, 8, 0) if is_four else (58, 128, 129)

@@ -1,8 +1,8 @@
 """Run the checks that are due on this node, each in a thread, and report their results.
 
-A failed check of a service is reported as a failure of that service. The result of a network check
-is a transient attribute of the node. The process ends with its daemon: the next daemon finds the
-checker stopped, and starts it.
+The result of each check is a transient attribute of the node. A failed check of a service is also
+reported as a failure of that service, if recovery can help. The process ends with its daemon: the
+next daemon finds the checker stopped, and starts it.
 """
 
 from __future__ import annotations
@@ -18,16 +18,19 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Final, NamedTuple
 
+from pcsx.agents.invoke import STARTED
 from pcsx.checker.attempts import attempt_of, running_commands, server_of
 from pcsx.checker.orphans import Workers
 from pcsx.checker.verdict import CheckVerdict
-from pcsx.cib.checks import FAILS, RESULT_PREFIX, Check, configured
+from pcsx.cib.checks import FAILS, HOLDS, RESULT_PREFIX, Check, ConfiguredCheck, configured
 from pcsx.cib.document import Cib
 from pcsx.client import Client
-from pcsx.errors import Failed, NoCluster, PcsxError
+from pcsx.errors import Failed, NoCluster, NoQuorum, NotAuthorised, PcsxError
 from pcsx.pe.checks import steady_since
+from pcsx.pe.model import WorkingSet
 from pcsx.pe.read.working_set import working_set
-from pcsx.protocol import FailResource, GetCib, NextChange, Tool
+from pcsx.pe.transition import REPORTED
+from pcsx.protocol import Cleanup, FailResource, GetCib, NextChange, Tool
 
 ALIVE_S: Final = 5.0
 """Longest time between two signs of life for the agent's monitor, in seconds."""
@@ -41,11 +44,16 @@ _turn: Final = threading.Lock()
 
 
 class Duty(NamedTuple):
-    """A *check* of *resource* since its operation *call*; a network check has neither."""
+    """A *check* of a *service* since its operation *call*; a network check has neither."""
 
     check: Check
-    resource: str = ""
+    service: ConfiguredCheck | None = None
     call: int = 0
+
+    @property
+    def attribute(self) -> str:
+        """Return the node attribute with the result."""
+        return (self.service or self.check).attribute
 
 
 class CheckThread(threading.Thread):
@@ -56,6 +64,8 @@ class CheckThread(threading.Thread):
         self._check, self._changed = check, changed
         self.verdict = CheckVerdict(check, int(time.monotonic() * 1000))
         self.is_wanted = True
+        self.exhausted: set[str] = set()
+        """The nodes on which recovery has not helped. Empty unless the service is left running."""
 
     def run(self) -> None:
         """Try until the check is not wanted any more."""
@@ -67,8 +77,7 @@ class CheckThread(threading.Thread):
             if has_turn:
                 _turn.release()
             self.verdict.take(reason, int(time.monotonic() * 1000))
-            result = self.verdict.result
-            if result != before and (self._check.is_of_network or result == FAILS):
+            if self.verdict.result != before:
                 self._changed()
             # Checks with one interval wake up together, which costs less than one by one.
             due = (began // interval_s + 1) * interval_s
@@ -76,18 +85,19 @@ class CheckThread(threading.Thread):
 
 
 class Checker:
-    """The checks of the node *node*, whose daemon *client* reaches."""
+    """The checks of the node *node*, whose daemon *client* reaches and uses *run_dir*."""
 
-    def __init__(self, client: Client, node: str) -> None:
-        self._client, self._node = client, node
+    def __init__(self, client: Client, node: str, run_dir: Path) -> None:
+        self._client, self._node, self._run_dir = client, node, run_dir
         self._threads: dict[Duty, CheckThread] = {}
         self._attributes: dict[str, str] = {}
-        """The results of network checks as the cluster has them."""
+        """The results as the cluster has them."""
         self._woken, self._urgent = threading.Event(), threading.Event()
 
     def run(self, alive: Callable[[], None]) -> None:
         """Check until the process ends; call *alive* every `ALIVE_S` seconds."""
         threading.Thread(target=self._follow, daemon=True).start()
+        self._publish_first_results()
         while True:
             alive()
             if not self._woken.wait(ALIVE_S):
@@ -98,11 +108,21 @@ class Checker:
             began = time.monotonic()
             # A failure counts only if the state, read after it, still has the same service.
             failed = [duty for duty, one in self._threads.items() if one.verdict.result == FAILS]
-            self._read()
+            cib, work = self._read()
             for duty in failed:
-                self._report(duty)
+                self._report(duty, cib, work)
             self._publish()
+            self._forget_failures()
             self._urgent.wait(min(ALIVE_S, REST * (time.monotonic() - began)))
+
+    def _publish_first_results(self) -> None:
+        """Try the network before the agent's start returns, which services are ordered after."""
+        self._read()
+        until_s = time.monotonic() + ALIVE_S
+        verdicts = [thread.verdict for duty, thread in self._threads.items() if not duty.service]
+        while not all(verdict.result for verdict in verdicts) and time.monotonic() < until_s:
+            time.sleep(TURN_S)
+        self._publish()
 
     def end(self) -> None:
         """Delete this node's results: nothing will keep them true."""
@@ -123,12 +143,12 @@ class Checker:
         self._urgent.set()
         self._woken.set()
 
-    def _read(self) -> None:
+    def _read(self) -> tuple[Cib, WorkingSet]:
         """Start and end threads, so that exactly the checks run that are due here."""
         cib = Cib.from_bytes(self._client.call(GetCib())["cib"].encode())
         work = working_set(cib, datetime.now(UTC))
         if (node := work.node_of(self._node)) is None:
-            return
+            return cib, work
         self._attributes = {
             name: value for name, value in node.attrs.items() if name.startswith(RESULT_PREFIX)
         }
@@ -137,34 +157,68 @@ class Checker:
             if one.check.is_of_network:
                 duties.add(Duty(one.check))
             elif (call := steady_since(work, one, node)) is not None:
-                duties.add(Duty(one.check, one.resource, call))
+                duties.add(Duty(one.check, one, call))
         for duty in self._threads.keys() - duties:
             self._threads.pop(duty).is_wanted = False
         for duty in duties - self._threads.keys():
             self._threads[duty] = CheckThread(duty.check, self._changed)
             self._threads[duty].start()
+        return cib, work
 
-    def _report(self, duty: Duty) -> None:
-        """Report the failure of a service, once for all of its checks."""
-        thread = self._threads.get(duty)
-        if not duty.resource or thread is None or not thread.is_wanted:
+    def _report(self, duty: Duty, cib: Cib, work: WorkingSet) -> None:
+        """Report the failure of a service, once for all of its checks, if recovery can help."""
+        from pcsx.pe.check_recovery import can_recovery_help, exhausted_nodes
+
+        service, thread, node = duty.service, self._threads.get(duty), work.node_of(self._node)
+        if service is None or thread is None or node is None:
             return
-        for other, one in self._threads.items():
-            one.is_wanted = one.is_wanted and other.resource != duty.resource
+        if not thread.is_wanted or duty.check.is_warning_only:
+            return
+        # The thread remembers these nodes, or each `failure-timeout` would start the round again.
+        exhausted = thread.exhausted | exhausted_nodes(work, service, node)
+        has_passed = thread.verdict.has_held
+        if not can_recovery_help(
+            cib, work, service, node, has_passed=has_passed, exhausted=exhausted
+        ):
+            thread.exhausted = exhausted | {self._node}
+            return
+        for other, sibling in self._threads.items():
+            if other.service is not None and other.service.resource == service.resource:
+                sibling.is_wanted = False
         reason = f"{duty.check.label[:200]}: {thread.verdict.reason}"
-        has_port = duty.check.kind in ("http", "https", "tcp")
-        workers = Workers(*server_of(duty.check)) if has_port else None
+        workers = self._find_workers(service)
         with contextlib.suppress(Failed):  # it has stopped meanwhile
-            self._client.call(FailResource(duty.resource, self._node, reason))
+            self._client.call(FailResource(service.resource, self._node, reason))
             if workers is not None:
                 threading.Thread(target=workers.end_when_orphaned, daemon=True).start()
 
+    def _find_workers(self, service: ConfiguredCheck) -> Workers | None:
+        if service.check.kind not in ("http", "https", "tcp"):
+            return None
+        records = self._run_dir / STARTED
+        instances = records.glob(f"{service.resource}:*.json")
+        record = min(instances, default=records / f"{service.resource}.json")
+        return Workers(*server_of(service.check), record)
+
+    def _forget_failures(self) -> None:
+        """Clear the failed checks of each service that was left running and passes again.
+
+        The cause was outside of the nodes, which would otherwise stay banned.
+        """
+        for duty, thread in self._threads.items():
+            if duty.service is not None and thread.exhausted and thread.verdict.result == HOLDS:
+                with contextlib.suppress(Failed, NoQuorum, NotAuthorised):
+                    request = Cleanup(duty.service.resource, operation=REPORTED, strict=True)
+                    self._client.call(request)
+                thread.exhausted = set()
+
     def _publish(self) -> None:
-        """Make the node's attributes equal to the results of the network checks."""
+        """Make the node's attributes equal to the results of the checks."""
         results = {
-            duty.check.attribute: thread.verdict.result
+            duty.attribute: thread.verdict.result
             for duty, thread in self._threads.items()
-            if not duty.resource
+            # The result from before a restart says nothing about the service that runs now.
+            if thread.verdict.result or not duty.service
         }
         for name in self._attributes.keys() - results.keys():
             self._update(name, "--delete")
@@ -210,7 +264,7 @@ def main(state: Path, node: str) -> None:
     threading.excepthook = _thread_failed
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     try:
-        checker = Checker(Client(), node)
+        checker = Checker(Client(), node, state.parent.parent)
         try:
             checker.run(alive)
         except KeyboardInterrupt:

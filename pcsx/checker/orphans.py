@@ -1,66 +1,143 @@
-"""End the workers of a hung server that keep its port after its first process has ended.
+"""Kill the workers of a hung server that keep its port after its main process has exited.
 
-Some agents kill only the first process and report a stop. The next start then finds its port taken.
+Some agents kill only the main process and report a stop. The next start then finds its port taken.
+A worker is killed only if it listens on the checked address, and its parent exited while the
+checked resource was being stopped.
 """
 
 from __future__ import annotations
 
 import contextlib
+import ipaddress
+import json
 import os
 import signal
+import struct
 import time
+from collections.abc import Mapping
 from pathlib import Path
 from typing import Final
 
+from pcsx.checker.lookup import Resolver
 from pcsx.own_address import own_address
 
 STOP_S: Final = 600
-"""Longest wait for the end of the first process."""
+"""Longest wait for the stop of the resource."""
 GRACE_S: Final = 0.5
-"""The time that workers have to close the port by themselves."""
+"""The time that workers have to close the port themselves."""
+LOOKUP_S: Final = 2.0
+_POLL_S: Final = 0.05
 _LISTENING: Final = "0A"
+
+_Address = ipaddress.IPv4Address | ipaddress.IPv6Address
+
+
+class StopWatcher:
+    """Follows the next stop of a resource in its *record*, which the daemon keeps.
+
+    The daemon rewrites the record when a stop begins, and deletes it when the stop has succeeded.
+    """
+
+    def __init__(self, record: Path) -> None:
+        self._record = record
+        self._initial, self._stopping = self._read()[0], 0
+        self.has_begun = False
+        self.is_over = not self._initial
+
+    def poll(self) -> None:
+        """Update `has_begun` and `is_over`."""
+        modified_ns, is_busy = self._read()
+        if modified_ns != self._initial:
+            self.has_begun, self._stopping = True, self._stopping or modified_ns
+            self.is_over = self.is_over or not is_busy or modified_ns != self._stopping
+
+    def _read(self) -> tuple[int, bool]:
+        try:
+            with self._record.open("rb") as file:
+                return os.fstat(file.fileno()).st_mtime_ns, bool(json.load(file)["busy"])
+        except (OSError, ValueError, KeyError):
+            return 0, False
 
 
 class Workers:
-    """The processes that listen at *port* of *host* now, together with their parent."""
+    """The processes that listen on *port* now, together with their parent.
 
-    def __init__(self, host: str, port: int) -> None:
-        self._host, self._sockets = host, _listening_at(port)
-        everyone = [int(name) for name in os.listdir("/proc") if name.isdigit()]
-        holders = set(filter(self._listens, everyone)) if self._sockets else set()
+    Create this before the resource whose *record* is given begins to stop.
+    """
+
+    def __init__(self, host: str, port: int, record: Path) -> None:
+        self._resolver, self._stop = Resolver(host, port), StopWatcher(record)
+        self._sockets = _listening_at(port)
+        pids = [int(name) for name in os.listdir("/proc") if name.isdigit() and self._sockets]
+        holders = {pid for pid in pids if _holds_any(pid, self._sockets)}
         self._parents = {pid: parent for pid in holders if (parent := _parent_of(pid)) in holders}
 
     def end_when_orphaned(self) -> None:
-        """Wait until their parent ends, and kill those that still hold the same socket."""
-        until_s = time.monotonic() + STOP_S
-        is_ours = own_address(self._host)  # a name may take long, so the failure is reported first
-        while is_ours and self._parents and time.monotonic() < until_s:
+        """Wait until the resource's stop ends their parent; kill those that keep the socket."""
+        until_s, is_last_look = time.monotonic() + STOP_S, self._stop.is_over
+        while self._parents and not is_last_look and time.monotonic() < until_s:
+            # A parent that outlives the stop is not the resource's, nor is one that exits before.
+            is_last_look = self._stop.is_over
+            time.sleep(_POLL_S)
             orphans = [pid for pid, parent in self._parents.items() if _parent_of(pid) != parent]
-            time.sleep(GRACE_S if orphans else 0.1)
+            self._stop.poll()
             for pid in orphans:
                 del self._parents[pid]
-                if self._listens(pid):
-                    with contextlib.suppress(OSError):
-                        os.kill(pid, signal.SIGKILL)
+            if orphans and self._stop.has_begun:
+                self._kill(orphans)
 
-    def _listens(self, pid: int) -> bool:
-        with contextlib.suppress(OSError):
-            for descriptor in Path(f"/proc/{pid}/fd").iterdir():
+    def _kill(self, orphans: list[int]) -> None:
+        time.sleep(GRACE_S)
+        sockets = self._checked_sockets()
+        for pid in orphans:
+            if _holds_any(pid, sockets):
                 with contextlib.suppress(OSError):
-                    if os.readlink(descriptor) in self._sockets:
-                        return True
-        return False
+                    os.kill(pid, signal.SIGKILL)
+
+    def _checked_sockets(self) -> dict[str, _Address]:
+        """Return the sockets that get the check's connections. Other servers may share the port."""
+        try:
+            addresses = self._resolver.addresses(time.monotonic() + LOOKUP_S)
+        except OSError:
+            return {}
+        sockets: dict[str, _Address] = {}
+        for host in (address[1][0] for address in addresses):
+            if own_address(host):
+                wanted = ipaddress.ip_address(host.partition("%")[0])
+                exact = {name: at for name, at in self._sockets.items() if at == wanted}
+                sockets |= exact or {
+                    name: at
+                    for name, at in self._sockets.items()
+                    if at.is_unspecified and at.version >= wanted.version
+                }
+        return sockets
 
 
-def _listening_at(port: int) -> set[str]:
-    """Return the listening sockets of *port*, named as in /proc/PID/fd."""
-    found = set()
+def _holds_any(pid: int, sockets: Mapping[str, _Address]) -> bool:
+    with contextlib.suppress(OSError):
+        for descriptor in Path(f"/proc/{pid}/fd").iterdir():
+            with contextlib.suppress(OSError):
+                if os.readlink(descriptor) in sockets:
+                    return True
+    return False
+
+
+def _listening_at(port: int) -> dict[str, _Address]:
+    """Return the address of each listening socket of *port*, by its name in /proc/PID/fd."""
+    sockets = {}
     for name in ("tcp", "tcp6"):
         with contextlib.suppress(OSError), open(f"/proc/net/{name}") as table:
             for row in map(str.split, table):
                 if row[3] == _LISTENING and row[1].endswith(f":{port:04X}"):
-                    found.add(f"socket:[{row[9]}]")
-    return found
+                    sockets[f"socket:[{row[9]}]"] = _decode_address(row[1].partition(":")[0])
+    return sockets
+
+
+def _decode_address(digits: str) -> _Address:
+    """Decode an address in /proc/net, which prints each 32 bits as a number in host byte order."""
+    words = [int(digits[at : at + 8], 16) for at in range(0, len(digits), 8)]
+    address = ipaddress.ip_address(struct.pack(f"={len(words)}I", *words))
+    return getattr(address, "ipv4_mapped", None) or address
 
 
 def _parent_of(pid: int) -> int:

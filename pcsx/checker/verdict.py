@@ -17,6 +17,8 @@ class CheckVerdict:
         self._misses = 0
         self._passes_needed = 0
         self._has_passed = False
+        self.has_held = False
+        """Whether the result has ever been HOLDS. A single pass between failures is not enough."""
         self.result = ""
         """HOLDS, UNSURE or FAILS; empty before the first attempt."""
         self.reason = ""
@@ -28,6 +30,7 @@ class CheckVerdict:
             self._has_passed, self._misses = True, 0
             self._passes_needed = max(0, self._passes_needed - 1)
             self.result = UNSURE if self._passes_needed else HOLDS
+            self.has_held = self.has_held or self.result == HOLDS
             return
         self._misses += 1
         self.reason = reason if self._has_passed else f"{reason}; it has not passed since the start"

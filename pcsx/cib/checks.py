@@ -2,8 +2,8 @@
 
 A check is a meta attribute `pcsx-check-N` of a primitive. So it follows its resource into groups,
 clones and exports, and a change of it restarts nothing. The clone `pcsx-checks` runs all checks of
-a node (`pcsx.checker`). A check of the network also has a location, whose rule reads the node
-attribute with the check's result.
+a node (`pcsx.checker`), and publishes their results as node attributes. A check of the network also
+has a location, whose rule reads that attribute.
 """
 
 from __future__ import annotations
@@ -32,21 +32,23 @@ CHECKER_CLONE: Final = "pcsx-checks"
 CHECKER_AGENT: Final = ("ocf", "pcsx", "checker")
 
 RESULT_PREFIX: Final = "#check-"
-"""The beginning of the node attributes that have the results of network checks."""
+"""The beginning of the node attributes that have the results of checks."""
 HOLDS: Final = "holds"
 UNSURE: Final = "unsure"
 """The result between the other two: the check has begun to fail, or to hold again."""
 FAILS: Final = "fails"
 
 FORMS: Final = "http://HOST/PATH, https://…, tcp://HOST:PORT, link:DEVICE, ping:HOST or -- COMMAND"
-_OF_ALL: Final = ("interval", "timeout", "misses")
+EXTENDED_OPTIONS: Final = ("host", "sni", "on-fail")
+"""The options that release 0.3 rejects."""
+_OF_ALL: Final = ("interval", "timeout", "misses", "on-fail")
 _OF_SERVICES: Final = (*_OF_ALL, "start", "role")
 _OPTIONS: Final = {
-    "http": (*_OF_SERVICES, "status", "contains"),
-    "https": (*_OF_SERVICES, "status", "contains", "verify"),
+    "http": (*_OF_SERVICES, "status", "contains", "host"),
+    "https": (*_OF_SERVICES, "status", "contains", "host", "sni", "verify"),
     "tcp": _OF_SERVICES,
     "command": _OF_SERVICES,
-    "link": ("interval", "misses"),
+    "link": ("interval", "misses", "on-fail"),
     "ping": _OF_ALL,
 }
 _SHORTEST_MS: Final = 100
@@ -73,6 +75,11 @@ class Check:
     def is_of_network(self) -> bool:
         """Return whether the check runs on every node, and a failure is the node's."""
         return self.kind in ("link", "ping")
+
+    @property
+    def is_warning_only(self) -> bool:
+        """Return whether a failure is only reported, and restarts or moves nothing."""
+        return self.option("on-fail") == "warn"
 
     @property
     def text(self) -> str:
@@ -103,8 +110,8 @@ class Check:
 
     @property
     def timeout_ms(self) -> int:
-        """Return the longest time of one attempt."""
-        return self._ms("timeout", 500 if self.is_of_network else 1000)
+        """Return the longest time of one attempt. A service under load may take seconds."""
+        return self._ms("timeout", 500 if self.is_of_network else 10_000)
 
     @property
     def start_ms(self) -> int:
@@ -132,6 +139,14 @@ class ConfiguredCheck:
     resource: str
     name: str
     check: Check
+
+    @property
+    def attribute(self) -> str:
+        """Return the node attribute with the result. A service's check may contain secrets."""
+        if self.check.is_of_network:
+            return self.check.attribute
+        name = f"{self.resource}.{self.name.removeprefix(PREFIX)}"
+        return f"{RESULT_PREFIX}of-" + re.sub(r"[^\w.]", "-", name, flags=re.ASCII)
 
 
 # --- the text of a check
@@ -227,6 +242,15 @@ def _expected_value(name: str, value: str) -> str:
                 for each in value.split(",")
             )
             return "" if is_valid else "HTTP codes, such as 200 or 200-299,401"
+        case "on-fail":
+            return "" if value in ("recover", "warn") else "recover or warn"
+        case "host":
+            match = re.fullmatch(r"(\[[0-9A-Fa-f:.]+\]|[^:%]+)(:[0-9]{1,5})?", value)
+            is_valid = match is not None and _is_host(match[1].strip("[]"))
+            return "" if is_valid else "a host name with an optional port, such as www.example.com"
+        case "sni":
+            is_valid = _is_host(value) and not re.search("[:%]", value)
+            return "" if is_valid else "a host name, such as www.example.com"
         case "verify":
             return "" if parse_bool(value) is not None else "true or false"
     return "" if value else "a text"
@@ -249,6 +273,12 @@ def configured(cib: Cib, id: str = "") -> list[ConfiguredCheck]:
                 check = parse(pair.get("value", ""))
                 found.append(ConfiguredCheck(owners[0], pair.get("name"), check))
     return found
+
+
+def uses_extended_options(cib: Cib) -> bool:
+    """Return whether a check in *cib* has one of the `EXTENDED_OPTIONS`."""
+    options = (name for entry in configured(cib) for name, _ in entry.check.options)
+    return any(name in EXTENDED_OPTIONS for name in options)
 
 
 def check_pairs(elements: Iterable[etree._Element]) -> Iterator[Finding]:

@@ -5,8 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
-from pcsx.cib.checks import CHECKER, CHECKER_CLONE, FAILS, ConfiguredCheck
+from pcsx.cib.checks import CHECKER, CHECKER_CLONE, FAILS, HOLDS, PREFIX, ConfiguredCheck
 from pcsx.pe.model import Node, Primitive, Resource, Role, WorkingSet
+from pcsx.pe.read.failures import fail_count
+from pcsx.pe.transition import REPORTED
+from pcsx.values import score_of
 
 
 def is_checker(rsc: Resource) -> bool:
@@ -40,8 +43,19 @@ def steady_since(work: WorkingSet, one: ConfiguredCheck, node: Node) -> int | No
     return max((entry.call_id for entry in entries if not entry.interval_ms), default=0)
 
 
+def has_failed_checks_too_often(work: WorkingSet, rsc: Primitive, node: Node) -> bool:
+    """Return whether *rsc* has reached its threshold on *node* only because of health checks."""
+    names = (rsc.history_name or rsc.id, rsc.base_id)
+    counts = (node.attrs.get(f"fail-count-{name}#{REPORTED}_0") for name in names)
+    reported = score_of(next(filter(None, counts), "0"))
+    if not reported or rsc.failure_ignored or not any(key.startswith(PREFIX) for key in rsc.meta):
+        return False
+    total = fail_count(work, rsc, node, launched=True)
+    return total - reported < rsc.migration_threshold <= total and rsc.migration_threshold > 0
+
+
 def check_objects(work: WorkingSet, checks: Sequence[ConfiguredCheck]) -> list[dict[str, Any]]:
-    """Return *checks* for the status, with the nodes where each `fails` or is `unchecked`."""
+    """Return *checks* for the status, with the nodes where each `passes`, `fails` or never runs."""
     online = [node for node in work.nodes if node.online and not node.unclean]
     checked = {node for rsc in work.by_base_id.get(CHECKER, ()) for node in rsc.active}
     objects = []
@@ -51,30 +65,46 @@ def check_objects(work: WorkingSet, checks: Sequence[ConfiguredCheck]) -> list[d
         expected = [
             node for node in running if node.available and not work.options.maintenance_mode
         ]
-        watched = online if check.is_of_network else ()
+        watched = online if check.is_of_network else running
+        results = {node.name: node.attrs.get(one.attribute) for node in watched}
         objects.append(
             {
                 "resource": one.resource,
                 "check": check.label,
                 "kind": check.kind,
                 "nodes": [node.name for node in running],
-                "fails": [
-                    node.name for node in watched if node.attrs.get(check.attribute) == FAILS
-                ],
+                "number": one.name.removeprefix(PREFIX),
+                "warning_only": check.is_warning_only,
+                "passes": [name for name, result in results.items() if result == HOLDS],
+                "fails": [name for name, result in results.items() if result == FAILS],
                 "unchecked": [node.name for node in expected if node not in checked],
             }
         )
     return objects
 
 
+def is_cut_off(check: Mapping[str, Any]) -> bool:
+    """Return whether a network check fails on every node on which its resource is running."""
+    is_required = check["kind"] in ("link", "ping") and not check.get("warning_only")
+    return is_required and bool(check["nodes"]) and {*check["nodes"]} <= {*check["fails"]}
+
+
 def check_problems(objects: Sequence[Mapping[str, Any]]) -> Iterator[tuple[str, str, str]]:
     """Yield severity, text and next command for each problem in the `check_objects`."""
     failing: dict[tuple[str, str], list[Mapping[str, Any]]] = {}
     for one in objects:
-        if one["fails"]:
+        if one["fails"] and one["kind"] not in ("link", "ping"):
+            id, nodes = one["resource"], ", ".join(one["fails"])
+            text = f"The health check {one['check']} of {id} fails on {nodes}"
+            yield (
+                "warning",
+                f"{text}, where {id} is still running.",
+                f"pcsx resource check run {id}",
+            )
+        elif one["fails"]:
             failing.setdefault((one["check"], ", ".join(one["fails"])), []).append(one)
     for (check, nodes), same in failing.items():
-        cut_off = [one for one in same if one["nodes"] and {*one["nodes"]} <= {*one["fails"]}]
+        cut_off = [*filter(is_cut_off, same)]
         names = [one["resource"] for one in cut_off or same]
         listed = ", ".join(names[:3]) + (f" and {len(names) - 3} more" if len(names) > 3 else "")
         command = f"pcsx resource check run {names[0]}"

@@ -42,6 +42,8 @@ class Why(StrEnum):
     UNHEALTHY = "unhealthy"
     CHECK_FAILS = "check-fails"
     CHECK_WAIVED = "check-waived"
+    CHECK_PENDING = "check-pending"
+    CHECK_FAILURES_WAIVED = "check-failures-waived"
     TICKET = "ticket"
     LOCKED = "locked"
     NOT_DISCOVERED = "not-discovered"
@@ -100,6 +102,10 @@ _SENTENCES: Final[dict[Why, str]] = {
     Why.UNHEALTHY: "The health of {node} adds {0} to the score of {rsc}.",
     Why.CHECK_FAILS: "The check {0} of {rsc} does not hold on {node}, but on another node.",
     Why.CHECK_WAIVED: "{rsc} stays on {node}: its check {0} holds on no node that could take it.",
+    Why.CHECK_PENDING: "The check {0} of {rsc} has not passed on {node} yet.",
+    Why.CHECK_FAILURES_WAIVED: (
+        "The health checks of {rsc} failed {0} times on {node}, but no other node can run it."
+    ),
     Why.TICKET: "{rsc} depends on the ticket {0} (constraint {1}), which is {2}.",
     Why.LOCKED: "{rsc} is reserved for {node}, which was shut down normally (shutdown-lock).",
     Why.NOT_DISCOVERED: "{rsc} can only run where a location has resource-discovery=exclusive.",

@@ -413,6 +413,10 @@ class Explainer:
                     yield f"the check {facts[0]} of {reason.resource} does not hold there", -1
                 case Why.CHECK_WAIVED if there:
                     yield f"the check {facts[0]} holds on no node that could take it", 1
+                case Why.CHECK_PENDING if there:
+                    yield f"the check {facts[0]} of {reason.resource} has not passed there yet", -1
+                case Why.CHECK_FAILURES_WAIVED if there:
+                    yield f"its health checks failed {facts[0]} times, but no other node is left", 0
                 case Why.NO_CAPACITY if there:
                     yield f"not enough capacity is left{_shortage(rsc, node)}", -1
                 case Why.NOT_INSTALLED if there:

@@ -45,11 +45,12 @@ def try_each(
     results = []
     for one in checks:
         due = (n.name for n in online if one.check.is_of_network or instances_on(work, one, n))
-        results += [_try(run, one, name) for name in ([node] if node else due)]
+        results += [try_on_node(run, one, name) for name in ([node] if node else due)]
     return results
 
 
-def _try(run: CommandContext, one: ConfiguredCheck, node: str) -> CheckResult:
+def try_on_node(run: CommandContext, one: ConfiguredCheck, node: str) -> CheckResult:
+    """Try the check *one* on *node*."""
     check, limit_ms = one.check, one.check.timeout_ms + LOAD_MS
     params = (("check", check.text),)
     request = RunAgent(":".join(CHECKER_AGENT), "try", CHECKER, params, (), limit_ms, node)

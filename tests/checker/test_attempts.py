@@ -15,6 +15,7 @@ import pytest
 from pcsx.checker.attempts import attempt_of
 from pcsx.checker.verdict import CheckVerdict
 from pcsx.cib.checks import parse
+from pcsx.errors import Refused
 from tests.waiting import until
 
 
@@ -150,3 +151,46 @@ def test_a_failed_check_must_pass_as_often_to_hold_again():
 def test_a_slow_start_is_not_a_failure_until_the_first_pass():
     assert results("start=6s -- true", "------") == "uuuuuf"
     assert results("start=60s -- true", "----+---") == "uuuuhuuf"
+
+
+@pytest.mark.parametrize(
+    ("options", "host", "server_name"),
+    [
+        ("host=www.example.com:8443", b"www.example.com:8443", "www.example.com"),
+        ("host=bücher.example sni=tls.example", b"xn--bcher-kva.example", "tls.example"),
+    ],
+)
+def test_host_header_and_server_name_are_sent(tmp_path: Path, options, host, server_name):
+    context, names = server_context(tmp_path), []
+    context.sni_callback = lambda _link, name, _context: names.append(name)
+    with serving(b"HTTP/1.1 200 OK\r\n\r\n", context) as (port, requests):
+        assert tried(f"https://127.0.0.1:{port} timeout=60s {options}") == ""
+    assert b"\r\nHost: %s\r\n" % host in requests[0] and names == [server_name]
+
+
+@pytest.mark.parametrize("option", ["'host=a\r\nX: y'", "host=a/b", "sni=a:1", "on-fail=stop"])
+def test_invalid_name_or_reaction_is_rejected(option: str):
+    with pytest.raises(Refused):
+        parse(f"https://127.0.0.1/ {option}")
+
+
+def test_silent_name_server_delays_no_attempt(monkeypatch):
+    lookups, answers = [], threading.Event()
+    answers.set()
+
+    def look_up(name, port, **_):
+        lookups.append(name)
+        answers.wait()
+        return [(socket.AF_INET, 0, 0, "", ("127.0.0.1", port))]
+
+    with socket.create_server(("127.0.0.1", 0)) as server:
+        port = server.getsockname()[1]
+        monkeypatch.setattr(socket, "getaddrinfo", look_up)
+        attempt = attempt_of(parse(f"tcp://web.test:{port} timeout=60s"))
+        assert attempt() == ""
+        answers.clear()
+        server.shutdown(socket.SHUT_RD)
+        assert [attempt(), attempt()] == ["Connection refused"] * 2
+        assert tried(f"tcp://new.test:{port} timeout=100ms") == "the lookup of new.test timed out"
+    answers.set()
+    assert lookups.count("web.test") == 2

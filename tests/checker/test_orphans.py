@@ -1,5 +1,6 @@
 """Workers that outlive their server and keep its port are ended; nothing else is."""
 
+import json
 import os
 import signal
 import socket
@@ -14,7 +15,7 @@ from tests.waiting import until
 
 SERVER = """
 import os, socket, sys
-server = socket.create_server(("127.0.0.1", 0))
+server = socket.create_server((sys.argv[2], 0))
 port = server.getsockname()[1]
 if not os.fork():
     if sys.argv[1] == "closes":
@@ -24,18 +25,42 @@ os.read(0, 1)
 """
 
 
+def write_record(path, *, busy, modified_s):
+    fresh = path.with_suffix(".new")
+    fresh.write_text(json.dumps({"busy": busy}))
+    os.utime(fresh, (modified_s, modified_s))
+    fresh.rename(path)
+
+
 @pytest.mark.parametrize(
-    ("worker", "host", "is_ended"),
-    [("keeps", "127.0.0.1", True), ("closes", "127.0.0.1", False), ("keeps", "192.0.2.1", False)],
+    ("worker", "bound", "host", "exits", "is_ended"),
+    [
+        ("keeps", "127.0.0.1", "127.0.0.1", "during", True),
+        ("keeps", "127.0.0.1", "localhost", "during", True),
+        ("closes", "127.0.0.1", "127.0.0.1", "during", False),
+        ("keeps", "127.0.0.1", "192.0.2.1", "during", False),
+        ("keeps", "127.0.0.2", "127.0.0.1", "during", False),
+        ("keeps", "127.0.0.1", "127.0.0.1", "before", False),
+        ("keeps", "127.0.0.1", "127.0.0.1", "after", False),
+    ],
 )
-def test_only_an_orphan_with_the_local_port_is_killed(monkeypatch, worker, host, is_ended):
+def test_only_an_orphan_of_the_stopped_service_is_killed(
+    monkeypatch, tmp_path, worker, bound, host, exits, is_ended
+):
     monkeypatch.setattr(orphans, "GRACE_S", 0)
-    words, pipe = [sys.executable, "-SIc", SERVER, worker], subprocess.PIPE
+    record = tmp_path / "web.json"
+    write_record(record, busy=False, modified_s=1)
+    words, pipe = [sys.executable, "-SIc", SERVER, worker, bound], subprocess.PIPE
     with subprocess.Popen(words, stdin=pipe, stdout=pipe) as server:
         port, pid = map(int, server.stdout.readline().split())
-        waiting = threading.Thread(target=orphans.Workers(host, port).end_when_orphaned)
+        waiting = threading.Thread(target=orphans.Workers(host, port, record).end_when_orphaned)
         waiting.start()
-        waiting.join(0.15)
+        if exits == "during":
+            write_record(record, busy=True, modified_s=2)
+        elif exits == "after":
+            record.unlink()
+            waiting.join()
+        waiting.join(0.1)
         assert is_alive(pid), "it has its parent"
         os.kill(server.pid, signal.SIGKILL)
         waiting.join()

@@ -23,7 +23,7 @@ def cluster() -> Iterator[Cluster]:
         made = Cluster(lab)
         made.form()
         checked.serve(made)
-        made.pcsx(f"resource check add web {PAGE} --wait=120")
+        made.pcsx(f"resource check add web {PAGE} timeout=1s --wait=120")
         yield made
         assert lab.power_log == [], "no check has a node fenced"
 

@@ -71,12 +71,13 @@ def holder_of(cib: Cib, id: str, check: Check) -> str:
 
 
 def twin_of(cib: Cib, id: str, check: Check) -> ConfiguredCheck | None:
-    """Return the check of *id* that has the target and the role of *check*, if there is one."""
-    key = (check.label, check.option("role"))
-    same = (
-        one for one in configured(cib, id) if (one.check.label, one.check.option("role")) == key
-    )
-    return next(same, None)
+    """Return the check of *id* that has the target, host name and role of *check*, if any."""
+
+    def identify(check: Check) -> tuple[str, ...]:
+        return (check.label, *map(check.option, ("role", "host", "sni")))
+
+    twins = (other for other in configured(cib, id) if identify(other.check) == identify(check))
+    return next(twins, None)
 
 
 def add(cib: Cib, id: str, check: Check) -> Cib:
@@ -201,7 +202,8 @@ def _wanted(cib: Cib) -> list[_Location]:
     """Return the locations that the network checks need. That of a clone is on the whole clone."""
     conf, found = tree.configuration(cib.tree), []
     for one in configured(cib):
-        primitive = tree.resource(conf, one.resource) if one.check.is_of_network else None
+        can_move = one.check.is_of_network and not one.check.is_warning_only
+        primitive = tree.resource(conf, one.resource) if can_move else None
         if primitive is not None:
             placed = _outermost_clone(primitive)
             role = "Promoted" if _is_promotable(placed) else ""

@@ -23,6 +23,7 @@ from pcsx.daemon.requests.newest import unchanged, when_newest
 from pcsx.daemon.requests.trial_plan import after_trial, must_try
 from pcsx.daemon.rights import WRITE, require_right
 from pcsx.daemon.state.change_size import check_members, check_size
+from pcsx.daemon.state.check_options import require_readable_checks
 from pcsx.daemon.state.ledger import ChangeConfirmed, CibChange, Ledger, encode
 from pcsx.errors import Failed, NoQuorum, NotAuthorised, PcsxError
 from pcsx.protocol import (
@@ -186,6 +187,7 @@ def _commit(context: RequestContext, request: Commit, now: Now) -> list[Effect]:
         try:
             check_size(entry)
             check_members(member.cluster_state, change.patch)
+            require_readable_checks(member.cluster_state.config.level, old, replica.tip)
         except PcsxError:
             replica.forget_pending(change)
             raise

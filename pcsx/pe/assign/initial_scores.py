@@ -6,7 +6,9 @@ from typing import Final
 
 from pcsx.cib.evaluate import integer_of
 from pcsx.pe.actions.make import ask
+from pcsx.pe.assign.check_failures import apply_check_failures
 from pcsx.pe.assign.preferences import applies
+from pcsx.pe.checks import has_failed_checks_too_often
 from pcsx.pe.fence_limits import keep_off
 from pcsx.pe.model import (
     Bundle,
@@ -43,6 +45,7 @@ def prepare_scores(work: WorkingSet) -> None:
         keep_off(work, node)
     for top in work.resources:
         _apply_discovery(top, inherited=False)
+    apply_check_failures(work)
 
 
 # --- Locations ------------------------------------------------------------------------------------
@@ -161,7 +164,7 @@ def _apply_threshold(work: WorkingSet, rsc: Primitive, node: Node) -> None:
     if any(a.task == "clear_failcount" and a.node is node for a in rsc.actions):
         return
     count = too_many_failures(work, rsc, node)
-    if count:
+    if count and not has_failed_checks_too_often(work, rsc, node):  # see `check_failures.py`
         note(work, Why.FAILED_TOO_OFTEN, rsc, node, count, rsc.migration_threshold)
         ban(rsc.anonymous_clone or rsc, node)
 

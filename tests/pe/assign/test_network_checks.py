@@ -9,6 +9,7 @@ from pcsx.cib.edit import checks
 from pcsx.pe.state import status_object
 from tests.pe.small import (
     NOON,
+    Decision,
     clone,
     cluster,
     decided,
@@ -117,3 +118,24 @@ def test_status_names_the_check_and_not_its_clone():
         problems["The check link:eth1 fails on a, b, c: clients may not reach vip."] == "critical"
     )
     assert any(text.startswith("No checks run on a:") for text in problems)
+
+
+def test_preferred_node_without_a_result_does_not_get_the_service():
+    prefers = location("service", "c", "INFINITY")
+    assert actions("holds holds -", constraints=prefers) == []
+    assert actions("holds holds holds", constraints=prefers) == TO_C
+
+
+def test_first_start_is_ordered_after_the_checkers():
+    decision = Decision(checked("- - -", histories={}))
+    (start,) = [name for name in decision.real if name.startswith("start vip")]
+    assert sum("start pcsx-checker" in name for name in decision.before(start)) == 3
+
+
+def test_check_that_only_warns_moves_nothing():
+    check = parse("link:eth1 on-fail=warn")
+    results = {"a": f"{check.attribute}=fails", "b": f"{check.attribute}=holds"}
+    cib = checks.add(cluster(SERVICE, histories=ON_A, attributes=results), "vip", check)
+    assert [name for name in decided(cib) if "pcsx-checker" not in name] == []
+    problems = status_object(cib, None, NOON)[0]["problems"]
+    assert [p["severity"] for p in problems if "link:eth1" in p["text"]] == ["warning"]

@@ -20,8 +20,8 @@ def register(level: CommandGroup) -> None:
         "check",
         """Check that a service answers, and that its node reaches the network.
 
-        A service whose check fails is recovered like any other that has failed. A check of the
-        network moves the service to a node where it holds.
+        A service whose health check fails is restarted or moved, unless the check fails on every
+        node. A network check moves the service to a node where it passes.
 
         \b
         Example:
@@ -53,15 +53,20 @@ def add(run: Run, words: list[str]) -> None:
 
     \b
     Options follow the check, or stand before the -- of a command:
-        interval=1s timeout=1s   for the network, both are 500ms
+        interval=1s timeout=10s  for the network, both are 500ms
         misses=3                 attempts in a row that must fail
         start=60s                time to pass for the first time after a start
         role=Promoted            only in this role (or Unpromoted)
+        on-fail=warn             only warn; never restart or move the service
         status=200-399 contains=TEXT verify=false   for HTTP and HTTPS
+        host=NAME                the Host header, and the default of sni
+        sni=NAME                 the TLS server name
 
     \b
     Example: a page that must have a text
         pcsx resource check add web http://127.0.0.1/health contains=ok
+    Example: a virtual host
+        pcsx resource check add web https://127.0.0.1/ host=www.example.com
     Example: a command
         pcsx resource check add web timeout=5s -- test -e /srv/www/index.html
     Example: the address leaves a node that does not reach the gateway
@@ -114,7 +119,7 @@ def _warn_of_misses(run: Run, added: ConfiguredCheck) -> None:
             run.warn(text, code="check-untried", subject=id)
         elif not result.holds:
             text = f"The check fails on {result.node} now: {result.answer}."
-            if not check.is_of_network:
+            if not check.is_of_network and not check.is_warning_only:
                 text += f" {id} is restarted unless it passes within {check.start_ms / 1000:g} s."
             run.warn(f"{text} To take it back: pcsx undo", code="check-fails", subject=id)
 
@@ -154,7 +159,7 @@ def _like(candidates: list[ConfiguredCheck], check: Check) -> list[ConfiguredChe
 
 
 def show(run: Run, words: list[str]) -> None:
-    """List the checks of a resource, or of all, and the nodes where a check of the network fails.
+    """List the checks of a resource, or of all, and the nodes where they fail.
 
     \b
     Example:
@@ -169,7 +174,7 @@ def show(run: Run, words: list[str]) -> None:
     objects = check_objects(working_set(run.cib(), datetime.now(UTC)), found)
     for one, value in zip(found, objects, strict=True):
         options = {name: masked(name, text) for name, text in one.check.options}
-        value |= {"number": one.name.removeprefix(PREFIX), "options": options}
+        value["options"] = options
         parts = [one.resource, value["number"], one.check.label]
         parts += [f"{name}={text}" for name, text in options.items()]
         for key, lead in (("fails", "fails on"), ("unchecked", "does not run on")):

@@ -1,0 +1,23 @@
+"""Keeps health checks that release 0.3 cannot read out of a cluster that still has such nodes."""
+
+from __future__ import annotations
+
+from typing import Final
+
+from pcsx.cib.checks import EXTENDED_OPTIONS, uses_extended_options
+from pcsx.cib.document import Cib
+from pcsx.errors import Failed
+
+CHECK_OPTIONS: Final = 4
+"""The feature level from which all nodes read the `EXTENDED_OPTIONS`."""
+
+
+def require_readable_checks(level: int, old: Cib, new: Cib) -> None:
+    """Raise `Failed` if the change from *old* to *new* needs a higher feature *level*.
+
+    An older node would skip such a check, and find the configuration invalid once it is the leader.
+    """
+    if level < CHECK_OPTIONS and uses_extended_options(new) and not uses_extended_options(old):
+        options = ", ".join(EXTENDED_OPTIONS)
+        text = f"the health check options {options} need pcsx 0.4 or later on all nodes"
+        raise Failed(text, "Upgrade the other nodes first, or leave these options out.")
