@@ -17,6 +17,7 @@ from pcsx.cib.edit.tree import Element, edited, free_id, section
 
 TURN: Final = "pcsx-rolling"
 LAST_DRILL: Final = "pcsx-drill-passed"
+FAILED_DRILL: Final = "pcsx-drill-failed"
 DRILL_PREFIX: Final = "pcsx-drill-"
 """The beginning of the id of each location that a drill adds."""
 
@@ -50,7 +51,7 @@ def turns(cib: Cib) -> list[Turn]:
 
 def with_turn(cib: Cib, turn: Turn) -> Cib:
     """Return *cib* with *turn* in place of its node's former one."""
-    reason = "".join(c if c.isprintable() else " " for c in turn.reason[:_REASON_MAX])
+    reason = _one_line(turn.reason)
     words = (turn.phase, turn.since, "standby" if turn.was_standby else "online", reason)
     return nodes.set_attributes(cib, turn.node, {TURN: " ".join(words).rstrip()})
 
@@ -68,7 +69,27 @@ def last_drill(cib: Cib) -> dict[str, str] | None:
 
 def with_last_drill(cib: Cib, at: str, scope: str) -> Cib:
     """Return *cib* with the record of a drill. Each node has it, so it outlives any of them."""
-    return nodes.set_on_all(cib, [*nodes.attributes(cib)], {LAST_DRILL: f"{at} {scope}"})
+    return nodes.set_on_all(
+        cib, [*nodes.attributes(cib)], {LAST_DRILL: f"{at} {scope}", FAILED_DRILL: ""}
+    )
+
+
+def failed_drill(cib: Cib) -> dict[str, str] | None:
+    """Return when (`at`) and why (`reason`) the last drill failed; None if it did not."""
+    newest = max((value for _, value in _values(cib, FAILED_DRILL)), default="")
+    at, _, reason = newest.partition(" ")
+    passed = last_drill(cib)  # a drill of release 0.3 does not delete the record
+    return {"at": at, "reason": reason} if at and (not passed or passed["at"] <= at) else None
+
+
+def with_failed_drill(cib: Cib, at: str, reason: str) -> Cib:
+    """Return *cib* with the record of a failed drill, which the next drill replaces."""
+    values = {FAILED_DRILL: f"{at} {_one_line(reason)}"}
+    return nodes.set_on_all(cib, [*nodes.attributes(cib)], values)
+
+
+def _one_line(reason: str) -> str:
+    return "".join(c if c.isprintable() else " " for c in reason[:_REASON_MAX])
 
 
 def _values(cib: Cib, name: str) -> list[tuple[str, str]]:
@@ -99,6 +120,12 @@ def is_drilling(cib: Cib) -> bool:
     """Return whether a drill is moving a service."""
     locations = cib.tree.iterfind("configuration/constraints/rsc_location")
     return any(each.get("id", "").startswith(DRILL_PREFIX) for each in locations)
+
+
+def has_drill_bans(cib: Cib) -> bool:
+    """Return whether a drill keeps a service off any node."""
+    locations = cib.tree.iterfind("configuration/constraints/rsc_location[@score='-INFINITY']")
+    return any(location.get("id", "").startswith(DRILL_PREFIX) for location in locations)
 
 
 def without_drill_scores(cib: Cib) -> Cib:

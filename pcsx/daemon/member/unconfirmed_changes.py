@@ -3,26 +3,33 @@
 Every node's ledger holds these changes and their times; the leader undoes them. The times are wall
 time, because a trial survives leaders and boots. A wrong clock undoes a change too early or too
 late, but does no other harm.
+
+The locations of a drill are such a change. A real failure makes it due at once.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping
+from contextlib import suppress
 from functools import partial
 from typing import Final
 
+from pcsx.cib.edit.upkeep import has_drill_bans, is_drilling
 from pcsx.cib.replica import Change, ChangeCommitted, propose
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.ports.part import (
     CibApplied,
+    MessageHandler,
     NewsHandler,
     Part,
 )
 from pcsx.daemon.ports.proposals import Proposals
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.ledger import ChangeConfirmed, CibChange, Ledger
+from pcsx.daemon.state.messages import Ran, RemoteGone
+from pcsx.daemon.state.node_states import failed
 from pcsx.errors import Conflict, PcsxError
-from pcsx.ring.port import Note, Proposed
+from pcsx.ring.port import Note, Proposed, Regular
 from pcsx.values import Now
 
 AUTHOR: Final = "pcsx"
@@ -48,6 +55,10 @@ class UnconfirmedChanges:
             for name, until_s in trials.items()
         }
 
+    def expire(self, name: str, now: Now) -> None:
+        """Make the change *name* due now."""
+        self._due_ms[name] = now.ms
+
     def due(self, now: Now) -> list[str]:
         """Return the changes to undo now. Each is returned again after `AGAIN_MS`."""
         names = sorted(name for name, at_ms in self._due_ms.items() if at_ms <= now.ms)
@@ -70,7 +81,32 @@ class TimedUndo(Part):
 
     def news_handlers(self) -> Mapping[type, NewsHandler]:
         """Return the handler of each change of the unconfirmed changes in the ledger."""
-        return dict.fromkeys((CibApplied, ChangeConfirmed), lambda _, now: self.follow(now))
+        changes = dict.fromkeys((CibApplied, ChangeConfirmed), lambda _, now: self.follow(now))
+        return {**changes, Regular: lambda view, now: self._end_drill(now) if view.left else []}
+
+    def message_handlers(self) -> Mapping[type, MessageHandler]:
+        """Return the handlers of the failures that end a drill."""
+        return {Ran: self._on_result, RemoteGone: lambda _sender, _gone, now: self._end_drill(now)}
+
+    def _on_result(self, _sender: int, ran: Ran, now: Now) -> list[Effect]:
+        # Mere preferences stay: they lead the service back to its former node.
+        ledger = self._cluster_state.ledger
+        is_in_the_way = ledger.trials and failed(ran.record) and has_drill_bans(ledger.replica.cib)
+        return self._end_drill(now) if is_in_the_way else []
+
+    def _end_drill(self, now: Now) -> list[Effect]:
+        """Expire the locations of a drill, whose process may have died with its node.
+
+        They would keep a service off the surviving nodes, or move it again when a node returns.
+        Every member does this, because the leader may be the node that was lost.
+        """
+        ledger = self._cluster_state.ledger
+        cib = ledger.replica.cib
+        for name in sorted(ledger.trials) if ledger.trials and is_drilling(cib) else ():
+            with suppress(PcsxError):
+                if not is_drilling(ledger.history.undone(cib, name)):
+                    self._changes.expire(name, now)
+        return []
 
     def follow(self, now: Now) -> list[Effect]:
         """Take over the unconfirmed changes from the ledger."""

@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Mapping, Sequence
+from contextlib import suppress
 from datetime import UTC, datetime
+from functools import partial
 from typing import TYPE_CHECKING, Any
 
 from pcsx.errors import Failed, PcsxError, Severity, unknown
@@ -36,7 +38,7 @@ def drill(run: Run, words: list[str]) -> None:
     Example: for a timer or CI
         pcsx drill web --yes --json
     """
-    from pcsx.cib.edit.upkeep import with_last_drill
+    from pcsx.cib.edit.upkeep import with_failed_drill, with_last_drill
     from pcsx.shell.readiness import could_run
     from pcsx.shell.upkeep.drill import Drill
     from pcsx.shell.upkeep.session import UpkeepSession, interruptible, timestamp
@@ -72,6 +74,8 @@ def drill(run: Run, words: list[str]) -> None:
     except PcsxError as error:
         if not work.rows:
             raise
+        with suppress(PcsxError):  # status and alerts report it from this record
+            session.commit(partial(with_failed_drill, at=timestamp(), reason=str(error)))
         raise Failed(f"the drill failed: {error}", error.hint) from None
     finally:
         _show_outages(run, work.rows)

@@ -6,15 +6,12 @@ import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from datetime import UTC, datetime
-from typing import Any, Final
+from typing import Any
 
 from pcsx.cib.checks import Check
-from pcsx.cib.edit.read import require_resource
-from pcsx.cib.edit.upkeep import with_drill_scores, without_drill_scores
 from pcsx.client import Lock
 from pcsx.errors import Failed, PcsxError, TimedOut
-from pcsx.protocol import Confirm, LockList
-from pcsx.shell.checks import try_checks
+from pcsx.protocol import LockList
 from pcsx.shell.commands.stonith.fencing import fence
 from pcsx.shell.core.run import Run
 from pcsx.shell.upkeep import hindrances
@@ -23,17 +20,14 @@ from pcsx.shell.upkeep.drill_plan import (
     DrillPlan,
     DrillStep,
     Places,
-    Scores,
     next_return,
     places_of,
-    scores_for,
 )
+from pcsx.shell.upkeep.health import find_failing_check, warm_up_s
 from pcsx.shell.upkeep.hindrances import Hindrance, Status
 from pcsx.shell.upkeep.outages import OutageMeter, gauge_of
+from pcsx.shell.upkeep.relocation import STEP_S, Relocator
 from pcsx.shell.upkeep.session import LOCK, LOCK_S, PATIENCE_S, UpkeepSession, patiently, require
-
-STEP_S: Final = 300.0
-"""Longest time of one move, and of a fenced node's return, unless `--wait` gives another."""
 
 
 class Drill:
@@ -45,19 +39,18 @@ class Drill:
         self._limit_s = session.run.wait_s or STEP_S
         self._gauges: dict[str, Check | None] = {}
         self._lock: Lock | None = None
-        self._change = ""
-        """The change that added the present locations, which the cluster would undo."""
+        self._relocator = Relocator(session, self._limit_s)
 
     @contextmanager
     def alone(self) -> Iterator[None]:
         """Keep other drills and rolling updates out, and leave no location behind."""
         self._take_lock()
         try:
-            self._remove_scores()  # those of a drill that was killed
+            self._relocator.remove_scores()  # those of a drill that was killed
             yield
         finally:
-            if self._change:
-                self._remove_scores()
+            if self._relocator.has_scores:
+                self._relocator.remove_scores()
             if self._lock is not None:
                 self._lock.close()
 
@@ -94,15 +87,29 @@ class Drill:
             self.require_reserve()
             patiently(self._take_lock)
             self._require_homes(plan)
+            before = self._session.status()
             try:
                 self._take(step)
+                self._return(plan, step)
             except PcsxError as error:
-                with suppress(PcsxError):  # the first failure is reported, and the places
-                    self._return(plan, step)
+                self._recover(plan, step, before)
                 raise Failed(f"{step.text}: {error}. {self._where(step)}", error.hint) from None
-            self._return(plan, step)
+            except KeyboardInterrupt:
+                with suppress(PcsxError):
+                    self._relocator.restart_stranded(before, dict(plan.homes))
+                raise
         self.require_reserve()
         self._require_homes(plan)
+
+    def _recover(self, plan: DrillPlan, step: DrillStep, before: Status) -> None:
+        """Bring the services home after *step* has failed. Only the first failure is reported."""
+        homes = dict(plan.homes)
+        with suppress(PcsxError):
+            self._relocator.restart_stranded(before, homes)
+        with suppress(PcsxError):
+            self._return(plan, step)
+        with suppress(PcsxError):  # the return may have failed in the same way
+            self._relocator.restart_stranded(before, homes)
 
     def _places(self) -> Places:
         return places_of(self._session.cib(), datetime.now(UTC))
@@ -121,12 +128,20 @@ class Drill:
 
     def _return(self, plan: DrillPlan, after: DrillStep) -> None:
         returned: list[str] = []
+        errors: list[PcsxError] = []
         try:
             while step := next_return(plan, after, self._places(), returned):
                 returned.append(step.services[0])
-                self._take(step)
+                try:
+                    self._take(step)
+                except Failed as error:  # the other services must still return
+                    errors.append(
+                        Failed(f"the return to {step.node} failed, as {error}", error.hint)
+                    )
         finally:
-            self._remove_scores()
+            self._relocator.remove_scores()
+        if errors:
+            raise errors[0]
         self._session.settle(self._limit_s)
 
     def _take(self, step: DrillStep) -> None:
@@ -140,8 +155,9 @@ class Drill:
             self.require_reserve(PATIENCE_S)
             patiently(self._take_lock)
         else:
-            scores = self._scores(step)
-            self._measure(step, before, lambda: self._set_scores(step.services[0], scores))
+            id = step.services[0]
+            scores = self._relocator.find_scores(id, step.node)
+            self._measure(step, before, lambda: self._relocator.set_scores(id, scores))
 
     def _fence(self, node: str) -> None:
         """Run `pcsx stonith fence`, without its output."""
@@ -154,34 +170,6 @@ class Drill:
         if hindrances.node_of(self._session.status(), node).get("online"):
             return None
         return Hindrance(f"{node} is not back after {self._limit_s:g} s")
-
-    def _scores(self, step: DrillStep) -> Scores:
-        """Return the locations for *step*. A replica may have to catch up first."""
-        id, until_s = step.services[0], time.monotonic() + self._limit_s
-        while True:
-            cib = self._session.cib()
-            found = scores_for(cib, datetime.now(UTC), id, step.node)
-            if not isinstance(found, str):
-                return found
-            if time.monotonic() >= until_s or require_resource(cib, id) not in ("clone", "master"):
-                raise Failed(found, f"pcsx why {id} --on {step.node}")
-            time.sleep(1)
-
-    def _set_scores(self, id: str, scores: Scores) -> None:
-        # Two changes, because the undo of a replacement would bring the former locations back.
-        self._remove_scores()
-        self._change = "unknown"  # an interrupted commit may have arrived
-        version = self._session.commit(
-            lambda cib: with_drill_scores(cib, id, *scores), undo_s=self._limit_s + PATIENCE_S
-        )
-        self._change = f"{version.admin_epoch}.{version.epoch}"
-
-    def _remove_scores(self) -> None:
-        self._session.commit(without_drill_scores)
-        if self._change:
-            with suppress(Failed):  # it was confirmed or undone already
-                patiently(lambda: self._session.run.source.call(Confirm(self._change)))
-        self._change = ""
 
     def _measure(self, step: DrillStep, before: Status, act: Callable[[], object]) -> None:
         """Call *act*, wait until the services of *step* answer again, and add their rows."""
@@ -199,7 +187,8 @@ class Drill:
             rested_s = time.monotonic()
             require(lambda: hindrances.of_failures(before, self._session.status()))
             self._require_arrival(step)
-            require(lambda: self._silence(step, before, meters, rested_s), PATIENCE_S)
+            limit_s = max(PATIENCE_S, warm_up_s(cib, step.services))
+            require(lambda: self._silence(step, before, meters, rested_s), limit_s)
             has_passed = True
         finally:
             took_s = (rested_s or time.monotonic()) - began_s
@@ -234,11 +223,7 @@ class Drill:
         for id, meter in meters.items():
             if meter.held_s < since_s:
                 return Hindrance(f"{id} does not answer at {meter.check.label}: {meter.answer}")
-        for id in step.services:
-            for each in try_checks(self._session.run, id):
-                if each.holds is False:
-                    return Hindrance(f"the check {each.check} fails on {each.node}: {each.answer}")
-        return None
+        return find_failing_check(self._session, step.services)
 
 
 def _hindrance(status: Status) -> Hindrance | None:

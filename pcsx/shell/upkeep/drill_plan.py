@@ -67,9 +67,13 @@ def places_of(cib: Cib, wall: datetime) -> Places:
 
 
 def _services(resources: Sequence[Resource]) -> Iterator[Resource]:
-    """Yield all but fence devices, plain clones, and what is disabled, unmanaged or deleted."""
+    """Yield the resources that a drill can move.
+
+    Fence devices, remote nodes' connections and plain clones are no such services, and neither is
+    what is disabled, unmanaged or deleted.
+    """
     for each in resources:
-        parts = [one for one in each.primitives() if one.agent[0] != "stonith"]
+        parts = [one for one in each.primitives() if not (one.is_fence_device or one.is_connection)]
         is_spread = isinstance(each, Clone) and not each.promotable
         is_wanted = any(one.managed and not is_disabled(one) for one in parts)
         if is_wanted and not is_spread and not each.removed:

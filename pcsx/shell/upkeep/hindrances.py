@@ -5,10 +5,14 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, NamedTuple
 
+from pcsx.pe.model import WorkingSet
+from pcsx.pe.reserve.forecast import needs_reserve
 from pcsx.pe.reserve.turns import turn_problems
+from pcsx.pe.state import problems
+from pcsx.pe.transition import REPORTED
 
 Status = Mapping[str, Any]
-"""The value of `pe.state.status_object`."""
+"""The value of `pe.state.status_object`, with the `expendable_resources` as `expendable`."""
 
 
 class Hindrance(NamedTuple):
@@ -23,9 +27,26 @@ def _of_problem(problem: Mapping[str, str]) -> Hindrance:
 
 
 def of_services(status: Status) -> Hindrance | None:
-    """Return the first critical problem, such as no quorum or a service that is down."""
-    critical = (each for each in status["problems"] if each["severity"] == "critical")
+    """Return the first critical problem, such as no quorum or a service that is down.
+
+    While a node is away, services with `pcsx-reserve=false` are expected to be down.
+    """
+    known = status["problems"]
+    is_node_away = any(node["standby"] or not node["online"] for node in status["nodes"])
+    if is_node_away and (expendable := status.get("expendable")):
+        known = problems({**status, "not_meant_to_run": [*status["not_meant_to_run"], *expendable]})
+    critical = (problem for problem in known if problem["severity"] == "critical")
     return next(map(_of_problem, critical), None)
+
+
+def expendable_resources(work: WorkingSet) -> list[str]:
+    """Return the primitives that may stay down when their node is away."""
+    return [
+        rsc.base_id
+        for top in work.resources
+        for rsc in top.primitives()
+        if not (needs_reserve(top) and needs_reserve(rsc))
+    ]
 
 
 def of_reserve(status: Status) -> Hindrance | None:
@@ -35,9 +56,14 @@ def of_reserve(status: Status) -> Hindrance | None:
         return found
     for node in reserve["nodes"]:
         if node["survives"] is False:
-            why = f"the reserve is not whole: if {node['name']} fails, {node['why']}"
-            return Hindrance(why, node["next"] or "pcsx status")
-    return Hindrance(f"the reserve is not known: {'; '.join(reserve['unknown'])}")
+            why = f"failover is not ready. If {node['name']} fails, {node['why']}"
+            commands = [node["next"] or "pcsx status"]
+            commands += [
+                f"If {id} belongs to that node alone: pcsx resource meta {id} pcsx-reserve=false"
+                for id in node.get("down", ())[:1]
+            ]
+            return Hindrance(why, "\n".join(commands))
+    return Hindrance(f"failover readiness is unknown: {'; '.join(reserve['unknown'])}")
 
 
 def of_turns(status: Status, but: str = "") -> Hindrance | None:
@@ -46,15 +72,20 @@ def of_turns(status: Status, but: str = "") -> Hindrance | None:
     return next(map(_of_problem, turn_problems({**status, "rolling": others})), None)
 
 
+def new_failures(before: Status, status: Status) -> list[Mapping[str, Any]]:
+    """Return the operations that have failed since *before*."""
+    return [failure for failure in status["failures"] if failure not in before["failures"]]
+
+
 def of_failures(before: Status, status: Status) -> Hindrance | None:
     """Return the first operation that has failed since *before*."""
-    for each in status["failures"]:
-        if each not in before["failures"]:
-            id, reason = each["resource"], f" ({each['reason']})" if each["reason"] else ""
-            return Hindrance(
-                f"the {each['task']} of {id} failed on {each['node']}{reason}",
-                f"pcsx why --failed {id}\npcsx resource cleanup {id}",
-            )
+    for failure in new_failures(before, status):
+        id, reason = failure["resource"], f" ({failure['reason']})" if failure["reason"] else ""
+        task = "health check" if failure["task"] == REPORTED else failure["task"]
+        return Hindrance(
+            f"the {task} of {id} failed on {failure['node']}{reason}",
+            f"pcsx why --failed {id}\npcsx resource cleanup {id}",
+        )
     return None
 
 

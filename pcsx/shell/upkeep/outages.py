@@ -31,8 +31,10 @@ def gauges(cib: Cib, id: str) -> Iterator[Check]:
         and (address := value_of(each, "instance_attributes", "ip"))
     ]
     for check in (each.check for each in configured(cib, id)):
-        if check.kind not in ("http", "https", "tcp"):
+        if check.kind not in ("http", "https", "tcp") or check.is_warning_only:
             continue
+        if not check.option("timeout"):  # the long default would add to the measured outage
+            check = replace(check, options=(*check.options, ("timeout", "2s")))
         url = urlsplit(check.target)
         if url.hostname not in _LOCAL:
             yield check

@@ -6,6 +6,7 @@ import subprocess
 import time
 from collections.abc import Callable, Sequence
 from contextlib import suppress
+from datetime import UTC, datetime
 from typing import Final
 
 from pcsx.cib.document import Cib
@@ -14,13 +15,16 @@ from pcsx.cib.edit.upkeep import DRAINING, FAILED, REBOOTING, RETURNING, RUNNING
 from pcsx.client import Lock
 from pcsx.errors import Failed, NoCluster, NoQuorum, PcsxError, TimedOut
 from pcsx.pe.reserve.readiness import FAULTS, remarks_of
-from pcsx.protocol import CheckReadiness, GetStatus
+from pcsx.protocol import CheckReadiness, GetStatus, LockList
 from pcsx.shell import installing, readiness
 from pcsx.shell.core.context import WAIT_S
 from pcsx.shell.core.run import Run
 from pcsx.shell.output.running import running_on
 from pcsx.shell.upkeep import hindrances, machine, rolling_plan
-from pcsx.shell.upkeep.hindrances import Hindrance
+from pcsx.shell.upkeep.drill_plan import Places, places_of
+from pcsx.shell.upkeep.health import find_failing_check, warm_up_s
+from pcsx.shell.upkeep.hindrances import Hindrance, Status
+from pcsx.shell.upkeep.relocation import STEP_S, Relocator
 from pcsx.shell.upkeep.session import (
     LOCK,
     LOCK_S,
@@ -61,6 +65,12 @@ class RollingUpdate:
     ) -> None:
         self._session, self._me = session, session.me
         self._command, self._reboots = command, reboots
+        self._is_repair = False
+        """Whether an earlier turn has drained this node, and has left it in standby."""
+        self._before: Status | None = None
+        """The status before this process last moved services."""
+        self._homes: dict[str, str] = {}
+        """The services that the drain has moved off this node."""
 
     def begin(self) -> str:
         """Wait for the turn and use it; return `rebooting` or `done`."""
@@ -97,6 +107,8 @@ class RollingUpdate:
     def _try_turn(self) -> Turn | Hindrance:
         if found := self._hindrance():
             return found
+        if hindrances.node_of(self._session.status(), self._me)["type"] != "member":
+            return self._try_turn_without_lock()
         try:
             with Lock(LOCK, wait_s=LOCK_S):
                 self._session.run.source.newest()  # the status now has every turn that was taken
@@ -105,6 +117,34 @@ class RollingUpdate:
             return Hindrance("a drill is running", "pcsx lock list")
         except NoQuorum as error:
             return Hindrance(str(error), "pcsx quorum status")
+
+    def _try_turn_without_lock(self) -> Turn | Hindrance:
+        """Take the turn on a remote node, which has no right to take locks.
+
+        A drill takes the lock and then looks for turns, and this node does it the other way round.
+        So at least one of them sees the other. `_take_turn` excludes other updates.
+        """
+        former = turn_of(self._session.cib(), self._me)
+        turn = self._find_lock_holder() or self._take_turn()
+        if isinstance(turn, Turn) and (holder := self._find_lock_holder()):
+            self._give_back(former)
+            return holder
+        return turn
+
+    def _find_lock_holder(self) -> Hindrance | None:
+        locks = patiently(lambda: self._session.run.source.call(LockList()))["locks"]
+        is_held = any(lock["name"] == LOCK and lock["holder"] for lock in locks)
+        return (
+            Hindrance("a drill or another update is running", "pcsx lock list") if is_held else None
+        )
+
+    def _give_back(self, former: Turn | None) -> None:
+        """Give up a turn that was just taken. A *former* failure must go on halting the others."""
+        self._session.commit(
+            lambda cib: (
+                upkeep.with_turn(cib, former) if former else upkeep.without_turn(cib, self._me)
+            )
+        )
 
     def _hindrance(self) -> Hindrance | None:
         status = self._session.status()
@@ -116,18 +156,22 @@ class RollingUpdate:
             # The repair of this node does not wait for a reserve that this node has broken.
             if hindrances.node_of(status, self._me)["standby"] and status["cluster"]["quorate"]:
                 return hindrances.of_turns(status, but=self._me)
-        return rolling_plan.wait_reason(status, self._me)
+        # While a service is unhealthy elsewhere, this node may be the last one where it works.
+        return rolling_plan.wait_reason(status, self._me) or find_failing_check(
+            self._session, but=self._me
+        )
 
     def _take_turn(self) -> Turn | Hindrance:
         former = turn_of(self._session.cib(), self._me)
         is_standby = hindrances.node_of(self._session.status(), self._me)["standby"]
         turn = Turn(self._me, DRAINING, timestamp(), former.was_standby if former else is_standby)
+        self._is_repair = is_standby and former is not None and former.phase != DRAINING
         machine.resume_at_boot(wanted=True)
         self._session.commit(lambda cib: upkeep.with_turn(cib, turn))
         if upkeep.turns(self._session.cib()) == [turn]:
             return turn
-        # The lock was lost in an election, and another node has taken a turn too.
-        self._session.commit(lambda cib: upkeep.without_turn(cib, self._me))
+        # Another node has taken a turn too: a remote node, or one that got the lock in an election.
+        self._give_back(former)
         return Hindrance("another node has the turn")
 
     def _change(self, edit: Callable[[Cib], Cib]) -> None:
@@ -160,11 +204,34 @@ class RollingUpdate:
             if turn.phase != FAILED:
                 self._enter(turn, FAILED, str(error))
             machine.resume_at_boot(wanted=False)
+            if self._before is not None:
+                self._restore_services(self._before)
         return Failed(
             text,
             f"{error.hint}\n{self._me} keeps the turn. Repair it and repeat this command, or let "
             f"the others go on: pcsx node rolling-release {self._me}".lstrip(),
         )
+
+    def _restore_services(self, before: Status) -> None:
+        """Restart what the failed move has left down, and take back what is unhealthy elsewhere."""
+        relocator = Relocator(self._session, STEP_S)
+        try:
+            with suppress(Failed):  # a service that keeps failing must be moved all the more
+                self._session.settle(STEP_S)
+            relocator.restart_stranded(before, self._homes)
+            for id in self._homes:
+                is_elsewhere = self._places().get(id) != (self._me,)
+                if is_elsewhere and find_failing_check(self._session, [id]):
+                    self._session.report(f"Moving {id} back to {self._me} ...")
+                    with suppress(Failed):
+                        relocator.set_scores(id, relocator.find_scores(id, self._me))
+                        self._session.settle(STEP_S)
+        finally:
+            if relocator.has_scores:
+                relocator.remove_scores()
+
+    def _places(self) -> Places:
+        return places_of(self._session.cib(), datetime.now(UTC))
 
     # --- the phases
 
@@ -192,17 +259,32 @@ class RollingUpdate:
 
     def _drain(self, _turn: Turn) -> None:
         self._session.report(f"Moving the services off {self._me} ...")
-        self._switch(standby=True)
+        if self._is_repair:  # nothing moves, and a repair must not wait for healthy services
+            self._session.settle(WAIT_S)
+        else:
+            self._homes = {id: self._me for id, at in self._places().items() if at == (self._me,)}
+            self._switch(standby=True)
         if left := running_on(self._session.cib(), self._me):
             raise Failed(f"{', '.join(left)} did not leave it", f"pcsx why {left[0]}")
+        self._before, self._homes = None, {}
 
     def _switch(self, *, standby: bool) -> None:
-        """Begin or end the standby, and raise `Failed` unless all services run afterwards."""
-        before = self._session.status()
+        """Begin or end the standby, and raise `Failed` unless all services are healthy afterwards.
+
+        The services may have moved to an updated node. If they start there but do not work, going
+        on would break one node after the other.
+        """
+        before = self._before = self._session.status()
+
+        def unhealthy() -> Hindrance | None:
+            require(lambda: hindrances.of_failures(before, self._session.status()))
+            return find_failing_check(self._session)
+
         self._set_standby(on=standby)
         self._session.settle(WAIT_S)
         require(lambda: hindrances.of_failures(before, self._session.status()))
         require(lambda: hindrances.of_services(self._session.status()), LOCK_S)
+        require(unhealthy, warm_up_s(self._session.cib()))
 
     def _run(self, _turn: Turn) -> None:
         if self._command:

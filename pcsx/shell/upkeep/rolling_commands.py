@@ -19,9 +19,10 @@ def register(level: CommandGroup) -> None:
 def rolling(run: Run, words: list[str]) -> None:
     """Update this node when it is its turn; type this on all nodes at once.
 
-    The node waits for its turn and a whole reserve, goes into standby, runs the command behind --,
-    and reboots if asked. When it has checked that it can run the services, it ends the standby and
-    gives the turn on. A node that was in standby stays so.
+    The node waits for its turn and for failover to be ready, and goes into standby. Once its
+    services pass their health checks on other nodes, it runs the command behind --, and reboots if
+    asked. When it has checked that it can run the services, it ends the standby and passes the turn
+    on. A node that was in standby stays so.
 
     A failure keeps the turn, so that no second node breaks. Repeat the command on that node, or
     release its turn. With --wait=N the node waits N seconds for its turn instead of a day.

@@ -14,7 +14,7 @@ from pcsx.errors import Conflict, Failed, NoCluster, NoQuorum
 from pcsx.pe.state import status_object
 from pcsx.protocol import GetStatus
 from pcsx.shell.core.run import Run
-from pcsx.shell.upkeep.hindrances import Hindrance, Status
+from pcsx.shell.upkeep.hindrances import Hindrance, Status, expendable_resources
 
 LOCK: Final = "pcsx-upkeep"
 """A drill holds this lock from start to end, and a rolling update while it takes its turn."""
@@ -39,7 +39,8 @@ class UpkeepSession:
     def status(self) -> Status:
         """Return the status as this node has it now."""
         live = patiently(lambda: self.run.source.call(GetStatus()))
-        return status_object(Cib.from_bytes(live["cib"].encode()), live, datetime.now(UTC))[0]
+        value, work = status_object(Cib.from_bytes(live["cib"].encode()), live, datetime.now(UTC))
+        return value | {"expendable": expendable_resources(work)}
 
     def cib(self) -> Cib:
         """Return the newest configuration, with the state of resources."""

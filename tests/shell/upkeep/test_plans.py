@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from datetime import UTC, datetime
+from types import SimpleNamespace
 
 import pytest
 
@@ -10,11 +11,15 @@ from pcsx.cib.document import Cib
 from pcsx.cib.edit import nodes, upkeep
 from pcsx.cib.edit.upkeep import Turn
 from pcsx.errors import Failed
+from pcsx.pe.injections import Wishes
 from pcsx.pe.state import status_object
+from pcsx.pe.whatif import with_wishes
+from pcsx.shell.checks import CheckResult
 from pcsx.shell.preview.placement import settled
-from pcsx.shell.upkeep import rolling_plan
+from pcsx.shell.upkeep import health, hindrances, rolling_plan
 from pcsx.shell.upkeep.drill_plan import next_return, places_of, plan_of, scores_for
 from pcsx.shell.upkeep.outages import gauges
+from pcsx.shell.upkeep.recovery_plan import next_repair
 
 NOON = datetime(2030, 1, 1, 12, tzinfo=UTC)
 
@@ -142,3 +147,65 @@ def test_the_wait_for_a_move_of_a_drill_is_not_a_warning():
     drilled = upkeep.with_drill_scores(cib, "a", "Started", {"n2": "INFINITY"})
     assert warns(cib, "waiting for the stop of a") and warns(drilled, "waiting for the fencing")
     assert not warns(drilled, "waiting for the stop of a")
+
+
+def test_connection_of_a_remote_node_is_not_drilled():
+    connection = '<primitive id="n4" class="ocf" provider="pacemaker" type="remote"/>'
+    assert list(places_of(running(primitive("a") + connection), NOON)) == ["a"]
+
+
+def failed_start(cib: Cib, node: str, exit_code: int) -> tuple[Cib, list]:
+    """Return *cib* after a move of `a` to *node* has failed at the start, and the failures."""
+    moved = settled(upkeep.with_drill_scores(cib, "a", "Started", {node: "INFINITY"}), NOON)
+    wishes = Wishes(operations=(f"a_start_0@{node}={exit_code}",))
+    failed = settled(with_wishes(moved, wishes, NOON, start_is_fatal=True).cib, NOON)
+    return failed, status(failed)["failures"]
+
+
+def test_only_a_failure_that_strands_the_service_is_cleared():
+    cib, homes = running(primitive("a")), {"a": "n1"}
+    ordinary, failures = failed_start(cib, "n2", 1)
+    assert failures and next_repair(ordinary, NOON, failures, homes, ()) is None
+    fatal, failures = failed_start(cib, "n2", 6)
+    repair = next_repair(fatal, NOON, failures, homes, ())
+    assert repair.failed_on == repair.banned == ("n2",)
+    assert repair.scores.by_node == {"n2": "-INFINITY", "n1": "INFINITY"}
+    stop = [failure | {"task": "stop"} for failure in failures]
+    assert next_repair(fatal, NOON, stop, homes, ()) is None
+
+
+def test_home_of_a_stranded_service_gets_one_more_try():
+    fatal, failures = failed_start(running(primitive("a")), "n1", 6)
+    assert next_repair(fatal, NOON, failures, {"a": "n1"}, ()).banned == ()
+    assert next_repair(fatal, NOON, failures, {"a": "n1"}, ["a"]).banned == ("n1",)
+
+
+@pytest.mark.parametrize(("reserve", "is_expected"), [("false", True), ("true", False)])
+def test_pinned_service_may_be_down_while_its_node_is_drained(reserve, is_expected):
+    pinned = primitive("a", pairs("m", "meta_attributes", "pcsx-reserve", reserve))
+    cib = running(pinned, location("a", "n1", "-INFINITY") + location("a", "n2", "-INFINITY"))
+    drained = settled(nodes.set_attributes(cib, "n3", {"standby": "on"}), NOON)
+    value, work = status_object(drained, None, NOON)
+    value["expendable"] = hindrances.expendable_resources(work)
+    assert (hindrances.of_services(value) is None) == is_expected
+
+
+@pytest.mark.parametrize(
+    ("published", "attempt", "is_healthy"),
+    [("holds", None, True), ("", True, True), ("", None, False), ("fails", False, False)],
+)
+def test_service_is_healthy_only_by_evidence(monkeypatch, published, attempt, is_healthy):
+    cib = running(primitive("a", pairs("m", "meta_attributes", "pcsx-check-1", "tcp://a:1")))
+    if published:
+        wishes = Wishes(attributes=(f"#check-of-a.1={published}@n1",))
+        cib = with_wishes(cib, wishes, NOON, start_is_fatal=True).cib
+    monkeypatch.setattr(health, "try_on_node", lambda *_: CheckResult("a", "", "n1", attempt, ""))
+    session = SimpleNamespace(cib=lambda: cib, run=None)
+    assert (health.find_failing_check(session) is None) == is_healthy
+    assert health.find_failing_check(session, but="n1") is None
+
+
+def test_failed_drill_is_recorded_until_one_passes():
+    cib = upkeep.with_failed_drill(running(primitive("a")), "2030-01-01", "no\nway")
+    assert upkeep.failed_drill(cib) == {"at": "2030-01-01", "reason": "no way"}
+    assert upkeep.failed_drill(upkeep.with_last_drill(cib, "2030-01-01", "moves of a")) is None

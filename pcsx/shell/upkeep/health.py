@@ -1,0 +1,60 @@
+"""Verifies that services pass their health checks where they are running."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from datetime import UTC, datetime
+
+from pcsx.cib.checks import HOLDS, ConfiguredCheck, configured
+from pcsx.cib.document import Cib
+from pcsx.pe.checks import instances_on
+from pcsx.pe.model import Node
+from pcsx.pe.read.working_set import working_set
+from pcsx.shell.checks import try_on_node
+from pcsx.shell.upkeep.hindrances import Hindrance
+from pcsx.shell.upkeep.session import LOCK_S, UpkeepSession
+
+
+def required_checks(cib: Cib, services: Collection[str] = ("",)) -> list[ConfiguredCheck]:
+    """Return the checks of *services*, by default of all, except those that only warn."""
+    entries = (entry for id in services for entry in configured(cib, id))
+    return [entry for entry in entries if not entry.check.is_warning_only]
+
+
+def warm_up_s(cib: Cib, services: Collection[str] = ("",)) -> float:
+    """Return how long *services* may take to pass their checks after a start."""
+    checks = (entry.check for entry in required_checks(cib, services))
+    times_ms = (check.start_ms + check.interval_ms + check.timeout_ms for check in checks)
+    return LOCK_S + max(times_ms, default=0) / 1000
+
+
+def find_failing_check(
+    session: UpkeepSession, services: Collection[str] = ("",), *, but: str = ""
+) -> Hindrance | None:
+    """Return a check that is not known to pass where its service runs, ignoring the node *but*."""
+    cib = session.cib()
+    work = working_set(cib, datetime.now(UTC))
+    for entry in required_checks(cib, services):
+        for node in work.nodes:
+            is_running = any(rsc.managed for rsc in instances_on(work, entry, node))
+            if is_running and node.name != but and (why := _explain_miss(session, entry, node)):
+                text = f"the health check {entry.check.label} of {entry.resource} {why}"
+                return Hindrance(text, f"pcsx resource check run {entry.resource}")
+    return None
+
+
+def _explain_miss(session: UpkeepSession, entry: ConfiguredCheck, node: Node) -> str:
+    """Return why *entry* is not known to pass on *node*, or "" if it passes.
+
+    A node of release 0.3 publishes no results of service checks, and a remote node can neither ask
+    for an attempt nor be asked. So either kind of evidence will do.
+    """
+    published = node.attrs.get(entry.attribute)
+    if published == HOLDS:
+        return ""
+    attempt = try_on_node(session.run, entry, node.name)
+    if attempt.holds and not published:
+        return ""
+    if attempt.holds is False:
+        return f"fails on {node.name} ({attempt.answer})"
+    return f"has not passed on {node.name}"

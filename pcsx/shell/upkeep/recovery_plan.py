@@ -1,0 +1,66 @@
+"""Finds the failures that keep a service off all nodes after a drill or an update has moved it.
+
+An agent that exits with "not configured" bans its resource everywhere, even if only one node has a
+broken configuration file. `on-fail=stop` and `on-fail=block` have the same effect.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping, Sequence
+from datetime import datetime
+from typing import Any, NamedTuple
+
+from pcsx.cib.document import Cib
+from pcsx.cib.edit.upkeep import without_drill_scores
+from pcsx.pe.model import Clone, Primitive, Role
+from pcsx.pe.read.working_set import working_set
+from pcsx.pe.schedule import decide
+from pcsx.shell.upkeep.drill_plan import Scores
+
+
+class Repair(NamedTuple):
+    """The cleanup of *resource* on the nodes *failed_on*, under *scores* for its *service*."""
+
+    service: str
+    resource: str
+    failed_on: tuple[str, ...]
+    banned: tuple[str, ...]
+    """The nodes that must not get the resource again."""
+    scores: Scores
+
+
+def next_repair(
+    cib: Cib,
+    wall: datetime,
+    failures: Sequence[Mapping[str, Any]],
+    homes: Mapping[str, str],
+    retried: Collection[str],
+) -> Repair | None:
+    """Return the repair of a resource that *failures* leave without a node, if there is one.
+
+    A service that fails on its home gets a second try there, unless it is in *retried*.
+    """
+    if not failures:
+        return None
+    work = working_set(without_drill_scores(cib), wall)
+    decide(work)
+    for id in dict.fromkeys(failure["resource"] for failure in failures):
+        own = [failure for failure in failures if failure["resource"] == id]
+        instances = [rsc for rsc in work.by_base_id.get(id, ()) if isinstance(rsc, Primitive)]
+        # After a failed stop the resource may still be active, which fencing or a person settles.
+        has_failed_stop = any(failure["task"] == "stop" for failure in own)
+        if not instances or has_failed_stop or any(map(_will_run, instances)):
+            continue
+        top = instances[0].topmost
+        home = homes.get(top.id, "")
+        failed_on = tuple(dict.fromkeys(failure["node"] for failure in own))
+        banned = tuple(node for node in failed_on if node != home or top.id in retried)
+        scores = dict.fromkeys(banned, "-INFINITY")
+        if home and home not in banned and not isinstance(top, Clone):
+            scores[home] = "INFINITY"
+        return Repair(top.id, id, failed_on, banned, Scores("Started", scores))
+    return None
+
+
+def _will_run(rsc: Primitive) -> bool:
+    return not rsc.blocked and rsc.assigned is not None and rsc.next_role > Role.STOPPED
