@@ -24,6 +24,7 @@ def options() -> argparse.Namespace:
     add("--seed", type=int, required=True)
     add("--minutes", type=float, default=5, help="no round begins after this time")
     add("--profile", choices=("fast", "standard", "vm"), default="standard")
+    add("--fence-seconds", type=float, help="time of the device; else two nodes draw 0, 3 or 8")
     add("--bound", type=float, default=180, help="seconds from healing until all must run again")
     add("--fillers", type=int, default=0, help="more services; from 100 on, plans are prepared")
     add("--ext4", action="store_true", help="disks that lose unsynced writes (needs loop devices)")

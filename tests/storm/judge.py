@@ -107,6 +107,21 @@ def fenced_with_cause(lines: list[Line]) -> Iterator[str]:
                     yield f"fenced without cause: {line}"
 
 
+def one_survives(lines: list[Line]) -> Iterator[str]:
+    """S17: two nodes never switch each other off, unless one stalled and so missed its turn."""
+    stalls = _Trouble(("freeze", "disk"))
+    fenced: set[str] = set()
+    for line in lines:
+        stalls.follow(line)
+        match line.words:
+            case ("boot",):
+                fenced.discard(line.who)
+            case ("off", "fenced"):
+                fenced.add(line.who)
+                if len(fenced) == 2 and not stalls.since(line.at - UNNOTICED_S):
+                    yield f"both nodes are off: {line}"
+
+
 def _was_worker_struck(node: str, clock: str, lines: list[Line]) -> bool:
     """Return whether the lab killed or froze that node's worker shortly before *clock*."""
     return any(
@@ -193,6 +208,8 @@ def verdicts(lab: Lab, records: Records) -> Iterator[str]:
     yield from exclusive(lines)
     yield from ordered(lines)
     yield from fenced_with_cause(lines)
+    if len(lab.nodes) == 2:
+        yield from one_survives(lines)
     yield from no_exceptions(lab, lines)
     yield from linearizable(records.accesses)
     yield from locks_exclusive(records.holds)

@@ -296,6 +296,8 @@ class Lab:
         """How long a node takes from power to boot."""
         self.switch_mode: tuple[str, float] = ("slow", 0.0)
         """slow, fail, hang or lie; and the seconds before the switch acts."""
+        self.switch_s = 0.0
+        """The least time that the switch needs. It acts even if its caller has died meanwhile."""
         self._drops: dict[str, tuple[set[tuple[int, int]], int]] = {}
         self._network = threading.Lock()
         (place / "mischief").mkdir()
@@ -342,6 +344,7 @@ class Lab:
         if action in ("list", "monitor"):
             return "0 " + "\n".join(node.name for node in self.nodes)
         node, (mode, seconds) = self[plug], self.switch_mode
+        seconds = max(seconds, self.switch_s)
         if action.startswith("migrate:"):
             return self._migrate(agent, action.partition(":")[2], self[caller], node)
         if action != "status":

@@ -49,9 +49,17 @@ class Rounds:
         while is_well and now() < end and not (self.failures and self.given.sabotage):
             self.counts["rounds"] += 1
             self.lab.history.note("lab", f"round {self.counts['rounds']}")
+            self.lab.switch_s = self.draw_fence_seconds()
             self.round(random.Random(f"{self.given.seed} {self.counts['rounds']}"))
             is_well = self.recover()
             self.judge()
+
+    def draw_fence_seconds(self) -> float:
+        """Return how long the fence device takes to cut the power in this round."""
+        if self.given.fence_seconds is not None:
+            return self.given.fence_seconds
+        chance = random.Random(f"{self.given.seed} {self.counts['rounds']} device")
+        return chance.choice((0, 3, 8)) if self.given.nodes == 2 else 0
 
     def rage(self, chance: random.Random, seconds: float) -> None:
         """Strike for *seconds*, and heal."""
