@@ -26,8 +26,13 @@ def of_kind(effects, kind):
     ]
 
 
-@pytest.mark.parametrize(("boot", "starts"), [(1, True), (2, False)])
-def test_nothing_starts_if_the_target_has_had_a_later_boot(boot: int, starts: bool):
+@pytest.mark.parametrize(
+    ("boot", "verdict", "starts"),
+    [(1, "done", True), (2, "done", False), (1, "void", False), (1, "failed", False)],
+)
+def test_recovery_starts_only_after_the_newest_boot_was_fenced(
+    boot: int, verdict: str, starts: bool
+):
     dc = Dc(1)
     state = dc.cluster_state
     effects = dc.controller.step(Planned(dc.job, Transition((FENCE, START))), dc.now)
@@ -35,7 +40,7 @@ def test_nothing_starts_if_the_target_has_had_a_later_boot(boot: int, starts: bo
     state.ledger.apply(10, intent)
     dc.controller.step(CaseOpened(10), dc.now)
     state.node_table.gone(LOST, Boot(boot, LOST), ReachReason.SILENCE, 0)
-    state.ledger.apply(11, FenceClosed(10, "done", "", "power", 1, 5, 0))
+    state.ledger.apply(11, FenceClosed(10, verdict, "", "power", 1, 5, 0))
     assert bool(of_kind(dc.controller.step(CaseClosed(10), dc.now), Orders)) == starts
 
 
