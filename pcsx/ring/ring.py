@@ -225,9 +225,12 @@ class Ring:
         """Set whether lost nodes are fenced.
 
         If not, only a member reports which resources run on it. So no node is held out longer than
-        the first time, however often it was lost.
+        the first time, however often it was lost. A restarted daemon is not held out at all: it
+        would find no quorum in time, and stop the healthy services that it has inherited.
         """
-        self.views.peers.damping.hold_max_ms = HOLD_MS_MAX if required else HOLD_MS
+        damping = self.views.peers.damping
+        damping.hold_max_ms = HOLD_MS_MAX if required else HOLD_MS
+        damping.holds_restarted = required
 
     def use_keys(self, psks: tuple[bytes, ...]) -> list[MachineEffect]:
         """Use the cluster keys *psks*, the active one first; return the effects."""

@@ -12,6 +12,7 @@ from dataclasses import field
 from typing import Final
 
 from pcsx.lean import dataclass
+from pcsx.ring.transport.frames import Boot
 
 FLAPS: Final = 3
 """Number of losses within the window that are forgiven."""
@@ -26,6 +27,8 @@ class _Record:
     """Times of the losses within the window, oldest first."""
     until_ms: int | None = None
     """Until when the node is held out; None while it is not heard."""
+    boot: Boot | None = None
+    """The boot that was lost last."""
 
 
 class Damping:
@@ -35,12 +38,19 @@ class Damping:
         self._records: dict[int, _Record] = {}
         self.hold_max_ms = HOLD_MS_MAX
         """Longest time for which a node is held out."""
+        self.holds_restarted = True
+        """Whether a node is held out also if its daemon has restarted since the last loss."""
 
-    def lost(self, node: int, now_ms: int) -> None:
-        """Record that *node* was lost from this node's view."""
+    def lost(self, node: int, now_ms: int, boot: Boot | None = None) -> None:
+        """Record that *boot* of *node* was lost from this node's view."""
         record = self._records.setdefault(node, _Record())
         record.lost_ms = [at for at in record.lost_ms if now_ms - at < WINDOW_MS] + [now_ms]
-        record.until_ms = None
+        record.until_ms, record.boot = None, boot
+
+    def is_exempt(self, node: int, boot: Boot) -> bool:
+        """Return whether *node* is never held out in its present *boot*."""
+        record = self._records.get(node)
+        return not self.holds_restarted and record is not None and record.boot != boot
 
     def gone(self, node: int) -> None:
         """Record that *node* is not heard: its time begins again when it is."""

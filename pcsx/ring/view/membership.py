@@ -707,7 +707,7 @@ class Views:
             # A member that only answered too late, as at a common start, does not count as lost.
             silent = self.peers.reach(gone.node) is Reach.DOWN and gone.why is not ReachReason.LEFT
             if (silent or gone.why is ReachReason.REBOOTED) and self._me in before:
-                self.peers.damping.lost(gone.node, now.ms)
+                self.peers.damping.lost(gone.node, now.ms, gone.boot)
         self.peers.silent = set(self.peers.outside())
         self._report_exclusion(view)
         self.fresh_view = True

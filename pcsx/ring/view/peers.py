@@ -177,7 +177,9 @@ class Peers:
         So of two halves that lose each other again and again, the one with quorum does not wait for
         the other.
         """
-        before, self.held = self.held, self.damping.held(self.reachable(), now.ms)
+        damping = self.damping
+        heard = [id for id in self.reachable() if not damping.is_exempt(id, self.states[id].boot)]
+        before, self.held = self.held, damping.held(heard, now.ms)
         for node in [node for node in self.held if node in self.inside]:
             del self.held[node]
         if not self.held:
