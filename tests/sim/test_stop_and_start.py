@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import pytest
 
+from pcsx.agents import Exit
 from pcsx.protocol import NodeStop
 from tests.sim.test_left_running import made_of
 
@@ -93,3 +94,12 @@ def test_a_dry_run_names_each_step_and_checks_names(typed):
         ran = typed(made, 1, f"{line} --dry-run --exit-code")
         assert (ran.status, ran.out.count("Would ")) == (status, shown), (line, ran)
     assert all(request.only_reads for request in typed.requests)
+
+
+def test_node_that_is_fenced_for_a_failed_stop_is_not_reported_as_stopped(typed):
+    cluster = made_of()
+    machine = cluster.machines[3]
+    run_agent = machine.run_agent
+    machine.run_agent = lambda call: Exit(code=1) if call.argv[-1] == "stop" else run_agent(call)
+    ran = typed(cluster, 1, "cluster stop n3")
+    assert ran.status == 1 and "It was fenced" in ran.err and "Stopped" not in ran.out

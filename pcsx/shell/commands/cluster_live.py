@@ -17,6 +17,7 @@ from pcsx.protocol import (
     AcceptAnswer,
     ClusterSetup,
     Destroy,
+    FenceHistory,
     GetStatus,
     LobbyInfo,
     NodeStart,
@@ -208,6 +209,7 @@ def stop(run: Run, words: list[str]) -> None:
                 run.acts(f"stop all resources on {name}, and stop the node")
         return
     stopping, failures = [], list[Failed]()
+    earlier_cases = {case["case"] for case in _completed_fencings(client)}
     for name in names:
         run.note(f"Stopping Cluster{' on ' + name if words or run.flag('all') else ''}...")
         with _collected(failures):
@@ -218,6 +220,7 @@ def stop(run: Run, words: list[str]) -> None:
     for name in stopping:
         with _collected(failures):
             _wait_stopped(client, name, limit_s)
+            _require_not_fenced(client, name, earlier_cases)
     if failures:
         raise Failed("; ".join(map(str, failures)), failures[0].hint)
     run.print("Stopped.")
@@ -238,6 +241,26 @@ def _here(client: Client) -> tuple[str, bool]:
         return str(client.call(GetStatus())["cluster"]["me"]), False
     except NoCluster:
         return str(client.call(LobbyInfo())["name"]), True
+
+
+def _completed_fencings(client: Client) -> list[dict[str, Any]]:
+    """Return the fencings that switched a node off. A stopped node has no history to read."""
+    try:
+        history = client.call(FenceHistory())["history"]
+    except NoCluster:
+        return []
+    return [case for case in history if case["ok"] and case["action"] != "on"]
+
+
+def _require_not_fenced(client: Client, name: str, earlier_cases: set[int]) -> None:
+    """Raise `Failed` if the node *name* is down because it was fenced, not because it stopped."""
+    for case in _completed_fencings(client):
+        if case["target"] == name and case["case"] not in earlier_cases:
+            reboots = ", and may join again after its reboot" if case["action"] == "reboot" else ""
+            raise Failed(
+                f"{name} did not stop cleanly. It was fenced{reboots}",
+                f"See the reason: pcsx why --fenced {name}",
+            )
 
 
 def _wait_stopped(client: Client, name: str, limit_s: float) -> None:
