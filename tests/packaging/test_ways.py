@@ -89,6 +89,9 @@ def test_debian_package(machine: Callable[[str], str]):
         test -z "$(dpkg-divert --list pcsx; find /usr/local/sbin -lname '*pcsx')"
         test -e /var/lib/pcsx/0/member.json
         dpkg --purge pcsx
+        test -e /var/lib/pcsx/0/member.json
+        cmp /var/lib/pcsx/pcsx.toml.saved /tmp/checkout/contrib/pcsx.toml
+        rm -rf /var/lib/pcsx /etc/pcsx
         ls -d /var/lib/pcsx /etc/pcsx /usr/lib/python3/dist-packages/pcsx || echo all gone
         """
     )
