@@ -36,8 +36,8 @@ SECRET = re.compile(
 """Parameters whose values Ansible must not print. pcsx itself also asks the agents."""
 
 MISSING = (
-    "agent-not-installed", "agent-unknown", "no-resource", "no-such-node", "no-such-resource",
-    "not-in-group",
+    "agent-not-installed", "agent-unknown", "no-resource", "no-such-device", "no-such-node",
+    "no-such-resource", "not-in-group",
 )  # fmt: skip
 """Codes of errors that an earlier task may prevent, which check mode has not carried out."""
 

@@ -9,6 +9,35 @@
   become: false
   run_once: true
 
+# Whoever has the key can add machines to a new cluster, so it must not reach a repository.
+- name: Keep the key out of git
+  ansible.builtin.shell:
+    cmd: |
+      set -e
+      cd "$(dirname "$KEY")"
+      name=$(basename "$KEY")
+      if git ls-files --error-unmatch -- "$name" >/dev/null 2>&1; then
+        # A key that Ansible Vault has encrypted may be committed.
+        head -c 14 -- "$name" | grep -q '^.ANSIBLE_VAULT' || echo tracked
+      elif [ -w . ] && ! head -c 14 -- "$name" | grep -q '^.ANSIBLE_VAULT'; then
+        grep -qsxF -- "/$name" .gitignore || { printf '\n/%s\n' "$name" >>.gitignore; echo added; }
+      fi
+  environment:
+    KEY: "{{ pcsx_key }}"
+  register: pcsx_install_ignored
+  changed_when: pcsx_install_ignored.stdout == 'added'
+  delegate_to: localhost
+  become: false
+  run_once: true
+
+- name: Warn of a key that git tracks
+  ansible.builtin.debug:
+    msg: >-
+      WARNING: git tracks {{ pcsx_key }}, the secret key of the nodes. Delete it with git rm and run
+      the playbook again to create a new one, and encrypt that with ansible-vault to share it.
+  when: pcsx_install_ignored.stdout | default('') == 'tracked'
+  run_once: true
+
 - name: Copy the package
   ansible.builtin.copy:
     src: "{{ pcsx_package }}"
