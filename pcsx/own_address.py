@@ -2,7 +2,14 @@
 
 from __future__ import annotations
 
+import re
 import socket
+from typing import Final
+
+from pcsx.errors import Failed
+
+_INTERFACE: Final = r"(eth|en[ops]|wlan|bond|br|team|vlan)\d+([a-z.]\d+)*"
+"""The usual names of interfaces, which this machine may not have."""
 
 
 def own_address(host: str) -> str:
@@ -14,3 +21,28 @@ def own_address(host: str) -> str:
     except (OSError, UnicodeError):
         return ""
     return str(place[0])
+
+
+def require_possible_address(host: str) -> None:
+    """Raise `Failed` if the setting *host* can never be an address, so waiting for it is futile."""
+    if not host or _is_numeric(host):
+        return
+    is_interface = re.fullmatch(_INTERFACE, host) or host in dict(socket.if_nameindex()).values()
+    is_malformed = re.fullmatch(r"[\d.]+", host) or not re.fullmatch(r"[\w.-]+", host)
+    if is_interface and not own_address(host):  # a host may be named like an interface
+        fault = "is a network interface, not an IP address"
+    elif is_malformed:
+        fault = "is neither an IP address nor a host name"
+    else:
+        return
+    hint = "Set one address of this machine, without prefix or port. To list them: ip -br address"
+    raise Failed(f'the setting address = "{host}" {fault}', hint)
+
+
+def _is_numeric(host: str) -> bool:
+    """Return whether *host* is an IP address. The interface in its zone may appear later."""
+    try:
+        socket.getaddrinfo(host.partition("%")[0], 0, flags=socket.AI_NUMERICHOST)
+    except (OSError, UnicodeError):
+        return False
+    return True

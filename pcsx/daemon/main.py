@@ -27,6 +27,7 @@ from pcsx.daemon.io.state import REPAIR, StateDirectory
 from pcsx.daemon.io.supervisor import ProcessGroupNames, supervise
 from pcsx.daemon.settings import Settings, read_settings
 from pcsx.errors import PcsxError
+from pcsx.own_address import require_possible_address
 from pcsx.ring.port import Priority
 from pcsx.ring.transport.primitives import require_primitives
 from pcsx.saved_text import text_of
@@ -107,6 +108,7 @@ def main(arguments: list[str]) -> int:
     try:
         require_primitives()
         settings = load_settings(config, options)
+        require_possible_address(settings.address)
         os.makedirs(settings.run_dir, mode=0o755, exist_ok=True)
         state = StateDirectory(settings.state_dir, settings.run_dir)
         state.identity()
