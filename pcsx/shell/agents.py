@@ -51,6 +51,16 @@ _PACKAGES: Final = {
 
 _PREFERRED: Final = ("ocf", "stonith")
 
+TARGET_REFUSED: Final = (
+    "a systemd target stays active when its services fail, and its stop can leave them running"
+)
+"""Why a target is not a resource: a failover would run its services on two nodes."""
+
+
+def is_systemd_target(name: AgentName) -> bool:
+    """Return whether *name* is a target unit of systemd."""
+    return name.standard in ("systemd", "service") and name.type.endswith(".target")
+
 
 class Agents:
     """All agents that a command may name."""
@@ -213,11 +223,14 @@ class Agents:
     def unknown(self, name: AgentName) -> Finding:
         """Return the finding for an agent without readable metadata."""
         why = self.why.get(str(name), "it is not installed here")
+        hint = self._package_of(name) or self.near(str(name))
+        if is_systemd_target(name):
+            why, hint = TARGET_REFUSED, "Create a resource for each of its services, in a group."
         return Finding.error(
             "agent-not-installed",
             str(name),
             f"Agent '{name}' is not installed or does not provide valid metadata: {why}",
-            hint=self._package_of(name) or self.near(str(name)),
+            hint=hint,
             force="agent-not-installed",
         )
 

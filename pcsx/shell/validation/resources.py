@@ -14,8 +14,10 @@ from pcsx.cib.options import OPERATION
 from pcsx.cib.resource_structure import promotables
 from pcsx.errors import Finding, did_you_mean
 from pcsx.shell.agents import (
+    TARGET_REFUSED,
     Agents,
     allowed_parameters,
+    is_systemd_target,
     judge_change,
     judge_parameters,
     judge_unique,
@@ -109,6 +111,8 @@ def _check_primitive(
         # Without metadata a mistyped parameter would pass, and restart the service with it.
         if has_new_parameters:
             text = f"the agent {primitive.agent} is not installed on this node"
+            if name is not None and is_systemd_target(name):
+                text = TARGET_REFUSED
             hint = agents.unknown(name).hint if name is not None else ""
             yield Finding.error("agent-unknown", id, text, hint=hint, force="agent-unknown")
         return

@@ -7,9 +7,10 @@ import json
 
 import pytest
 
-from pcsx.errors import Failed, Severity
+from pcsx.errors import Failed, Refused, Severity
 from pcsx.protocol import RunAgent
 from pcsx.shell.agent_runs import run_without_daemon
+from pcsx.shell.crm import read
 from pcsx.shell.crm.recipes.catalog import RECIPES
 from pcsx.shell.crm.recipes.facts import MachineFacts
 from pcsx.shell.crm.recipes.survey import NodeSurvey, local_facts
@@ -218,3 +219,51 @@ def test_a_repeated_recipe_leaves_out_a_check_that_is_not_there(shell: Shell):
     assert shell.path.read_bytes() == before
     shell.must(f"{recipe} --update")
     assert "pcsx-check-1" in shell("configure show").out
+
+
+@pytest.mark.parametrize(
+    ("words", "value"),
+    [
+        ("nfs ip=192.0.2.9 device=/dev/a directory=/srv clients=*", "*"),
+        ("nfs ip=192.0.2.9 device=/dev/a directory=/srv clients=*.example.com", "*.example.com"),
+        ("filesystem directory=/srv device=UUID=0a-1b", "/dev/disk/by-uuid/0a-1b"),
+        ("gfs2 directory=/srv device=LABEL=prod:data", "/dev/disk/by-label/prod:data"),
+        ("postgresql ip=192.0.2.9 data=~/db", "~/db"),
+        ("web ip=192.0.2.9 statusurl=http://[::1]/s?auto&a=b", "http://[::1]/s?auto&a=b"),
+        ("vm config=/a hypervisor=qemu:///system?socket=/s", "qemu:///system?socket=/s"),
+        ("haproxy ip=192.0.2.9 port=80 uri=/up?full=1", "http://192.0.2.9:80/up?full=1"),
+    ],
+)
+def test_valid_value_reaches_the_configuration_as_text(words: str, value: str):
+    name, *pairs = words.split()
+    recipe = RECIPES[name]
+    values = recipe.completed({"id": "x"} | dict(pair.split("=", 1) for pair in pairs))
+    definitions = read(recipe.text_of(recipe.extended(values)))
+    stored = [inner.get("value") for each in definitions for inner in each.element.walk()]
+    assert value in [text.partition(" ")[0] for text in stored]
+
+
+@pytest.mark.parametrize(
+    ("name", "key", "text"),
+    [
+        ("nfs", "clients", '*" x="'), ("nfs", "clients", "$(id)"), ("web", "statusurl", "a?b c"),
+        ("web", "statusurl", "a;b"), ("redis", "config", "/a&b"), ("galera", "data", "~/db"),
+        ("filesystem", "device", "UUID=../x"), ("filesystem", "directory", "/srv/*"),
+    ],
+)  # fmt: skip
+def test_value_with_syntax_is_refused(name: str, key: str, text: str):
+    assert list(RECIPES[name].check_characters(key, text))
+
+
+def test_default_of_a_node_with_syntax_is_refused():
+    node = machine("n1", {})
+    node.output = lambda *_: "--datadir=/my data"
+    with pytest.raises(Refused, match="default data="):
+        surveyed("galera nodes=n1", node)
+
+
+@pytest.mark.parametrize("command", ["resource create a", "apply"])
+def test_systemd_target_is_refused_with_the_reason(shell: Shell, tmp_path, command: str):
+    (tmp_path / "a.crm").write_text("primitive a systemd:app.target")
+    ran = shell(command, f"{tmp_path}/a.crm" if command == "apply" else "systemd:app.target")
+    assert ran.status == 1 and "stays active when its services fail" in ran.err

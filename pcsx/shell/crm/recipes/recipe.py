@@ -18,6 +18,19 @@ from pcsx.shell.crm.recipes.needs import Unmet
 
 Values = Mapping[str, str]
 
+_PLAIN: Final = r"\w./:,@%+\-"
+_URL: Final = rf"[{_PLAIN}?=&~\[\]]+"
+_TAGGED_DEVICE: Final = r"((?:PART)?(?:UUID|LABEL))=([\w.:@+-]+)"
+_WIDER_FORMS: Final = {
+    "clients": rf"[{_PLAIN}*?\[\]]+",
+    "device": _TAGGED_DEVICE,
+    "hypervisor": _URL,
+    "postgresql data": rf"~/[{_PLAIN}]+",
+    "statusurl": _URL,
+    "uri": rf"/{_URL}",
+}
+"""Values that need further characters, by name. None of them is part of a shell command."""
+
 
 @dataclass(frozen=True, slots=True)
 class Value:
@@ -71,6 +84,9 @@ class Recipe:
             "node_list": " ".join(nodes),
             "host": f"[{ip}]" if ":" in ip else ip,
         }
+        # Older versions of the agent Filesystem take only paths.
+        if tag := re.fullmatch(_TAGGED_DEVICE, values.get("device", "")):
+            found["device"] = f"/dev/disk/by-{tag[1].lower()}/{tag[2]}"
         return found | dict(self.derived(found)) if self.derived else found
 
     def text_of(self, values: Values) -> str:
@@ -84,6 +100,13 @@ class Recipe:
             ]
         return "".join(f"{line}\n" for line in lines)
 
+    def check_characters(self, name: str, text: str) -> Iterator[Finding]:
+        """Yield an error if the value *text* could be read as crm's language, or by a shell."""
+        wider = _WIDER_FORMS.get(f"{self.name} {name}") or _WIDER_FORMS.get(name)
+        if not re.fullmatch(f"[{_PLAIN}]*", text) and not (wider and re.fullmatch(wider, text)):
+            fault = f"{name}='{text}': blanks, quotes and shell characters are not allowed"
+            yield Finding.error("recipe-value", name, fault)
+
     def _faults(self, given: Values) -> Iterator[Finding]:
         known = {value.name: value for value in self.values}
         for name, text in given.items():
@@ -91,9 +114,8 @@ class Recipe:
                 hint = did_you_mean([name], known) or f"Its values: {', '.join(known)}"
                 fault = f"the recipe {self.name} has no value {name}"
                 yield Finding.error("recipe-value", name, fault, hint=hint)
-            elif not re.fullmatch(r"[\w./:,@%+-]*", text):
-                fault = f"{name}='{text}': blanks, quotes and shell characters are not allowed"
-                yield Finding.error("recipe-value", name, fault)
+            else:
+                yield from self.check_characters(name, text)
         for name, value in known.items():
             if value.default is None and not given.get(name, "").strip(","):
                 fault = f"the recipe {self.name} needs {name}: {value.text}"

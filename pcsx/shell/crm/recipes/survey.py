@@ -7,11 +7,12 @@ import json
 import zlib
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
 from functools import partial
 from typing import Any, Final, TypeVar
 
 from pcsx.client import Client
-from pcsx.errors import Failed, Finding, PcsxError
+from pcsx.errors import Failed, Finding, PcsxError, Refused
 from pcsx.pe.reserve.wording import listed
 from pcsx.protocol import RunAgent
 from pcsx.shell.agent_runs import run_without_daemon
@@ -86,6 +87,14 @@ class NodeSurvey:
         answers = self._of_each(partial(choose, dict(values)))
         for answer in reversed(answers.values()):
             values |= {name: value for name, value in answer.items() if name not in given}
+        # A node's own settings may have blanks or quotes, which would change the recipe's text.
+        unsafe = [
+            replace(finding, text=f"the nodes' default {finding.text}", hint=f"Give {name}=.")
+            for name, text in values.items()
+            for finding in self._recipe.check_characters(name, text)
+        ]
+        if unsafe:
+            raise Refused(unsafe)
         findings = []
         for name, text in _differences(answers):
             if name not in given:
