@@ -5,12 +5,13 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable
 from contextlib import suppress
+from dataclasses import replace
 from ipaddress import IPv6Address, ip_address
 from typing import Final, NamedTuple
 
 from pcsx.cib.document import Cib
 from pcsx.cib.edit.read import agents_everywhere, every_parameter, node_names
-from pcsx.errors import Finding
+from pcsx.errors import Finding, Refused
 from pcsx.values import count_of
 
 _PARAMETER_OF: Final = {
@@ -30,10 +31,11 @@ class VirtualIp(NamedTuple):
     address: str
 
 
-def check_new_addresses(cib: Cib, owner: str, addresses: Iterable[str]) -> list[Finding]:
-    """Return an error for each of *addresses*, meant for *owner*, that is a virtual IP of *cib*."""
+def require_no_virtual_ip(cib: Cib, owner: str, addresses: Iterable[str]) -> None:
+    """Raise `Refused` if one of *addresses*, which *owner* is to get, is a virtual IP of *cib*."""
     owners = owners_by_address([(owner, addresses)])
-    return [address_conflict(vip, owner) for vip in virtual_ips(cib) if vip.address in owners]
+    if conflicts := [vip for vip in virtual_ips(cib) if vip.address in owners]:
+        raise Refused([replace(address_conflict(vip, owner), force="") for vip in conflicts])
 
 
 def address_conflict(vip: VirtualIp, owner: str) -> Finding:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from typing import Any
 
+from pcsx.cib.virtual_ips import require_no_virtual_ip
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.member.member import Member
 from pcsx.daemon.member.quorum_words import require_quorum
@@ -36,6 +37,9 @@ def add(context: RequestContext, request: WitnessAdd, now: Now) -> list[Effect]:
     except ValueError as error:
         hint = "pcsx witness token, on the witness's machine, shows a new one."
         raise Failed(f"the token is not valid: {error}", hint) from None
+    # A resource with the witness's address would answer in its place.
+    hosts = [hint.partition(" ")[0] for hint in token.hints]
+    require_no_virtual_ip(member.ledger.replica.cib, "the witness", hosts)
 
     def enrolled(result: Enrolled | SeatRefused, later: Now) -> list[Effect]:
         if isinstance(result, SeatRefused):
