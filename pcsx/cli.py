@@ -90,6 +90,8 @@ class RootCommand(click.Group):
                 common, rest = take_common(command, rest)
                 run.take(common)
         sub = command.make_context(word, rest, parent=ctx)
+        if not isinstance(command, WordsCommand) and not {"--help", "-h"} & {*rest}:
+            run.admit(run, (word,))
         with sub:
             return command.invoke(sub)
 

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import os
 import sys
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from dataclasses import replace
 from typing import TYPE_CHECKING, Any, Final, Protocol
 
@@ -26,6 +26,8 @@ REQUEST_S: Final = 60.0
 
 Given = dict[str, str | bool]
 """Given options: the text of the value, or True if the option takes none."""
+
+Admit = Callable[["CommandContext", tuple[str, ...]], None]
 
 
 class Source(Protocol):
@@ -91,6 +93,8 @@ class CommandContext:
         """Codes of errors that this command accepts with a warning, even without `--force`."""
         self.is_import = False
         """The change comes from a backup or another cluster, so its faults are only warnings."""
+        self.admit: Admit = lambda _run, _path: None
+        """Called with the command's path before it runs; raises to keep it from running."""
         self.remark = ""
         """A remark for undo that the history stores, such as the resource's previous node."""
         self.private: set[str] = set()
@@ -208,6 +212,10 @@ class CommandContext:
                 asks = self.flag("dry-run")
                 self._source = LiveSource(self.request_timeout_s, self.progress, only_asks=asks)
         return self._source
+
+    def use_source(self, source: Source) -> None:
+        """Work on *source* from now on, whatever the options say."""
+        self._source, self._cib = source, None
 
     @property
     def is_live(self) -> bool:

@@ -17,6 +17,7 @@ import click
 
 from pcsx.errors import PcsxError, Refused, Usage
 from pcsx.shell.core.args import wrong_words
+from pcsx.shell.core.context import Admit
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import split_leading
 
@@ -28,9 +29,10 @@ BUG: Final = 70
 """The exit status for a bug in pcsx."""
 
 
-def run_words(root: click.Group, argv: Sequence[str]) -> int:
+def run_words(root: click.Group, argv: Sequence[str], admit: Admit | None = None) -> int:
     """Run the command that *argv* names in the tree *root*, and return its exit status."""
     this = Run(argv)
+    this.admit = admit or this.admit
     for stream in (sys.stdout, sys.stderr):
         if isinstance(stream, io.TextIOWrapper) and stream.encoding.lower() != "utf-8":
             if stream.isatty():

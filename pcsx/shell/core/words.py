@@ -296,6 +296,7 @@ class Command(WordsCommand):
         run.path = tuple(ctx.command_path.split()[1:])
         ctx.args = self.in_order(ctx.args)
         self.check_arguments(run, ctx.args)
+        run.admit(run, run.path)
         self.body(run, ctx.args)
 
     def in_order(self, words: list[str]) -> list[str]:

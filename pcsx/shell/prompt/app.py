@@ -35,7 +35,7 @@ from pcsx.shell.completion.marks import Mark, Marker
 from pcsx.shell.completion.reply import changes_of
 from pcsx.shell.completion.typed import is_unfinished
 from pcsx.shell.core import user_dirs
-from pcsx.shell.core.asking import print_error
+from pcsx.shell.core.asking import choice, print_error
 from pcsx.shell.core.guard import guarded
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import split_leading
@@ -84,6 +84,7 @@ class Prompt:
         self.options = list(options)
         self.interpreter = Interpreter(tree, options, leave=self._leave)
         self.interpreter.confirm = self._confirm
+        self.interpreter.ask = lambda question: choice(question, "yn", default="n") == "y"
         self.facts = CompletionFacts()
         self.adviser = LineAdviser(tree, self.facts)
         self.marker = Marker(tree, self.facts)

@@ -1,12 +1,13 @@
 """Run the lines of the interactive shell: change the level, run commands, collect definitions.
 
 The prompt and scripts share this. A command runs exactly as from a command line. Only `configure`
-stays open, so that many lines become one transaction. On another level, `configure …` is a
-transaction of its own, unless there are uncommitted changes: then it joins them.
+stays open, so that many lines become one transaction, which other commands join there. On another
+level, `configure …` is a transaction of its own, unless there are uncommitted changes.
 """
 
 from __future__ import annotations
 
+import shlex
 import shutil
 import tempfile
 import textwrap
@@ -21,11 +22,13 @@ from pcsx.shell.core.guard import run_words
 from pcsx.shell.core.levels import LEVELS, listing
 from pcsx.shell.core.overview import all_commands
 from pcsx.shell.core.run import Run
+from pcsx.shell.core.words import split_leading
 from pcsx.shell.crm.lexer import LogicalLine, lines
 from pcsx.shell.crm.other_authors import follow
 from pcsx.shell.crm.reading import READERS, read_definition
 from pcsx.shell.crm.synopsis import DEFINITIONS
 from pcsx.shell.prompt.pipes import piped, split_pipe
+from pcsx.shell.prompt.transaction import Ask, CommandGate
 from pcsx.shell.prompt.tree import WORDS, Found, Path, Tree
 
 if TYPE_CHECKING:
@@ -55,6 +58,8 @@ class Interpreter:
         self.ended = False
         self.confirm: Callable[[Session], bool] | None = None
         """Shows what a commit would do and asks for confirmation; a script has none."""
+        self.ask: Ask | None = None
+        """Asks before a command acts at once on the level `configure`; a script has none."""
         self.commits = 0
         """How many working copies were committed."""
         self._leave = leave
@@ -69,7 +74,6 @@ class Interpreter:
         """Return the `configure` level, which is opened if necessary."""
         if self._level is None:
             from pcsx.shell.commands.configure import ConfigureLevel
-            from pcsx.shell.core.words import split_leading
 
             run = Run([*self.options, "configure"])
             run.take(split_leading(self.options)[0])
@@ -271,13 +275,26 @@ class Interpreter:
         raise Refused([Finding.error("unknown-command", words[0], text, hint=hint)])
 
     def run_program(self, words: Sequence[str]) -> int:
-        """Run one command as from a command line."""
-        status = run_words(self.tree.root, [*self.options, *words])
+        """Run one command as from a command line; in `configure`, on the working copy."""
+        argv = [*self.options, *words]
+        if self.path == CONFIGURE:
+            gate = CommandGate(self.fresh_session, self.ask, self._file())
+            status = run_words(self.tree.root, argv, gate.admit)
+            if status == 0:
+                gate.keep_result(shlex.join(words))
+        else:
+            status = run_words(self.tree.root, argv)
         if self._has_work():  # the command may have changed the configuration
             follow(self.level.session, quietly=True)
         else:
             self.drop()
         return status
+
+    def _file(self) -> str | None:
+        """Return the file that the shell works on, or None for the running cluster."""
+        run = Run(self.options)
+        run.take(split_leading(self.options)[0])
+        return run.file
 
     def run_configure(self, line: LogicalLine, found: Found) -> int | None:
         """Run a line of the level `configure`, typed there or on another level."""

@@ -217,7 +217,7 @@ def test_status_prints_the_status_and_stays(person):
 def test_output_is_piped_but_a_quoted_bar_is_text(person):
     assert person("primitive b ocf:test:Service path='/x | y'").status == 0
     assert person("show | grep -c 'primitive [a|b]' | tr 2 7").out == "7\n"
-    assert person("set b.path '/x | z'\n/resource config b |grep -o 'x . z'").status == 1
+    assert person("set b.path '/x | z'\n/resource config b |grep -o 'x . y'").status == 1
     assert person("show b |grep -o 'x . z'").out == "x | z\n"
     assert person("show |").status == 1
 

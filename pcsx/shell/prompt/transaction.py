@@ -1,0 +1,135 @@
+"""Commands typed on the level `configure`: they join the working copy, only read, or ask first."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Any, Final
+
+from pcsx.cib.editable import unseal
+from pcsx.errors import Failed
+from pcsx.protocol import RunAgent
+from pcsx.shell.core.wanted import is_among
+from pcsx.shell.crm.workspace import Workspace
+from pcsx.shell.sources.memory import MemorySource
+
+if TYPE_CHECKING:
+    from pcsx.cib.replica import Change
+    from pcsx.protocol import Request
+    from pcsx.shell.core.context import CommandContext
+    from pcsx.shell.crm.session import Session
+
+_RESOURCE_VERBS: Final = (
+    "bundle", "check add", "check config", "check delete", "check list", "check remove", "clone",
+    "config", "create", "defaults", "delete", "description", "disable", "enable", "group", "meta",
+    "op", "promotable", "relations", "remove", "show", "start", "stop", "unclone", "ungroup",
+    "update", "utilization",
+)  # fmt: skip
+STAGED: Final = (
+    *(f"{noun} {verb}" for noun in ("resource", "stonith") for verb in _RESOURCE_VERBS),
+    "acl", "alert config", "alert create", "alert delete", "alert recipient", "alert remove",
+    "alert show", "alert update", "apply", "cib element", "cluster cib", "cluster cib-push",
+    "cluster edit", "cluster verify", "config checkpoint restore", "config graph", "config load",
+    "config restore", "config save", "config show", "configure", "constraint", "node attribute",
+    "node utilization", "property", "recipe run", "stonith level", "tag",
+)  # fmt: skip
+"""Commands that only read and edit the configuration, so they can work on the working copy."""
+
+_READING_VERBS: Final = frozenset(
+    (
+        "agents", "backup", "classes", "config", "convert", "describe", "diff", "discover",
+        "dry-run", "explain", "get", "graph", "info", "links", "list", "providers", "replay",
+        "show", "simulate", "standards", "stats", "status", "time", "timing", "validate", "verify",
+        "view", "watch",
+    )
+)  # fmt: skip
+_HARMLESS: Final = (
+    "cib delete", "cib import", "cib new", "cib remove", "cib reset", "cib use", "cluster report",
+    "cluster corosync", "completion", "config keep", "confirm", "history", "metrics", "monitor",
+    "ra", "report", "rule", "status", "stonith test", "why",
+)  # fmt: skip
+"""Further commands that leave the cluster as it is. `config keep` belongs to the last commit."""
+
+Ask = Callable[[str], bool]
+
+
+class WorkingCopySource(MemorySource):
+    """The working copy as the configuration of one command; the cluster is only read."""
+
+    def __init__(self, session: Session) -> None:
+        """Start with the uncommitted configuration of *session*."""
+        super().__init__(session.document())
+        self._real = session.run.source
+        self.live = self._real.live
+
+    def changes(self) -> list[Change]:
+        """Return the committed changes."""
+        return self._real.changes()
+
+    def call(self, request: Request, timeout_s: float | None = None) -> dict[str, Any]:
+        """Pass on a request that only reads, or has an agent validate; refuse all others."""
+        if not (request.only_reads or isinstance(request, RunAgent)):
+            text = "this command acts on the cluster at once, so it cannot join the working copy"
+            raise Failed(text, "Commit your changes, type up, and repeat the command.")
+        return self._real.call(request, timeout_s)
+
+
+class CommandGate:
+    """Decides where one line of the level `configure` acts, once its command is known."""
+
+    def __init__(
+        self, open_session: Callable[[], Session], ask: Ask | None, file: str | None
+    ) -> None:
+        """The shell works on *file*, or on the cluster. A script has nobody to *ask*."""
+        self._open_session, self._ask, self._file = open_session, ask, file
+        self._staged: tuple[Session, WorkingCopySource] | None = None
+        self._is_forced = self._is_agreed = False
+
+    def admit(self, run: CommandContext, path: tuple[str, ...]) -> None:
+        """Prepare *run* for the command *path*, or raise `Failed` if it must not run."""
+        if run.file not in (self._file, None):  # the line names a file of its own
+            return
+        if is_among(path, STAGED) and run.file == self._file:
+            self._stage(run)
+        elif not (self._is_agreed or _is_harmless(run, path)):
+            # An unlisted command asks too, so a new one cannot change the cluster unnoticed.
+            self._require_consent(" ".join(path), run.file or "the running cluster")
+
+    def _stage(self, run: CommandContext) -> None:
+        session = self._open_session()
+        for option in ("wait", "confirmed"):
+            if run.given.pop(option, None) is not None and option not in session.run.given:
+                text = f"--{option} has no effect before the commit, so nothing was done"
+                raise Failed(text, f"Leave it out here, and add it to commit: commit --{option}")
+        source = WorkingCopySource(session)
+        run.use_source(source)
+        self._staged, self._is_forced = (session, source), run.force
+
+    def _require_consent(self, command: str, target: str) -> None:
+        text = f"'{command}' acts on {target} at once, and is not part of the next commit"
+        if self._ask is None:
+            raise Failed(text, "Leave the level configure first, with a line: up")
+        if not self._ask(f"{text}. Run it? [y]es [n]o"):
+            raise Failed("nothing was done")
+        self._is_agreed = True
+
+    def keep_result(self, line: str) -> None:
+        """Move the changes of the command *line*, which has succeeded, into the working copy."""
+        if self._staged is None:
+            return
+        session, source = self._staged
+        new = source.cib()
+        if unseal(new).same(session.workspace.root):
+            return
+        before = set(session.findings_of(session.document())) if self._is_forced else set()
+        with session.one_line(line):
+            session.workspace = Workspace(unseal(new))
+        if self._is_forced:  # the commit must not ask for it again
+            forced = set(session.findings_of(new)) - before
+            session.waived |= {f for f in forced if f.force}
+        session.run.note("Added to the working copy; commit applies it.")
+
+
+def _is_harmless(run: CommandContext, path: tuple[str, ...]) -> bool:
+    if run.flag("dry-run") or (path == ("cluster", "check") and not run.flag("fix")):
+        return True
+    return path[-1] in _READING_VERBS or is_among(path, _HARMLESS)
