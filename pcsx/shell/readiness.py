@@ -9,15 +9,17 @@ from typing import Any, Final
 from pcsx.cib.document import Cib
 from pcsx.client import Client
 from pcsx.errors import Finding, PcsxError
-from pcsx.pe.reserve.readiness import FAULTS, INVALID, RISKS, absent_files, remarks_of
+from pcsx.pe.reserve.readiness import FAULTS, INVALID, absent_files, remarks_of
 from pcsx.pe.reserve.verdict import reserve_of
-from pcsx.protocol import CheckReadiness, GetStatus
+from pcsx.protocol import CheckReadiness, GetStatus, ProbeDevices
 
 TIMEOUT_S: Final = 1800.0
 """Longest wait for the nodes' checks, in seconds."""
 PLANNED_S: Final = 5.0
 """Longest wait for the DC's forecast, in seconds."""
 _LOOK_S: Final = 0.2
+_REPORT_S: Final = 0.5
+"""Time for the nodes to ask a device for its list of nodes, and to report the result."""
 
 
 def could_run(cib: Cib | None = None, resources: Collection[str] | None = None) -> list[Finding]:
@@ -25,7 +27,7 @@ def could_run(cib: Cib | None = None, resources: Collection[str] | None = None) 
 
     A start that would fail is an error, a risk is a warning, and what cannot be checked is a note.
     *cib* is a configuration that is not committed yet; `--force` overrides its errors. Without it
-    the committed one is checked, and the results enter the reserve. *resources* limits the findings
+    the committed one is checked, and the results enter the status. *resources* limits the findings
     to these primitives.
     """
     text = cib.to_bytes().decode() if cib is not None else ""
@@ -45,8 +47,22 @@ def could_run(cib: Cib | None = None, resources: Collection[str] | None = None) 
     return findings + [each for each in found if resources is None or each.subject in resources]
 
 
+def _query_fence_devices(client: Client) -> None:
+    """Have all nodes query the fence devices, unless the fencing of every node is checked."""
+    live = client.call(GetStatus())
+    rows = reserve_of(live.get("reserve_facts"))["fencing"]
+    if all(row["answer"] in ("tested", "checked") for row in rows):
+        return
+    requests = [ProbeDevices(node["name"], "") for node in live["nodes"] if node["online"]]
+    with Client(timeout_s=TIMEOUT_S) as patient:
+        for _ in patient.calls(requests):
+            pass  # each node reports its results to all members
+    time.sleep(_REPORT_S)
+
+
 def reserve_findings(client: Client, known: Collection[Finding]) -> list[Finding]:
-    """Return the warnings about the reserve that are not *known*, once the DC has planned it."""
+    """Return the warnings about failover that are not *known*, once the DC has its forecast."""
+    _query_fence_devices(client)
     until_s = time.monotonic() + PLANNED_S
     while True:
         live = client.call(GetStatus())
@@ -68,7 +84,7 @@ def _findings(reports: dict[str, dict[str, Any]], *, is_new: bool) -> Iterator[F
         if remark.kind == FAULTS:
             force = "cannot-start" if is_new else ""
             yield Finding.error("cannot-start", remark.resource, remark.text, force=force)
-        elif remark.kind == RISKS or (is_new and remark.kind == INVALID):
+        elif remark.is_problem or (is_new and remark.kind == INVALID):
             yield Finding.warning("start-risk", remark.resource, remark.text)
         else:
             yield Finding.info("not-checked", remark.resource, remark.text)

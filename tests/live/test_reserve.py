@@ -22,6 +22,7 @@ def test_a_broken_configuration_on_the_other_nodes_is_in_the_status_after_a_chec
         made.form()
         made.fencing()
         made.web()
+        made.pcsx("cluster check", check=False)
         reserve_is(made, "whole")
         line = made.pcsx("status --check").out
         assert line.startswith("OK: 3 of 3 nodes online, tolerates 1 node failure")
@@ -50,7 +51,7 @@ def test_a_broken_configuration_on_the_other_nodes_is_in_the_status_after_a_chec
         status = made.status()
         assert not status["problems"]
         assert status["reserve"]["unknown"] == [
-            f"www is not checkable on {names}: the address {SERVICE} moves with it"
+            f"www is unverified on {names}: the address {SERVICE} moves with it"
         ]
         made.pcsx(f"resource move web {others[0].name} --wait=60")
         assert made.holder() is others[0] and not made.status()["failures"]

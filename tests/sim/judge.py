@@ -11,7 +11,7 @@ from pcsx.daemon.member.member import Member
 from pcsx.daemon.state.boots import Boots
 from pcsx.daemon.state.compression import unpacked
 from pcsx.daemon.state.ledger import FenceIntent, decode
-from pcsx.ring.config import RingConfig
+from pcsx.ring.config import WITNESS, RingConfig
 from pcsx.ring.log.entries import voters_of
 from pcsx.ring.port import EntryKind, LogEntry, Persist
 from pcsx.ring.quorum import Voters, weights
@@ -341,7 +341,7 @@ class Judge:
         if any(each.target == number for each in by.disk.intents):
             return
         having = [m for m in self.cluster.machines.values() if _has_intent(m, number)]
-        holders = {each.node_id for each in having}
+        holders = {each.node_id for each in having} | {WITNESS}  # it votes, and has no log
         holders |= {self.cluster.machines[id].node_id for id in self.cluster.lost_disks}
         # The fencer's own disk may be behind or have failed, and not know who counts now.
         knowing = (by, *having)

@@ -1,75 +1,29 @@
-"""Every node gives the same answer to "may a node fail?", and names each silent fault."""
+"""Every node gives the same answer to "can a node fail?", and names each silent fault."""
 
 from __future__ import annotations
 
 import pytest
 
-from pcsx.daemon import effects, events
+from pcsx.daemon import events
 from pcsx.daemon.member.reserve_facts import without_details
 from pcsx.daemon.requests.tools import facts_of
-from pcsx.daemon.state.reserve_reports import FORECAST, OWN_FAULTS, READINESS
-from pcsx.pe.reserve.forecast import forecast
+from pcsx.daemon.state.reserve_reports import FORECAST, OWN_FAULTS, READINESS, encoded
 from pcsx.pe.reserve.verdict import reserve_of
-from pcsx.protocol import CheckReadiness, Cleanup, FailResource, GetStatus
-from tests.sim.cluster import Cluster, set_property
-
-WEB = '<primitive id="web" class="ocf" provider="pcsx" type="dummy"/>'
-POWER = '<primitive id="power" class="stonith" type="fence_pcsx_demo"/>'
-
-
-class Planning(Cluster):
-    """A cluster whose forecasts and checks are answered. `broken` names nodes where web fails."""
-
-    broken = ""
-
-    def _perform_one(self, machine, effect) -> None:
-        if isinstance(effect, effects.Forecast):
-            result = forecast(effect.read(), effect.wall, effect.unfit)
-        elif isinstance(effect, effects.CheckStarts):
-            faults = {"web": "bad syntax"} if machine.name in self.broken.split() else {}
-            result = {"faults": faults, "risks": {}, "unchecked": {}, "files": {}}
-            result = result | {"invalid": {}, "validated": []}, effect.passed
-        else:
-            return super()._perform_one(machine, effect)
-        return self._give(machine, 50, self._node, events.Evaluated(effect.job, result))
-
-    def facts(self, id: int) -> dict:
-        call = self.ask(id, GetStatus())
-        self.run(1)
-        return call.ok["reserve_facts"]
-
-    def reserve(self) -> dict:
-        """Return the reserve once the cluster is idle. All nodes that run must agree on it."""
-        self.until(self.at_rest, 15_000)
-        self.run(1500)
-        first, *others = (reserve_of(self.facts(each.id)) for each in self.members())
-        assert all(each == first for each in others)
-        return first
-
-    def look(self, *also: tuple[int, object]) -> None:
-        """Have each node look at its faults twice, as its world does every 5 s."""
-        for _ in range(2):
-            for machine in self.members():
-                self.hand(machine, events.Load(0, 1))
-            for id, event in also:
-                self.hand(self.machines[id], event)
-            self.run(4500)
-
-
-def started(count: int = 3, resources: str = WEB + POWER, **more) -> Planning:
-    made = Planning(1, count, resources=resources, **more)
-    made.boot()
-    return made
-
-
-def texts(reserve: dict) -> list[str]:
-    return [problem["text"] for problem in reserve["problems"]]
+from pcsx.protocol import CheckReadiness, Cleanup, FailResource
+from tests.sim.cluster import set_property
+from tests.sim.planning import POWER, WEB, started, texts
 
 
 @pytest.mark.parametrize("count", [2, 3])
 def test_a_sound_cluster_has_a_whole_reserve_and_no_warning(count: int):
-    reserve = started(count).reserve()
-    assert (reserve["state"], reserve["text"]) == ("whole", "tolerates 1 node failure")
+    made = started(count)
+    assert made.reserve()["text"] == "failover unverified" and not made.reserve()["problems"]
+    made.test_fencing()
+    reserve = made.reserve()
+    assert (reserve["state"], reserve["text"]) == ("whole", "tolerates 1 node failure (checked)")
+    assert [row["answer"] for row in reserve["services"][0]["standbys"]] == ["checked"] * (
+        count - 1
+    )
     assert [node["survives"] for node in reserve["nodes"]] == [True] * count
     assert not reserve["problems"] and not reserve["unknown"]
 
@@ -185,3 +139,32 @@ def test_a_link_that_begins_to_lose_large_packets_is_named():
     made.run(36_000)
     made.look()
     assert "Link 0 from n1 to n2 drops large packets" in texts(reserve_of(made.facts(3)))[0]
+
+
+def test_empty_cluster_gives_the_next_step_and_no_warning():
+    reserve = started(resources="").reserve()
+    assert reserve["text"] == "no fence device yet" and not reserve["problems"]
+    assert "stonith create" in reserve["advice"][0]["next"]
+    assert "recipe" in started(2, POWER).reserve()["advice"][0]["next"]
+
+
+def test_essential_witness_is_a_warning():
+    made = started(2, WEB + POWER)
+    made.reserve()
+    made.add_witness()
+    assert not made.reserve()["problems"]
+    made.power_on = lambda _id: None
+    made.power_off(2)
+    made.run(10_000)
+    assert texts(made.reserve())[0].startswith("If the witness fails, quorum is lost")
+
+
+def test_lossy_path_puts_the_loss_of_the_third_node_in_doubt():
+    made = started()
+    made.reserve()
+    state = made.machines[1].node.member.cluster_state
+    faults = {"links": [], "narrow": [], "lossy": [["n2", 0]], "witness": False, "disk": ""}
+    state.node_table.nodes[1].attributes[OWN_FAULTS] = encoded(faults)
+    reserve = reserve_of(made.facts(1))
+    assert [node["survives"] for node in reserve["nodes"]] == [True, True, None]
+    assert (reserve["state"], reserve["text"]) == ("lost", "failover unverified")

@@ -13,7 +13,7 @@ from pcsx.protocol import Fence, GetState, GetStory, NextChange, NodeStop, Quoru
 from tests.sim.chaos import RESOURCES
 from tests.sim.cluster import Cluster
 from tests.sim.machine import Machine
-from tests.sim.test_reserve import Planning
+from tests.sim.planning import Planning
 
 
 class Outside:

@@ -14,7 +14,7 @@ from pcsx.daemon.effects import Effect
 from pcsx.daemon.member.answers import cluster_of, nodes_of
 from pcsx.daemon.ports.member import Answerer
 from pcsx.daemon.state.cluster_state import ClusterState
-from pcsx.daemon.state.reserve_reports import FORECAST, OWN_FAULTS, READINESS
+from pcsx.daemon.state.reserve_reports import FENCE_EVIDENCE, FORECAST, OWN_FAULTS, READINESS
 from pcsx.lean import dataclass
 from pcsx.values import NodeName, Now
 
@@ -96,7 +96,10 @@ class ChangeWaiters:
         ]
         cluster = cluster_of(cluster_state, self._controller, devices=Devices(), version="")
         reports = [
-            [node.attributes.get(name) for name in (FORECAST, READINESS, OWN_FAULTS)]
+            [
+                node.attributes.get(name)
+                for name in (FORECAST, READINESS, OWN_FAULTS, FENCE_EVIDENCE)
+            ]
             for node in cluster_state.node_table.nodes.values()
         ]
         return histories, remotes, nodes_of(cluster_state), cluster, reports

@@ -14,6 +14,7 @@ from pcsx.daemon.ports.part import MessageHandler, NewsHandler, Part
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.messages import AttributesChanged
 from pcsx.daemon.state.reserve_reports import (
+    EDITION,
     FORECAST,
     READINESS,
     encoded,
@@ -92,6 +93,7 @@ class Forecasts(Part):
             self._want(now)
         report: dict[str, Any] = {
             "basis": self._basis,
+            "edition": EDITION,
             "fault": "",
             "down": {},
             "idle": {},

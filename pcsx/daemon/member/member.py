@@ -51,6 +51,7 @@ from pcsx.daemon.member.broken_paths import BrokenPaths
 from pcsx.daemon.member.cib_members import CibMembers
 from pcsx.daemon.member.crash_news import CrashNews
 from pcsx.daemon.member.decided_facts import DecidedFacts
+from pcsx.daemon.member.fence_evidence import FenceEvidence
 from pcsx.daemon.member.forecasts import Forecasts
 from pcsx.daemon.member.forwards import Forwards
 from pcsx.daemon.member.incident_alerts import IncidentAlerts
@@ -192,7 +193,7 @@ class Member:
         self.alert_events = parts.add(AlertEvents(alerts, state, self._own_report))
         fencer = Fencer(
             host,
-            children=numbers(lambda event, now: self.fences.step(event, now)),
+            children=numbers(self._fence_agent_exited),
             metadata=metadata,
             sees_lease=ring.log.sees_lease,
             is_heard=lambda case, target: self.fences.is_heard(case, target),
@@ -206,6 +207,9 @@ class Member:
             Fences(state, ring, fencer, pair, self.proposals, self.member_port, numbers)
         )
         parts.add_machine(fencer, self.fences.step)
+        self.fence_evidence = parts.add(
+            FenceEvidence(state, ring, fencer, self._own_report, self.fences.step)
+        )
         reader = MetadataReader(host, children=numbers(self._read_metadata), metadata=metadata)
         self.metadata_reader = parts.add_machine(reader, self._read_metadata)
         parts.follow(CibApplied, lambda _, now: self._want_metadata(now))
@@ -271,7 +275,7 @@ class Member:
         controller, alert_events = self.controller, self.alert_events
 
         def facts() -> dict[str, Any]:
-            return reserve_facts(state, self.fences.fencer.known.devices, self.takeover)
+            return reserve_facts(state, self.fences.fencer.known, self.takeover)
 
         def live() -> dict[str, Any]:
             devices = self.fences.fencer.known.devices
@@ -654,7 +658,7 @@ class Member:
         self.fences.fencer.silence_ms = 2 * config.timers.down_ms
         self._use_name(str(config.node(self.me).name))
         self.takeover.timed(keep_ms(config.timers))
-        again = self.keys.configured(now)
+        again = self.keys.configured(now) + self.fence_evidence.schedule_report(config, now)
         again += [*self.proposals.next_edit(now), *self.shutdown.guard(now)]
         over = config.node(self.me).over
         if over > self.boot.counter:  # this node's state is a copy from before that boot
@@ -755,6 +759,9 @@ class Member:
     def run(self, event: executor.ExecutorEvent, now: Now) -> list[Effect]:
         """Have the executor handle *event*."""
         return self.of_local(self.local.step(event, now), now)
+
+    def _fence_agent_exited(self, event: Any, now: Now) -> list[Effect]:
+        return self.fences.step(event, now) + self.fence_evidence.schedule_report(event, now)
 
     def _want_metadata(self, now: Now) -> list[Effect]:
         return list(self.metadata_reader.want(agents_of(self.ledger.replica.cib), now))

@@ -13,7 +13,13 @@ from pcsx.daemon.owners import Take
 from pcsx.daemon.ports.member import Answerer
 from pcsx.daemon.ports.part import CibApplied, NewsHandler, Part, StatusStored
 from pcsx.daemon.state.cluster_state import ClusterState
-from pcsx.daemon.state.reserve_reports import READINESS, encoded, readiness_basis, readiness_of
+from pcsx.daemon.state.reserve_reports import (
+    EDITION,
+    READINESS,
+    encoded,
+    readiness_basis,
+    readiness_of,
+)
 from pcsx.errors import PcsxError
 from pcsx.pe.reserve.readiness import remarks_of
 from pcsx.pe.reserve.start_checks import Passed
@@ -97,7 +103,7 @@ class ReadinessChecks(Part):
         else:
             result, self._passed = result
             effects = self._own_report.send(
-                {READINESS: encoded(result | {"basis": self._basis})}, now
+                {READINESS: encoded(result | {"basis": self._basis, "edition": EDITION})}, now
             )
             name = str(self._cluster_state.name)
             reports = readiness_of(self._cluster_state) | {name: result}

@@ -1,4 +1,4 @@
-"""Records in the story when the reserve is lost, and when it is whole again."""
+"""Records in the story when failover readiness is lost, and when it is back."""
 
 from __future__ import annotations
 

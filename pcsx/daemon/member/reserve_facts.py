@@ -1,4 +1,4 @@
-"""The facts from which `pe.reserve.verdict` computes the reserve.
+"""The facts from which `pe.reserve.verdict` computes failover readiness.
 
 They come from the log and from the members' reports, so all members have the same ones.
 """
@@ -6,11 +6,13 @@ They come from the log and from the members' reports, so all members have the sa
 from __future__ import annotations
 
 from collections.abc import Iterator
-from typing import Any
+from typing import Any, Final
 
-from pcsx.cib.fencing import Devices
+from pcsx.cib.document import Cib, by_sections
 from pcsx.cib.remote import NodeKind
-from pcsx.daemon.member.answers import covering, device_faults
+from pcsx.daemon.fencing.known_devices import KnownDevices
+from pcsx.daemon.member.answers import covering
+from pcsx.daemon.member.fence_readiness import FenceReadiness
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.reserve_reports import (
     NO_VOTE,
@@ -20,7 +22,9 @@ from pcsx.daemon.state.reserve_reports import (
     readiness_of,
     report_of,
 )
-from pcsx.daemon.state.takeover_wait import Takeover, watchdog_wait_ms
+from pcsx.daemon.state.takeover_wait import Takeover
+from pcsx.pe.agent_health import lines_in
+from pcsx.pe.reserve.assessment import Assessment, Grade
 from pcsx.pe.reserve.readiness import KINDS
 from pcsx.pe.reserve.verdict import Obstacle
 from pcsx.pe.reserve.wording import listed
@@ -28,22 +32,33 @@ from pcsx.ring.config import WITNESS
 from pcsx.ring.quorum import Voters
 from pcsx.ring.transport.frames import Reach, ReachReason
 
+_UNFENCEABLE: Final = "it cannot be fenced"
+_HIDDEN: Final = "an administrator can see why"
+
 
 def reserve_facts(
-    cluster_state: ClusterState, devices: Devices, takeover: Takeover
+    cluster_state: ClusterState, known: KnownDevices, takeover: Takeover
 ) -> dict[str, Any]:
-    """Return the facts as JSON. *devices* are the fence devices in use."""
+    """Return the facts as JSON. *known* has the fence devices in use."""
     members = [id for id in cluster_state.members if cluster_state.is_shown_online(id)]
     faults = {id: _faults_of(cluster_state, id) for id in members}
-    losses = _Losses(cluster_state, devices, takeover, faults)
-    reports = readiness_of(cluster_state)
-    basis = readiness_basis(cluster_state.ledger.replica.cib)
+    forecast, reports = forecast_of(cluster_state), readiness_of(cluster_state)
+    failed_devices = forecast["failed_devices"] if forecast else []
+    losses = _Losses(cluster_state, known, takeover, faults, failed_devices)
+    cib, machines = cluster_state.ledger.replica.cib, (*members, *_remote_machines(cluster_state))
+    basis = readiness_basis(cib)
+    can_fence = known.devices.devices or known.devices.watchdog_timeout_ms
     return {
-        "nodes": [losses.of(id) for id in (*members, *_remote_machines(cluster_state))],
+        "nodes": [losses.of(id) for id in machines],
         "faults": {cluster_state.name_of(id): own for id, own in faults.items()},
         "readiness": reports,
         "checked": [name for name, report in reports.items() if report["basis"] == basis],
-        "forecast": forecast_of(cluster_state),
+        "forecast": forecast,
+        "health": {cluster_state.name_of(id): _health_of(cluster_state, id) for id in machines},
+        "needs_witness": losses.needs_witness,
+        "is_single_node": len(cluster_state.config.nodes) == 1,
+        "has_services": _has_services(cib),
+        "lacks_fence_device": cluster_state.fencing and not can_fence,
     }
 
 
@@ -66,21 +81,73 @@ def without_details(facts: dict[str, Any], readable: set[str]) -> dict[str, Any]
         return {kind: dict.fromkeys(map(name, report[kind]), why) for kind in KINDS} | {
             "files": files,
             "validated": [*map(name, report["validated"])],
+            "severities": {name(id): value for id, value in report["severities"].items()},
+            "tested": {id: at_s for id, at_s in report["tested"].items() if id in readable},
+            "edition": report["edition"],
+            "fault": report["fault"] and _HIDDEN,
         }
 
-    def down(each: dict[str, str]) -> dict[str, str]:
-        names = {key: name(each[key]) for key in ("service", "resource")}
+    def bare_node(node: dict[str, Any]) -> dict[str, Any]:
+        if not node["fencing"] or not (fencing := Assessment.from_row(node["fencing"])).why:
+            return node
+        hidden = fencing._replace(why=_HIDDEN, next=fencing.next and "pcsx stonith test")
+        is_obstacle = node["obstacle"] and node["obstacle"][0].startswith(_UNFENCEABLE)
+        obstacle = [_UNFENCEABLE, node["obstacle"][1] and hidden.next] if is_obstacle else None
+        return node | {"fencing": hidden.to_row(), "obstacle": obstacle or node["obstacle"]}
+
+    def down(entry: dict[str, str]) -> dict[str, str]:
+        names = {key: name(entry[key]) for key in ("service", "resource")}
         return names | {"why": "no other node can run it"}
 
     forecast = facts["forecast"]
     if forecast is not None:
         forecast = forecast | {
-            "down": {node: [*map(down, found)] for node, found in forecast["down"].items()},
+            "down": {node: [*map(down, entries)] for node, entries in forecast["down"].items()},
             "idle": {id: "no node can run it" for id in forecast["idle"] if id in readable},
             "failed_devices": sorted(readable.intersection(forecast["failed_devices"])),
+            "failing_starts": {
+                lost: [[name(service), name(id), *rest] for service, id, *rest in starts]
+                for lost, starts in forecast["failing_starts"].items()
+            },
+            "successors": {name(id): nodes for id, nodes in forecast["successors"].items()},
+            "takeovers": [
+                alike | {"services": [*dict.fromkeys(map(name, alike["services"]))]}
+                for alike in forecast["takeovers"]
+            ],
+            "members": {
+                id: [*map(name, ids)] for id, ids in forecast["members"].items() if id in readable
+            },
+            "dead_links": [[name(id), n, "of the network"] for id, n, _ in forecast["dead_links"]],
         }
-    reports = {node: bare(report) for node, report in facts["readiness"].items()}
-    return facts | {"readiness": reports, "forecast": forecast}
+    return facts | {
+        "nodes": [*map(bare_node, facts["nodes"])],
+        "readiness": {node: bare(report) for node, report in facts["readiness"].items()},
+        "forecast": forecast,
+        "health": {
+            node: {
+                name(id): line if id in readable else f"warning: {_HIDDEN}"
+                for id, line in lines.items()
+            }
+            for node, lines in facts["health"].items()
+        },
+    }
+
+
+@by_sections("resources")
+def _has_services(cib: Cib) -> bool:
+    section = cib.section("resources")
+    resources = section.iter("primitive", "bundle") if section is not None else ()
+    return any(resource.get("class") != "stonith" for resource in resources)
+
+
+def _health_of(cluster_state: ClusterState, id: int) -> dict[str, str]:
+    """Return the lines of health that report a problem of a resource that runs on the node."""
+    node = cluster_state.node_table.nodes[id]
+    return {
+        resource.partition(":")[0]: line
+        for resource, line in lines_in(node.attributes).items()
+        if line.startswith(("warning: ", "critical: ")) and node.history.may_run(resource)
+    }
 
 
 def _faults_of(cluster_state: ClusterState, id: int) -> dict[str, Any]:
@@ -97,19 +164,37 @@ def _remote_machines(cluster_state: ClusterState) -> Iterator[int]:
             yield remote.id
 
 
+def _find_bad_paths(
+    cluster_state: ClusterState, faults: dict[int, dict[str, Any]]
+) -> list[tuple[int, ...]]:
+    """Return the pairs of members between which every link is down or loses packets."""
+    bad_links: dict[tuple[int, ...], set[int]] = {}
+    for id, own in faults.items():
+        for name, link in (*own.get("links", ()), *own.get("lossy", ()), *own.get("narrow", ())):
+            if (peer := cluster_state.id_of(name)) in faults and peer != id:
+                bad_links.setdefault(tuple(sorted((id, peer))), set()).add(link)
+    return [
+        path
+        for path, links in sorted(bad_links.items())
+        if len(links) >= min(len(cluster_state.config.node(end).addresses) for end in path)
+    ]
+
+
 class _Losses:
     """Finds out whether the others have quorum without a node, and how they can fence it."""
 
     def __init__(
         self,
         cluster_state: ClusterState,
-        devices: Devices,
+        known: KnownDevices,
         takeover: Takeover,
         faults: dict[int, dict[str, Any]],
+        failed_devices: list[str],
     ) -> None:
-        self._cluster_state, self._devices, self._takeover = cluster_state, devices, takeover
+        self._cluster_state, self._known, self._takeover = cluster_state, known, takeover
         self._faults, self._voters = faults, Voters(cluster_state.config)
-        self._device_faults = [*device_faults(cluster_state)]
+        self._failed_devices = failed_devices
+        self._bad_paths = _find_bad_paths(cluster_state, faults)
         nodes = cluster_state.node_table.nodes
         self._unable = {
             id
@@ -117,19 +202,37 @@ class _Losses:
             if own.get("disk") or own["slow"] or NO_VOTE in nodes[id].attributes
         }
 
+    @property
+    def needs_witness(self) -> bool:
+        """Return whether the members have quorum only with the vote of the witness."""
+        is_voting = self._voters.has_witness and self._cluster_state.quorum.quorate
+        return is_voting and not self._voters.have_quorum(self._faults.keys() - self._unable)
+
     def of(self, id: int) -> dict[str, Any]:
         """Return the facts about the loss of *id*. All devices of one of `fence_ways` must work."""
         state = self._cluster_state
-        name = state.name_of(id)
-        ways = self._fence_ways(id) if state.fencing else []
-        obstacle = self._of_quorum(id) or self._of_recovery(id, ways)
+        readiness = FenceReadiness(state, self._known, id, self._faults, self._failed_devices)
+        fencing = readiness.assess() if state.fencing else None
+        obstacle = self._of_quorum(id) or self._of_recovery(id, fencing)
         return {
-            "name": name,
+            "name": state.name_of(id),
             "remote": id not in self._faults,
             "obstacle": obstacle and [obstacle.why, obstacle.next],
-            "fence_ways": ways,
-            "faulty_devices": [f["device"] for f in self._device_faults if f["node"] == name],
+            "doubts": [doubt.to_row() for doubt in self._link_doubts(id)],
+            "fencing": fencing and fencing.to_row(),
+            "fence_ways": readiness.ways if state.fencing else [],
+            "faulty_devices": [*readiness.faulty_devices],
         }
+
+    def _link_doubts(self, id: int) -> Iterator[Assessment]:
+        """Yield the bad paths on which the others depend, to agree on the loss and to recover.
+
+        The link is a problem of the status already, so these have no command.
+        """
+        for path in self._bad_paths:
+            if id not in path or len(self._faults) == 2:  # two nodes could fence each other
+                names = listed([self._cluster_state.name_of(end) for end in path])
+                yield Assessment(Grade.SUSPECT, f"no link between {names} is reliable")
 
     def _of_quorum(self, id: int) -> Obstacle | None:
         state = self._cluster_state
@@ -155,16 +258,16 @@ class _Losses:
         """Return whether *nodes* can go on; one node of a pair does by the solo rule."""
         return self._voters.have_quorum(nodes) or not nodes.isdisjoint(self._voters.pair)
 
-    def _of_recovery(self, id: int, ways: list[list[str]]) -> Obstacle | None:
-        state, is_member = self._cluster_state, id in self._faults
+    def _of_recovery(self, id: int, fencing: Assessment | None) -> Obstacle | None:
+        state, is_member, devices = self._cluster_state, id in self._faults, self._known.devices
         if state.options.maintenance_mode:
             return Obstacle("nothing is recovered while the cluster is in maintenance")
-        if state.fencing and not ways:
-            has_line = not self._devices.devices or (
-                is_member and not covering(state.name_of(id), self._devices)
+        if fencing is not None and fencing.grade is Grade.FAILS:
+            has_line = not devices.devices or (
+                is_member and not covering(state.name_of(id), devices)
             )
-            why = "it cannot be fenced, because no other node has a device for it"
-            return Obstacle(why, "" if has_line else "pcsx stonith config")
+            why = f"{_UNFENCEABLE}, because {fencing.why}"
+            return Obstacle(why, "" if has_line else fencing.next)
         if state.fencing or not is_member:
             return None
         if id in self._voters.pair:
@@ -173,15 +276,3 @@ class _Losses:
             waits = self._takeover.needs_confirmation(id, state.node_table.nodes.get(id))
         why = "its services start elsewhere only when you confirm that it is off"
         return Obstacle(why) if waits else None
-
-    def _fence_ways(self, id: int) -> list[list[str]]:
-        """Return the levels of devices that can fence *id*. Its watchdog needs no device."""
-        state, devices = self._cluster_state, self._devices
-        name = state.name_of(id)
-        others = {state.name_of(each) for each in self._faults if each != id}
-        usable = [each.id for each in covering(name, devices) if others.difference(each.banned)]
-        levels = devices.levels_for(name) or [(device,) for device in usable]
-        ways = [list(level) for level in levels if all(map(devices.get, level))]
-        known, wanted_ms = state.node_table.nodes.get(id), devices.watchdog_ms(name)
-        bites = watchdog_wait_ms(known, wanted_ms=wanted_ms, keep_ms=0) is not None
-        return [*ways, []] if bites else ways

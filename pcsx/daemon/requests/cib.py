@@ -97,7 +97,7 @@ def _known(context: RequestContext, readable: Cib) -> dict[str, object]:
     if context.subject.node is not None:
         cluster["me"] = context.subject.node.name
     cluster["rest"] = rest_of(cluster_state, member.controller, rested=member.controller.at_rest)
-    facts = reserve_facts(cluster_state, member.fences.fencer.known.devices, member.takeover)
+    facts = reserve_facts(cluster_state, member.fences.fencer.known, member.takeover)
     nodes = nodes_of(cluster_state)
     if is_limited(cluster_state.ledger.replica.cib, context.subject):
         ids = readable.tree.iterfind("configuration/resources//*[@id]")

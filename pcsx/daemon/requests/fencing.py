@@ -169,7 +169,7 @@ def probe(context: RequestContext, request: ProbeDevices, now: Now) -> list[Effe
                 if found is not None:
                     waiting.setdefault(id, deque()).append((str(node.name), *found))
         results: list[dict[str, Any]] = []
-        name = member.cluster_state.name
+        name, devices = member.cluster_state.name, member.fences.fencer.known.devices
 
         def following(id: str) -> list[Effect]:
             """Send the next question to device *id*.
@@ -182,8 +182,13 @@ def probe(context: RequestContext, request: ProbeDevices, now: Now) -> list[Effe
             target, action, made = waiting[id].popleft()
 
             def then(exited: ChildExited) -> list[Effect]:
-                results.append(_inquired(id, target, action, made.timeout_ms, exited.exit))
-                return following(id)
+                result = _inquired(id, target, action, made.timeout_ms, exited.exit)
+                results.append(result)
+
+                def record(_event: object, later: Now) -> list[Effect]:
+                    return member.fence_evidence.record_test(devices, result, later)
+
+                return member.turn(record, exited, context.life_cycle.now) + following(id)
 
             return list(context.life_cycle.ask_child(made, then))
 

@@ -27,10 +27,15 @@ READINESS: Final = f"{OF_DAEMONS}readiness"
 """A member's report (`pe.reserve.readiness`), with the `basis` for which it holds."""
 OWN_FAULTS: Final = f"{OF_DAEMONS}own-faults"
 """A member's faults (`pe.reserve.silent_faults`)."""
+FENCE_EVIDENCE: Final = f"{OF_DAEMONS}fence-evidence"
+"""A member's results about the fencing of other nodes (`member/fence_evidence.py`)."""
 NO_VOTE: Final = f"{OF_DAEMONS}no-vote"
 """Set while a member's disk hangs or has failed, or its log is lost."""
 WAITS_FOR: Final = f"{OF_DAEMONS}waits-for"
 """The event for which the DC waits, as text."""
+
+EDITION: Final = 1
+"""Marks the forecasts and checks of this release. Those of release 0.3 have no edition."""
 
 _DOWN: Final = {"service": str, "resource": str, "why": str}
 _FORMS: Final[dict[str, Any]] = {
@@ -40,13 +45,28 @@ _FORMS: Final[dict[str, Any]] = {
         "down": {str: [_DOWN]},
         "failed_devices": [str],
         "idle": {str: str},
+        "failing_starts": {str: [(str, str, str, bool)]},
+        "successors": {str: {str: str}},
+        "takeovers": [{"on": [str], "standbys": [str], "services": [str]}],
+        "members": {str: [str]},
+        "dead_links": [(str, str, str)],
     },
     READINESS: {"basis": str, "validated": [str], "files": {str: {str: str}}}
+    | {"fault": str, "severities": {str: str}, "tested": {str: int}}
     | {kind: {str: str} for kind in KINDS},
+    FENCE_EVIDENCE: {
+        str: {"basis": str, "since_s": int, "is_changed": bool, "moved_s": int}
+        | {"devices": {str: (str, int, str)}}
+    },
     OWN_FAULTS: {"witness": bool, "disk": str}
     | {kind: [(str, int)] for kind in ("links", "narrow", "lossy")},
 }
-_ADDED_KEYS: Final[dict[str, dict[str, Any]]] = {OWN_FAULTS: {"lossy": []}}
+_ADDED_KEYS: Final[dict[str, dict[str, Any]]] = {
+    FORECAST: {"edition": 0, "takeovers": [], "dead_links": []}
+    | {"failing_starts": {}, "successors": {}, "members": {}},
+    READINESS: {"edition": 0, "fault": "", "severities": {}, "tested": {}},
+    OWN_FAULTS: {"lossy": []},
+}
 """Defaults for the keys that the reports of release 0.3 lack."""
 
 

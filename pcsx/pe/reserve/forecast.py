@@ -8,14 +8,23 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator
 from datetime import datetime
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
+from pcsx.cib.checks import FAILS, configured
 from pcsx.cib.document import Cib
-from pcsx.pe.hints import first_reason, reasons_of_idle
+from pcsx.cib.objects import LocationConstraint
+from pcsx.pe.checks import has_failed_checks_too_often
+from pcsx.pe.constraints.location import check_attribute
+from pcsx.pe.constraints.names import all_named
+from pcsx.pe.hints import reasons_of_idle
 from pcsx.pe.injections import Wishes
 from pcsx.pe.model import Bundle, Node, Primitive, Resource, Role, WorkingSet
 from pcsx.pe.read.working_set import working_set
+from pcsx.pe.reserve.candidates import Candidates
+from pcsx.pe.reserve.causes import FAILURES, Cause, find_cause
+from pcsx.pe.reserve.wording import listed
 from pcsx.pe.schedule import decide
+from pcsx.pe.scores import INFINITY
 from pcsx.pe.whatif import with_bans, with_wishes
 from pcsx.pe.why import Explainer, is_held
 from pcsx.values import parse_bool
@@ -27,25 +36,41 @@ DOWN_MAX: Final = 20
 IDLE_MAX: Final = 100
 """Most resources that are named as stopped already."""
 
-_Part = tuple[str, str, bool]
-"""A part of a service: the top-level resource, the primitive's id, and whether it is promoted."""
 Unfit = Collection[tuple[str, str]]
 """(primitive, node) for each start that is known to fail."""
 
 
-def forecast(cib: Cib, wall: datetime, unfit: Unfit = ()) -> dict[str, Any]:
-    """Return `down`, `idle` as in `hints`, and `failed_devices`, which run nowhere.
+class _Part(NamedTuple):
+    """A *primitive* of a top-level *service* in one role. One instance is enough for a part."""
 
-    `down` has a list for each online machine: the `service`s that stay down without it, each with
-    the `resource` at fault and the scheduler's reason `why`. If *unfit* is the cause, `why` is
-    empty and `resource` is the one that cannot start.
+    service: str
+    primitive: str
+    is_promoted: bool
+
+
+def forecast(cib: Cib, wall: datetime, unfit: Unfit = ()) -> dict[str, Any]:
+    """Return the forecast as JSON.
+
+    - `down`: for each online machine, the `service`s that stay down without it, each with the
+      `resource` at fault, the reason `why` and the `next` command. If *unfit* is the cause, `why`
+      is empty and `resource` is the one that cannot start.
+    - `failing_starts`: for each machine, the starts in *unfit* that the scheduler tries without it,
+      as service, resource, node, and whether the resource stays there after the failure.
+    - `successors`: for each promotable service, the node that is promoted after each loss.
+    - `takeovers`: `services` that run `on` the same nodes, and have the same `standbys`.
+    - `members`: the primitives of each service that is not a primitive; none for a bundle.
+    - `dead_links`: service, standby and check, for each network check that fails on a standby.
+    - `idle` as in `hints`, and `failed_devices`, which run nowhere.
     """
-    work = _decided(cib, wall)
-    running = [*dict.fromkeys(part for part, one in _parts(work) if _runs(part, one))]
+    planner = _LossPlanner(cib, wall, unfit)
+    work = planner.work
     machines = [node for node in work.nodes if node.online and not node.is_guest]
     failed = {failure.rsc.base_id for failure in work.failures if failure.rsc.is_fence_device}
     return {
-        "down": {node.name: _down(cib, work, node, running, unfit) for node in machines},
+        "down": {node.name: planner.plan_loss(node) for node in machines},
+        "failing_starts": planner.failing_starts,
+        "successors": planner.successors,
+        **planner.list_takeovers(),
         "idle": reasons_of_idle(work, IDLE_MAX),
         "failed_devices": sorted(
             id for id in failed if not any(one.assigned for one in work.by_base_id.get(id, ()))
@@ -58,61 +83,215 @@ def needs_reserve(resource: Resource) -> bool:
     return parse_bool(resource.meta.get(NEEDS_RESERVE, "")) is not False
 
 
-def _decided(cib: Cib, wall: datetime) -> WorkingSet:
+class _LossPlanner:
+    """Compares the plan without each node to the present one, `work`."""
+
+    def __init__(self, cib: Cib, wall: datetime, unfit: Unfit) -> None:
+        self._cib, self._wall = cib, wall
+        self.work = work = _schedule(cib, wall)
+        self._unfit = {pair for pair in unfit if not _is_active(work, *pair)}
+        self._dead_links = _find_dead_links(cib, work)
+        self._running: dict[_Part, list[str]] = {}
+        """The nodes of each part that runs now."""
+        for part, instance in _parts(work):
+            if node := _planned_node(part, instance):
+                self._running.setdefault(part, []).append(node)
+        self.failing_starts: dict[str, list[list[Any]]] = {}
+        self.successors: dict[str, dict[str, str]] = {}
+
+    def plan_loss(self, lost: Node) -> list[dict[str, str]]:
+        """Return the services that stay down without *lost*."""
+        if all(resource.is_fence_device for resource in lost.running):
+            return []
+        without = _without(self._cib, self.work, lost)
+        after = _schedule(without, self._wall)
+        missing = list(self._missing_parts(after).items())[:DOWN_MAX]
+        explainer = Explainer(after) if missing else None
+        causes = {
+            service: self._explain(explainer, part, instance)
+            for service, (part, instance) in missing
+            if explainer is not None
+        }
+        after, bans = self._plan_failed_starts(without, after, lost)
+        for service in self._missing_parts(after) if bans else ():
+            resource = _unfit_cause(after, service, [id for id, _ in bans])
+            causes.setdefault(service, Cause(resource, "", ""))
+        for part, instance in _parts(after):
+            node = _planned_node(part, instance) if part.is_promoted else ""
+            if node and lost.name in self._running.get(part, ()):
+                self.successors.setdefault(part.service, {})[lost.name] = node
+        down = [{"service": service} | cause._asdict() for service, cause in causes.items()]
+        return down[:DOWN_MAX]
+
+    def _plan_failed_starts(
+        self, without: Cib, after: WorkingSet, lost: Node
+    ) -> tuple[WorkingSet, list[tuple[str, str]]]:
+        """Fail each unfit start and plan again, as the DC would; return the last plan and bans."""
+        bans: list[tuple[str, str]] = []
+        for attempt in range(len(after.nodes)):
+            tried = {
+                pair: instance
+                for pair in sorted(self._unfit.difference(bans))
+                for instance in after.by_base_id.get(pair[0], ())
+                if instance.assigned is not None and instance.assigned.name == pair[1]
+            }
+            if not tried:
+                break
+            starts = self.failing_starts.setdefault(lost.name, [])
+            for (id, node), instance in tried.items():
+                is_moved = lost.name in self._nodes_of(instance.topmost.id, id)
+                if is_moved and len(starts) < DOWN_MAX and isinstance(instance, Primitive):
+                    starts.append([instance.topmost.id, id, node, _stays_failed(after, instance)])
+            is_last = attempt == len(after.nodes) - 1
+            bans = sorted(self._unfit) if is_last else [*bans, *tried]
+            after = _schedule(_with_bans(without, self.work, bans), self._wall)
+        return after, bans
+
+    def _nodes_of(self, service: str, primitive: str) -> list[str]:
+        return self._running.get(_Part(service, primitive, False), [])
+
+    def _missing_parts(self, after: WorkingSet) -> dict[str, tuple[_Part, Primitive]]:
+        """Return the first part of each running service that does not serve *after* the loss."""
+        parts = list(_parts(after))
+        serving = {part for part, instance in parts if self._serves(after, part, instance)}
+        first = dict(reversed(parts))
+        missing: dict[str, tuple[_Part, Primitive]] = {}
+        for part in self._running:
+            if part not in serving and part in first:
+                missing.setdefault(part.service, (part, first[part]))
+        return missing
+
+    def _serves(self, after: WorkingSet, part: _Part, instance: Primitive) -> bool:
+        node = _planned_node(part, instance)
+        if not node or node in self._running.get(part, ()):
+            return bool(node)
+        # If a health check fails on all nodes that are left, the scheduler places the service
+        # anyway, where it serves no client.
+        return (part, node) not in self._dead_links and not _is_last_resort(after, instance)
+
+    def _explain(self, explainer: Explainer, part: _Part, instance: Primitive) -> Cause:
+        id = part.primitive
+        if not instance.managed:
+            return Cause(id, f"{id} is not managed", f"pcsx why {id}")
+        others = explainer.work.by_base_id.get(id, ())
+        targets = (_planned_node(part, other) for other in others if isinstance(other, Primitive))
+        if check := next(filter(None, (self._dead_links.get((part, n)) for n in targets)), ""):
+            nodes = sorted(node for dead, node in self._dead_links if dead == part)
+            why = f"the health check {check} fails on {listed(nodes)}"
+            return Cause(id, why, f"pcsx resource check run {part.service}")
+        if _is_last_resort(explainer.work, instance):
+            why = f"the health checks of {id} have failed on all other nodes"
+            return Cause(id, why, f"pcsx why --failed {id}")
+        if part.is_promoted:
+            return Cause(id, f"no other instance of {id} can be promoted", f"pcsx why {id}")
+        return find_cause(explainer, instance)
+
+    def list_takeovers(self) -> dict[str, Any]:
+        """Return `takeovers`, `members` and `dead_links`."""
+        work, candidates = self.work, Candidates(self._cib, self._wall)
+        failed = {
+            (work.by_id[id].topmost.id, node)
+            for why, id, node, _ in work.notes
+            if why in FAILURES and id in work.by_id
+        }
+        available = {node.name for node in work.nodes if node.available and not node.is_bundle}
+        services: dict[str, list[_Part]] = {}
+        for part in self._running:
+            services.setdefault(part.service, []).append(part)
+        alike: dict[tuple[tuple[str, ...], tuple[str, ...]], list[str]] = {}
+        members: dict[str, list[str]] = {}
+        for service, parts in services.items():
+            top = candidates.work.by_id.get(service)
+            if top is None or top.is_connection:
+                continue
+            ids = [*dict.fromkeys(part.primitive for part in parts)]
+            if isinstance(top, Bundle):
+                ids, placed = [], [replica.container for replica in top.replicas[:1]]
+            else:
+                placed = [candidates.primitives[id] for id in ids]
+            roles = [part for part in parts if part.is_promoted] or parts
+            on = sorted({node for part in roles for node in self._running[part]})
+            allowed = {node.name for rsc in placed for node in candidates.allowed_nodes(rsc)}
+            standbys = [
+                n for n in sorted(allowed & available - {*on}) if (service, n) not in failed
+            ]
+            alike.setdefault((tuple(on), tuple(standbys)), []).append(service)
+            if ids != [service]:
+                members[service] = ids
+        dead = {(part.service, node): check for (part, node), check in self._dead_links.items()}
+        return {
+            "takeovers": [
+                {"on": [*on], "standbys": [*standbys], "services": ids}
+                for (on, standbys), ids in alike.items()
+            ],
+            "members": members,
+            "dead_links": [[*place, check] for place, check in sorted(dead.items())],
+        }
+
+
+def _schedule(cib: Cib, wall: datetime) -> WorkingSet:
     work = working_set(cib, wall)
     decide(work)
     return work
 
 
 def _parts(work: WorkingSet) -> Iterator[tuple[_Part, Primitive]]:
-    """Yield each part of each service with its instances. One instance is enough for a part."""
+    """Yield each part of each service, once with each of its instances."""
     for top in work.resources:
         if isinstance(top, Bundle):
-            found = [(top.id, replica.child or replica.container) for replica in top.replicas]
+            instances = [(top.id, replica.child or replica.container) for replica in top.replicas]
         else:
-            found = [(one.base_id, one) for one in top.primitives() if not one.internal]
-        for id, one in found:
-            if (
-                not (one.removed or one.is_fence_device)
-                and needs_reserve(top)
-                and needs_reserve(one)
-            ):
-                yield (top.id, id, False), one
-                if one.promotable:
-                    yield (top.id, id, True), one
+            instances = [(rsc.base_id, rsc) for rsc in top.primitives() if not rsc.internal]
+        for id, instance in instances:
+            is_service = not (instance.removed or instance.is_fence_device)
+            if is_service and needs_reserve(top) and needs_reserve(instance):
+                yield _Part(top.id, id, False), instance
+                if instance.promotable:
+                    yield _Part(top.id, id, True), instance
 
 
-def _runs(part: _Part, one: Primitive) -> bool:
-    """Return whether the plan leaves *one* running, in the role of *part*."""
-    if not one.managed:
-        return bool(one.active) and (one.role == Role.PROMOTED or not part[2])
-    if one.assigned is None or one.next_role <= Role.STOPPED or is_held(one):
-        return False
-    return one.next_role == Role.PROMOTED or not part[2]
+def _planned_node(part: _Part, instance: Primitive) -> str:
+    """Return the node on which the plan has *instance* in the role of *part*, or ""."""
+    if not instance.managed:
+        has_role = instance.role == Role.PROMOTED or not part.is_promoted
+        return instance.active[0].name if instance.active and has_role else ""
+    if instance.assigned is None or instance.next_role <= Role.STOPPED or is_held(instance):
+        return ""
+    has_role = instance.next_role == Role.PROMOTED or not part.is_promoted
+    return instance.assigned.name if has_role else ""
 
 
-def _down(
-    cib: Cib, work: WorkingSet, node: Node, running: list[_Part], unfit: Unfit
-) -> list[dict[str, str]]:
-    """Return the services of *running* that stay down without *node*."""
-    if all(one.is_fence_device for one in node.running):
-        return []
-    without = _without(cib, work, node)
-    after = _decided(without, work.wall)
-    missing = _missing(after, running)
-    explainer = Explainer(after) if missing else None
-    down = {
-        service: {"service": service, "resource": part[1], "why": _why(explainer, part, one)}
-        for service, (part, one) in list(missing.items())[:DOWN_MAX]
-        if explainer is not None
-    }
-    bans = [pair for pair in unfit if pair[1] != node.name and not _is_active(work, *pair)]
-    if bans:
-        after = _decided(_with_bans(without, work, bans), work.wall)
-        for service in _missing(after, running):
-            cause = _unfit_cause(after, service, [id for id, _ in bans])
-            down.setdefault(service, {"service": service, "resource": cause, "why": ""})
-    return list(down.values())[:DOWN_MAX]
+def _find_dead_links(cib: Cib, work: WorkingSet) -> dict[tuple[_Part, str], str]:
+    """Return the network check that fails, by part and node, from the scheduler's locations."""
+    dead: dict[tuple[_Part, str], str] = {}
+    labels: dict[str, str] = {}
+    for constraint in work.cib.constraints:
+        if not isinstance(constraint, LocationConstraint):
+            continue
+        attribute = check_attribute(constraint)
+        nodes = [node for node in work.nodes if node.online and node.attrs.get(attribute) == FAILS]
+        if not nodes:
+            continue
+        labels = labels or {entry.check.attribute: entry.check.label for entry in configured(cib)}
+        for resource in all_named(work, (constraint.rsc,)):
+            for primitive in resource.primitives():
+                part = _Part(resource.topmost.id, primitive.base_id, primitive.promotable)
+                dead |= {(part, node.name): labels.get(attribute, attribute) for node in nodes}
+    return dead
+
+
+def _is_last_resort(work: WorkingSet, instance: Primitive) -> bool:
+    node = instance.assigned
+    return node is not None and has_failed_checks_too_often(work, instance, node)
+
+
+def _stays_failed(work: WorkingSet, primitive: Primitive) -> bool:
+    """Return whether the scheduler tries no other node after a failed start of *primitive*."""
+    reactions = {(op.on_fail or "").lower() for op in primitive.ops if op.name == "start"}
+    if reactions & {"block", "stop", "ignore"}:
+        return True
+    is_unlimited = not 0 < primitive.migration_threshold < INFINITY
+    return is_unlimited and not work.options.start_failure_is_fatal
 
 
 def _without(cib: Cib, work: WorkingSet, node: Node) -> Cib:
@@ -135,38 +314,18 @@ def _without(cib: Cib, work: WorkingSet, node: Node) -> Cib:
 
 
 def _is_active(work: WorkingSet, id: str, name: str) -> bool:
-    return any(node.name == name for one in work.by_base_id.get(id, ()) for node in one.active)
+    return any(node.name == name for rsc in work.by_base_id.get(id, ()) for node in rsc.active)
 
 
 def _with_bans(cib: Cib, work: WorkingSet, bans: Unfit) -> Cib:
     """Return *cib* with a ban for each start in *bans*, which is what a failed start leads to."""
-    first = ((one, node) for id, node in bans for one in work.by_base_id.get(id, ())[:1])
-    return with_bans(cib, [(one.id if one.instance is None else one.top.id, n) for one, n in first])
-
-
-def _missing(after: WorkingSet, running: list[_Part]) -> dict[str, tuple[_Part, Primitive]]:
-    """Return the first part of each service in *running* that does not run *after* the loss."""
-    parts = list(_parts(after))
-    left = {part for part, one in parts if _runs(part, one)}
-    first = dict(reversed(parts))
-    missing: dict[str, tuple[_Part, Primitive]] = {}
-    for part in running:
-        if part not in left and part in first:
-            missing.setdefault(part[0], (part, first[part]))
-    return missing
-
-
-def _why(explainer: Explainer, part: _Part, one: Primitive) -> str:
-    if not one.managed:
-        return f"{part[1]} is not managed"
-    if part[2]:
-        return f"no other instance of {part[1]} may be promoted"
-    return first_reason(explainer, one, only_online=True) or "no other node may run it"
+    first = ((rsc, node) for id, node in bans for rsc in work.by_base_id.get(id, ())[:1])
+    return with_bans(cib, [(rsc.id if rsc.instance is None else rsc.top.id, n) for rsc, n in first])
 
 
 def _unfit_cause(work: WorkingSet, service: str, unfit: list[str]) -> str:
     """Return the resource in *unfit* that is part of *service*, or else one that stays down."""
-    instances = [one for id in unfit for one in work.by_base_id.get(id, ())]
-    own = (one for one in instances if one.topmost.id == service)
-    stopped = (one for one in instances if one.assigned is None)
-    return next((one.base_id for found in (own, stopped) for one in found), unfit[0])
+    instances = [rsc for id in unfit for rsc in work.by_base_id.get(id, ())]
+    own = (rsc for rsc in instances if rsc.topmost.id == service)
+    stopped = (rsc for rsc in instances if rsc.assigned is None)
+    return next((rsc.base_id for suspects in (own, stopped) for rsc in suspects), unfit[0])

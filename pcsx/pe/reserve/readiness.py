@@ -3,6 +3,9 @@
 A node's report has a mapping by resource for each of `KINDS`, with texts. `validated` lists the
 resources whose agent's validation has passed. `files` has the checksum of each file that a
 parameter names, by resource and `PARAMETER=PATH`; empty if it does not exist.
+
+Reports of release 0.3 lack the other keys. `severities` grades the results that are worse than
+their kind says, and `tested` has the time at which each resource passed a real run there.
 """
 
 from __future__ import annotations
@@ -25,6 +28,15 @@ Some agents reject parameters with which they start well.
 """
 KINDS: Final = (FAULTS, RISKS, UNCHECKED, INVALID)
 
+EXCUSED: Final = "excused"
+"""The severity of an `UNCHECKED` failure that another resource might or might not explain."""
+LATE: Final = "late"
+"""The severity, and the kind of remark, of an `UNCHECKED` program that did not finish."""
+FAILED: Final = "failed"
+FATAL: Final = "fatal"
+"""The severities of a failure. After a `FATAL` start, the scheduler tries no other node."""
+_ORDER: Final = (FAULTS, RISKS, LATE, UNCHECKED, INVALID)
+
 Reports = Mapping[str, Mapping[str, Any]]
 """The report of each node, by its name."""
 
@@ -40,12 +52,12 @@ class Remark(NamedTuple):
     @property
     def is_problem(self) -> bool:
         """Return whether the status warns of this."""
-        return self.kind in (FAULTS, RISKS)
+        return self.kind in (FAULTS, RISKS, LATE)
 
     @property
     def text(self) -> str:
         """Return the remark as a sentence without its full stop."""
-        verb = {FAULTS: " cannot start", RISKS: ""}.get(self.kind, " is not checkable")
+        verb = {FAULTS: " cannot start", RISKS: ""}.get(self.kind, " is unverified")
         return f"{self.resource}{verb} on {listed(self.nodes)}: {self.why}"
 
 
@@ -53,7 +65,7 @@ def remarks_of(reports: Reports) -> list[Remark]:
     """Return all results in *reports* but the good ones; faults come first."""
     validated = {resource for report in reports.values() for resource in report["validated"]}
     found = {
-        (FAULTS if kind == INVALID and resource in validated else kind, resource, node): why
+        (_joined_kind(kind, resource, report, validated), resource, node): why
         for node, report in reports.items()
         for kind in KINDS
         for resource, why in report[kind].items()
@@ -64,7 +76,15 @@ def remarks_of(reports: Reports) -> list[Remark]:
     for (kind, resource, node), why in sorted(found.items()):
         nodes.setdefault((kind, resource, why), []).append(node)
     remarks = [Remark(kind, id, tuple(names), why) for (kind, id, why), names in nodes.items()]
-    return sorted(remarks, key=lambda remark: KINDS.index(remark.kind))
+    return sorted(remarks, key=lambda remark: _ORDER.index(remark.kind))
+
+
+def _joined_kind(kind: str, resource: str, report: Mapping[str, Any], validated: set[str]) -> str:
+    if kind == INVALID and resource in validated:
+        return FAULTS
+    return (
+        LATE if kind == UNCHECKED and report.get("severities", {}).get(resource) == LATE else kind
+    )
 
 
 def unfit_of(reports: Reports) -> list[tuple[str, str]]:

@@ -10,14 +10,11 @@ from typing import Final, NamedTuple
 
 from pcsx.cib.document import Cib
 from pcsx.lean import dataclass
-from pcsx.pe.assign.initial_scores import apply_location
-from pcsx.pe.dependencies import reached, relations
 from pcsx.pe.describe import inherited_meta
 from pcsx.pe.model import Node, Primitive, Role, WorkingSet
 from pcsx.pe.read.parameters import params_of
-from pcsx.pe.read.working_set import read_constraints, working_set
+from pcsx.pe.reserve.candidates import Candidates
 from pcsx.pe.reserve.forecast import needs_reserve
-from pcsx.pe.whatif import without_histories
 
 SKIP: Final = "pcsx-skip-checks"
 """The meta attribute with the checks to leave out: agent, unit, files."""
@@ -55,21 +52,14 @@ def start_checks(cib: Cib, wall: datetime, name: str) -> list[StartCheck]:
 
     Standby and failures do not count, because they pass. In maintenance, no agent is called.
     """
-    work = working_set(without_histories(cib), wall)
+    candidates = Candidates(cib, wall)
+    work = candidates.work
     if (node := work.nodes_by_name.get(name.lower())) is None or node.in_maintenance:
         return []
-    read_constraints(work)
-    for location in reversed(work.locations):
-        apply_location(location, location.rsc)
-    before, beside = relations(work)
-    first: dict[str, Primitive] = {}
-    for one in (each for top in work.resources for each in top.primitives()):
-        first.setdefault(one.base_id, one)
     return [
-        _check(work, one, node, reached(one, before))
-        for one in first.values()
-        if _is_wanted(one)
-        and all(each.allowed.get(node, -1) >= 0 for each in (one, *reached(one, beside)))
+        _check(work, primitive, node, candidates.prerequisites(primitive))
+        for primitive in candidates.primitives.values()
+        if _is_wanted(primitive) and node in candidates.allowed_nodes(primitive)
     ]
 
 

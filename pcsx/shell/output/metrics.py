@@ -7,9 +7,11 @@ series exists twice: instances of a clone differ by node, or are counted togethe
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from datetime import datetime
 from math import isinf
 from typing import Any, Final
 
+from pcsx.pe.reserve.assessment import ANSWERS
 from pcsx.pe.reserve.verdict import reserve_of
 from pcsx.pe.state import leaves
 
@@ -95,7 +97,7 @@ def _lines(
 def _of_reserve(reserve: Json) -> Iterator[str]:
     yield from family(
         "pcsx_reserve",
-        "Whether the reserve is in that state; whole means that any one node may fail.",
+        "Whether failover readiness is in that state; whole means that no obstacle is known.",
         (({"state": state}, reserve["state"] == state) for state in ("whole", "lost", "unknown")),
     )
     yield from family(
@@ -103,6 +105,35 @@ def _of_reserve(reserve: Json) -> Iterator[str]:
         "Whether every service is known to run again if this online node is lost.",
         (({"node": node["name"]}, bool(node["survives"])) for node in reserve["nodes"]),
     )
+    yield from family(
+        "pcsx_failover_readiness",
+        "Whether that is the weakest answer for any service, standby or fence device.",
+        (({"answer": answer}, reserve.get("answer") == answer) for answer in ANSWERS),
+    )
+    standbys = [
+        ({"service": service["service"], "node": standby["node"]}, standby)
+        for service in reserve.get("services", ())
+        for standby in service["standbys"]
+    ]
+    fencing = [({"node": row["node"]}, row) for row in reserve.get("fencing", ())]
+    for name, subject, rows in (
+        ("takeover", "the takeover of the service by the node", standbys),
+        ("fencing", "the fencing of the node", fencing),
+    ):
+        yield from family(
+            f"pcsx_{name}_readiness",
+            f"The answer for {subject}: tested, checked, unverified or will-fail.",
+            ((labels | {"answer": row["answer"]}, 1) for labels, row in rows),
+        )
+        yield from family(
+            f"pcsx_{name}_tested_timestamp_seconds",
+            f"When {subject} last worked, if nothing relevant has changed since.",
+            (
+                (labels, int(datetime.fromisoformat(row["tested_at"]).timestamp()))
+                for labels, row in rows
+                if row["tested_at"]
+            ),
+        )
 
 
 def _of_resources(parts: Sequence[Json]) -> Iterator[str]:

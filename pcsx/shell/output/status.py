@@ -14,6 +14,7 @@ import time
 from collections.abc import Iterator, Mapping, Sequence
 
 from pcsx.shell.core.called import is_called
+from pcsx.shell.output.readiness import hint_lines, table_lines
 
 TYPE_CHECKING = False
 if TYPE_CHECKING:
@@ -38,7 +39,7 @@ def screen(value: Json, *, signs: Mapping[str, str], width: int = 0) -> list[str
     """Return the state as few lines; only problems may be wider than *width*."""
     width = width or _terminal_width()
     lines = [summary_line(value), *(line[:width] for line in _drill_lines(value))]
-    lines += [line[:width] for line in _wait_lines(value)]
+    lines += [line[:width] for line in (*_readiness_hints(value), *_wait_lines(value))]
     if value["problems"]:
         lines += ["", *_problem_lines(value["problems"], signs, width)]
     rows = [*_placement(value)]
@@ -95,8 +96,12 @@ def summary_line(value: Json) -> str:
 
 
 def reserve_text(value: Json) -> str:
-    """Return the reserve in a few words; empty if the state has none."""
+    """Return the failover readiness in a few words; empty if the state has none."""
     return str(value.get("reserve", {}).get("text", ""))
+
+
+def _readiness_hints(value: Json) -> Iterator[str]:
+    return hint_lines(value.get("reserve", {}), has_problems=bool(value["problems"]))
 
 
 def _drill_lines(value: Json) -> list[str]:
@@ -219,7 +224,10 @@ def status_lines(
     lines = [headline(value)]
     if text := reserve_text(value):
         lines.append(f"Failover readiness: {text}")
-        lines += [f"  unknown: {each}" for each in value["reserve"]["unknown"] if full]
+        reserve = value["reserve"]
+        if full and not reserve.get("services"):
+            lines += [f"  unknown: {sentence}" for sentence in reserve["unknown"]]
+        lines += [*(table_lines(reserve) if full else ()), *_readiness_hints(value)]
     lines += [*_drill_lines(value), *_wait_lines(value)]
     found = value["problems"]
     if found:

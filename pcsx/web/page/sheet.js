@@ -97,18 +97,39 @@ export function showNode(overview, node, {plan, readOnly}) {
 }
 
 // What happens if one node fails now.
-function drawSurvival({name, survives, why, next}) {
-  const level = survives ? "good" : survives === null ? "idle" : "warning";
-  const text = survives ? "every service runs again" : survives === null ? "the result is not known yet" : why;
+function drawSurvival({name, survives, why, next, answer}) {
+  const isProven = survives && (answer === "tested" || answer === "checked");
+  const level = isProven ? "good" : survives === false || answer === "will-fail" ? "warning" : "idle";
+  const text = isProven ? `every service runs again (${answer})`
+    : survives ? "every service should run again, but not every takeover is verified"
+    : survives === false ? why : why ? `the result is unverified, because ${why}` : "the result is not known yet";
   return el("div", {class: "survival"}, el("span", {class: `sign ${level}`, "aria-hidden": true}, phaseSigns[level]), ` If ${name} fails, ${text}.`, next ? command(next) : null);
 }
 
-// Show the reserve, and the actions for the whole cluster.
+const answerLevels = {tested: "good", checked: "good", unverified: "idle", "will-fail": "warning"};
+
+// The answer for each service on each standby, and for the fencing of each node.
+function drawReadiness({services = [], fencing = []}) {
+  const rows = [
+    ...services.flatMap(({service, standbys}) => standbys.map((row) => [service, row])),
+    ...fencing.map((row) => ["fencing", row]),
+  ];
+  const drawRow = ([subject, {node, answer, why, tested_at: testedAt}]) => el("tr", {},
+    el("td", {}, subject), el("td", {}, node),
+    el("td", {}, el("span", {class: `sign ${answerLevels[answer]}`, "aria-hidden": true}, phaseSigns[answerLevels[answer]]), ` ${answer.replace("-", " ")}`),
+    el("td", {class: "dim"}, testedAt ? new Date(testedAt).toLocaleString() : why));
+  const head = el("tr", {}, ["Service", "Node", "Answer", "Details"].map((title) => el("th", {scope: "col"}, title)));
+  return rows.length ? el("div", {class: "explanation readiness"}, el("table", {}, head, rows.map(drawRow))) : null;
+}
+
+// Show the failover readiness, and the actions for the whole cluster.
 export function showCluster(overview, {plan, readOnly}) {
-  const {text, nodes = [], unknown = []} = overview.reserve;
+  const {text, nodes = [], services = [], unknown = [], advice = []} = overview.reserve;
   show(`Cluster ${overview.cluster.name}`,
     el("h3", {}, text ? `Failover readiness: ${text}` : "Failover readiness"), ...nodes.map(drawSurvival),
-    ...unknown.map((sentence) => el("p", {class: "dim"}, `Not known: ${sentence}.`)),
+    ...advice.map((step) => el("div", {}, step.text, command(step.next))),
+    drawReadiness(overview.reserve),
+    ...(services.length ? [] : unknown).map((sentence) => el("p", {class: "dim"}, `Not known: ${sentence}.`)),
     readOnly ? null : el("section", {class: "actions"}, el("p", {}, maintain(wishes(plan), overview.cluster.maintenance, {}))));
 }
 

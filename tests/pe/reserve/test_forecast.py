@@ -54,7 +54,7 @@ def test_a_service_that_waits_for_one_that_stays_down_is_named_too():
 def test_starts_that_would_fail_count_only_if_no_node_is_left():
     assert down(SHOP, "web@b") == {}
     assert down(SHOP, "web@a web@b") == {}
-    assert down(SHOP, "web@b web@c") == {"a": [{"service": "shop", "resource": "web", "why": ""}]}
+    assert [(e["resource"], e["why"]) for e in down(SHOP, "web@b web@c")["a"]] == [("web", "")]
     assert down(SHOP, "vip@b web@c").keys() == {"a"}
 
 
@@ -79,7 +79,7 @@ def test_a_promoted_instance_needs_another_that_may_be_promoted():
     histories = {"a": PRIMARY, "b": started("db"), "c": started("db")}
     scores = {"a": "master-db=10"}
     found = down(DATABASE, histories=histories, attributes=scores)
-    assert found["a"][0]["why"] == "no other instance of db may be promoted"
+    assert found["a"][0]["why"] == "no other instance of db can be promoted"
     assert down(DATABASE, histories=histories, attributes=scores | {"b": "master-db=5"}) == {}
 
 
@@ -91,3 +91,20 @@ def test_an_instance_that_has_not_started_yet_is_expected_to_get_a_promotion_sco
 def test_a_service_that_is_down_already_has_its_reason():
     found = forecast(cluster(primitive("web"), constraints=ban("web", "a b")), NOON)
     assert "no-a" in found["idle"]["web"] and not any(found["down"].values())
+
+
+def test_group_is_blamed_on_the_member_that_has_failed():
+    failed = history("web", operation("web", "start", 1, rc=1))
+    attributes = dict.fromkeys("bc", "fail-count-web#start_0=INFINITY")
+    histories = ON_A | dict.fromkeys("bc", failed)
+    (entry,) = down(SHOP, histories=histories, attributes=attributes)["a"]
+    assert (entry["why"], entry["next"]) == (
+        "web has failed on b and c",
+        "pcsx resource cleanup web",
+    )
+
+
+def test_dependent_is_blamed_on_the_resource_that_it_needs():
+    beside = '<rsc_colocation id="c" rsc="web" with-rsc="vip" score="INFINITY"/>'
+    entries = down(primitive("web") + primitive("vip"), constraints=beside + ban("vip", "b c"))["a"]
+    assert {entry["next"] for entry in entries} == {"pcsx why vip"}

@@ -1,0 +1,206 @@
+"""Grades the fencing of each node, by the fencer's own rule and all results that members report.
+
+A node is fenced by one other member, which needs every device of one level. The DC tries each
+member in turn, so the strongest member and level count.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator
+from datetime import UTC, datetime
+from typing import Any, Final
+
+from pcsx.cib.fencing import Device
+from pcsx.daemon.fencing.fencer import NO_POWER
+from pcsx.daemon.fencing.known_devices import KnownDevices
+from pcsx.daemon.fencing.power_watch import cuts_power
+from pcsx.daemon.member import fence_evidence as results
+from pcsx.daemon.member.answers import device_faults
+from pcsx.daemon.state.cluster_state import ClusterState
+from pcsx.daemon.state.ledger import Fencing
+from pcsx.daemon.state.reserve_reports import FENCE_EVIDENCE, report_of
+from pcsx.daemon.state.takeover_wait import watchdog_wait_ms
+from pcsx.pe.reserve.assessment import CHECKED, Assessment, Grade, strongest, weakest
+
+NO_DEVICE: Final = Assessment(
+    Grade.FAILS, "no other node has a fence device for it", "pcsx stonith config"
+)
+
+
+class FenceReadiness:
+    """The fencing of the node *target* by the other online *members*.
+
+    *failed_devices* could not be started on any node.
+    """
+
+    def __init__(
+        self,
+        cluster_state: ClusterState,
+        known: KnownDevices,
+        target: int,
+        members: Collection[int],
+        failed_devices: Collection[str],
+    ) -> None:
+        self._cluster_state, self._known, self._target = cluster_state, known, target
+        self._name = name = cluster_state.name_of(target)
+        self._executors = [id for id in members if id != target]
+        self._failed_devices = failed_devices
+        self.faulty_devices = {
+            fault["device"]: fault["fault"]
+            for fault in device_faults(cluster_state)
+            if fault["node"] == name
+        }
+        reports = {id: report_of(cluster_state, id, FENCE_EVIDENCE) or {} for id in members}
+        about = {id: report[name] for id, report in reports.items() if name in report}
+        self._moved_s: int = max((report["moved_s"] for report in about.values()), default=0)
+        basis = results.fencing_basis(known, name) if about else ""
+        self._reports: dict[int, dict[str, Any]] = {
+            id: report for id, report in about.items() if report["basis"] == basis and id != target
+        }
+        levels = known.devices.levels_for(name)
+        self._levels = levels or tuple((id,) for id in known.somebodys(name))
+        node, wanted_ms = (
+            cluster_state.node_table.nodes.get(target),
+            known.devices.watchdog_ms(name),
+        )
+        self._has_watchdog = watchdog_wait_ms(node, wanted_ms=wanted_ms, keep_ms=0) is not None
+
+    @property
+    def ways(self) -> list[list[str]]:
+        """Return the levels that a member is configured to use. A watchdog needs no device."""
+        usable = [
+            list(level)
+            for level in self._levels
+            if any(
+                not any(self._misconfiguration(id, executor) for id in level)
+                for executor in self._executors
+            )
+        ]
+        return [*usable, []] if self._has_watchdog else usable
+
+    def assess(self) -> Assessment:
+        """Return the answer for the target."""
+        attempts = [
+            weakest(self._assess_device(id, executor) for id in level)
+            for level in self._levels
+            for executor in self._executors
+        ]
+        # Among attempts that fail, one that was really tried has the more useful reason.
+        attempts.sort(key=lambda attempt: attempt.next == NO_DEVICE.next)
+        checked = CHECKED if self._has_watchdog else strongest(attempts or [NO_DEVICE])
+        if checked.grade is Grade.FAILS:
+            return checked
+        if self._known.devices.is_unmatched(self._name):
+            return Assessment(Grade.EXCUSED, "the patterns of fencing levels are not matched yet")
+        last = max(self._real_fencings(), key=lambda case: case.case, default=None)
+        if last is not None and last.verdict == "failed":
+            checked = weakest((checked, self._assess_failure(last)))
+        is_done = last is not None and last.verdict == "done"
+        if self._moved_s > (last.began_s if last and is_done else 0) and not self._has_watchdog:
+            return weakest((checked, self._assess_move()))
+        if last and is_done and checked.grade <= Grade.UNCHECKABLE and self._is_unchanged(last):
+            return Assessment(Grade.TESTED, tested_s=last.ended_s)
+        return checked
+
+    def _misconfiguration(self, id: str, executor: int) -> str:
+        """Return why the fencer of *executor* would not call the device *id*, or ""."""
+        known, node = self._known, self._cluster_state.name_of(executor)
+        if (device := known.devices.get(id)) is None:
+            return "is disabled or does not exist"
+        if known.reaches(device, self._name, None, node="") is False:
+            return f"is not configured for {self._name}"
+        if known.reaches(device, self._name, None, node=node) is False:
+            return f"is banned from {node}"
+        unusable = known.unusable_for(device, self._name)
+        return f"cannot be used ({unusable.why})" if unusable else ""
+
+    def _assess_device(self, id: str, executor: int) -> Assessment:
+        subject, test = f"the fence device {id}", f"pcsx stonith test {id}"
+        device = self._known.devices.get(id)
+        if (why := self._misconfiguration(id, executor)) or device is None:
+            return Assessment(Grade.FAILS, f"{subject} {why}", NO_DEVICE.next)
+        if why := self._failure(id, executor):
+            return Assessment(Grade.FAILS, f"{subject} {why}", test)
+        if id in self._failed_devices or id in self.faulty_devices:
+            return Assessment(Grade.FAILS, f"{subject} does not work", test)
+        answers = {member: self._result(id, member)[0] for member in self._executors}
+        # Only one member asks in the background. The passed tests of the others may be months old.
+        if results.MISSED in answers.values():
+            return Assessment(Grade.EXCUSED, f"{subject} did not answer the last query", test)
+        if answers[executor] in (results.PASSED, results.ON):
+            return CHECKED
+        # A member that has not asked must not hide the failure of one that has.
+        if why := next(filter(None, (self._failure(id, other) for other in self._executors)), ""):
+            return Assessment(Grade.SUSPECT, f"{subject} {why}", test)
+        if self._is_monitor_enough(device, executor, answers[executor]):
+            return CHECKED
+        return Assessment(Grade.UNCHECKABLE, f"{subject} has not reported {self._name} yet", test)
+
+    def _result(self, id: str, executor: int) -> tuple[str, int, str]:
+        result, at_s, reason = (
+            self._reports.get(executor, {}).get("devices", {}).get(id, ("", 0, ""))
+        )
+        return result, at_s, reason
+
+    def _failure(self, id: str, executor: int) -> str:
+        """Return how the device *id* failed when *executor* last asked it, or ""."""
+        result, _, reason = self._result(id, executor)
+        node = self._cluster_state.name_of(executor)
+        return {
+            results.FAILED: f"failed its test from {node} ({reason or 'no answer'})",
+            results.OFF: f"reports the running node {self._name} as off",
+            results.UNLISTED: f"did not list {self._name} when {node} asked it",
+        }.get(result, "")
+
+    def _is_monitor_enough(self, device: Device, executor: int, result: str) -> bool:
+        """Return whether *device* cannot report power, and has passed all other checks."""
+        if device.is_sbd:
+            return True  # the target's reader reports its disks, or the device is unusable
+        known, metadata = self._known, self._known.metadata_of(device.id)
+        if metadata is None or cuts_power(device, metadata, self._name):
+            return False
+        is_listed = result == results.LISTED or known.reaches(device, self._name, None, node="")
+        newest = self._cluster_state.node_table.nodes[executor].history.newest(device.id)
+        is_running = newest is not None and newest.task != "stop" and not newest.rc
+        return bool(is_listed) and is_running
+
+    def _real_fencings(self) -> Iterator[Fencing]:
+        """Yield the target's failed cases, and those in which a device has switched it off."""
+        for case in self._cluster_state.ledger.fencings.values():
+            if case.target != self._target or case.action == "on":
+                continue
+            # An administrator's confirmation, or a node without power, proves nothing of a device.
+            is_device = tuple(case.device.split(",")) in self._levels or case.device == "watchdog"
+            is_switched = case.verdict == "done" and is_device and case.reason != NO_POWER
+            if is_switched or case.verdict == "failed":
+                yield case
+
+    def _is_unchanged(self, case: Fencing) -> bool:
+        return any(report["since_s"] <= case.began_s for report in self._reports.values())
+
+    def _has_passed_test_since(self, moment_s: int) -> bool:
+        return any(
+            result == results.PASSED and at_s >= moment_s
+            for report in self._reports.values()
+            for result, at_s, _ in report["devices"].values()
+        )
+
+    def _assess_failure(self, case: Fencing) -> Assessment:
+        """Return what the failed *case* says now. A status query does not show that *off* works."""
+        reports = self._reports.values()
+        if any(report["is_changed"] and report["since_s"] >= case.ended_s for report in reports):
+            return CHECKED
+        day = datetime.fromtimestamp(case.ended_s, UTC).date()
+        why = f"its last fencing failed on {day} ({case.reason.removesuffix('.')})"
+        # A BMC that lost power together with its node is the usual cause, and returns with it.
+        has_restarted = case.lost and self._cluster_state.newest_boot(self._target) > case.boot
+        if has_restarted or self._has_passed_test_since(case.ended_s + 1):
+            return Assessment(Grade.EXCUSED, why, f"pcsx stonith fence {self._name}")
+        return Assessment(Grade.FAILS, why, "pcsx stonith test")
+
+    def _assess_move(self) -> Assessment:
+        """Doubt the device: it may still control the machine of which the target is a copy."""
+        why = f"{self._name} has a new address, so its fence device may control another machine"
+        if self._has_passed_test_since(self._moved_s):
+            return Assessment(Grade.EXCUSED, why, f"pcsx stonith fence {self._name}")
+        return Assessment(Grade.SUSPECT, why, "pcsx stonith test")

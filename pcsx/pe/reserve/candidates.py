@@ -1,0 +1,45 @@
+"""The nodes on which the configuration lets each resource run.
+
+Standby and failures do not count, because they pass. The forecast and each node's checks both use
+this, so that they agree on which node must have checked which service.
+"""
+
+from __future__ import annotations
+
+from datetime import datetime
+
+from pcsx.cib.document import Cib
+from pcsx.pe.assign.initial_scores import apply_location
+from pcsx.pe.dependencies import reached, relations
+from pcsx.pe.model import Node, Primitive
+from pcsx.pe.read.working_set import read_constraints, working_set
+from pcsx.pe.whatif import without_histories
+
+
+class Candidates:
+    """The resources of *cib* with their locations applied, as if none had run yet."""
+
+    def __init__(self, cib: Cib, wall: datetime) -> None:
+        self.work = work = working_set(without_histories(cib), wall)
+        read_constraints(work)
+        for location in reversed(work.locations):
+            apply_location(location, location.rsc)
+        self._before, self._beside = relations(work)
+        self.primitives: dict[str, Primitive] = {}
+        """The first instance of each primitive, by its configured id."""
+        for top in work.resources:
+            for primitive in top.primitives():
+                self.primitives.setdefault(primitive.base_id, primitive)
+
+    def allowed_nodes(self, primitive: Primitive) -> list[Node]:
+        """Return the nodes that allow *primitive* and all that must run beside it."""
+        together = (primitive, *reached(primitive, self._beside))
+        return [
+            node
+            for node in self.work.nodes
+            if all(partner.allowed.get(node, -1) >= 0 for partner in together)
+        ]
+
+    def prerequisites(self, primitive: Primitive) -> list[Primitive]:
+        """Return the resources that start before *primitive*."""
+        return reached(primitive, self._before)

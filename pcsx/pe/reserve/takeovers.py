@@ -1,0 +1,133 @@
+"""Grades each service on each node that would take it over, from the forecast and the checks."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any, Final, NamedTuple
+
+from pcsx.pe.reserve.assessment import CHECKED, Assessment, Grade, strongest, weakest
+from pcsx.pe.reserve.readiness import (
+    EXCUSED,
+    FAILED,
+    FATAL,
+    FAULTS,
+    INVALID,
+    LATE,
+    RISKS,
+    UNCHECKED,
+    Remark,
+)
+
+Json = Mapping[str, Any]
+
+_CHECK_AGAIN: Final = "pcsx cluster check"
+
+
+class ServiceRow(NamedTuple):
+    """A *service* that runs *on* some nodes (as the primary, if it has one), and its standbys."""
+
+    service: str
+    on: Sequence[str]
+    standbys: dict[str, Assessment]
+
+
+class TakeoverTable:
+    """The table for the daemon's *facts*. *remarks* are the nodes' results, joined."""
+
+    def __init__(self, facts: Json, remarks: Sequence[Remark]) -> None:
+        self._facts, self._forecast = facts, facts["forecast"] or {}
+        self._reports: Json = facts["readiness"]
+        self._validated = {node: {*report["validated"]} for node, report in self._reports.items()}
+        self._remarks: dict[tuple[str, str], dict[str, str]] = {}
+        """The reason of each kind, by resource and node."""
+        for remark in remarks:
+            for node in remark.nodes:
+                self._remarks.setdefault((remark.resource, node), {})[remark.kind] = remark.why
+        self._dead_links = {
+            (service, node): check for service, node, check in self._forecast.get("dead_links", ())
+        }
+        self._members: Json = self._forecast.get("members", {})
+        self._successors: Json = self._forecast.get("successors", {})
+        self._health: Json = facts.get("health", {})
+        self.rows = [
+            ServiceRow(
+                service, alike["on"], {n: self._assess(service, n) for n in alike["standbys"]}
+            )
+            for alike in self._forecast.get("takeovers", ())
+            for service in alike["services"]
+        ]
+
+    def outlook(self, row: ServiceRow, lost: str) -> Assessment:
+        """Return how certain it is that the service of *row* runs again without its node *lost*.
+
+        If a start fails, the scheduler tries the next standby, so the strongest one counts. But it
+        promotes the instance with the best score, whatever that instance's agent reports.
+        """
+        if successor := self._successors.get(row.service, {}).get(lost):
+            own = weakest(self._health_of(row.service, lost, is_primary=True))
+            return weakest((row.standbys.get(successor, CHECKED), own))
+        return strongest(row.standbys.values()) if len(row.on) == 1 and row.standbys else CHECKED
+
+    def _assess(self, service: str, node: str) -> Assessment:
+        members = self._members.get(service, (service,))
+        if check := self._dead_links.get((service, node)):
+            why = f"the health check {check} fails on {node}"
+            return Assessment(Grade.FAILS, why, f"pcsx resource check run {service}")
+        if not members:
+            return Assessment(Grade.UNCHECKABLE, f"{service} is a bundle, which is not checked")
+        assessments = [self._assess_primitive(id, node) for id in members]
+        if service in self._successors:
+            assessments += self._health_of(service, node, is_primary=False)
+        return weakest(assessments) if len(assessments) > 1 else assessments[0]
+
+    def _health_of(self, service: str, node: str, *, is_primary: bool) -> Iterator[Assessment]:
+        """Yield the warnings of the agents of a promotable *service* on *node*."""
+        for id in self._members.get(service, (service,)):
+            severity, _, text = self._health.get(node, {}).get(id, "").partition(": ")
+            if severity:
+                is_certain = severity == "critical" and not is_primary
+                why = f"the agent of {id} on {node} reports a problem ({text})"
+                # No command: the agent's line is a problem of the status already.
+                yield Assessment(Grade.FAILS if is_certain else Grade.SUSPECT, why)
+
+    def _assess_primitive(self, id: str, node: str) -> Assessment:
+        report = self._reports.get(node)
+        if report is None or node not in self._facts["checked"]:
+            is_member = any(n["name"] == node and not n["remote"] for n in self._facts["nodes"])
+            why = "services are not checked on remote nodes"
+            return Assessment(Grade.UNCHECKABLE, f"{node} has not reported" if is_member else why)
+        if fault := report.get("fault"):
+            return Assessment(Grade.SUSPECT, f"the checks on {node} did not finish ({fault})")
+        reasons, severity = self._remarks.get((id, node), {}), report.get("severities", {}).get(id)
+        if reasons or severity:
+            assessment = _assess_remarks(id, node, reasons, severity)
+            # A real run answers what could not be checked, but it never cancels a failed check.
+            is_open = assessment.grade is Grade.UNCHECKABLE and RISKS not in reasons
+            if not is_open and reasons.keys() != {INVALID}:
+                return assessment
+        elif id not in self._validated[node]:
+            assessment = Assessment(Grade.UNCHECKABLE, f"{id} has not been checked on {node}")
+        elif not report.get("edition"):
+            why = f"{node} runs release 0.3, which has fewer checks"
+            assessment = Assessment(Grade.UNCHECKABLE, why)
+        else:
+            assessment = CHECKED
+        tested_s = report.get("tested", {}).get(id)
+        return Assessment(Grade.TESTED, tested_s=tested_s) if tested_s else assessment
+
+
+def _assess_remarks(id: str, node: str, reasons: Mapping[str, str], severity: str) -> Assessment:
+    """Return the weakest result of *id* on *node*. A long report has severities without reasons."""
+    unlisted = "too many checks fail there to list them"
+    if FAULTS in reasons or (severity in (FAILED, FATAL) and INVALID not in reasons):
+        why = f"{id} cannot start on {node} ({reasons.get(FAULTS, unlisted)})"
+        return Assessment(Grade.FAILS, why, _CHECK_AGAIN)
+    if severity == LATE:
+        grade, kind = Grade.SUSPECT, LATE
+    elif INVALID in reasons:
+        grade, kind = Grade.EXCUSED, INVALID
+    elif severity == EXCUSED:
+        grade, kind = Grade.EXCUSED, UNCHECKED
+    else:
+        grade, kind = Grade.UNCHECKABLE, UNCHECKED if UNCHECKED in reasons else RISKS
+    return Assessment(grade, f"{id} is unverified on {node} ({reasons.get(kind, unlisted)})")

@@ -1,0 +1,129 @@
+"""Failover readiness follows the fencer's own rule, and every result of a fence device."""
+
+from __future__ import annotations
+
+import pytest
+from lxml import etree
+
+from pcsx.daemon.member.reserve_facts import without_details
+from pcsx.pe.reserve.verdict import reserve_of
+from pcsx.protocol import Fence
+from tests.sim.planning import WEB, Planning, started, texts
+
+
+def device(id: str, hosts: str, meta: str = "") -> str:
+    return (
+        f'<primitive id="{id}" class="stonith" type="fence_pcsx_demo">'
+        f'<instance_attributes id="{id}-p"><nvpair id="{id}-h" name="pcmk_host_list" '
+        f'value="{hosts}"/></instance_attributes>{meta}</primitive>'
+    )
+
+
+def ban(id: str, node: str) -> str:
+    return f'<rsc_location id="no-{id}-{node}" rsc="{id}" node="{node}" score="-INFINITY"/>'
+
+
+DISABLED = (
+    '<meta_attributes id="m"><nvpair id="r" name="target-role" value="Stopped"/></meta_attributes>'
+)
+ALL = device("power", "n1 n2 n3")
+
+
+def answers(made: Planning) -> list[str]:
+    return [row["answer"] for row in made.reserve()["fencing"]]
+
+
+def fence(made: Planning, name: str) -> None:
+    call = made.ask(1, Fence(name, "reboot"))
+    made.until(lambda: call.done, 90_000)
+    made.run(5000)
+
+
+def change_device(made: Planning) -> None:
+    def add_parameter(tree) -> None:
+        etree.SubElement(tree.find(".//*[@id='power-p']"), "nvpair", id="x", name="x", value="1")
+
+    made.commit(1, add_parameter)
+
+
+@pytest.mark.parametrize(
+    ("devices", "constraints", "level", "why"),
+    [
+        (device("a", "n2"), "", "a", "a is not configured for n3"),
+        (device("a", "n3", DISABLED), "", "a", "a is disabled"),
+        (device("a", "n3") + device("b", "n3"), ban("a", "n1") + ban("b", "n2"), "a,b", "banned"),
+    ],
+)
+def test_level_that_no_member_can_use_fails(devices, constraints, level, why):
+    made = started(resources=WEB + ALL + devices, constraints=constraints)
+    made.reserve()
+
+    def add_level(tree) -> None:
+        topology = etree.SubElement(tree.find("configuration"), "fencing-topology")
+        etree.SubElement(topology, "fencing-level", id="l", target="n3", index="1", devices=level)
+
+    made.commit(1, add_level)
+    made.run(200)
+    reserve = made.reserve()
+    (text,) = texts(reserve)
+    assert reserve["text"] == "n3 must not fail" and why in text
+
+
+def test_stonith_test_counts_at_once():
+    made = started(2, WEB + ALL)
+    assert answers(made) == ["unverified"] * 2 and made.reserve()["state"] == "whole"
+    made.switch.dead.add(1)
+    made.test_fencing()
+    assert answers(made) == ["will-fail", "checked"]
+    assert "failed its test from n2 (power switch does not answer)" in texts(made.reserve())[0]
+    assert "switch" not in str(reserve_of(without_details(made.facts(1), set())))
+    made.switch.dead.clear()
+    made.test_fencing()
+    assert made.reserve()["text"] == "tolerates 1 node failure (checked)"
+    change_device(made)
+    assert answers(made) == ["unverified"] * 2
+    made.switch.habits[""] = "off"
+    made.test_fencing()
+    assert answers(made) == ["will-fail"] * 2
+
+
+def test_member_that_has_not_asked_hides_no_failure():
+    made = started(resources=WEB + ALL)
+    made.reserve()
+    made.switch.dead.add(3)
+    made.test_fencing(1)
+    reserve = made.reserve()
+    assert reserve["state"] == "lost" and reserve["nodes"][2]["survives"] is None
+
+
+def test_real_fencing_counts_until_the_device_changes():
+    made = started(resources=WEB + ALL)
+    made.reserve()
+    made.test_fencing()
+    made.faults = type(made.faults)(fence_fails=1.0)
+    fence(made, "n3")
+    assert answers(made) == ["checked", "checked", "will-fail"]
+    made.test_fencing()
+    assert answers(made)[2] == "unverified"
+    made.faults = type(made.faults)()
+    fence(made, "n3")
+    assert answers(made)[2] == "tested" and made.reserve()["fencing"][2]["tested_at"]
+    change_device(made)
+    assert answers(made)[2] == "unverified"
+
+
+def test_device_is_in_doubt_after_its_node_has_moved():
+    made = started(resources=WEB + ALL)
+    made.reserve()
+    made.test_fencing()
+    fence(made, "n3")
+    made.power_off(3)
+    made.readdress(made.machines[3])
+    made.run(15_000)
+    made.until(lambda: len(made.members()) == 3 and made.at_rest(), 60_000, 500)
+    reserve = made.reserve()
+    assert reserve["state"] == "lost" and "n3 has a new address" in texts(reserve)[0]
+    made.test_fencing()
+    assert answers(made)[2] == "unverified" and not made.reserve()["problems"]
+    fence(made, "n3")
+    assert answers(made)[2] == "tested"
