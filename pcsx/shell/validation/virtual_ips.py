@@ -24,8 +24,8 @@ from pcsx.errors import Finding, NotAuthorised, PcsxError, Severity
 
 if TYPE_CHECKING:
     from pcsx.cib.document import Cib
+    from pcsx.pe.reserve.machine.facts import MachineFacts
     from pcsx.shell.core.context import CommandContext
-    from pcsx.shell.crm.recipes.facts import MachineFacts
 
 
 def check_virtual_ips(run: CommandContext, old: Cib, new: Cib) -> list[Finding]:

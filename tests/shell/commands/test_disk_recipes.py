@@ -9,8 +9,8 @@ import pytest
 
 from pcsx.cib.document import Cib
 from pcsx.errors import Refused, Severity
+from pcsx.pe.reserve.machine.facts import MachineFacts
 from pcsx.shell.crm.recipes.catalog import RECIPES
-from pcsx.shell.crm.recipes.facts import MachineFacts
 from tests.shell.commands.test_recipes import ADDRESSES, DEBIAN, surveyed
 
 NFS = "nfs ip=192.0.2.82 device=/dev/sdb directory=/srv/files"

@@ -6,8 +6,8 @@ from fnmatch import fnmatch
 
 import pytest
 
+from pcsx.pe.reserve.machine.facts import MachineFacts
 from pcsx.shell.crm.recipes.catalog import RECIPES
-from pcsx.shell.crm.recipes.facts import MachineFacts
 from pcsx.shell.crm.recipes.survey import NodeSurvey
 
 PROVIDER = "/usr/lib/galera/libgalera_smm.so"

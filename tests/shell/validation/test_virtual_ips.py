@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from pcsx.errors import Failed, NotAuthorised
-from pcsx.shell.crm.recipes.facts import MachineFacts
+from pcsx.pe.reserve.machine.facts import MachineFacts
 from tests.shell.validation.support import LiveShell, live
 from tests.shell.validation.test_every_way_in import IP, store
 

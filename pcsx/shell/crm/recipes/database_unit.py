@@ -7,9 +7,9 @@ from collections.abc import Iterator
 from posixpath import basename, join
 from typing import Final, NamedTuple
 
-from pcsx.shell.crm.recipes import needs
-from pcsx.shell.crm.recipes.facts import MachineFacts
-from pcsx.shell.crm.recipes.needs import Unmet
+from pcsx.pe.reserve.machine import needs
+from pcsx.pe.reserve.machine.facts import MachineFacts
+from pcsx.pe.reserve.machine.needs import Unmet
 
 _DEBIAN_POSTGRESQL: Final = re.compile(r"postgresql@([\d.]+)-(.+)")
 """The unit of one of Debian's PostgreSQL servers, with its version and its name."""

@@ -8,9 +8,10 @@ from typing import Final, NamedTuple
 from xml.etree import ElementTree
 
 from pcsx.errors import Finding, Refused
-from pcsx.shell.crm.recipes import database_unit, needs
-from pcsx.shell.crm.recipes.facts import MachineFacts
-from pcsx.shell.crm.recipes.needs import Unmet
+from pcsx.pe.reserve.machine import needs
+from pcsx.pe.reserve.machine.facts import MachineFacts
+from pcsx.pe.reserve.machine.needs import Unmet
+from pcsx.shell.crm.recipes import database_unit
 from pcsx.shell.crm.recipes.recipe import Recipe, Values, service_values
 
 _VALUES: Final = """resource: the name of DRBD's resource

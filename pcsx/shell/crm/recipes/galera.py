@@ -6,10 +6,10 @@ import posixpath
 from collections.abc import Iterator, Sequence
 from typing import Final
 
+from pcsx.pe.reserve.machine import needs
+from pcsx.pe.reserve.machine.facts import DEBIAN, MachineFacts
+from pcsx.pe.reserve.machine.needs import Unmet
 from pcsx.pe.reserve.wording import listed
-from pcsx.shell.crm.recipes import needs
-from pcsx.shell.crm.recipes.facts import DEBIAN, MachineFacts
-from pcsx.shell.crm.recipes.needs import Unmet
 from pcsx.shell.crm.recipes.recipe import Recipe, Values, nodes_in, service_values
 
 _VALUES: Final = """nodes: the names of the nodes, with a comma between; the last one founds it

@@ -6,9 +6,9 @@ import re
 from collections.abc import Iterator
 from typing import Final
 
-from pcsx.shell.crm.recipes import needs
-from pcsx.shell.crm.recipes.facts import MachineFacts
-from pcsx.shell.crm.recipes.needs import Unmet
+from pcsx.pe.reserve.machine import needs
+from pcsx.pe.reserve.machine.facts import MachineFacts
+from pcsx.pe.reserve.machine.needs import Unmet
 from pcsx.shell.crm.recipes.recipe import Recipe, Values, service_values
 
 _CONFIG: Final = "/etc/haproxy/haproxy.cfg"

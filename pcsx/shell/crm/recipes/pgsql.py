@@ -7,9 +7,9 @@ import re
 from collections.abc import Iterator
 from typing import Final
 
-from pcsx.shell.crm.recipes import needs
-from pcsx.shell.crm.recipes.facts import DEBIAN, MachineFacts
-from pcsx.shell.crm.recipes.needs import Unmet
+from pcsx.pe.reserve.machine import needs
+from pcsx.pe.reserve.machine.facts import DEBIAN, MachineFacts
+from pcsx.pe.reserve.machine.needs import Unmet
 from pcsx.shell.crm.recipes.recipe import Recipe, Values, service_values
 
 _DATA: Final = "/var/lib/pgsql/data"

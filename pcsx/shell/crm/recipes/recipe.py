@@ -13,8 +13,8 @@ from typing import Final
 from pcsx.cib.document import Cib
 from pcsx.errors import Finding, Refused, did_you_mean
 from pcsx.lean import dataclass
-from pcsx.shell.crm.recipes.facts import MachineFacts
-from pcsx.shell.crm.recipes.needs import Unmet
+from pcsx.pe.reserve.machine.facts import MachineFacts
+from pcsx.pe.reserve.machine.needs import Unmet
 
 Values = Mapping[str, str]
 

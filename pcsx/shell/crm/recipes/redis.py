@@ -11,9 +11,9 @@ from typing import Final
 
 from pcsx.cib.document import Cib
 from pcsx.cib.edit.properties import properties
-from pcsx.shell.crm.recipes import needs
-from pcsx.shell.crm.recipes.facts import DEBIAN, MachineFacts
-from pcsx.shell.crm.recipes.needs import Unmet
+from pcsx.pe.reserve.machine import needs
+from pcsx.pe.reserve.machine.facts import DEBIAN, MachineFacts
+from pcsx.pe.reserve.machine.needs import Unmet
 from pcsx.shell.crm.recipes.recipe import Recipe, Values, nodes_in, service_values
 
 _VALUES: Final = """ip: the address of the primary

@@ -13,12 +13,12 @@ from typing import Any, Final, TypeVar
 
 from pcsx.client import Client
 from pcsx.errors import Failed, Finding, PcsxError, Refused
+from pcsx.pe.reserve.machine import needs
+from pcsx.pe.reserve.machine.facts import MachineFacts
+from pcsx.pe.reserve.machine.needs import Unmet
 from pcsx.pe.reserve.wording import listed
 from pcsx.protocol import RunAgent
 from pcsx.shell.agent_runs import run_without_daemon
-from pcsx.shell.crm.recipes import needs
-from pcsx.shell.crm.recipes.facts import MachineFacts
-from pcsx.shell.crm.recipes.needs import Unmet
 from pcsx.shell.crm.recipes.recipe import Recipe, Values, nodes_in
 
 _AGENT: Final = "ocf:pcsx:facts"

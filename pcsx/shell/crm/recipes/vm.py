@@ -8,9 +8,9 @@ import shlex
 from collections.abc import Iterator
 from typing import Final
 
-from pcsx.shell.crm.recipes import needs
-from pcsx.shell.crm.recipes.facts import MachineFacts
-from pcsx.shell.crm.recipes.needs import Unmet
+from pcsx.pe.reserve.machine import needs
+from pcsx.pe.reserve.machine.facts import MachineFacts
+from pcsx.pe.reserve.machine.needs import Unmet
 from pcsx.shell.crm.recipes.recipe import Recipe, Values, service_values
 
 _VALUES: Final = """config: the XML file of the machine, the same on every node

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator
 from pathlib import PurePosixPath
 from typing import Final, NamedTuple
 
-from pcsx.shell.crm.recipes.facts import DEBIAN, RED_HAT, SUSE, MachineFacts
+from pcsx.pe.reserve.machine.facts import DEBIAN, RED_HAT, SUSE, MachineFacts
 
 _INSTALL: Final = {DEBIAN: "apt install", RED_HAT: "dnf install", SUSE: "zypper install"}
 
