@@ -50,8 +50,11 @@ def build(work: WorkingSet, waits: Callable[[Action], bool] | None = None) -> Tr
         every = [(action, inputs[action.id]) for action, _ in entered]
         entered = _closed(every)
         stuck = tuple(dict.fromkeys(_stuck(entered if waits else every, entered)))
+    steps = _steps(work, entered)
+    for turn_s in work.turns:  # otherwise a rule would take effect only at the regular recheck
+        work.recheck_by(turn_s)
     return Transition(
-        actions=_steps(work, entered),
+        actions=steps,
         cluster_delay_ms=work.options.cluster_delay_ms,
         fencing_timeout_ms=work.options.fencing_timeout_ms,
         batch_limit=work.options.batch_limit,
