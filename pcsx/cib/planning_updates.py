@@ -108,6 +108,8 @@ class Draft:
         self._states: dict[str, etree._Element] = {}
         self._histories: dict[str, dict[str, etree._Element]] = {}
         self._changed: set[str] | None = None
+        self._root_names: set[str] = set()
+        """The attributes of the root that the last `StateRoot` has set."""
 
     def take(self, part: Part) -> None:
         """Apply one part to the CIB."""
@@ -126,8 +128,11 @@ class Draft:
     def _set_root(self, root: StateRoot) -> None:
         assert self._tree is not None
         nodes = root.nodes
-        for name, value in root.attributes:
-            self._tree.set(name.replace("_", "-"), value)
+        attributes = {name.replace("_", "-"): value for name, value in root.attributes}
+        for name in self._root_names - attributes.keys():
+            self._tree.attrib.pop(name, "")
+        self._tree.attrib.update(list(attributes.items()))
+        self._root_names = set(attributes)
         for id in nodes:
             if id not in self._states:
                 self._states[id] = etree.Element("node_state", id=id)

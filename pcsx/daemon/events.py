@@ -121,6 +121,8 @@ class Planned:
     failure: str = ""
     read: bytes = b""
     decided: bytes = b""
+    unmanaged: frozenset[str] = frozenset()
+    """The scopes that the plan leaves alone (`pe/reprobe_scopes.py`)."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -31,9 +31,11 @@ from pcsx.lean import dataclass
 from pcsx.pe.components import Cells, Member, join_related, named_by, speaking, tops_of
 from pcsx.pe.local_features import uses_only_local_features
 from pcsx.pe.model import Node, WorkingSet
-from pcsx.pe.read.working_set import read
+from pcsx.pe.read.working_set import read, working_set
 from pcsx.pe.reasons import Reason
-from pcsx.pe.schedule import decide, schedule
+from pcsx.pe.reprobe_scopes import DUE
+from pcsx.pe.reprobes import unmanaged_scopes
+from pcsx.pe.schedule import decide
 from pcsx.pe.transition import Transition
 
 _COUNTS: Final = re.compile(r"(?:fail-count|last-failure)-(.+?)(?::[0-9]+)?#.+_[0-9]+")
@@ -85,6 +87,8 @@ class Replanner:
         self._memory: _Memory | None = None
         self.local = False
         """Whether the last run scheduled only part of the CIB."""
+        self.unmanaged: frozenset[str] = frozenset()
+        """The scopes that the last run left alone. What changes them also needs a full run."""
 
     def plan(
         self,
@@ -103,7 +107,9 @@ class Replanner:
         sheet, memory, self.local = self._sheet, self._memory, False
         self._sheet = self._memory = None  # also if an error occurs
         if busy:
-            return schedule(cib, wall, busy)
+            work = working_set(cib, wall)
+            self.unmanaged = unmanaged_scopes(work)
+            return decide(work, busy)
         if sheet is None or changed is None or upgraded(cib) is not cib:
             return self._plan_all(cib, wall, _read_sheet(cib))
         new, touched = _next_sheet(sheet, cib, changed)
@@ -119,6 +125,7 @@ class Replanner:
 
     def _plan_all(self, cib: Cib, wall: datetime, sheet: _Sheet | None) -> Transition:
         work = read(sheet.document if sheet else Document(upgraded(cib)), wall)
+        self.unmanaged = unmanaged_scopes(work)
         transition = decide(work)
         if sheet is not None:
             self._sheet = sheet
@@ -363,6 +370,7 @@ def _has_parts(work: WorkingSet, sheet: _Sheet) -> bool:
     return (
         uses_only_local_features(sheet.cib, work.options)
         and not work.turns
+        and DUE not in sheet.document.attributes
         and not work.unfencing_in_use
         and not any(node.is_pcmk_remote for node in work.nodes)
         and not any(action.rsc is None and action.node is not None for action in work.actions)

@@ -7,7 +7,7 @@ from datetime import datetime
 from typing import Final
 
 from pcsx.cib.document import Cib
-from pcsx.pe import graph
+from pcsx.pe import graph, reprobes
 from pcsx.pe.actions import changes, fencing_orders, probes, remote
 from pcsx.pe.actions.collective import create_actions
 from pcsx.pe.assign import bundle, clone, group, primitive
@@ -53,6 +53,7 @@ def _decide(work: WorkingSet, busy: Collection[tuple[str, str]]) -> Transition:
         colocation.imply(work, rsc)
         internal.order_internally(work, rsc)
     changes.check_changes(work)
+    targets = reprobes.due_reprobes(work)
     assign_all(work)
     changes.check_deferred(work)
     probes.create_probes(work)
@@ -62,4 +63,9 @@ def _decide(work: WorkingSet, busy: Collection[tuple[str, str]]) -> Transition:
     remote.order_remote_actions(work)
     fencing_orders.fence_and_shut_down(work)
     apply.apply_orderings(work)
-    return unprobed_first(work, graph.build(work, held_back(work, busy) if busy else None))
+    waiting = (*busy, *reprobes.as_busy(targets))
+    transition = graph.build(work, held_back(work, waiting) if waiting else None)
+    # A resource with a running operation is probed after it, in a later transition.
+    running = {name for name, _ in busy}
+    ready = [target for target in targets if reprobes.history_name(target.rsc) not in running]
+    return reprobes.with_reprobes(work, unprobed_first(work, transition), ready)

@@ -35,7 +35,9 @@ from pcsx.daemon.ports.dialogue import Me
 from pcsx.daemon.state.ledger import Ledger
 from pcsx.errors import PcsxError
 from pcsx.group_wire import pack_reply, read_reply
-from pcsx.pe.schedule import schedule
+from pcsx.pe.read.working_set import working_set
+from pcsx.pe.reprobes import unmanaged_scopes
+from pcsx.pe.schedule import decide
 from pcsx.pe.state import state_of
 from pcsx.pe.trial import try_plan
 from pcsx.protocol import HEADER, GroupSend
@@ -932,12 +934,12 @@ def planned_of(
     job: int, cib: Cib, wall: datetime, busy: tuple[tuple[str, str], ...] = ()
 ) -> events.Planned:
     """Return what a worker answers."""
-    transition = schedule(cib, wall, busy)
+    work = working_set(cib, wall)
+    unmanaged, transition = unmanaged_scopes(work), decide(work, busy)
     if not transition.actions:
-        return events.Planned(job, transition)
-    return events.Planned(
-        job, transition, read=packed(cib.packed()), decided=packed(transition.to_bytes())
-    )
+        return events.Planned(job, transition, unmanaged=unmanaged)
+    read, decided = packed(cib.packed()), packed(transition.to_bytes())
+    return events.Planned(job, transition, "", read, decided, unmanaged)
 
 
 def set_property(tree: etree._Element, name: str, value: str) -> None:

@@ -216,6 +216,7 @@ def test_a_daemon_stopped_again_before_it_has_probed_still_counts_its_services()
     stop_daemon(made, id)
     made.run(3000)
     assert shown(made, "db") == [f"n{id}"]
+    made.faults = Faults()  # or the fenced node is back before the probes on the others have ended
     maintain(made, "cluster", id, on=False)
     made.until(lambda: made.active("db") not in ([], [f"n{id}"]), 60_000)
     assert {name for _, name, _ in made.judge.fencings} == {f"n{id}"}

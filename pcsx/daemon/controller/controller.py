@@ -19,6 +19,7 @@ from pcsx.daemon.controller.live_migrations import find_moved, moving, targets_f
 from pcsx.daemon.controller.past_decisions import Decisions
 from pcsx.daemon.controller.post_notifications import post_notifications
 from pcsx.daemon.controller.repeated_transitions import Repeats
+from pcsx.daemon.controller.reprobes import Reprobes, has_reprobes
 from pcsx.daemon.controller.scheduler_faults import SchedulerFaults
 from pcsx.daemon.controller.slow_operations import (
     SLOW_MS,
@@ -61,6 +62,7 @@ from pcsx.daemon.state.open_orders import OpenOrder
 from pcsx.daemon.state.records import ActionOrder, OpRecord
 from pcsx.daemon.state.takeover_wait import Takeover
 from pcsx.pe import GraphAction, Transition, transition_lines
+from pcsx.pe.reprobe_scopes import NOT_RECORDED
 from pcsx.pe.run import Abort, ActionConfirmed, Fail, Perform, RunBegins, RunEffect, TransitionRun
 from pcsx.pe.run import RunEnded as RunOver
 from pcsx.pe.unknown import with_safe_orders
@@ -123,6 +125,7 @@ class Controller:
         self._fencing = FencingActions(cluster_state, lambda: self.run, self._postponed, self._slow)
         self._admissions = Admissions(cluster_state)
         self._repeats = Repeats()
+        self._reprobes = Reprobes(cluster_state)
         self.faults = SchedulerFaults(cluster_state)
         self._going: dict[int, tuple[int, int]] = {}
         """Released node -> the `do_shutdown` action that ends when it has left, and its boot."""
@@ -192,7 +195,8 @@ class Controller:
             # answered.
             self._rest()
             self._office = office
-        if self.waits.began_ms is None:
+        is_new_dc = self.waits.began_ms is None
+        if is_new_dc:
             self.waits.began_ms, self._dirty = now.ms, True
             effects += find_moved(self.cluster_state)
             effects.append(Note("controller", f"in charge, term {self.cluster_state.term}"))
@@ -206,6 +210,7 @@ class Controller:
             case Came(why, view):
                 self._view_changed |= view
                 self._repeats.clear()
+                self._reprobes.nodes_changed()
                 self._cases.members_changed(now)
                 if view:
                     self._slow.clear()
@@ -227,6 +232,8 @@ class Controller:
                 effects += self._planned(event, now)
             case Tick():
                 effects += self._tick(now)
+        if is_new_dc or isinstance(event, Stir | Came | Planned):
+            effects += self._reprobes.follow(now)
         effects += self._admissions.look(now, at_rest=self.at_rest)
         effects += self._let_go()
         effects += self._resume(now)
@@ -243,6 +250,7 @@ class Controller:
             return
         self.run, self._planning, self._dirty = None, False, False
         self._repeats.clear()
+        self._reprobes.clear()
         self.faults.clear()
         self._hold_ms, self._recheck_ms, self.at_rest = 0, None, False
         self.waits.end()
@@ -299,7 +307,8 @@ class Controller:
         self._slow.find(self.cluster_state, now)
         owed = self._send_owed_notifications(now)
         busy = tuple(dict.fromkeys((*self._slow.busy, *moving(self.cluster_state))))
-        return [*owed, PlanTransition(self._job, self.cluster_state.situation(), now.wall, busy)]
+        situation = self._reprobes.annotate(self.cluster_state.situation(), is_busy=bool(busy))
+        return [*owed, PlanTransition(self._job, situation, now.wall, busy)]
 
     def _planned(self, event: Planned, now: Now) -> list[ControllerEffect]:
         if event.job != self._job or not self._planning:
@@ -317,6 +326,9 @@ class Controller:
         if self._dirty and (self._view_changed or self._stale_plans < STALE_PLANS_MAX):
             self._stale_plans += 1
             return []
+        if not self._reprobes.accept(event.transition, event.unmanaged):
+            self._dirty, self._paced, self.at_rest = True, False, False
+            return [Note("controller", "resources are managed again, and are probed first")]
         self._stale_plans = 0
         transition = with_safe_orders(targets_first(event.transition, self.cluster_state))
         last = self.cluster_state.last_transition
@@ -326,6 +338,9 @@ class Controller:
             transition, now, self.cluster_state.options.recheck_interval_ms
         )
         self.run = TransitionRun(transition, moving=self._slow.moving)
+        self._reprobes.begin(transition, self.cluster_state.order_term, self.number)
+        if has_reprobes(transition):  # the actions that it leaves out follow in the next one
+            self._dirty, self._paced, self.at_rest = True, False, False
         repeated = self._repeats.text
         self._repeats.begun(transition, now)
         count = sum(1 for action in transition.actions if action.kind != "pseudo_event")
@@ -551,6 +566,7 @@ class Controller:
     def _op_came(self, node: int, record: OpRecord, now: Now) -> list[ControllerEffect]:
         if record.status == PENDING:
             return []
+        self._reprobes.finish(record.term, record.transition, record.action)
         if self._is_ours(record.term, record.transition, record.action):
             assert self.run is not None
             action = self.run.actions[record.action]
@@ -578,6 +594,9 @@ class Controller:
 
     def _answered(self, event: Answered, now: Now) -> list[ControllerEffect]:
         office = (event.term, event.transition)
+        if event.failure == NOT_RECORDED:
+            self._reprobes.finish(*office, event.action)
+            event = replace(event, failure="")
         if not self._is_ours(*office, event.action):
             was_slow = self._slow.answered(office, event.action)
             why = event.failure or "a slow operation has ended"

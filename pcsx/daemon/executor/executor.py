@@ -59,6 +59,7 @@ from pcsx.daemon.executor.port import (
     Notified,
     Obey,
     OperationReport,
+    ProbedAgain,
     Refuse,
     Resume,
     StopAll,
@@ -66,6 +67,7 @@ from pcsx.daemon.executor.port import (
 from pcsx.daemon.state.make_record import record_of
 from pcsx.daemon.state.records import STARTS, ActionOrder, OpRecord
 from pcsx.lean import dataclass
+from pcsx.pe.reprobe_scopes import PURPOSE, SEARCH
 from pcsx.pe.transition import MOVES
 from pcsx.ring.port import Note
 from pcsx.values import Now, Tick, count_of, parse_bool
@@ -84,6 +86,7 @@ __all__ = [
     "Notified",
     "Obey",
     "OperationReport",
+    "ProbedAgain",
     "Refuse",
     "Resume",
     "StopAll",
@@ -270,6 +273,11 @@ class Executor:
     def _ordered_now(self) -> Iterator[_Operation]:
         found = (each.running for each in self._resources.values())
         return (each for each in found if each is not None and each.recurring is None)
+
+    def recurring_keys(self, name: str) -> set[str]:
+        """Return the keys of the recurring operations that the resource *name* has here."""
+        resource = self._resources.get(name, _Resource())
+        return {recurring.order.key for recurring in resource.recurring.values()}
 
     def order_of(self, child: int) -> ActionOrder | None:
         """Return the order that *child* carries out, or None if it has ended."""
@@ -500,6 +508,8 @@ class Executor:
         known = self._started.get(order.resource)
         if known is None or order.task in _TELLING or known.agent[0] == "stonith":
             return [order]
+        if _purpose_of(order) == SEARCH:
+            return [order]  # a search changes nothing, so it must not end with a stop
         old = replace(order, agent=known.agent, params=known.params)
         is_same_agent = order.agent == known.agent
         if order.task == "stop" or (order.task == "demote" and not order.params):
@@ -528,7 +538,7 @@ class Executor:
             order.timeout_ms, self.is_traced(order),
         )  # fmt: skip
         made = invocation_of(call, self.host, self._metadata.get(order.agent))
-        if isinstance(made, Outcome):
+        if isinstance(made, Outcome) or _purpose_of(order) == SEARCH:
             return made
         params = _lasting(order.params)
         task = order.task
@@ -627,7 +637,8 @@ class Executor:
             # A killed operation has not failed, and a stop follows. So it must not raise the fail
             # count, which could ban the resource from this node.
             self._free(name, resource)
-            self._keep_track(order, outcome)
+            if _purpose_of(order) != SEARCH:
+                self._keep_track(order, outcome)
             return [self._answer(order, Refuse(operation.order, self._stopping.event.why))]
         effects: list[ExecutorEffect] = [
             AgentCallEnded(order, exit, outcome, self.is_traced(order))
@@ -686,6 +697,11 @@ class Executor:
     ) -> list[ExecutorEffect]:
         order = operation.order
         self._free(order.resource, resource)
+        purpose = _purpose_of(order)
+        if purpose == SEARCH:
+            # The cluster does not adopt what a search finds, so it must not stop it later either.
+            record = self._record(operation, outcome, took_ms, _epoch_s(now))
+            return [self._answer(order, ProbedAgain(purpose, record))]
         outcome = self._roles.take(order, outcome)
         known = self._started.get(order.resource)
         self._keep_track(operation.runs, outcome)
@@ -694,10 +710,23 @@ class Executor:
         if order.task == "notify":
             return [self._answer(order, Notified(order, outcome.rc))]
         record = self._record(operation, outcome, took_ms, _epoch_s(now))
-        report = self._answer(order, OperationReport(record))
+        effects = self._end_outdated_monitors(resource, outcome) if purpose else []
         if known is not None and order.task == "monitor" and order.resource not in self._started:
-            return [self._forget_start(order.resource, known), report]
-        return [report]
+            effects.append(self._forget_start(order.resource, known))
+        report = ProbedAgain(purpose, record) if purpose else OperationReport(record)
+        return [*effects, self._answer(order, report)]
+
+    def _end_outdated_monitors(self, resource: _Resource, probed: Outcome) -> list[ExecutorEffect]:
+        """End the recurring operations that expect or have reported another state than *probed*.
+
+        Otherwise the monitor of a service that was moved away by hand would report a failure.
+        """
+        effects: list[ExecutorEffect] = []
+        for ident, recurring in list(resource.recurring.items()):
+            expected, last = recurring.order.target_rc or OK, recurring.reported
+            if plain(probed.rc) != expected or (last is not None and plain(last[0]) != expected):
+                effects += self._drop(resource, resource.recurring.pop(ident))
+        return effects
 
     def _recurred(
         self, operation: _Operation, recurring: _Recurring, outcome: Outcome, took_ms: int, now: Now
@@ -914,6 +943,12 @@ def _seen(name: str, operation: _Operation, now: Now, *, waiting: bool) -> InFli
     since_ms = operation.queued_ms if waiting else operation.began_ms
     order = operation.order
     return InFlight(name, order.task, order.interval_ms, max(0, now.ms - since_ms), waiting)
+
+
+def _purpose_of(order: ActionOrder) -> str:
+    """Return why *order* probes a resource again; empty for all other orders."""
+    is_probe = order.task == "monitor" and not order.interval_ms
+    return dict(order.meta).get(PURPOSE, "") if is_probe else ""
 
 
 def _lasting(params: Pairs) -> Pairs:

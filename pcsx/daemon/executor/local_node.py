@@ -12,6 +12,7 @@ from typing import Final
 
 from pcsx.cib import Cib
 from pcsx.daemon.effects import ForgetStart, Kill, Spawn
+from pcsx.daemon.executor import reprobes
 from pcsx.daemon.executor.executor import (
     AgentCallEnded,
     AllStopped,
@@ -21,6 +22,7 @@ from pcsx.daemon.executor.executor import (
     Forgotten,
     Notified,
     OperationReport,
+    ProbedAgain,
     Refuse,
 )
 from pcsx.daemon.executor.operation_log import OperationLog
@@ -39,8 +41,9 @@ from pcsx.daemon.state.node_states import DONE, PENDING, NodeHistory, failed
 from pcsx.daemon.state.records import ActionOrder, OpRecord
 from pcsx.daemon.state.under_way import UNDER_WAY, encoded
 from pcsx.lean import dataclass
+from pcsx.pe.reprobe_scopes import NOT_RECORDED, SEARCH
 from pcsx.pe.transition import REPORTED
-from pcsx.ring.port import Note
+from pcsx.ring.port import Note, Priority
 from pcsx.ring.transport.frames import Boot
 from pcsx.values import Now
 
@@ -76,6 +79,8 @@ class LocalNode:
         self.is_counted: Callable[[str], bool] = lambda _resource: True
         """Returns whether the failures of a resource count, and so may ban it from this node."""
         self._me = me
+        self._saved_failures: dict[str, dict[str, str]] = {}
+        """The fail counts of each resource before its monitor failed while it was unmanaged."""
         self._start_failure_is_fatal = start_failure_is_fatal
 
     def step(self, event: ExecutorEvent, now: Now) -> list[LocalEffect]:
@@ -87,6 +92,9 @@ class LocalNode:
                     self.operation_log.take(order, exit, outcome, now, traced=traced)
                 case OperationReport(record):
                     effects += self._take(record)
+                case ProbedAgain(purpose, record):
+                    is_search = purpose == SEARCH
+                    effects += self._searched(record) if is_search else self._reprobed(record)
                 case Notified(order):
                     done = Acknowledged(order.term, order.transition, order.action)
                     effects.append(MulticastStatus(done))
@@ -137,13 +145,63 @@ class LocalNode:
 
     def _take(self, record: OpRecord) -> list[LocalEffect]:
         """Store *record*, count it if it is a failure, and report both."""
+        self._save_failures(record)
         self.history.take(record)
         counted = self._count(record)
         self.set(counted)
         effects: list[LocalEffect] = [MulticastStatus(Ran(record, counted))]
+        if not record.interval_ms or failed(record):  # the scheduler knows the state from now on
+            effects += self._report_extra_copy(record.resource, "")
         if record.status != PENDING and not (record.interval_ms and _is_well(record)):
             effects.append(Note("executor", _journal_line(record)))
         return effects
+
+    def _save_failures(self, record: OpRecord) -> None:
+        """Remember the earlier failures if *record* may only show the work of an administrator."""
+        id = record.resource
+        if not record.interval_ms and record.task != REPORTED:
+            self._saved_failures.pop(id, None)  # the cluster has acted on them
+        elif failed(record) and reprobes.is_unverified(
+            self.attributes, self.executor.host.node, id
+        ):
+            counts = {name: self.attributes[name] for name, _ in self._failures(id)}
+            self._saved_failures.setdefault(id, counts)
+
+    def _reprobed(self, probe: OpRecord) -> list[LocalEffect]:
+        """Correct the history by the *probe* of a resource that is managed again."""
+        id, effects = probe.resource, list[LocalEffect]()
+        live = self.executor.recurring_keys(id)
+        slots = self.history.slots(id)
+        failure = f"{id}_last_failure_0"
+        gone = [key for key, old in slots.items() if key == old.key and old.interval_ms]
+        gone = [key for key in gone if key not in live]
+        saved = self._saved_failures.pop(id, None)
+        if saved is not None and reprobes.is_conclusive(probe):
+            # A stop by hand is no failure: it must not restart or ban the resource, or fence.
+            gone += [failure] if failure in slots else []
+            effects += self._change_attributes(tuple((dict(self._failures(id)) | saved).items()))
+        for key in gone:
+            self.history.drop(id, key)
+            effects.append(MulticastStatus(Acknowledged(0, 0, 0, resource=id, key=key)))
+        if not reprobes.is_confirmed(self.history, probe):
+            return effects + self._take(probe)
+        return [*effects, *self._report_extra_copy(id, ""), _not_recorded(probe)]
+
+    def _searched(self, probe: OpRecord) -> list[LocalEffect]:
+        """Report whether *probe* has found a copy of which the cluster does not know."""
+        role = reprobes.extra_role(self.history, probe)
+        effects = [] if role is None else self._report_extra_copy(probe.resource, role)
+        if role and effects:
+            text = f"{probe.resource} is {role.lower()} here, although the cluster did not do that"
+            effects.append(Note("executor", text, Priority.ERROR))
+        return [*effects, _not_recorded(probe)]
+
+    def _report_extra_copy(self, id: str, role: str) -> list[LocalEffect]:
+        return self._change_attributes(reprobes.with_extra_copy(self.attributes, id, role))
+
+    def _change_attributes(self, pairs: Pairs) -> list[LocalEffect]:
+        self.set(pairs)
+        return [MulticastStatus(AttributesChanged(self._me, pairs))] if pairs else []
 
     def fail(self, resource: str, now: Now, reason: str = "") -> list[LocalEffect]:
         """Record that *resource* was reported as failed; do nothing if it does not run here.
@@ -231,6 +289,9 @@ class LocalNode:
         """Delete the history and failures of *resource* (of all if empty), and report that."""
         ids = [resource] if resource else self.history.resources
         effects: list[LocalEffect] = [each for id in ids for each in self.executor.untrack(id)]
+        for id in ids:
+            self._saved_failures.pop(id, None)
+            effects += self._report_extra_copy(id, "")
         self.history.forget(resource)
         cleared = self._failures(resource)
         self.set(cleared)
@@ -328,6 +389,10 @@ class LocalNode:
             (f"fail-count-{suffix}", count),
             (f"last-failure-{suffix}", str(record.changed_s)),
         )
+
+
+def _not_recorded(probe: OpRecord) -> MulticastStatus:
+    return MulticastStatus(Declined(probe.term, probe.transition, probe.action, NOT_RECORDED))
 
 
 def _is_well(record: OpRecord) -> bool:

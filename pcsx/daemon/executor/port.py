@@ -77,6 +77,14 @@ class OperationReport:
 
 
 @dataclass(frozen=True, slots=True)
+class ProbedAgain:
+    """A probe with a *purpose* (`pe/reprobe_scopes.py`) has the result *record*."""
+
+    purpose: str
+    record: OpRecord
+
+
+@dataclass(frozen=True, slots=True)
 class Notified:
     """A notify action has ended. It is not recorded, and cannot fail."""
 
@@ -129,6 +137,7 @@ ExecutorEffect = (
     | Kill
     | ForgetStart
     | OperationReport
+    | ProbedAgain
     | Notified
     | Cancelled
     | Forgotten

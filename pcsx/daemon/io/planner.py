@@ -202,7 +202,15 @@ class Planner:
                 self._planned(job, *answer, took_s=self._began_s - began_s)
 
     def _planned(
-        self, job: int, brief: bytes, read: bytes, decided: bytes, failure: str, *, took_s: float
+        self,
+        job: int,
+        brief: bytes,
+        read: bytes,
+        decided: bytes,
+        unmanaged: frozenset[str],
+        failure: str,
+        *,
+        took_s: float,
     ) -> None:
         if failure:
             self._report(failure)
@@ -210,7 +218,7 @@ class Planner:
             raise _LostError  # its copy of the CIB may be damaged
         self._hangs, self._logged = 0, ""
         self._last_plan_s = max(took_s, self._last_plan_s * 0.9)
-        self._feed(Planned(job, Transition.from_bytes(brief), "", read, decided))
+        self._feed(Planned(job, Transition.from_bytes(brief), "", read, decided, unmanaged))
 
     async def _write(self, writer: asyncio.StreamWriter) -> None:
         """Send the changes of the CIB piece by piece, so that other tasks can run in between."""

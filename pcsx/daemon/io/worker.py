@@ -50,8 +50,8 @@ _LINE_MAX: Final = 200
 _FRAMES_MAX: Final = 20
 
 StateOf = Callable[..., dict[str, Any]]
-_Answer = tuple[bytes, bytes, bytes, str]
-"""The brief transition, the CIB and full decision to store, and a failure."""
+_Answer = tuple[bytes, bytes, bytes, frozenset[str], str]
+"""The brief transition, the CIB and full decision to store, the unmanaged scopes, and a failure."""
 
 
 class Frame(IntEnum):
@@ -237,12 +237,13 @@ def _answer(
     try:
         transition = replanner.plan(cib, wall, changed=changed, busy=busy)
     except Exception as error:  # a fault of the scheduler must not end the cluster
-        return (b"", packer.pack(cib), b"", _failure(error)), None
+        return (b"", packer.pack(cib), b"", frozenset(), _failure(error)), None
     until_s = transition.recheck_at_s
     brief = transition_lines.brief(transition).to_bytes()
     if not transition.actions:
-        return (brief, b"", b"", ""), until_s
-    return (brief, packer.pack(cib), packed(transition.to_bytes()), ""), until_s
+        return (brief, b"", b"", replanner.unmanaged, ""), until_s
+    decided = packed(transition.to_bytes())
+    return (brief, packer.pack(cib), decided, replanner.unmanaged, ""), until_s
 
 
 def _tried(before: Sections, after: Sections, wall: datetime) -> str:

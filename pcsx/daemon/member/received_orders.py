@@ -15,6 +15,7 @@ from pcsx.daemon.ports.part import MessageHandler, Part
 from pcsx.daemon.remote.cluster_side.member_remotes import MemberRemotes
 from pcsx.daemon.state import messages
 from pcsx.daemon.state.records import STARTS, ActionOrder
+from pcsx.pe.reprobe_scopes import UNVERIFIED
 from pcsx.values import Now, parse_bool
 
 
@@ -116,6 +117,8 @@ class ReceivedOrders(Part):
     def _attributes(
         self, sender: int, changed: messages.AttributesChanged, now: Now
     ) -> list[Effect]:
-        if changed.node == self._cluster_state.me != sender:
+        # The DC sends the unverified scopes to itself like to any other node.
+        is_news = sender != self._cluster_state.me or UNVERIFIED in dict(changed.attributes)
+        if changed.node == self._cluster_state.me and is_news:
             self._local.set(changed.attributes)
         return self._remotes.forward(sender, changed.node, changed, now)

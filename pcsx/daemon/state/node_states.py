@@ -217,6 +217,10 @@ class NodeHistory:
         """Return whether an operation of the resource *id* has failed, according to its history."""
         return any(failed(record) for record in self._slots.get(id, {}).values())
 
+    def slots(self, id: str) -> Mapping[str, OpRecord]:
+        """Return the records of the resource *id* by the ids that they have in the CIB."""
+        return self._slots.get(id, {})
+
     def newest(self, id: str) -> OpRecord | None:
         """Return the record of the last operation on the resource *id*, or None."""
         return max(self._slots.get(id, {}).values(), key=lambda each: each.call, default=None)

@@ -41,7 +41,7 @@ def _probe_nodes(work: WorkingSet) -> None:
                 and connection_state(node) == ConnectionState.FAILED
             ):
                 fencing.request(work, node, "the connection is unrecoverable")
-        elif not node.unclean and not _is_exempt(work, node):
+        elif not node.unclean and not is_exempt(work, node):
             for rsc in hosted if node.is_pcmk_remote else work.resources:
                 _probe(work, rsc, node)
 
@@ -60,7 +60,7 @@ def _is_for_members(rsc: Resource) -> bool:
     return rsc.is_fence_device or rsc.is_connection
 
 
-def _is_exempt(work: WorkingSet, node: Node) -> bool:
+def is_exempt(work: WorkingSet, node: Node) -> bool:
     """Return whether *node* is a removed guest, or a remote node that is excluded from probes."""
     if node.is_guest and node.connection is not None and node.connection.removed:
         return True
@@ -91,7 +91,7 @@ def _probe_all(work: WorkingSet, resources: list[Resource], node: Node) -> bool:
 
 
 def _probe_primitive(work: WorkingSet, rsc: Primitive, node: Node) -> bool:
-    if node in rsc.known or rsc.removed or not _may_be_active(rsc, node):
+    if node in rsc.known or rsc.removed or not may_be_active(rsc, node):
         return False
     return _add_probe(work, rsc, node)
 
@@ -114,7 +114,7 @@ def _add_probe(work: WorkingSet, rsc: Primitive, node: Node) -> bool:
     return True
 
 
-def _may_be_active(rsc: Primitive, node: Node) -> bool:
+def may_be_active(rsc: Primitive, node: Node) -> bool:
     """Return whether *rsc* could be active on *node*, by its kind and its constraints."""
     if node.is_pcmk_remote:
         if _is_for_members(rsc):

@@ -1,0 +1,38 @@
+"""The services that a node has found running, or promoted, although the cluster did not do that."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import TYPE_CHECKING, Final
+
+from pcsx.cib.transient import PRIVATE
+from pcsx.json_input import json_object
+
+if TYPE_CHECKING:
+    from pcsx.daemon.state.node_states import NodeTable
+
+EXTRA_COPIES: Final = f"{PRIVATE}#extra-copies"
+"""The node attribute with these services: JSON, the role by resource."""
+STARTED: Final = "Started"
+PROMOTED: Final = "Promoted"
+
+
+def copies_in(attributes: Mapping[str, str]) -> dict[str, str]:
+    """Return the role of each extra copy in a node's *attributes*. An invalid value has none."""
+    if EXTRA_COPIES not in attributes:
+        return {}
+    try:
+        copies = json_object(attributes[EXTRA_COPIES])
+    except ValueError:
+        return {}
+    return {name: role for name, role in copies.items() if role in (STARTED, PROMOTED)}
+
+
+def reported_copies(node_table: NodeTable) -> list[tuple[int, str, str]]:
+    """Return node, resource and role of each extra copy on a node that is in the cluster."""
+    return [
+        (id, resource, role)
+        for id, node in sorted(node_table.nodes.items())
+        if node.is_shown
+        for resource, role in sorted(copies_in(node.attributes).items())
+    ]

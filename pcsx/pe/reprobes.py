@@ -1,0 +1,157 @@
+"""Probes of resources that already have a history, because somebody may have moved them by hand.
+
+The DC names the scopes whose maintenance has ended (`reprobe_scopes.py`). Their resources are
+probed on all nodes, and nothing else happens in their cells until all results are known.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+from typing import NamedTuple
+
+from pcsx.cib.evaluate import truth_of
+from pcsx.pe import reprobe_scopes as scopes
+from pcsx.pe.actions.base import key_of, new_action
+from pcsx.pe.actions.probes import is_exempt, may_be_active
+from pcsx.pe.describe import StepDescriber
+from pcsx.pe.model import Node, Primitive, Requires, WorkingSet
+from pcsx.pe.reasons import Why
+from pcsx.pe.transition import GraphAction, Transition
+
+
+class ProbeTarget(NamedTuple):
+    """A resource to probe on a node."""
+
+    rsc: Primitive
+    node: Node
+
+
+def unmanaged_scopes(work: WorkingSet) -> frozenset[str]:
+    """Return the scopes that the cluster leaves alone at the time of *work*."""
+    names = {rsc.base_id for rsc in _primitives(work) if _is_configured_unmanaged(rsc)}
+    # A lost node is only presented as in maintenance while its resources wait for their takeover.
+    nodes = (node for node in work.nodes if node.in_maintenance and not node.is_lost)
+    names.update(scopes.node_scope(node.name) for node in nodes if not node.is_bundle)
+    if work.options.maintenance_mode:
+        names.add(scopes.CLUSTER)
+    return frozenset(names)
+
+
+def probe_targets(work: WorkingSet) -> Iterator[ProbeTarget]:
+    """Yield each managed service with each node that can probe it. Locations must be applied.
+
+    An anonymous clone is probed once on each node.
+    """
+    instances: dict[str, list[Primitive]] = {}
+    for primitive in _primitives(work):
+        if not (primitive.is_fence_device or primitive.is_connection):
+            instances.setdefault(history_name(primitive), []).append(primitive)
+    for node in filter(_can_probe, work.nodes):
+        for same in instances.values():
+            rsc = next((instance for instance in same if node in instance.active), None)
+            if rsc is None and not is_exempt(work, node):
+                rsc = next((other for other in same if _may_probe_inactive(other, node)), None)
+            # An instance on a node in maintenance stays unmanaged only while it counts as active
+            # there. If a probe found it stopped, it would be started elsewhere during the repair.
+            if rsc is not None and not _is_left_alone(work, rsc, node):
+                yield ProbeTarget(rsc, node)
+
+
+def due_reprobes(work: WorkingSet) -> list[ProbeTarget]:
+    """Return the probes that the DC asks for and that have no result yet."""
+    attributes = work.cib.attributes
+    due = set(attributes.get(scopes.DUE, "").split())
+    if not due:
+        return []
+    done = set(attributes.get(scopes.DONE, "").split())
+    # During the maintenance of a node, any service may have been moved to it or away from it.
+    is_everything = not all(map(scopes.is_resource_scope, due))
+    changed = _changed_definitions(work) if attributes.get(scopes.LEGACY) else set()
+    return [
+        ProbeTarget(rsc, node)
+        for rsc, node in probe_targets(work)
+        if (is_everything or rsc.base_id in due or rsc.topmost.id in due)
+        and scopes.node_scope(node.name) not in done
+        and f"{node.name}/{history_name(rsc)}" not in done
+        and (rsc.id, node.name) not in changed
+    ]
+
+
+def as_busy(targets: Sequence[ProbeTarget]) -> list[tuple[str, str]]:
+    """Return *targets* for `components.held_back`, so that their cells wait for the probes.
+
+    The fencing of their nodes waits too: the failure that asks for it may be a stop by hand.
+    """
+    return [(name, node.name) for rsc, node in targets for name in (rsc.id, "")]
+
+
+def with_reprobes(
+    work: WorkingSet, transition: Transition, targets: Sequence[ProbeTarget]
+) -> Transition:
+    """Return *transition* with the probes of *targets*, which wait for nothing."""
+    if not targets:
+        return transition
+    probes = probe_actions(work, targets, scopes.REPROBE, first_id=len(transition.actions) + 1)
+    return replace(transition, actions=(*transition.actions, *probes))
+
+
+def probe_actions(
+    work: WorkingSet, targets: Sequence[ProbeTarget], purpose: str, *, first_id: int
+) -> Iterator[GraphAction]:
+    """Yield a probe with *purpose* for each of *targets*, numbered from *first_id*."""
+    describer = StepDescriber(work)
+    for id, (rsc, node) in enumerate(targets, first_id):
+        action = new_action(work, rsc, key_of(rsc, "monitor"), "monitor", node, required=True)
+        action.meta[scopes.PURPOSE] = purpose
+        # Like a first probe it expects nothing to run, so that no role that it finds is a failure.
+        action.meta["op_target_rc"] = "7"
+        probe = describer.step(action, id, ())
+        if node.connection is not None:  # a planned move of the connection has not happened yet
+            probe = replace(probe, router=node.connection.active[0].name)
+        yield probe
+
+
+def history_name(rsc: Primitive) -> str:
+    """Return the name under which nodes know *rsc*."""
+    return rsc.id if rsc.globally_unique else rsc.base_id
+
+
+def _primitives(work: WorkingSet) -> Iterator[Primitive]:
+    return (rsc for top in work.resources for rsc in top.primitives() if not rsc.removed)
+
+
+def _is_configured_unmanaged(rsc: Primitive) -> bool:
+    """Return whether its meta attributes say so. `managed` is also false for a blocked resource."""
+    is_managed = truth_of(rsc.meta.get("is-managed"), default=True)
+    return not is_managed or truth_of(rsc.meta.get("maintenance"))
+
+
+def _is_left_alone(work: WorkingSet, rsc: Primitive, node: Node) -> bool:
+    if work.options.maintenance_mode or _is_configured_unmanaged(rsc):
+        return True
+    return node.in_maintenance and node in rsc.active
+
+
+def _may_probe_inactive(rsc: Primitive, node: Node) -> bool:
+    if rsc.requires == Requires.UNFENCING and node not in rsc.known:
+        return False  # its first probe on the node follows the unfencing
+    return may_be_active(rsc, node)
+
+
+def _can_probe(node: Node) -> bool:
+    """Return whether *node* can answer now. A probe that cannot run would block its cell."""
+    if not node.online or node.unclean or node.pending or node.is_lost:
+        return False
+    connection = node.connection
+    if connection is None:
+        return True
+    return len(connection.active) == 1 and _can_probe(connection.active[0])
+
+
+def _changed_definitions(work: WorkingSet) -> set[tuple[str, str]]:
+    """Return (resource, node) of each instance that needs a restart or a reload.
+
+    A node of release 0.3 records each probe with the new parameters, and the change would be lost.
+    """
+    return {(id, node) for why, id, node, _ in work.notes if why in (Why.RESTARTED, Why.RELOADED)}

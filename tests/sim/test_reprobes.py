@@ -1,0 +1,227 @@
+"""What was done by hand during maintenance is found before the cluster acts again."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+
+import pytest
+from lxml import etree
+
+from pcsx.agents.types import Exit
+from pcsx.cib.transient import Update
+from pcsx.pe.reprobe_scopes import UNVERIFIED
+from tests.sim.chaos import RESOURCES
+from tests.sim.cluster import PREVIOUS, Cluster, set_property
+from tests.sim.machine import Machine
+from tests.sim.roles import RoleCluster
+from tests.sim.test_left_running import set_meta
+
+STICKY = """<meta_attributes id="defaults">
+<nvpair id="sticky" name="resource-stickiness" value="100"/></meta_attributes>"""
+
+
+class Site:
+    """A cluster whose resources stay where they are, with a log of the agents' calls."""
+
+    def __init__(self, monkeypatch, kind=Cluster, old=()) -> None:
+        self.calls: list[tuple[str, str, str]] = []
+        self.exits: dict[tuple[str, str, str], int] = {}
+        run_agent = Machine.run_agent
+
+        def logged(machine, invocation):
+            resource = dict(invocation.env).get("OCF_RESOURCE_INSTANCE")
+            call = (invocation.argv[-1], resource, machine.name)
+            self.calls.append(call)
+            return (
+                Exit(code=self.exits[call])
+                if call in self.exits
+                else run_agent(machine, invocation)
+            )
+
+        monkeypatch.setattr(Machine, "run_agent", logged)
+        self.cluster = cluster = kind(3, 3, resources=RESOURCES)
+        for id in old:
+            cluster.machines[id].features = PREVIOUS
+        cluster.judge.exclusive = {"vip", "web", "db"}
+        cluster.boot()
+        self.settle()
+        self.edit(lambda tree: tree.find(".//rsc_defaults").insert(0, etree.fromstring(STICKY)))
+        self.calls.clear()
+
+    def settle(self) -> None:
+        self.cluster.run(500)
+        self.cluster.until(self.cluster.at_rest, 60_000)
+
+    def edit(self, change, *, settle=True) -> None:
+        call = self.cluster.commit(self.cluster.members()[0].id, change)
+        self.cluster.until(lambda: call.done, 5000, 1)
+        assert call.ok is not None, call.replies
+        if settle:
+            self.settle()
+
+    def host(self, resource: str) -> Machine:
+        (name,) = self.cluster.active(resource)
+        return self.cluster.machines[int(name[1:])]
+
+    def move_by_hand(self, *resources: str, avoid: int = 0) -> str:
+        source = self.host(resources[0])
+        target = next(m for m in self.cluster.members() if m.id not in (source.id, avoid))
+        for resource in resources:
+            target.services[resource] = source.services.pop(resource)
+        return target.name
+
+    @property
+    def dc(self) -> int:
+        return self.cluster.members()[0].node.member.cluster_state.dc
+
+    @property
+    def changes(self) -> list[tuple[str, str, str]]:
+        return [call for call in self.calls if call[0] in ("start", "stop", "promote", "demote")]
+
+    def attributes(self, prefix: str) -> list[str]:
+        nodes = [machine.node.member.local for machine in self.cluster.members()]
+        return [name for local in nodes for name in local.attributes if name.startswith(prefix)]
+
+    def has_failures(self) -> bool:
+        document = self.cluster.members()[0].node.member.cluster_state.document()
+        return b"_last_failure_0" in document.to_bytes() or bool(self.attributes("fail-count"))
+
+
+def leave_alone(scope: str, node: int, *, on: bool):
+    """Return the edit that begins or ends the maintenance of the group `service` at *scope*."""
+    yes, no = str(on).lower(), str(not on).lower()
+
+    def change(tree) -> None:
+        if scope == "cluster":
+            set_property(tree, "maintenance-mode", yes)
+        elif scope == "node":
+            set_meta(tree, "node", str(node), "maintenance", yes)
+        elif scope == "group":
+            set_meta(tree, "group", "service", "maintenance", yes)
+        elif scope == "members":
+            for id in ("vip", "web"):
+                set_meta(tree, "primitive", id, "is-managed", no)
+        elif on:
+            block = tree.find("configuration/rsc_defaults/meta_attributes")
+            etree.SubElement(block, "nvpair", id="hands-off", name="is-managed", value="false")
+        else:
+            (pair,) = tree.xpath("//nvpair[@id='hands-off']")
+            pair.getparent().remove(pair)
+
+    return change
+
+
+@pytest.mark.parametrize("scope", ["cluster", "node", "group", "members", "defaults"])
+def test_service_moved_by_hand_is_found_without_restart_or_failure(monkeypatch, scope):
+    site = Site(monkeypatch)
+    node = site.host("vip").id
+    site.edit(leave_alone(scope, node, on=True))
+    target = site.move_by_hand("vip", "web")
+    site.cluster.run(6000)  # the monitor of an unmanaged resource sees the stop
+    site.edit(leave_alone(scope, node, on=False))
+    site.cluster.run(6000)
+    assert site.changes == [] and not site.has_failures()
+    assert site.attributes(UNVERIFIED) == []
+    site.host("vip").services.pop("vip")
+    site.cluster.until(lambda: site.cluster.active("vip") == [target], 10_000)
+
+
+def test_maintenance_between_two_plans_is_noticed(monkeypatch):
+    site = Site(monkeypatch)
+    site.edit(lambda tree: set_property(tree, "transition-delay", "3s"))
+    site.edit(leave_alone("members", 0, on=True), settle=False)
+    site.move_by_hand("vip", "web")
+    site.edit(leave_alone("members", 0, on=False), settle=False)
+    site.cluster.run(15_000)
+    assert site.changes == [] and not site.has_failures()
+
+
+def test_expired_rule_ends_maintenance_with_probes(monkeypatch):
+    site = Site(monkeypatch)
+    end = site.cluster.machines[site.dc].clock.now(site.cluster.now_ms).wall + timedelta(seconds=10)
+    block = f"""<meta_attributes id="window"><rule id="until" score="1">
+      <date_expression id="end" operation="lt" end="{end:%Y-%m-%d %H:%M:%S}Z"/></rule>
+      <nvpair id="window-off" name="maintenance" value="true"/></meta_attributes>"""
+    site.edit(lambda tree: tree.find(".//group").insert(0, etree.fromstring(block)))
+    site.move_by_hand("vip", "web")
+    site.cluster.run(20_000)
+    assert ("monitor", "web", site.host("web").name) in site.calls
+    assert site.changes == [] and not site.has_failures()
+
+
+def test_transient_maintenance_of_a_node_ends_with_probes(monkeypatch):
+    site = Site(monkeypatch)
+    machine = site.host("vip")
+
+    def set_maintenance(value) -> None:
+        now = machine.clock.now(site.cluster.now_ms)
+        effects = machine.node.member.set_attributes(Update(machine.id, "maintenance", value), now)
+        site.cluster._perform(machine, effects)
+        site.settle()
+
+    set_maintenance("true")
+    site.move_by_hand("vip", "web")
+    set_maintenance(None)
+    site.cluster.run(6000)
+    assert site.changes == [] and not site.has_failures()
+
+
+@pytest.mark.parametrize(
+    "after_ms", [0, *(pytest.param(ms, marks=pytest.mark.slow) for ms in (15, 30, 45, 60, 90))]
+)
+def test_new_dc_completes_the_probes(monkeypatch, after_ms):
+    site = Site(monkeypatch)
+    dc = site.dc
+    site.edit(leave_alone("cluster", 0, on=True))
+    target = site.move_by_hand("vip", "web", avoid=dc)
+    site.edit(leave_alone("cluster", 0, on=False), settle=False)
+    site.cluster.run(after_ms)
+    site.cluster.power_off(dc)
+    site.cluster.run(25_000)
+    assert site.cluster.active("vip") == site.cluster.active("web") == [target]
+    assert [call for call in site.changes if call[1] in ("vip", "web")] == []
+
+
+@pytest.mark.parametrize("old", [(), (1, 2, 3)])
+def test_parameter_changed_during_maintenance_still_restarts(monkeypatch, old):
+    site = Site(monkeypatch, old=old)
+    site.edit(leave_alone("cluster", 0, on=True))
+    params = '<instance_attributes id="p"><nvpair id="x" name="x" value="1"/></instance_attributes>'
+    site.edit(lambda tree: tree.find(".//primitive[@id='db']").append(etree.fromstring(params)))
+    site.edit(leave_alone("cluster", 0, on=False))
+    assert [call[:2] for call in site.changes] == [("stop", "db"), ("start", "db")]
+
+
+def test_role_changed_by_hand_never_gives_two_primaries(monkeypatch):
+    site = Site(monkeypatch, RoleCluster)
+    (old,) = site.cluster.promoted()
+    site.edit(leave_alone("cluster", 0, on=True))
+    new = site.cluster.machines[int(site.move_by_hand("app")[1:])]
+    old.services["store"], new.services["store"] = "started", "promoted"
+    site.edit(leave_alone("cluster", 0, on=False))
+    site.cluster.run(8000)
+    assert site.cluster.promoted() == [new]
+    assert site.changes == [] and not site.has_failures()
+
+
+@pytest.mark.parametrize("code", [5, 6])
+def test_passive_node_without_the_files_changes_nothing(monkeypatch, code):
+    site = Site(monkeypatch)
+    passive = next(m.name for m in site.cluster.members() if m is not site.host("db"))
+    site.edit(leave_alone("cluster", 0, on=True))
+    site.exits["monitor", "db", passive] = code
+    site.edit(leave_alone("cluster", 0, on=False))
+    assert ("monitor", "db", passive) in site.calls
+    assert site.changes == [] and not site.has_failures()
+
+
+def test_service_stopped_by_hand_on_a_node_in_maintenance_stays_stopped(monkeypatch):
+    site = Site(monkeypatch)
+    machine = site.host("db")
+    site.edit(leave_alone("node", machine.id, on=True))
+    del machine.services["db"]
+    site.edit(leave_alone("cluster", 0, on=True))
+    site.edit(leave_alone("cluster", 0, on=False))
+    assert site.changes == []
+    site.edit(leave_alone("node", machine.id, on=False))
+    assert len(site.cluster.active("db")) == 1
