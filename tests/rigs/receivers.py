@@ -13,6 +13,13 @@ from email import message_from_bytes, policy
 from http.server import BaseHTTPRequestHandler
 from typing import Any
 
+REFUSALS = {
+    "nobody": "550 no such user",
+    "later": "451 4.7.1 try again later",
+    "outside": "554 5.7.1 relay access denied",
+}
+"""The mail server's reply to these local parts of an address."""
+
 
 class Receiver(socketserver.ThreadingTCPServer):
     """`received` has each mail, or each request's path, headers and JSON."""
@@ -21,6 +28,7 @@ class Receiver(socketserver.ThreadingTCPServer):
     tls: ssl.SSLContext | None = None
     account = ""
     """The user and password that the mail server wants, with a colon between them."""
+    mechanism = "PLAIN"
     status = 200
 
     def __init__(self, handler: type) -> None:
@@ -30,7 +38,7 @@ class Receiver(socketserver.ThreadingTCPServer):
 
 
 class Smtp(socketserver.StreamRequestHandler):
-    """The server's side of RFC 5321, with STARTTLS and AUTH PLAIN."""
+    """The server's side of RFC 5321, with STARTTLS and AUTH PLAIN or LOGIN."""
 
     server: Receiver
 
@@ -44,17 +52,23 @@ class Smtp(socketserver.StreamRequestHandler):
         while line := self.rfile.readline().decode().strip():
             verb = line.split()[0].upper()
             if verb == "EHLO":
-                self._reply("250-test", *["250-STARTTLS"] * bool(self.server.tls), "250 AUTH PLAIN")
+                self._reply(
+                    "250-test",
+                    *["250-STARTTLS"] * bool(self.server.tls),
+                    f"250 AUTH {self.server.mechanism}",
+                )
             elif verb == "STARTTLS" and self.server.tls:
                 self._reply("220 go on")
                 self.request = self.server.tls.wrap_socket(self.request, server_side=True)
                 self.setup()
             elif verb == "AUTH":
-                account = base64.b64decode(line.split()[2]).decode()[1:].replace("\0", ":")
+                account = self._read_account(line)
                 self._reply("235 ok" if account == self.server.account else "535 wrong password")
             elif verb == "RCPT":
-                recipients.append(line.partition("<")[2].rstrip(">"))
-                self._reply("550 no such user" if "nobody" in line else "250 ok")
+                address = line.partition("<")[2].rstrip(">")
+                refusal = REFUSALS.get(address.partition("@")[0])
+                recipients += [] if refusal else [address]
+                self._reply(refusal or "250 ok")
             elif verb == "DATA":
                 self._reply("354 go on")
                 lines = [each.removeprefix(b".") for each in iter(self.rfile.readline, b".\r\n")]
@@ -63,6 +77,17 @@ class Smtp(socketserver.StreamRequestHandler):
                 self._reply("250 taken")
             else:
                 self._reply("221 bye" if verb == "QUIT" else "250 ok")
+
+    def _read_account(self, command: str) -> str:
+        _, mechanism, *response = command.split()
+        if mechanism != self.server.mechanism:
+            return "wrong mechanism"
+        if mechanism == "PLAIN":
+            return base64.b64decode(response[0]).decode()[1:].replace("\0", ":")
+        while len(response) < 2:
+            self._reply("334 Pw==")
+            response.append(self.rfile.readline().decode())
+        return ":".join(base64.b64decode(word).decode() for word in response)
 
     def _reply(self, *lines: str) -> None:
         self.request.sendall("".join(f"{line}\r\n" for line in lines).encode())

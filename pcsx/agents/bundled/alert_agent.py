@@ -1,27 +1,31 @@
 """Alert agents that deliver the message about an incident: `mail` and `webhook`, the argument.
 
-Standard input has one JSON object: the alert's `options`, the `recipient`, and the `message`
-(`daemon/member/incident_message.py`). A failure is one line on standard error, without secrets.
+Standard input has one JSON object: the alert's `options`, the `recipient`, the `message`
+(`daemon/member/incident_message.py`), and the mail addresses that are `done` already. A failure is
+one line on standard error, without secrets. Standard output then lists the addresses that need no
+further attempt, and the exit status says what to do about the others.
 """
 
 from __future__ import annotations
 
 import ipaddress
 import json
+import os
+import re
 import smtplib
 import socket
 import ssl
 import subprocess
 import sys
 from base64 import b64encode
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from email.message import EmailMessage
 from email.policy import SMTP
 from email.utils import formatdate, getaddresses
 from http.client import HTTPException
 from typing import Any
 from urllib.error import HTTPError, URLError
-from urllib.parse import unquote, urlsplit
+from urllib.parse import SplitResult, unquote, urlsplit
 from urllib.request import HTTPRedirectHandler, HTTPSHandler, Request, build_opener
 
 Options = Mapping[str, str]
@@ -35,9 +39,22 @@ SLACK_TEXT_MAX = 3000
 TEAMS_PART_MAX = 4000
 """Most bytes of one part, so that a card stays below the 28 KB that Teams accepts."""
 
+UNREACHABLE = 1
+"""The receiver gave no answer, so no other message would arrive from this node either."""
+REJECTED = os.EX_DATAERR
+"""The receiver will never accept this message."""
+DEFERRED = os.EX_TEMPFAIL
+"""The receiver may accept it later, or once the credentials are fixed."""
+REFUSED = os.EX_NOPERM
+"""The receiver will never accept it from this node."""
+
 
 class DeliveryError(Exception):
-    """The message was not delivered. The text is the reason."""
+    """The message was not delivered to all. The text is the reason."""
+
+    def __init__(self, reason: str, status: int = UNREACHABLE, done: Collection[str] = ()) -> None:
+        super().__init__(reason)
+        self.status, self.done = status, done
 
 
 def plain_text(message: Message) -> str:
@@ -76,16 +93,20 @@ def _reason(error: object) -> str:
 # --- mail -----------------------------------------------------------------------------------------
 
 
-def send_mail(options: Options, recipient: str, message: Message) -> None:
-    """Send *message* through the SMTP server in *options*, or else through sendmail."""
+def send_mail(
+    options: Options, recipient: str, message: Message, done: Collection[str] = ()
+) -> None:
+    """Send *message* by SMTP or sendmail to the addresses that are not *done*."""
     to = recipient or options.get("to", "")
     addresses = [address for _, address in getaddresses([to]) if address]
     if not addresses:
         raise DeliveryError("it has no address; add a recipient, or set the option to")
+    if not (addresses := [address for address in addresses if address not in done]):
+        return
     mail = EmailMessage(SMTP.clone(cte_type="7bit"))
     mail["From"] = options.get("from") or f"pcsx@{socket.gethostname()}"
     mail["To"] = to
-    mail["Subject"] = f"[{message['severity']}] {message['title']}"
+    mail["Subject"] = _header_text(f"[{message['severity']}] {message['title']}")
     mail["Date"] = formatdate(usegmt=True)
     mail["Message-ID"] = f"<{message['id']}@pcsx.invalid>"  # mailboxes drop a second copy
     mail["Auto-Submitted"] = "auto-generated"
@@ -95,6 +116,11 @@ def send_mail(options: Options, recipient: str, message: Message) -> None:
         _by_smtp(options, mail, sender, addresses)
     else:
         _by_sendmail(options.get("sendmail", SENDMAIL), mail, sender, addresses)
+
+
+def _header_text(text: str) -> str:
+    """Return *text* without line breaks, and without encoded words, which may decode to them."""
+    return " ".join(text.split()).replace("=?", "= ?")
 
 
 def _by_sendmail(program: str, mail: EmailMessage, sender: str, addresses: list[str]) -> None:
@@ -108,7 +134,8 @@ def _by_sendmail(program: str, mail: EmailMessage, sender: str, addresses: list[
         raise DeliveryError(text) from None
     if ran.returncode:
         words = ran.stderr.decode(errors="replace").strip() or f"exit status {ran.returncode}"
-        raise DeliveryError(f"{program}: {words}")
+        is_permanent = ran.returncode in (os.EX_DATAERR, os.EX_NOUSER, os.EX_NOHOST)
+        raise DeliveryError(f"{program}: {words}", REFUSED if is_permanent else UNREACHABLE)
 
 
 def _by_smtp(options: Options, mail: EmailMessage, sender: str, addresses: list[str]) -> None:
@@ -134,20 +161,42 @@ def _by_smtp(options: Options, mail: EmailMessage, sender: str, addresses: list[
             _log_in(smtp, options["user"], _secret(options, "password", "password_file"))
         refused = smtp.send_message(mail, sender, addresses)
     except smtplib.SMTPRecipientsRefused as error:
-        code, words = next(iter(error.recipients.values()))
-        raise DeliveryError(f"{server}: {code} {words.decode(errors='replace')}") from None
+        raise _refusal(server, error.recipients, ()) from None
     except smtplib.SMTPResponseException as error:
         answer = error.smtp_error
         text = answer.decode(errors="replace") if isinstance(answer, bytes) else answer
-        raise DeliveryError(f"{server}: {error.smtp_code} {text}") from None
+        is_of_message = isinstance(error, smtplib.SMTPDataError | smtplib.SMTPSenderRefused)
+        status = _smtp_status(error.smtp_code, text) if is_of_message else UNREACHABLE
+        raise DeliveryError(f"{server}: {error.smtp_code} {text}", status) from None
     except OSError as error:
         raise DeliveryError(f"{server}: {_reason(error)}") from None
-    if refused:  # a new attempt would reach the other addresses twice
-        print(f"{server} has refused {', '.join(refused)}", file=sys.stderr)
     try:
         smtp.quit()
     except OSError:
         smtp.close()  # the server has accepted the mail
+    if refused:
+        raise _refusal(
+            server, refused, [address for address in addresses if address not in refused]
+        )
+
+
+def _smtp_status(code: int, text: str) -> int:
+    """Classify a reply. Class 5.7 is policy, such as a relay that does not serve this node."""
+    if code < 500 or code in (530, 535):
+        return DEFERRED
+    return REFUSED if re.search(r"\b5\.7\.\d|relay", text, re.IGNORECASE) else REJECTED
+
+
+def _refusal(
+    server: str, replies: Mapping[str, tuple[int, bytes]], accepted: Collection[str]
+) -> DeliveryError:
+    """Return the error for the *replies* to refused addresses. The mildest one sets its status."""
+    texts = {address: words.decode(errors="replace") for address, (_, words) in replies.items()}
+    statuses = {address: _smtp_status(replies[address][0], text) for address, text in texts.items()}
+    address = min(statuses, key=lambda name: (DEFERRED, REFUSED, REJECTED).index(statuses[name]))
+    done = [*accepted, *(name for name, status in statuses.items() if status == REJECTED)]
+    reason = f"{server}: {replies[address][0]} {texts[address]} (for {address})"
+    return DeliveryError(reason, statuses[address], done)
 
 
 def _log_in(smtp: smtplib.SMTP, user: str, password: str) -> None:
@@ -155,8 +204,15 @@ def _log_in(smtp: smtplib.SMTP, user: str, password: str) -> None:
         smtp.login(user, password)
         return
     smtp.ehlo_or_helo_if_needed()  # smtplib sends only ASCII, but RFC 4616 has UTF-8
-    words = b64encode(f"\0{user}\0{password}".encode()).decode()
-    code, answer = smtp.docmd("AUTH", f"PLAIN {words}")
+    mechanisms = smtp.esmtp_features.get("auth", "").upper().split()
+    if "LOGIN" in mechanisms and "PLAIN" not in mechanisms:
+        code, answer = smtp.docmd("AUTH", "LOGIN")
+        for text in (user, password):
+            if code == 334:
+                code, answer = smtp.docmd(b64encode(text.encode()).decode())
+    else:
+        words = b64encode(f"\0{user}\0{password}".encode()).decode()
+        code, answer = smtp.docmd("AUTH", f"PLAIN {words}")
     if code != 235:
         raise smtplib.SMTPAuthenticationError(code, answer)
 
@@ -241,13 +297,30 @@ class _NoRedirects(HTTPRedirectHandler):
         return None
 
 
-def post(options: Options, _recipient: str, message: Message) -> None:
+def _http_status(code: int) -> int:
+    """Classify an answer. Credentials and redirections can be fixed in the alert's options."""
+    if code == 403:
+        return REFUSED
+    is_permanent = 400 <= code < 500 and code not in (401, 407, 408, 409, 423, 425, 429)
+    return REJECTED if is_permanent else DEFERRED
+
+
+def _shown_host(url: SplitResult) -> str:
+    """Return the host of *url* for an error, unless it may be a part of the password.
+
+    A `/`, `?` or `#` in a password ends the host, so the `@` then comes after it.
+    """
+    is_doubtful = "@" in url.path + url.query + url.fragment
+    return "the webhook" if is_doubtful else url.netloc.rpartition("@")[2]
+
+
+def post(options: Options, _recipient: str, message: Message, _done: Collection[str] = ()) -> None:
     """Post *message* to the URL in *options*. Errors name only its host."""
     url = _secret(options, "secret_url", "url_file").strip()
     place = urlsplit(url)
     if place.scheme not in ("http", "https") or not place.hostname:
         raise DeliveryError("it has no URL; set the option secret_url or url_file")
-    host = place.netloc.rpartition("@")[2]
+    host, shown = place.netloc.rpartition("@")[2], _shown_host(place)
     form = options.get("format") or ("slack" if host == "hooks.slack.com" else "json")
     headers = {"Content-Type": "application/json", "User-Agent": "pcsx"}
     if "token" in options:
@@ -261,26 +334,27 @@ def post(options: Options, _recipient: str, message: Message) -> None:
         request = Request(place._replace(netloc=host).geturl(), body, headers)
         opener.open(request, timeout=SILENCE_S).close()
     except HTTPError as error:
-        raise DeliveryError(f"{host} answered with status {error.code}") from None
-    except URLError as error:
-        raise DeliveryError(f"{host}: {_reason(error.reason)}") from None
+        reason = f"{shown} answered with status {error.code}"
+        raise DeliveryError(reason, _http_status(error.code)) from None
     except OSError as error:
-        raise DeliveryError(f"{host}: {_reason(error)}") from None
+        reason = _reason(error.reason if isinstance(error, URLError) else error)
+        raise DeliveryError(f"{shown}: {reason}") from None
     except (HTTPException, ValueError) as error:  # their texts may quote the URL or the token
-        raise DeliveryError(
-            f"{host}: invalid URL, token or answer ({type(error).__name__})"
-        ) from None
+        hint = "" if shown == host else "; write /, ? and # in a password as %2F, %3F and %23"
+        reason = f"{shown}: invalid URL, token or answer ({type(error).__name__}){hint}"
+        raise DeliveryError(reason) from None
 
 
 def main() -> int:
     """Deliver the message on standard input; return the exit status."""
     order = json.load(sys.stdin.buffer)
-    deliver = {"mail": send_mail, "webhook": post}[sys.argv[1]]
+    deliver = send_mail if sys.argv[1] == "mail" else post
     try:
-        deliver(order["options"], order["recipient"], order["message"])
+        deliver(order["options"], order["recipient"], order["message"], order.get("done", ()))
     except DeliveryError as error:
         print(" ".join(str(error).split()), file=sys.stderr)
-        return 1
+        sys.stdout.buffer.write("".join(f"{address}\n" for address in error.done).encode())
+        return error.status
     except ValueError as error:
         print(f"an address or an option is invalid ({type(error).__name__})", file=sys.stderr)
         return 1

@@ -32,6 +32,13 @@ PARALLEL: Final = 8
 WAITING_MAX: Final = 256
 """Most calls for one recipient that run at once, and that wait."""
 
+DELIVERED: Final = 0
+UNREACHABLE: Final = 1
+REJECTED: Final = os.EX_DATAERR
+DEFERRED: Final = os.EX_TEMPFAIL
+REFUSED: Final = os.EX_NOPERM
+"""The exit statuses of the bundled agent, which `alert_agent.py` explains."""
+
 Pairs = tuple[tuple[str, str], ...]
 AlertEffect = Spawn | Note
 
@@ -168,9 +175,23 @@ def _fault(teller: Teller, exit: Exit) -> str:
     return last_words(exit) or ended
 
 
-def message_invocation(teller: Teller, message: dict[str, Any], host: Host) -> Invocation:
+def delivery_result(exit: Exit) -> tuple[int, tuple[str, ...]]:
+    """Return the status of a bundled agent, and the mail addresses that need no further attempt."""
+    is_known = not exit.timed_out and exit.code in (DELIVERED, REJECTED, DEFERRED, REFUSED)
+    addresses = tuple(exit.stdout.decode(errors="replace").splitlines())
+    return (exit.code or DELIVERED) if is_known else UNREACHABLE, addresses
+
+
+def message_invocation(
+    teller: Teller, message: dict[str, Any], host: Host, addresses_done: tuple[str, ...] = ()
+) -> Invocation:
     """Return the call of a bundled agent. Its secrets are on standard input only."""
-    order = {"options": dict(teller.params), "recipient": teller.recipient, "message": message}
+    order = {
+        "options": dict(teller.params),
+        "recipient": teller.recipient,
+        "message": message,
+        "done": addresses_done,
+    }
     argv = (*host.bundled(ALERT_AGENT), teller.path.removeprefix(PREFIX))
     return Invocation(
         argv, tuple(sorted(base_environment(host).items())), json.dumps(order).encode(),

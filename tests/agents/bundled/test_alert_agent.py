@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import io
 import ipaddress
 import json
 import ssl
@@ -15,7 +16,9 @@ from cryptography import x509
 from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
+from pcsx.agents.bundled import alert_agent
 from pcsx.agents.bundled.alert_agent import DeliveryError, post, send_mail
+from pcsx.daemon.executor.alerts import DEFERRED, REFUSED, REJECTED
 from pcsx.daemon.member.incident_message import incident_message
 from pcsx.daemon.member.operation_events import recorded
 from pcsx.daemon.state.story import Down, StoryEvent
@@ -62,7 +65,7 @@ def test_a_mail_has_all_parts_and_an_agents_words_stay_text():
     assert recipients == ["a@example.com", "b@example.com"] and "Bcc" not in mail
     assert mail["Subject"] == "[critical] shop <&>: start of web failed on n1; web does not run"
     assert mail["Message-ID"] == "<7.c@pcsx.invalid>"
-    for words in (recorded(REASON), "web has not run for 60.0 s", "Run: pcsx why web"):
+    for words in (recorded(REASON), "web has been down for 60.0 s", "Run: pcsx why web"):
         assert words in mail.get_content()
 
 
@@ -154,3 +157,51 @@ def test_a_failure_names_the_host_and_not_the_url(status: int, path: str, words:
         post({"secret_url": f"http://me:hush@{server.place}/{path}"}, "", message())
     assert server.place in str(caught.value) and "hush" not in str(caught.value)
     assert len(server.received) <= 1
+
+
+@pytest.mark.parametrize("separator", "/?#")
+@pytest.mark.parametrize("start", ["hush", "1"])
+def test_password_that_ends_the_host_is_not_shown(separator: str, start: str):
+    url = f"http://localhost:{start}{separator}hush@127.0.0.1:1/"
+    with pytest.raises(DeliveryError) as caught:
+        post({"secret_url": url}, "", message())
+    assert "hush" not in str(caught.value) and "localhost" not in str(caught.value)
+
+
+@pytest.mark.parametrize(
+    ("code", "status"), [(400, REJECTED), (403, REFUSED), (429, DEFERRED), (503, DEFERRED)]
+)
+def test_http_error_is_permanent_or_temporary(code: int, status: int):
+    with receiving(Hook) as server, pytest.raises(DeliveryError) as caught:
+        server.status = code
+        post({"secret_url": f"http://{server.place}/"}, "", message())
+    assert caught.value.status == status
+
+
+def test_only_the_deferred_address_is_tried_again(monkeypatch, capfd):
+    def run_agent(to: str, done: list[str]) -> tuple[int, list[str]]:
+        order = {"options": {"server": server.place}, "recipient": to, "message": message()}
+        text = json.dumps(order | {"done": done}).encode()
+        monkeypatch.setattr("sys.stdin", io.TextIOWrapper(io.BytesIO(text)))
+        return alert_agent.main(), capfd.readouterr().out.split()
+
+    monkeypatch.setattr("sys.argv", ["alert_agent", "mail"])
+    with receiving(Smtp) as server:
+        assert run_agent("a@x, later@x, nobody@x", []) == (DEFERRED, ["a@x", "nobody@x"])
+        assert run_agent("a@x, b@x, nobody@x", ["a@x", "nobody@x"]) == (0, [])
+        assert run_agent("outside@x", []) == (REFUSED, [])
+    assert [recipients for recipients, _ in server.received] == [["a@x"], ["b@x"]]
+
+
+def test_encoded_word_in_the_title_adds_no_header():
+    title = "a =?utf-8?q?b=0D=0AX-Injected:_c?="
+    with receiving(Smtp) as server:
+        send_mail({"server": server.place}, "a@example.com", message() | {"title": title})
+    assert "X-Injected" not in server.received[0][1]
+
+
+def test_password_outside_ascii_works_with_auth_login():
+    with receiving(Smtp) as server:
+        server.mechanism, server.account = "LOGIN", "me:Grüße"
+        send_mail({"server": server.place, "user": "me", "password": "Grüße"}, "a@x", message())
+    assert len(server.received) == 1
