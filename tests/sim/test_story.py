@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import json
+import re
+from collections.abc import Callable
 from typing import Any
 
 import pytest
@@ -24,12 +26,16 @@ class Outside:
         self.messages: list[dict[str, Any]] = []
         self.senders: list[str] = []
         self.is_mail_down = False
+        self.refuse: Callable[[str, dict[str, Any]], Exit | None] = lambda _node, _order: None
+        """Returns how the mail agent fails on a node for an order, or None."""
         real = Machine.run_agent
 
         def run_agent(machine: Machine, invocation: Invocation) -> Exit:
             if invocation.argv[-1] == "mail":
                 if self.is_mail_down:
                     return Exit(code=1, stderr=b"mx: Connection refused")
+                if refusal := self.refuse(machine.name, json.loads(invocation.stdin)):
+                    return refusal
                 self.messages.append(json.loads(invocation.stdin)["message"])
                 self.senders.append(machine.name)
                 return Exit(code=0)
@@ -165,16 +171,16 @@ def test_the_next_leader_delivers_what_a_lost_one_could_not(outside: Outside):
     leader, outside.is_mail_down = state(made, 1).leader, True
     del made.machines[home].services["web"]
     made.until(lambda: bool(state(made, home).ledger.incidents.outbox), 20_000)
-    made.run(1500)
+    made.run(4500)
     (fault,) = [each for each in problems(made, home) if "Alert" in each["text"]]
-    assert fault["text"].startswith(f"Alert ops fails on n{leader}: mx: Connection refused.")
-    assert fault["next"] == f"pcsx alert test ops node=n{leader}"
+    assert re.match(r"Alert ops fails on [n\d, ]+: mx: Connection refused\.", fault["text"])
+    assert f"pcsx alert test ops node=n{leader}" in fault["next"]
     made.power_off(leader)
     outside.is_mail_down = False
     made.until(lambda: len(outside.messages) == 2, 90_000)
     made.run(3000)
     assert [message["title"].partition(";")[0] for message in outside.messages] == [
-        f"sim: web had stopped on n{home}", f"sim: n{leader} is lost",
+        f"sim: web had stopped on n{home}", f"sim: n{leader} was lost and is back online",
     ]  # fmt: skip
     assert f"n{leader}" not in outside.senders and not state(made, home).ledger.incidents.outbox
 

@@ -33,6 +33,8 @@ class AlertEvents(Part):
 
     def __init__(self, alerts: Alerts, cluster_state: ClusterState, own_report: OwnReport) -> None:
         self.alerts, self._cluster_state, self._own_report = alerts, cluster_state, own_report
+        self._rejecting: set[str] = set()
+        """The recipients whose last message from this node was rejected for good."""
 
     def news_handlers(self) -> Mapping[type, NewsHandler]:
         """Return the handlers of closed fencing cases, and of news that end an alert's fault."""
@@ -82,13 +84,18 @@ class AlertEvents(Part):
 
     def ended(self, teller: Teller, exit: Exit, now: Now) -> list[Effect]:
         """Handle the end of another call of *teller*: for an incident, or a test."""
+        self._rejecting.discard(teller.key)
+        if alerts.delivery_result(exit)[0] in (alerts.REJECTED, alerts.REFUSED):
+            self._rejecting.add(teller.key)
         return [*self.alerts.ended(teller, exit), *self._report_faults(now)]
 
     def _cib_applied(self, _news: CibApplied, now: Now) -> list[Effect]:
         return self._report_faults(now)
 
     def _delivered(self, delivered: IncidentDelivered, now: Now) -> list[Effect]:
-        """Forget a failed delivery that the next leader has made."""
+        """Forget a failed delivery that another node has made. A rejection stays in the status."""
+        if delivered.recipient in self._rejecting:
+            return []
         faults = self.alerts.faults
         self.alerts.faults = {t: text for t, text in faults.items() if t.key != delivered.recipient}
         return self._report_faults(now)

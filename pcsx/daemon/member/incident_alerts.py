@@ -1,35 +1,30 @@
 """Sends one message for each incident to the alerts `pcsx:mail` and `pcsx:webhook`.
 
-The leader waits until the incident is over, commits the message, and delivers it until each
-recipient has it. The next leader goes on from the log. A partition without quorum has no log, so
-its local DC reports that lack directly.
+The leader waits until the incident is over, commits the message, and has it delivered. The next
+leader goes on from the log. A partition without quorum has no log, so its local DC reports that
+lack directly.
 """
 
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Iterator, Sequence
-from functools import partial
-from typing import Any, Final
+from collections.abc import Callable, Sequence
+from typing import Final
 
-from pcsx.cib.alerts import Teller
-from pcsx.daemon.border import reading_input
-from pcsx.daemon.effects import Depict, Effect, Spawn
-from pcsx.daemon.events import ChildExited, Depicted
-from pcsx.daemon.executor.alerts import has_succeeded, message_invocation
+from pcsx.daemon.effects import Effect
+from pcsx.daemon.member.alert_delivery import AlertDelivery
 from pcsx.daemon.member.alert_events import AlertEvents
+from pcsx.daemon.member.incident_downtime import with_downtime
 from pcsx.daemon.member.incident_message import Problem, incident_message, still_down
 from pcsx.daemon.member.node_events import wall_ms
+from pcsx.daemon.member.problem_events import ProblemEvents, Status
 from pcsx.daemon.member.story_writer import StoryWriter
-from pcsx.daemon.owners import Take
 from pcsx.daemon.ports.part import Part
 from pcsx.daemon.ports.proposals import Proposals
 from pcsx.daemon.state.cluster_state import ClusterState
-from pcsx.daemon.state.incidents import IncidentComposed, IncidentDelivered
+from pcsx.daemon.state.incidents import IncidentComposed
 from pcsx.daemon.state.node_states import SHUTDOWN
-from pcsx.daemon.state.story import REPEAT_MS, StoryEvent
-from pcsx.errors import PcsxError
-from pcsx.lean import dataclass
+from pcsx.daemon.state.story import REPEAT_MS, RESOLVED, StoryEvent
 from pcsx.ring.port import Proposed
 from pcsx.values import Now
 
@@ -42,10 +37,6 @@ NEWS_MS: Final = 15_000
 """Shortest wait for the end of a new failure, in an incident that repetitions have kept open."""
 NO_QUORUM_MS: Final = 15_000
 """Time without quorum after which a partition reports it. A lone node is fenced before."""
-RETRY_MS: Final = (10_000, 30_000, 60_000, 300_000)
-"""The delays after a failed delivery. The last one repeats."""
-EXPIRY_S: Final = 24 * 3600
-"""Age after which a message is not delivered any more."""
 _UNKNOWN: Final[Problem] = {
     "severity": "warning",
     "text": "This is unknown.",
@@ -53,23 +44,8 @@ _UNKNOWN: Final[Problem] = {
 }
 
 
-@dataclass(slots=True)
-class _Recipient:
-    """The delivery to one recipient, which gets its messages in order."""
-
-    is_busy: bool = False
-    failures: int = 0
-    retry_ms: int = 0
-    delivered: str = ""
-    """The last message that has arrived. The log may not know that yet."""
-
-
 class IncidentAlerts(Part):
-    """Composes and delivers messages.
-
-    *is_calm* returns whether the cluster has finished its work, and *live* the daemon's facts for
-    its status.
-    """
+    """Composes messages. *is_calm* returns whether the cluster has finished its work."""
 
     def __init__(
         self,
@@ -77,18 +53,17 @@ class IncidentAlerts(Part):
         proposals: Proposals,
         story_writer: StoryWriter,
         alert_events: AlertEvents,
-        numbers: Callable[[Take], Iterator[int]],
+        problem_events: ProblemEvents,
+        delivery: AlertDelivery,
         is_calm: Callable[[], bool],
-        live: Callable[[], dict[str, Any]],
     ) -> None:
         self._cluster_state, self._proposals = cluster_state, proposals
         self._story_writer, self._alert_events = story_writer, alert_events
-        self._numbers, self._is_calm, self._live = numbers, is_calm, live
+        self._problem_events, self._delivery, self._is_calm = problem_events, delivery, is_calm
         self._look_ms = 0
         self._is_composing = False
         self._first = self._last = (0, 0)
         """The numbers of the open incident's first and last event, and when they came."""
-        self._recipients: dict[str, _Recipient] = {}
         self._without_quorum: tuple[str, IncidentComposed] | None = None
         """The key of this node's event that quorum is lost, and the message about it."""
 
@@ -109,12 +84,10 @@ class IncidentAlerts(Part):
         if not state.quorum.quorate:
             return self._report_lost_quorum(now)
         incidents = state.ledger.incidents
-        effects = self._deliver([*incidents.outbox.values()], now)
+        effects = self._delivery.deliver([*incidents.outbox.values()], now)
         if incidents.open and not self._is_composing and self._is_due(incidents.open, now):
             effects += self._with_status(self._compose, now)
         return effects
-
-    # --- composing --------------------------------------------------------------------------------
 
     def _is_due(self, events: Sequence[StoryEvent], now: Now) -> bool:
         first, last = events[0], events[-1]
@@ -127,7 +100,11 @@ class IncidentAlerts(Part):
             down = self._story_writer.story.down  # the log is behind for a resource that flaps
         away_ms = [wall_ms(now) - down[name].since_ms for name in still_down(events, down)]
         news = self._cluster_state.ledger.incidents.news
+        if not self._problem_events.is_settled:
+            return False
         if not news and not self._is_awaited(events):  # only repetitions of what was reported
+            keys, problems = {event.key for event in events}, self._problem_events.open_problems()
+            away_ms += [wall_ms(now) - p.at_ms for p in problems.values() if p.key in keys]
             return age_ms >= REPEAT_MS or max(away_ms, default=0) >= PATIENCE_MS
         is_quiet = now.ms - self._last[1] >= QUIET_MS and self._story_writer.is_settled
         if is_quiet and not away_ms and self._is_calm():
@@ -136,34 +113,35 @@ class IncidentAlerts(Part):
 
     @staticmethod
     def _is_awaited(events: Sequence[StoryEvent]) -> bool:
-        """Return whether a service runs again that an earlier message has reported as down."""
-        return any(each.ends_outage and each.away_ms >= PATIENCE_MS for each in events)
+        """Return whether an outage has ended that an earlier message has reported."""
+        endings = (event for event in events if event.ends_outage or event.task == RESOLVED)
+        return any(event.away_ms >= PATIENCE_MS for event in endings)
 
     def _with_status(
         self, then: Callable[[Sequence[Problem], Now], list[Effect]], now: Now
     ) -> list[Effect]:
-        """Call *then* with the problems of the status, which a worker computes."""
+        """Call *then* with the problems of the status, unless the log lacks some of them."""
 
-        def take(depicted: Depicted, later: Now) -> list[Effect]:
+        def take(status: Status | None, later: Now) -> list[Effect]:
             self._is_composing = False
-            return then(
-                depicted.state["state"]["problems"] if depicted.state else [_UNKNOWN], later
-            )
+            if status is None:
+                return then([_UNKNOWN], later)
+            effects = self._problem_events.observe(status, later, is_reported=True)
+            # Their events must be part of this incident, or each would cause another message.
+            if self._cluster_state.quorum.quorate and not self._problem_events.is_settled:
+                return effects
+            return effects + then(status["problems"], later)
 
-        try:
-            with reading_input():
-                document, live = self._cluster_state.document(), self._live()
-        except PcsxError:  # a bug in reporting state must not end the leader
-            return then([_UNKNOWN], now)
         self._is_composing = True
-        return [Depict(next(self._numbers(take)), document, live, now.wall)]
+        return self._problem_events.with_status(take, now)
 
     def _composed(
         self, id: str, events: Sequence[StoryEvent], problems: Sequence[Problem], now: Now
     ) -> IncidentComposed:
-        config, down = self._cluster_state.config, self._story_writer.story.down
+        config, story = self._cluster_state.config, self._story_writer.story
+        shown = with_downtime(events, story)
         message = incident_message(
-            f"{id}.{config.cluster}", config.name, events, down, problems, wall_ms(now)
+            f"{id}.{config.cluster}", config.name, shown, story.down, problems, wall_ms(now)
         )
         recipients = tuple(dict.fromkeys(each.key for each in self._alert_events.bundled(now)))
         wall_s = int(now.wall.timestamp())
@@ -189,7 +167,7 @@ class IncidentAlerts(Part):
             return []
         since_ms, event = no_quorum
         if self._without_quorum is not None and self._without_quorum[0] == event.key:
-            return self._deliver([self._without_quorum[1]], now)
+            return self._delivery.deliver([self._without_quorum[1]], now)
         if self._is_composing or now.ms - since_ms < NO_QUORUM_MS:
             return []
 
@@ -200,49 +178,3 @@ class IncidentAlerts(Part):
             return []
 
         return self._with_status(then, now)
-
-    # --- delivering -------------------------------------------------------------------------------
-
-    def _deliver(self, messages: Sequence[IncidentComposed], now: Now) -> list[Effect]:
-        """Start the agent of each recipient that is free, with its oldest message."""
-        tellers = {each.key: each for each in self._alert_events.bundled(now)} if messages else {}
-        oldest = {key: each for each in reversed(messages) for key in each.recipients}
-        effects: list[Effect] = []
-        for key, composed in sorted(oldest.items()):
-            recipient = self._recipients.setdefault(key, _Recipient())
-            is_void = key not in tellers or now.wall.timestamp() - composed.wall_s > EXPIRY_S
-            if recipient.is_busy:
-                continue
-            if is_void or recipient.delivered == composed.message:
-                effects += self._commit_delivery(key, composed, now)
-            elif now.ms >= recipient.retry_ms:
-                recipient.is_busy = True
-                child = next(self._numbers(partial(self._ended, tellers[key], composed)))
-                host, message = self._alert_events.alerts.host, json.loads(composed.message)
-                effects.append(Spawn(child, message_invocation(tellers[key], message, host)))
-        return effects
-
-    def _ended(
-        self, teller: Teller, composed: IncidentComposed, exited: ChildExited, now: Now
-    ) -> list[Effect]:
-        recipient = self._recipients[teller.key]
-        recipient.is_busy = False
-        effects = self._alert_events.ended(teller, exited.exit, now)
-        if not has_succeeded(exited.exit):
-            recipient.retry_ms = now.ms + RETRY_MS[min(recipient.failures, len(RETRY_MS) - 1)]
-            recipient.failures += 1
-            return effects
-        recipient.failures, recipient.delivered = 0, composed.message
-        return effects + self._commit_delivery(teller.key, composed, now)
-
-    def _commit_delivery(self, key: str, composed: IncidentComposed, now: Now) -> list[Effect]:
-        if not composed.number or not self._cluster_state.leading:
-            return []
-        recipient = self._recipients[key]
-
-        def then(_proposed: Proposed, _now: Now) -> list[Effect]:
-            recipient.is_busy = False
-            return []
-
-        recipient.is_busy = True
-        return self._proposals.decide(IncidentDelivered(composed.number, key), now, then)

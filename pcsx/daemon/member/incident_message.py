@@ -1,17 +1,18 @@
-"""The message about an incident: what failed, what was done, what was away, what is left to do.
+"""The message about an incident: what failed, what was done, the downtime, what is left to do.
 
 Its format is `pcsx-incident/1`: keys may be added, but not changed.
 """
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime
 from typing import Any, Final
 
 from pcsx.daemon.member.operation_events import recorded
 from pcsx.daemon.state.incidents import is_alarming
-from pcsx.daemon.state.story import Down, StoryEvent
+from pcsx.daemon.state.story import PROBLEM, RESOLVED, Down, StoryEvent
 from pcsx.daemon.state.story_text import duration, moment, text_of
 
 SCHEMA: Final = "pcsx-incident/1"
@@ -38,17 +39,20 @@ def incident_message(
     at_ms: int,
 ) -> dict[str, Any]:
     """Return the message about *events*, of which the first is alarming, as of *at_ms*."""
-    failed = [each for each in events if _is_failure(each)]
-    done = [each for each in events if not _is_failure(each) and each.task != "fence"]
-    away = [
+    in_order = sorted(events, key=lambda event: event.at_ms)
+    failed = [event for event in in_order if _is_failure(event)]
+    done = [event for event in in_order if not _is_failure(event) and event.task != "fence"]
+    away: list[dict[str, Any]] = [
         {"resource": each.service, "node": each.node, "away_ms": each.away_ms, "runs": True}
         for each in sorted(events, key=lambda each: -each.away_ms)
-        if each.away_ms
+        if each.away_ms and each.resource
     ]
     away[:0] = (
         {"resource": name, "node": "", "away_ms": at_ms - down[name].since_ms, "runs": False}
         for name in still_down(events, down)
     )
+    away += _unavailable(events, {entry["resource"] for entry in away}, at_ms)
+    away.sort(key=lambda entry: bool(entry["runs"]))
     to_do = [
         {"text": recorded(each["text"]), "next": [*map(recorded, each["next"].splitlines())]}
         for each in sorted(problems, key=lambda each: each["severity"] != "critical")
@@ -57,17 +61,16 @@ def incident_message(
     parts = {
         "What failed": [*map(_line, failed)],
         "What was done": [*map(_line, done)],
-        "How long services were away": [*map(_away_text, away)],
+        "Downtime": [*map(_away_text, away)],
         "What is left to do": [*map(_to_do_text, to_do)] or ["Nothing."],
     }
-    title = f"{cluster}: {_headline(events[0])}"
     return {
         "schema": SCHEMA,
         "id": id,
         "cluster": cluster,
         "at": datetime.fromtimestamp(events[0].at_ms // 1000, UTC).isoformat(),
         "severity": "critical" if is_critical else "warning",
-        "title": f"{title}; {_outcome(away)}" if away else title,
+        "title": f"{cluster}: {_title(events, away)}",
         "parts": [
             {"heading": name, "lines": _few(lines)} for name, lines in parts.items() if lines
         ],
@@ -79,11 +82,48 @@ def incident_message(
 def _is_failure(event: StoryEvent) -> bool:
     if event.kind == "fencing":
         return event.task == "failed"
-    return is_alarming(event) and not event.ends_outage
+    return is_alarming(event) and not event.ends_outage and event.task != RESOLVED
 
 
-def _headline(event: StoryEvent) -> str:
-    return text_of(event).partition(": ")[0]
+def _unavailable(events: Sequence[StoryEvent], known: set[str], at_ms: int) -> list[dict[str, Any]]:
+    """Return the downtime of the services, other than those *known*, that problems have named."""
+    newest = {
+        name: event
+        for event in events
+        if event.task in (PROBLEM, RESOLVED)
+        for name in event.services
+        if name not in known
+    }
+    return [
+        {
+            "resource": name,
+            "node": "",
+            "away_ms": event.away_ms or at_ms - event.began_ms,
+            "runs": event.task == RESOLVED,
+        }
+        for name, event in newest.items()
+    ]
+
+
+def _title(events: Sequence[StoryEvent], away: Sequence[Mapping[str, Any]]) -> str:
+    first = events[0]
+    if first.task == PROBLEM:
+        resolutions = (event for event in events if (event.task, event.id) == (RESOLVED, first.id))
+        first = next(resolutions, first)
+    if first.task in (PROBLEM, RESOLVED):
+        text = first.reason.partition(": ")[0].partition(". ")[0].removesuffix(".")
+        text = re.sub(r"\A(The|Node|No) ", lambda match: match[0].lower(), text)
+        return f"resolved after {duration(first.away_ms)} ({text})" if first.away_ms else text
+    if first.ends_outage and away:
+        return _outcome(away)
+    headline = text_of(first).partition(": ")[0]
+    if first.task == "lost" and any((e.task, e.node) == ("online", first.node) for e in events):
+        headline = f"{first.node} was lost and is back online"
+    # The stops of a partition without quorum are orderly, so they end no outage by a failure.
+    has_stopped = any(event.away_ms and not event.ends_outage for event in events)
+    if has_stopped and any(event.task == "no-quorum" for event in events):
+        headline = "quorum was lost and is restored"
+    return f"{headline}; {_outcome(away)}" if away else headline
 
 
 def _line(event: StoryEvent) -> str:
@@ -94,8 +134,9 @@ def _line(event: StoryEvent) -> str:
 def _away_text(away: Mapping[str, Any]) -> str:
     took = duration(away["away_ms"])
     if not away["runs"]:
-        return f"{away['resource']} has not run for {took}"
-    return f"{away['resource']} was away for {took}, and runs on {away['node']}"
+        return f"{away['resource']} has been down for {took}"
+    where = f", and is running on {away['node']}" if away["node"] else ""
+    return f"{away['resource']} was down for {took}{where}"
 
 
 def _to_do_text(to_do: Mapping[str, Any]) -> str:

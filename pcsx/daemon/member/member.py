@@ -45,6 +45,7 @@ from pcsx.daemon.fencing.pair import Pair
 from pcsx.daemon.keys.cluster_key import Rotation
 from pcsx.daemon.keys.member_keys import Keys
 from pcsx.daemon.keys.node_key import Rekeying
+from pcsx.daemon.member.alert_delivery import AlertDelivery
 from pcsx.daemon.member.alert_events import AlertEvents
 from pcsx.daemon.member.answers import cluster_of, nodes_of, quorum_of, waits_for
 from pcsx.daemon.member.broken_paths import BrokenPaths
@@ -62,6 +63,7 @@ from pcsx.daemon.member.node_reports import NodeReports
 from pcsx.daemon.member.own_faults import OwnFaults
 from pcsx.daemon.member.own_report import OwnReport
 from pcsx.daemon.member.parts import Parts
+from pcsx.daemon.member.problem_events import ProblemEvents
 from pcsx.daemon.member.readiness_checks import ReadinessChecks
 from pcsx.daemon.member.received_orders import ReceivedOrders
 from pcsx.daemon.member.remote_reports import RemoteReports
@@ -291,7 +293,17 @@ class Member:
             )
         )
         reserve_events = add(ReserveEvents(state, story_writer, facts, lambda: controller.at_rest))
-        add(IncidentAlerts(state, proposals, story_writer, alert_events, numbers, is_calm, live))
+        problems = add(
+            ProblemEvents(
+                state, story_writer, alert_events, numbers, lambda: controller.at_rest, live
+            )
+        )
+        delivery = add(AlertDelivery(state, proposals, self.member_port, alert_events, numbers))
+        add(
+            IncidentAlerts(
+                state, proposals, story_writer, alert_events, problems, delivery, is_calm
+            )
+        )
 
     @property
     def ledger(self) -> Ledger:

@@ -123,6 +123,10 @@ class StoryWriter(Part):
         state, at_ms = self._cluster_state, wall_ms(now)
         key = f"{state.me}.{at_ms}.{len(self._unwritten)}"
         event = StoryEvent(key, at_ms, "cluster", task, reason=recorded(text), who=who)
+        return self.record_event(event, now)
+
+    def record_event(self, event: StoryEvent, now: Now) -> list[Effect]:
+        """Record an *event* that only this member knows."""
         return self._share([event], now) if self._keep(event, now) else []
 
     def _keep(self, event: StoryEvent | None, now: Now) -> bool:

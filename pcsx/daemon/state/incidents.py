@@ -12,9 +12,11 @@ from dataclasses import replace
 from itertools import dropwhile
 from typing import Any, Final
 
-from pcsx.daemon.state.story import StoryEvent
+from pcsx.daemon.state.story import PROBLEM, RESOLVED, StoryEvent
 from pcsx.lean import dataclass
 
+ALERTS_FROM_STATUS: Final = 4
+"""The feature level from which problems are incidents, and any member delivers messages."""
 EVENTS_MAX: Final = 2000
 """Most events of one incident. The history has the others."""
 MESSAGES_MAX: Final = 20
@@ -41,7 +43,7 @@ class IncidentDelivered:
 
 def is_alarming(event: StoryEvent) -> bool:
     """Return whether *event* is reason enough for a message."""
-    is_trouble = event.task in ("lost", "no-quorum", "reserve-lost")
+    is_trouble = event.task in ("lost", "no-quorum", "reserve-lost", PROBLEM, RESOLVED)
     return is_trouble or event.ends_outage or event.kind in ("failure", "fencing", "gap")
 
 

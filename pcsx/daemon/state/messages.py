@@ -349,6 +349,29 @@ class StoryShared:
     events: tuple[StoryEvent, ...]
 
 
+@dataclass(frozen=True, slots=True)
+class DeliveryOrder:
+    """The member *node* is to deliver *message* (JSON) to the *recipient* of an alert."""
+
+    node: int
+    ticket: int
+    recipient: str
+    message: str
+    addresses_done: tuple[str, ...]
+    """The mail addresses that need no further attempt."""
+
+
+@dataclass(frozen=True, slots=True)
+class DeliveryResult:
+    """The alert agent for the `DeliveryOrder` *ticket* of *node* has exited with *status*."""
+
+    node: int
+    ticket: int
+    recipient: str
+    status: int
+    addresses_done: tuple[str, ...]
+
+
 ViewMessage = (
     NodeStatus
     | ShortStatus
@@ -378,6 +401,8 @@ ViewMessage = (
     | RemoteBack
     | Relayed
     | StoryShared
+    | DeliveryOrder
+    | DeliveryResult
 )
 
 _CODEC: Final[Codec[ViewMessage]] = Codec(
@@ -414,6 +439,9 @@ _CODEC: Final[Codec[ViewMessage]] = Codec(
         # Sent from feature level 3 on:
         50: OwedNotification,
         60: StoryShared,
+        # Sent from feature level 4 on:
+        61: DeliveryOrder,
+        62: DeliveryResult,
     },
 )
 

@@ -26,6 +26,8 @@ MOVE_MS: Final = 600_000
 KEYS_MAX: Final = 2000
 """Most keys that are kept to recognise an event that is committed twice."""
 DOWN_MAX: Final = 5000
+PROBLEM: Final = "problem"
+RESOLVED: Final = "resolved"
 _ROUTINE: Final = ("decision", "resource")
 _RUNS: Final = ("start", "restart", "move", "migrate", "promote", "found", "recovered")
 
@@ -41,7 +43,7 @@ class StoryEvent:
     | `resource` | `found` (running, by a probe), `recovered` (without a restart) |
     | `node` | `lost`, `left`, `online` |
     | `fencing` | `done`, `failed`, `void` |
-    | `cluster` | `command`, `no-quorum`, `reserve-lost`, `reserve-whole` |
+    | `cluster` | `command`, `no-quorum`, `reserve-lost`, `reserve-whole`, `problem`, `resolved` |
     | `gap` | `stopped`: no daemon ran from *began_ms* on |
     """
 
@@ -54,19 +56,22 @@ class StoryEvent:
     reason: str = ""
     who: str = ""
     id: int = 0
-    """The number of the transition, or of the fencing case."""
+    """The number of the transition or fencing case, or the checksum of a problem's subject."""
     began_ms: int = 0
     """When the operation began, or the node fell silent."""
     source: str = ""
     """The node from which a resource has moved; the device or the action of a fencing."""
     services: tuple[str, ...] = ()
-    """The resources that ran only on a lost node; `ID promoted` for a promoted instance."""
+    """The resources that ran only on a lost node; `ID promoted` for a promoted instance.
+
+    For a problem, the resources that it makes unavailable.
+    """
     is_instance: bool = False
     """Whether the resource is cloned, so that it never moves."""
     result: tuple[int, ...] = ()
-    """Exit code, operation status and interval in ms of a failed operation."""
+    """Exit code, status and interval in ms of a failed operation, or a problem's checksums."""
     away_ms: int = 0
-    """For how long the resource did not run before this event."""
+    """For how long the resource did not run, or the problem lasted, before this event."""
     ends_outage: bool = False
     """Whether the resource runs again after a failure or the loss of its node."""
     times: int = 1

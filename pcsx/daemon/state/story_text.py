@@ -7,7 +7,8 @@ from typing import Any, Final
 
 from pcsx.agents import OperationStatus
 from pcsx.agents.outcome import NOT_RUNNING
-from pcsx.daemon.state.story import FIELDS, StoryEvent
+from pcsx.daemon.state.story import FIELDS, PROBLEM, RESOLVED, StoryEvent
+from pcsx.pe.transition import REPORTED
 
 _TEXTS: Final = {
     "move": "move {resource}: {source} -> {node}",
@@ -24,7 +25,19 @@ _TEXTS: Final = {
     "no-quorum": "{node} had no quorum: {reason}",
     "reserve-lost": "failover is not ready: {reason}",
     "reserve-whole": "failover is ready",
+    PROBLEM: "{reason}",
+    RESOLVED: "resolved: {reason}",
 }
+_OPERATIONS: Final = {
+    REPORTED: "health check",
+    "migrate_to": "live migration",
+    "migrate_from": "live migration",
+    "promote": "promotion",
+    "demote": "demotion",
+    "notify": "notification",
+    "reload-agent": "reload",
+}
+"""The operations whose names are not nouns that people know."""
 
 
 def text_of(event: StoryEvent) -> str:
@@ -49,12 +62,16 @@ def _failure_text(event: StoryEvent) -> str:
             f": {event.reason}" if event.reason else ""
         )
     unexplained = "timed out" if status == OperationStatus.TIMEOUT else f"exit code {rc}"
-    return f"{event.task} of {event.resource} failed on {event.node}: {event.reason or unexplained}"
+    if (event.task, event.reason) == (REPORTED, "reported as failed"):
+        return f"{event.resource} was reported as failed on {event.node}"
+    operation = _OPERATIONS.get(event.task, event.task)
+    return f"{operation} of {event.resource} failed on {event.node}: {event.reason or unexplained}"
 
 
 def remark_of(event: StoryEvent) -> str:
     """Return for how long the resource was away and how often *event* repeated; may be empty."""
-    parts = [f"away for {duration(event.away_ms)}"] if event.away_ms else []
+    lead = "lasted" if event.task == RESOLVED else "away for"
+    parts = [f"{lead} {duration(event.away_ms)}"] if event.away_ms else []
     if event.times > 1:
         parts.append(f"{event.times} times since {moment(event.first_ms)}")
     return ", ".join(parts)

@@ -1,0 +1,206 @@
+"""Records in the story when a problem that needs an alert begins, and when it is resolved.
+
+The problems come from the status itself (`pe/alarms.py`), so a new kind needs no code here. The
+leader has the status computed after each change, but only while an alert wants messages.
+"""
+
+from __future__ import annotations
+
+import zlib
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import replace
+from itertools import chain
+from typing import Any, Final
+
+from pcsx.daemon.border import reading_input
+from pcsx.daemon.effects import Depict, Effect
+from pcsx.daemon.events import Depicted
+from pcsx.daemon.member.alert_events import AlertEvents
+from pcsx.daemon.member.node_events import wall_ms
+from pcsx.daemon.member.operation_events import recorded
+from pcsx.daemon.member.story_writer import StoryWriter
+from pcsx.daemon.owners import Take
+from pcsx.daemon.ports.part import (
+    BecameLeader,
+    CibApplied,
+    FencingEnded,
+    MessageHandler,
+    NewsHandler,
+    Part,
+    StatusStored,
+)
+from pcsx.daemon.state import messages
+from pcsx.daemon.state.cluster_state import ClusterState
+from pcsx.daemon.state.incidents import ALERTS_FROM_STATUS
+from pcsx.daemon.state.story import PROBLEM, RESOLVED, StoryEvent
+from pcsx.errors import PcsxError
+from pcsx.pe.alarms import Alarm, alarms_of
+from pcsx.ring import port
+from pcsx.values import Now
+
+LOOK_MS: Final = 5000
+BUSY_MS: Final = 30_000
+"""Interval while the cluster is not at rest. The status needs the worker that plans a failover."""
+IDLE_MS: Final = 300_000
+"""Interval while nothing seems to change, for problems that come with time."""
+REST: Final = 10
+"""After computing the status, wait this many times as long."""
+
+Status = Mapping[str, Any]
+
+
+class ProblemEvents(Part):
+    """The leader's watch on the status, for which *live* returns the daemon's facts.
+
+    A problem counts once it is seen twice in a row, or when a message would report it.
+    """
+
+    def __init__(
+        self,
+        cluster_state: ClusterState,
+        story_writer: StoryWriter,
+        alert_events: AlertEvents,
+        numbers: Callable[[Take], Iterator[int]],
+        at_rest: Callable[[], bool],
+        live: Callable[[], dict[str, Any]],
+    ) -> None:
+        self._cluster_state, self._story_writer = cluster_state, story_writer
+        self._alert_events, self._numbers = alert_events, numbers
+        self._at_rest, self._live = at_rest, live
+        self._look_ms = self._looked_ms = self._rested_ms = 0
+        self._has_changed, self._is_computing = True, False
+        self._first_seen_ms: dict[int, int] = {}
+        """The wall time at which each problem that is not recorded yet was first seen."""
+
+    @property
+    def deadline_ms(self) -> int | None:
+        """Return when the leader looks again."""
+        return self._look_ms if self._is_active and not self._is_computing else None
+
+    @property
+    def _is_active(self) -> bool:
+        state = self._cluster_state
+        if not (self._alert_events.alerts.wanted and state.leading and state.quorum.quorate):
+            return False
+        # An older node would not count these events as an incident, so the ledgers would differ.
+        return state.config.level >= ALERTS_FROM_STATUS
+
+    @property
+    def is_settled(self) -> bool:
+        """Return whether the log has all events that were recorded here."""
+        return not any(event.task in (PROBLEM, RESOLVED) for event in self._story_writer.unwritten)
+
+    def message_handlers(self) -> Mapping[type, MessageHandler]:
+        """Return the handler of the messages that may change the status."""
+        kinds = (messages.Ran, messages.AttributesChanged, messages.Forgot, messages.RemoteGone)
+        return dict.fromkeys(kinds, self._note_change)
+
+    def news_handlers(self) -> Mapping[type, NewsHandler]:
+        """Return the handler of the news that may change the status."""
+        kinds = (CibApplied, StatusStored, FencingEnded, BecameLeader, port.Regular)
+        return dict.fromkeys(kinds, self._note_change)
+
+    def _note_change(self, *_: object) -> list[Effect]:
+        self._has_changed = True
+        return []
+
+    def tick(self, now: Now) -> list[Effect]:
+        """Have the status computed if it may have changed."""
+        self._look_ms = now.ms + LOOK_MS
+        if self._at_rest() or not self._rested_ms:
+            self._rested_ms = now.ms
+        elif now.ms - max(self._rested_ms, self._looked_ms) < BUSY_MS:
+            return []
+        if not (self._has_changed or self._first_seen_ms or now.ms - self._looked_ms >= IDLE_MS):
+            return []
+        if not self._alert_events.bundled(now):
+            return []
+        self._has_changed, self._is_computing, self._looked_ms = False, True, now.ms
+
+        def then(status: Status | None, later: Now) -> list[Effect]:
+            self._is_computing = False
+            self._look_ms = max(self._look_ms, later.ms + REST * (later.ms - now.ms))
+            self._has_changed = self._has_changed or status is None
+            return self.observe(status, later) if status is not None else []
+
+        return self.with_status(then, now)
+
+    def with_status(
+        self, then: Callable[[Status | None, Now], list[Effect]], now: Now
+    ) -> list[Effect]:
+        """Call *then* with the status, which a worker computes, or with None if that fails."""
+
+        def take(depicted: Depicted, later: Now) -> list[Effect]:
+            return then(depicted.state["state"] if depicted.state else None, later)
+
+        try:
+            with reading_input():
+                document, live = self._cluster_state.document(), self._live()
+        except PcsxError:  # a bug in reporting state must not end the leader
+            return then(None, now)
+        return [Depict(next(self._numbers(take)), document, live, now.wall)]
+
+    def open_problems(self) -> dict[int, StoryEvent]:
+        """Return the newest event of each problem that is not resolved, by its id."""
+        story, newest = self._cluster_state.ledger.story, dict[int, StoryEvent]()
+        for event in chain(reversed(self._story_writer.unwritten), story.about("")):
+            if event.task in (PROBLEM, RESOLVED):
+                newest.setdefault(event.id, event)
+        return {id: event for id, event in newest.items() if event.task == PROBLEM}
+
+    def observe(self, status: Status, now: Now, *, is_reported: bool = False) -> list[Effect]:
+        """Record the problems in *status* that are new, and those that are gone.
+
+        If *status* *is_reported* in a message now, its problems belong to that incident.
+        """
+        if not self._is_active:
+            return []
+        alarms: dict[int, list[Alarm]] = {}
+        try:
+            with reading_input():
+                for alarm in alarms_of(status):
+                    alarms.setdefault(_checksum(alarm.subject), []).append(alarm)
+        except PcsxError:
+            return []
+        known, at_ms = self.open_problems(), wall_ms(now)
+        events = [
+            StoryEvent(
+                "", at_ms, "cluster", RESOLVED, reason=event.reason, id=id, services=event.services,
+                began_ms=event.began_ms, away_ms=max(1, at_ms - event.began_ms),
+            )
+            for id, event in sorted(known.items())
+            if id not in alarms
+        ]  # fmt: skip
+        # An ordinary failover is critical for a moment. Its own message will tell what remains.
+        is_busy = bool(self._cluster_state.ledger.incidents.news)
+        seen_ms, self._first_seen_ms = self._first_seen_ms, {}
+        for id, group in sorted(alarms.items()):
+            event = _problem_event(id, group, known.get(id), seen_ms.get(id, at_ms), at_ms)
+            if event is not None and (is_reported or (id in seen_ms and not is_busy)):
+                events.append(event)
+            elif event is not None:
+                self._first_seen_ms[id] = seen_ms.get(id, at_ms)
+        return [effect for event in events for effect in self._record(event, now)]
+
+    def _record(self, event: StoryEvent, now: Now) -> list[Effect]:
+        key = f"{self._cluster_state.me}.{event.at_ms}.{event.id}"
+        return self._story_writer.record_event(replace(event, key=key), now)
+
+
+def _problem_event(
+    id: int, alarms: list[Alarm], known: StoryEvent | None, seen_ms: int, at_ms: int
+) -> StoryEvent | None:
+    """Return the event for *alarms* about one subject, unless the *known* one has them all."""
+    identities = tuple(_checksum(alarm.identity) for alarm in alarms)
+    if known is not None and {*identities} <= {*known.result}:
+        return None
+    texts = " ".join(alarm.text for alarm in alarms)
+    services = tuple(sorted({name for alarm in alarms for name in alarm.services}))
+    return StoryEvent(
+        "", at_ms, "cluster", PROBLEM, reason=recorded(texts), id=id, services=services,
+        began_ms=known.began_ms if known is not None else seen_ms, result=identities,
+    )  # fmt: skip
+
+
+def _checksum(text: str) -> int:
+    return zlib.crc32(text.encode(errors="replace")) >> 1

@@ -1,0 +1,50 @@
+"""The problems in a status that must raise an alert."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping
+from typing import Any, NamedTuple
+
+from pcsx.cib.edit.upkeep import FAILED
+from pcsx.pe.checks import check_problems, is_cut_off
+from pcsx.pe.reserve.turns import turn_problems
+from pcsx.pe.state import leaves
+
+
+class Alarm(NamedTuple):
+    """A problem with this *text*, during which the resources *services* are unavailable."""
+
+    subject: str
+    """What the problem is about. It stays the same while the problem spreads or shrinks."""
+    text: str
+    identity: str
+    """The text without the times and counts that change while the problem lasts."""
+    services: tuple[str, ...] = ()
+
+
+def alarms_of(status: Mapping[str, Any]) -> Iterator[Alarm]:
+    """Yield each critical problem, each failing health check, and a failed update or drill.
+
+    A loss of failover readiness has an event of its own.
+    """
+    checks = status.get("checks", ())
+    unavailable = {check["resource"] for check in checks if is_cut_off(check)}
+    unavailable |= {rsc["name"] for rsc in leaves(status["resources"]) if rsc.get("why")}
+    failing = check_problems([{**check, "unchecked": ()} for check in checks])
+    warnings = [(text, command) for severity, text, command in failing if severity != "critical"]
+    for problem in status["problems"]:
+        if problem["severity"] == "critical":
+            words = {word.rstrip(".") for word in re.findall(r"[\w.-]+", problem["text"])}
+            services = tuple(sorted(unavailable & words))
+            yield _alarm(problem["text"], problem["next"])._replace(services=services)
+    yield from (_alarm(text, command) for text, command in warnings)
+    failed = [turn for turn in status["rolling"] if turn["phase"] == FAILED]
+    for problem in turn_problems({**status, "rolling": failed}):
+        yield Alarm(problem["next"], problem["text"], problem["text"])
+    if drill := status.get("failed_drill"):
+        yield Alarm("drill", f"The failover drill failed: {drill['reason']}", drill["at"])
+
+
+def _alarm(text: str, command: str) -> Alarm:
+    return Alarm(command.partition("\n")[0], text, re.sub(r"(?<![\w.-])\d+(\.\d+)?\b", "0", text))
