@@ -29,6 +29,7 @@ from pcsx.daemon.effects import (
     Spawn,
 )
 from pcsx.daemon.joining import managers
+from pcsx.daemon.joining.announcements import AnnouncedPeers
 from pcsx.daemon.joining.original import COPY_CURE
 from pcsx.daemon.joining.start_stop import still_stopping, stop_result
 from pcsx.daemon.member.member import Member
@@ -118,6 +119,7 @@ class LifeCycle:
         self.host, self._random, self._discovery = host, random, discovery
         self.own = Credentials(me, entropy, self._level)
         self.owners = Owners()
+        self.announced = AnnouncedPeers()
         self.now = Now(0, datetime.min.replace(tzinfo=UTC))
         """The time of the present step."""
         self.metadata: dict[tuple[str, str, str], AgentDescription] = {}
@@ -194,6 +196,11 @@ class LifeCycle:
         """Return the newest known CIB of this node's cluster, even if it is stopped."""
         member = self.life.member
         return member.ledger.replica.cib if member is not None else self.life.cib
+
+    def with_announced(self, config: RingConfig) -> RingConfig:
+        """Return *config* for asking other nodes: with the peers that have announced themselves."""
+        peers = self.announced.beyond(config, self.now)
+        return replace(config, nodes=(*peers, *config.nodes)) if peers else config
 
     def _level(self) -> int:
         return self.last_config.level if self.last_config is not None else 0
@@ -457,6 +464,7 @@ class LifeCycle:
     def _forget(self) -> list[Effect]:
         """Move the cluster's state away, and return to the lobby."""
         name = self.life.config.name if self.life.config is not None else ""
+        self.announced = AnnouncedPeers()  # their vouchers must not count in the next cluster
 
         def then(stored: events.Stored, _now: Now) -> list[Effect]:
             failure, was_asked = stored.failure, bool(self._destroys)

@@ -16,6 +16,7 @@ from pcsx.cib.checks import configured
 from pcsx.cib.document import Cib
 from pcsx.cib.edit.upkeep import is_drilling, last_drill, turns
 from pcsx.cib.tickets import plain_values
+from pcsx.pe.address_problems import address_problems
 from pcsx.pe.agent_health import add_health, health_problems
 from pcsx.pe.checks import check_objects, check_problems, is_checker
 from pcsx.pe.fence_limits import limit_problems, limits_object
@@ -179,6 +180,7 @@ def _cluster_object(work: WorkingSet, live: Json | None) -> dict[str, Any]:
                 "waits_for",
                 "alert_faults",
                 "left_out",
+                "missing_addresses",
             )
             if name in known
         },
@@ -277,6 +279,7 @@ def _failure_object(failure: Any) -> dict[str, Any]:
 def problems(value: Json) -> Iterator[dict[str, str]]:
     """Return the problems in *value*: severity (critical, warning), text, and next command."""
     cluster = value["cluster"]
+    yield from address_problems(value)
     if value["source"] == "cluster" and not cluster["quorate"]:
         reason = cluster.get("quorum_reason") or "too few nodes are online"
         yield _problem("critical", f"No quorum: {reason}.", "pcsx quorum status")

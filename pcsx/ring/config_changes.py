@@ -7,7 +7,7 @@ Each function returns the new configuration, or raises `Failed` with the reason.
 from __future__ import annotations
 
 import re
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from dataclasses import replace
 from typing import Final
 
@@ -103,12 +103,26 @@ def with_link_moved(config: RingConfig, link: int, addresses: dict[str, Address]
     _check_link(config, link)
     for name in addresses:
         _named(config, name)
-    _check_free(config, tuple(addresses.values()))
+    # The nodes that move give up their addresses on this link, so they may swap them.
+    kept = {
+        node.id: (*node.addresses[:link], *node.addresses[link + 1 :])
+        for node in config.nodes
+        if node.name in addresses
+    }
+    _check_free(with_addresses(config, kept), tuple(addresses.values()))
     for name, address in addresses.items():
         node = _named(config, name)
         parts = (*node.addresses[:link], address, *node.addresses[link + 1 :])
         config = _with(config, replace(node, addresses=parts))
     return config
+
+
+def with_addresses(config: RingConfig, addresses: Mapping[int, tuple[Address, ...]]) -> RingConfig:
+    """Return *config* with all *addresses* of some nodes replaced, by id. Nothing is checked."""
+    if not addresses:
+        return config
+    nodes = (replace(n, addresses=addresses.get(n.id, n.addresses)) for n in config.nodes)
+    return replace(config, nodes=tuple(nodes))
 
 
 def without_link(config: RingConfig, link: int) -> RingConfig:

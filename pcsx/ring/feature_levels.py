@@ -28,6 +28,9 @@ NOISE: Final = 3
 FENCING_CAUSES: Final = 3
 """From this level on, the log counts the fencings that the failures of each resource cause."""
 
+ANNOUNCEMENTS: Final = 4
+"""From this level on, admissions issue vouchers, and members call absent nodes over TCP."""
+
 HIDDEN_TOKENS: Final = 3
 """From this level on, only the issuer of a join token can read its key in the log."""
 

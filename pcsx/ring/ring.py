@@ -201,6 +201,14 @@ class Ring:
         return {node.id: each[1] for node, each in found if each and each[0] == node.addresses}
 
     @property
+    def uncommitted_addresses(self) -> dict[int, tuple[Address, ...]]:
+        """Return the addresses in use, by node id, where they differ from the committed ones."""
+        committed = {node.id: node.addresses for node in self.log.committed_config.nodes}
+        in_use = {node.id: node.addresses for node in self.log.voters.newest.nodes}
+        in_use |= self.new_addresses
+        return {id: used for id, used in in_use.items() if used != committed.get(id, used)}
+
+    @property
     def deadline_ms(self) -> int | None:
         """Return when a `Tick` is due; before the first event, at once."""
         if not self._begun:
@@ -244,12 +252,17 @@ class Ring:
         self._configure_heart(self._config)
         return self.out.take()
 
-    def use_addresses(self, addresses: Mapping[int, tuple[Address, ...]]) -> SendFrame | None:
+    def use_addresses(
+        self, addresses: Mapping[int, tuple[Address, ...]], *, replace_all: bool = False
+    ) -> SendFrame | None:
         """Reach nodes, by id, at other *addresses* than those in the log.
 
-        Return the frame for the heart, or None if nothing has changed.
+        *replace_all* drops the addresses of earlier calls. Return the frame for the heart, or None
+        if nothing has changed.
         """
         before, config = dict(self._addresses), self._config
+        if replace_all:
+            self._addresses.clear()
         for node in config.nodes:
             new = addresses.get(node.id, node.addresses)
             if new != node.addresses and len(new) == len(node.addresses):

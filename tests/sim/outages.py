@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from pcsx.protocol import GetState
+from pcsx.protocol import ClusterJoin, ClusterToken, GetState
 from tests.sim.cluster import Cluster
 
 UNFENCED = (("stonith-enabled", "false"),)
@@ -41,3 +41,12 @@ def problems_on(cluster: Cluster, id: int, containing: str = "") -> list[dict[st
 def is_complete(cluster: Cluster) -> bool:
     """Return whether all machines are members of a cluster that has nothing left to do."""
     return len(cluster.members()) == len(cluster.machines) and cluster.at_rest()
+
+
+def join_new_machine(cluster: Cluster, by: int) -> None:
+    """Add a machine, and have it join with a token of machine *by*."""
+    machine = cluster.add()
+    cluster.boot(machine.id)
+    token = answer_to(cluster, by, ClusterToken())["ok"]["token"]
+    assert "ok" in answer_to(cluster, machine.id, ClusterJoin(token, (), 30_000))
+    cluster.run(2000)

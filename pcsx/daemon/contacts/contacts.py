@@ -1,18 +1,19 @@
 """The TCP connections that a member opens beside the ring.
 
 While the ring hears no other node, this part asks the nodes for the cluster's present key,
-addresses and configuration, and whether this machine is a copy. It also fetches large snapshots,
-keeps the connection to the witness, and enrolls a new witness.
+addresses and configuration, and whether this machine is a copy. It also announces this node to
+absent ones, fetches large snapshots, keeps the connection to the witness, and enrolls a new one.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Any, Final
 
 from pcsx.daemon import events
 from pcsx.daemon.contacts.move_check import why_not_followed
 from pcsx.daemon.effects import Effect, SendToHeart
+from pcsx.daemon.joining.announcements import Announcer
 from pcsx.daemon.joining.key_recovery import (
     Barred,
     KeyRecovery,
@@ -45,16 +46,21 @@ from pcsx.daemon.witness.line import (
 )
 from pcsx.errors import Failed
 from pcsx.protocol import LinkChange, Request
-from pcsx.ring.config import WITNESS, Address
+from pcsx.ring.config import WITNESS, Address, RingConfig, RingNode
+from pcsx.ring.config_changes import with_addresses
 from pcsx.ring.exposed_keys import unexposed
+from pcsx.ring.feature_levels import ANNOUNCEMENTS
 from pcsx.ring.port import DoubtIdentity, FetchSnapshot, Mistrust, Note, Priority, ToWitness
 from pcsx.ring.transport.first_trust import Token
 from pcsx.ring.transport.frames import AskStats, Boot, Reach
+from pcsx.ring.vouchers import chain_for
 from pcsx.values import Now, earlier
 
 HEARD: Final = (Reach.UP, Reach.SUSPECT)
 MOVING_MS: Final = 60_000
 """Time in ms for which a node that asked for a new address counts as being there."""
+RETEST_MS: Final = 30_000
+"""Interval in ms at which the node of a single-node cluster tests its addresses."""
 
 AskNode = Callable[[Request, Answerer, Now], list[Effect]]
 """Serves a request in the name of this node itself."""
@@ -80,8 +86,11 @@ class Contacts:
             life_cycle.own,
             numbers(lambda event, now: self._searched(self._search.step(event), now)),
         )
-        self._lacking: dict[int, Address] = {}
-        """This node's addresses that the machine does not have, by link."""
+        self._announcer: Announcer = Announcer(
+            life_cycle.own, numbers(lambda event, _now: self._announcer.step(event))
+        )
+        self._retest_ms = 0
+        """When a single node tests its addresses again."""
         self._checked: Boot | None = None
         """The last boot that was seen here."""
         self._moving: dict[int, tuple[int, str]] = {}
@@ -99,7 +108,7 @@ class Contacts:
         if self._is_over:
             return None
         due_ms = earlier(self._recovery.deadline_ms, self.line.deadline_ms)
-        due_ms = earlier(due_ms, self._fetcher.deadline_ms)
+        due_ms = earlier(due_ms, earlier(self._fetcher.deadline_ms, self._announcer.deadline_ms))
         due_ms = earlier(due_ms, earlier(self._unknown.deadline_ms, self._search.deadline_ms))
         return earlier(due_ms, self._enrolment.until_ms if self._enrolment is not None else None)
 
@@ -107,7 +116,7 @@ class Contacts:
         """Start what is due. If *member* is leaving the ring, close the witness's connection."""
         self._is_over = member is None or member.shutdown.leaving or bool(member.shutdown.verdict)
         if member is None or self._is_over:
-            return list(self.line.drop())
+            return [*self.line.drop(), *self._announcer.rest()]
         cluster_state, config = member.cluster_state, member.cluster_state.config
         effects = self._check_new_boot(member, now)
         if self._enrolment is not None and now.ms >= self._enrolment.until_ms:
@@ -120,7 +129,13 @@ class Contacts:
         # Without quorum, the others may be in a view without this node because its key is old.
         # With quorum, it may have joined through a member that still accepted the old key.
         out = deaf or not cluster_state.quorum.quorate or member.keys.is_outdated
-        effects += self._recovery.look(config, member.me, deaf=out, now=now)
+        askable = self._life_cycle.with_announced(_addressed_config(member)) if out else config
+        effects += self._recovery.look(askable, member.me, deaf=out, now=now)
+        level = member.ring.log.voters.newest.level  # its commit may not be on this disk yet
+        if level >= ANNOUNCEMENTS and len(cluster_state.members) < len(config.nodes):
+            effects += self._announcer.look(lambda: _plan_announcements(member), now)
+        else:
+            effects += self._announcer.rest()
         effects += self._unknown.look(member.ring.unknown_callers, config, now)
         effects += self._fetched(self._fetcher.look(now), now)
         # An uncommitted entry may name a witness, and need that witness's vote to commit.
@@ -147,8 +162,8 @@ class Contacts:
                     pass  # the question was asked before this node began the cluster anew
                 case Barred(verdict, reason):
                     effects += member.shutdown.refused(verdict, reason, now)
-                case Whereabouts(addresses):
-                    effects += self.move(member, addresses)
+                case Whereabouts():
+                    effects += self.move(member, found.newer_than(member.config_index))
                 case NotFollowed(reason) if reason != member.cluster_state.left_out:
                     member.state_writer.set_left_out(reason)
                     text = f"the other nodes do not use this node's new address yet: {reason}"
@@ -175,10 +190,21 @@ class Contacts:
                 effects.append(each)
         return effects
 
-    def move(self, member: Member, addresses: Addresses) -> list[Effect]:
+    def hurry_recovery(self) -> list[Effect]:
+        """Ask the other nodes at once, if this one is cut off: a peer has announced itself."""
+        return self._recovery.hurry()
+
+    def move(
+        self, member: Member, addresses: Addresses, *, replace_all: bool = False
+    ) -> list[Effect]:
         """Have the heart use new *addresses* of nodes before the log has them."""
-        frame = member.ring.use_addresses(addresses)
+        frame = member.ring.use_addresses(addresses, replace_all=replace_all)
         return [Note("node", "nodes have moved to other addresses"), frame] if frame else []
+
+    def readdress(self, member: Member, addresses: Addresses, now: Now) -> list[Effect]:
+        """Use the *addresses* that an administrator gave for all nodes, and tell the others."""
+        self._announcer.hurry(now)
+        return [*self.move(member, addresses, replace_all=True), *self._recovery.hurry()]
 
     def asked_to_move(
         self, member: Member, new: Addresses, nonce: object, now: Now
@@ -205,6 +231,8 @@ class Contacts:
         """Check this machine's own addresses, and propose the new addresses of nodes that moved."""
         if not deaf:
             self._recovery.has_lost((), 0)
+        if member.cluster_state.missing_addresses:
+            self._forget_replaced_addresses(member, deaf=deaf)
         if now.ms < self._places_ms:
             return []
         if deaf:
@@ -215,18 +243,19 @@ class Contacts:
             return []
         self._places_ms = now.ms + PROPOSE_MS
         effects: list[Effect] = []
+        moves: dict[int, list[tuple[str, str]]] = {}
         for id, addresses in member.ring.new_addresses.items():
             known = member.ring.log.voters.newest.node(id)
             for link, (old, new) in enumerate(zip(known.addresses, addresses, strict=True)):
                 if old == new:
                     continue
                 host = f"[{new.host}]" if ":" in new.host else new.host
-                pair = (str(known.name), f"{host}:{new.port}")
+                moves.setdefault(link, []).append((str(known.name), f"{host}:{new.port}"))
                 text = f"{known.name} is at {new.host} now, and no longer at {old.host}"
                 effects.append(Note("node", text, Priority.NOTICE))
-                effects += self._ask(
-                    LinkChange("update", link, (pair,)), lambda _reply, _last: [], now
-                )
+        for link, pairs in moves.items():  # in one change, since nodes may have swapped addresses
+            change = LinkChange("update", link, tuple(pairs))
+            effects += self._ask(change, lambda _reply, _last: [], now)
         return effects
 
     def _check_new_boot(self, member: Member, now: Now) -> list[Effect]:
@@ -245,24 +274,53 @@ class Contacts:
             ":" in address.host for address in _own_addresses(member)
         )
         is_failing = isinstance(stats, dict) and is_troubled(stats["stats"])
-        return self._test_addresses(member) if is_unsure or is_failing else []
+        # A single node sends nothing, so no send fails when it loses its address.
+        is_single = len(member.cluster_state.config.nodes) == 1
+        is_due = is_single and self._life_cycle.now.ms >= self._retest_ms
+        is_needed = is_unsure or is_failing or is_due or member.cluster_state.missing_addresses
+        return self._test_addresses(member) if is_needed else []
+
+    def find_missing(
+        self, own: Sequence[Address], then: Callable[[dict[int, Address], Now], list[Effect]]
+    ) -> list[Effect]:
+        """Call *then* with those of the addresses *own* that this machine lacks, by link."""
+
+        def tested(event: events.ChildExited) -> list[Effect]:
+            lost, _ = tried(event.exit)
+            missing = {link: address for link, address in enumerate(own) if address.host in lost}
+            return then(missing, self._life_cycle.now)
+
+        trial = attempt(self._life_cycle.host.python, (address.host for address in own))
+        return self._life_cycle.ask_child(trial, tested)
+
+    def _forget_replaced_addresses(self, member: Member, *, deaf: bool) -> None:
+        """Stop reporting missing addresses that were replaced, or once the ring works again."""
+        own = _own_addresses(member) if deaf else ()
+        missing = member.cluster_state.missing_addresses
+        missing = {link: address for link, address in missing.items() if address in own}
+        member.state_writer.set_missing_addresses(missing)
+        if not missing:
+            self._recovery.has_lost((), 0)
 
     def _test_addresses(self, member: Member) -> list[Effect]:
         """Find the addresses that this machine lacks, and look for its original there."""
-        own = _own_addresses(member)
+        self._retest_ms = self._life_cycle.now.ms + RETEST_MS
 
-        def then(event: events.ChildExited) -> list[Effect]:
+        def then(missing: dict[int, Address], now: Now) -> list[Effect]:
             if member.gone:
                 return []
-            lost, _ = tried(event.exit)
-            self._lacking = {link: each for link, each in enumerate(own) if each.host in lost}
-            now, cluster = self._life_cycle.now, member.cluster_state.config.cluster
-            if not self._lacking:
+            state, cluster = member.cluster_state, member.cluster_state.config.cluster
+            notes: list[Effect] = [
+                Note("node", f"this machine does not have its address {lost.host}", Priority.ERROR)
+                for lost in missing.values()
+                if lost not in state.missing_addresses.values()
+            ]
+            member.state_writer.set_missing_addresses(missing)
+            if not missing:
                 return self._searched([SearchEnded("")], now)
-            return self._search.begin([*self._lacking.values()], cluster, member.boot.nonce, now)
+            return notes + self._search.begin([*missing.values()], cluster, member.boot.nonce, now)
 
-        trial = attempt(self._life_cycle.host.python, (address.host for address in own))
-        return self._life_cycle.ask_child(trial, then)
+        return self.find_missing(_own_addresses(member), then)
 
     def _searched(self, results: list[Effect | SearchEnded], now: Now) -> list[Effect]:
         """End this boot if the original has answered; else ask the nodes to follow this one."""
@@ -275,7 +333,8 @@ class Contacts:
                 effects += member.step_ring(Mistrust(), now)  # it must not lead while it stops
                 effects += member.shutdown.refused("COPY", reason, now)
             elif member is not None:
-                self._recovery.has_lost(tuple(self._lacking), member.boot.nonce)
+                missing = member.cluster_state.missing_addresses
+                self._recovery.has_lost(tuple(missing), member.boot.nonce)
                 effects += member.step_ring(DoubtIdentity(False), now)
         return effects
 
@@ -365,3 +424,24 @@ class Contacts:
 def _own_addresses(member: Member) -> tuple[Address, ...]:
     stored = member.ring.log.voters.newest.node(member.me).addresses
     return member.ring.new_addresses.get(member.me, stored)
+
+
+def _addressed_config(member: Member) -> RingConfig:
+    """Return the committed configuration with the addresses that are in use."""
+    return with_addresses(member.cluster_state.config, member.ring.uncommitted_addresses)
+
+
+def _plan_announcements(member: Member) -> tuple[RingConfig, RingNode, list[RingNode]]:
+    """Return the configuration, this node, and the absent nodes to which it announces itself.
+
+    The DC calls all of them. Any other member calls those that may not know it yet.
+    """
+    state, config = member.cluster_state, _addressed_config(member)
+    me = config.node(member.me)
+    absent = [
+        node
+        for node in config.nodes
+        if node.id not in (me.id, *state.members) and state.reaches(node.id) not in HEARD
+        if node.addresses and (state.in_charge or chain_for(config, node.id, me.key))
+    ]
+    return config, me, absent

@@ -134,11 +134,15 @@ class Formation:
         """Begin to rejoin a cluster that was begun anew without this node."""
         away = self._life_cycle.away
         if away is None:
-            hint = "Only a stopped node can rejoin, if its cluster was begun anew without it."
+            hint = (
+                "Only a node that force-new left out has to rejoin. Any other returns "
+                "automatically, and pcsx status shows what it waits for."
+            )
             return answer(Failed("this node has nothing to rejoin", hint), True)
         if self._answer is not None:
             return answer(_busy(), True)
         self._answer = answer
+        away = self._life_cycle.with_announced(away)
         return self._begin(Rejoiner(request, self._life_cycle.own, self._numbers, away), now)
 
     def _prepare(

@@ -7,13 +7,14 @@ this node and its member.
 from __future__ import annotations
 
 from collections.abc import Callable
+from dataclasses import replace
 from functools import partial
 from typing import Any
 
 from pcsx.daemon.contacts.contacts import AskNode, Contacts
 from pcsx.daemon.effects import Effect, Forget
 from pcsx.daemon.events import StreamOpened
-from pcsx.daemon.joining import original, port
+from pcsx.daemon.joining import announcements, original, port
 from pcsx.daemon.joining.answers_to_nodes import (
     NOT_IN_CLUSTER,
     answer_of_member,
@@ -32,6 +33,7 @@ from pcsx.errors import Failed, PcsxError
 from pcsx.protocol import NodeAdmit
 from pcsx.ring.port import Note, Priority, Snapshot
 from pcsx.ring.transport.first_trust import public_of, vouched
+from pcsx.ring.vouchers import verify_chain
 from pcsx.values import Now, split_address
 
 
@@ -57,6 +59,7 @@ class Visitors:
         )
         self.lobby.tokens = self._token
         self.lobby.is_node = self._is_node
+        self.lobby.verify_vouchers = self._verify_vouchers
         self.lobby.looks = life_cycle.is_the_machines
         self._tokens: dict[bytes, TokenMade] = {}
         """Tokens with which nodes began to join here. An interrupted node may use its again."""
@@ -188,6 +191,17 @@ class Visitors:
         config = self._life_cycle.last_config or self._life_cycle.forgetting
         return config is not None and any(node.key == key for node in config.nodes)
 
+    def _verify_vouchers(self, key: bytes, message: bytes) -> int:
+        """Return the serial number under which *message* vouches for the unknown *key*, or 0."""
+        config, identity = self._life_cycle.last_config, self._life_cycle.own.me.identity
+        return verify_chain(config, identity, key, message) if config is not None else 0
+
+    def _announced(self, asks: port.Returning, now: Now) -> list[Effect]:
+        """Remember where an authenticated node is, and ask it what this node has missed."""
+        is_news = self._life_cycle.announced.record(asks.key, asks.serial, asks.question, now)
+        hurried = self._contacts.hurry_recovery() if is_news else []
+        return [*hurried, *self._send(asks.stream, {"ok": True})]
+
     def _returned(self, asks: port.Returning, now: Now) -> list[Effect]:
         """Answer a node that has authenticated with its own key."""
         life_cycle, member = self._life_cycle, self._life_cycle.member
@@ -198,12 +212,15 @@ class Visitors:
             life_cycle.own.me.identity
         ):
             return self._answer_copy(asks, now)
+        # The lobby passes on the question only of a node that is known here, or has a voucher.
+        if asks.question.get("ask") == announcements.ASK and asks.cluster == life_cycle.cluster:
+            return self._announced(asks, now)
         if member is None and life_cycle.away is not None:
             return self._start(asks, now)
         if member is None or member.cluster_state.config.cluster != asks.cluster:
             text = f"{life_cycle.own.me.name} {NOT_IN_CLUSTER}"
             return self._send(asks.stream, {"error": text})
-        known = any(each.key == asks.key for each in member.cluster_state.config.nodes)
+        known = bool(asks.serial) or self._is_node(asks.key)
         if known and asks.question.get("ask") == "start":
             return life_cycle.start(partial(self._done, asks.stream), now)
         if known and asks.question.get("ask") == "stop":
@@ -226,9 +243,12 @@ class Visitors:
     def _start(self, asks: port.Returning, now: Now) -> list[Effect]:
         """Start this stopped node if the question asks for that."""
         life_cycle = self._life_cycle
-        assert life_cycle.away is not None
+        config = life_cycle.away
+        assert config is not None
+        if asks.serial:
+            config = replace(config, nodes=(announcements.unlisted_node(asks.key), *config.nodes))
         word, starts = start_of_stopped(
-            asks.question, key=asks.key, cluster=asks.cluster, config=life_cycle.away,
+            asks.question, key=asks.key, cluster=asks.cluster, config=config,
             fault=life_cycle.superseded or life_cycle.misfit,
         )  # fmt: skip
         if "error" in word:
@@ -244,13 +264,15 @@ class Visitors:
         """Answer a node that asks for keys, a snapshot, or to rejoin."""
         cluster_state, stream = member.cluster_state, asks.stream
         lacks_key = asks.question.get("ask") == "recall" and member.keys.is_outdated
+        # With an old state, this node would tell a newer node that it was removed.
+        is_stale = cluster_state.diverged or member.ring.log.amnesiac or lacks_key
         answer = partial(
             answer_of_member,
             asks.question,
             key=asks.key,
             config=cluster_state.config,
             keys=member.keys.rotation.keys,
-            quorate=cluster_state.quorum.quorate and not cluster_state.diverged and not lacks_key,
+            quorate=cluster_state.quorum.quorate and not is_stale,
             offered=lambda: member.ring.log.snapshot,
         )
 

@@ -18,6 +18,11 @@ STRANGER: Final = "stranger"
 """Error code of an answer: the key of the node that asks is unknown here."""
 NOT_IN_CLUSTER: Final = "is not running in that cluster"
 """The end of the error from a node that is not in the cluster of the node that asks."""
+_UNKNOWN: Final = (
+    "Run this on a node that was in the cluster when that one last ran. If none is left, run pcsx "
+    "cluster destroy on that node alone, remove it here, and join it again. Do not use force-new "
+    "there, as services would run twice."
+)
 
 
 def answer_of_member(
@@ -42,7 +47,7 @@ def answer_of_member(
     node = next((node for node in config.nodes if node.key == key), None)
     if node is None:
         if not quorate:
-            return {"error": "your node is unknown here, and there is no quorum"}
+            return {"error": "your node is unknown here, and there is no quorum", "hint": _UNKNOWN}
         return {"verdict": "REMOVED", "reason": f"this node was removed from {config.name}"}
     try:
         lineage, ask = int(question["lineage"]), str(question["ask"])
@@ -87,7 +92,7 @@ def start_of_stopped(
     *config* is its last configuration, *fault* the reason why it cannot start there any more.
     """
     if config.cluster != cluster or all(node.key != key for node in config.nodes):
-        return {"error": "your node is unknown here", "hint": "", "code": STRANGER}, False
+        return {"error": "your node is unknown here", "hint": _UNKNOWN, "code": STRANGER}, False
     match question.get("ask"):
         case "start" if fault:
             return {"error": fault, "hint": "On that node: pcsx status"}, False

@@ -44,9 +44,21 @@ class NewKeys:
 
 @dataclass(frozen=True, slots=True)
 class Whereabouts:
-    """The present *addresses* of nodes, by id, as another member has them."""
+    """The present *addresses* of nodes, by id, as another member has them.
+
+    *committed* is that member's configuration, if it has sent one.
+    """
 
     addresses: Addresses
+    committed: Newer | None = None
+
+    def newer_than(self, index: int) -> Addresses:
+        """Return the addresses that are news to a node with the configuration of *index*."""
+        if self.committed is None or self.committed.index >= index:
+            return self.addresses
+        # Otherwise a member that has missed a move would send the others back to old addresses.
+        outdated = {node.id: node.addresses for node in self.committed.config.nodes}
+        return {id: found for id, found in self.addresses.items() if found != outdated.get(id)}
 
 
 @dataclass(frozen=True, slots=True)
@@ -111,6 +123,13 @@ class KeyRecovery:
             self._due_ms, self._tries = 0, 0
         self._lost, self._nonce = links, nonce
 
+    def hurry(self) -> list[Effect]:
+        """Start over with the first node at once, if this node is asking at all."""
+        if self._due_ms is None:
+            return []
+        self._due_ms, self._tries = 0, 0
+        return self._hang_up()
+
     def look(self, config: RingConfig, me: int, *, deaf: bool, now: Now) -> list[Effect]:
         """Ask the next node if that is due; *deaf*: this node, *me*, misses others."""
         others = [node for node in config.nodes if node.id != me and node.addresses] if deaf else []
@@ -172,11 +191,12 @@ class KeyRecovery:
 
     def _read(self, answer: dict[str, Any]) -> Iterator[Recovered]:
         assert self._config is not None
+        newer = newer_in(answer, self._config, public_of(self._key))
         if addresses := read(answer.get("addresses")):
-            yield Whereabouts(addresses)
+            yield Whereabouts(addresses, newer)
         if isinstance(reason := answer.get("not_followed"), str):
             yield NotFollowed(reason)
-        if (newer := newer_in(answer, self._config, public_of(self._key))) is not None:
+        if newer is not None:
             yield newer
         found = _verdict_or_keys(answer)
         if isinstance(found, Barred) and found.verdict == "REMOVED":

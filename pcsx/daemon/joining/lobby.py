@@ -43,6 +43,7 @@ from pcsx.ring.transport.first_trust import (
     public_of,
     token_id,
 )
+from pcsx.ring.vouchers import CHAIN_MARK
 from pcsx.values import Now
 
 AGAIN: Final = 10
@@ -59,6 +60,8 @@ class _Visitor:
     channel: TrustChannel | None = None
     first: bytes = b""
     accepted: bool = False
+    serial: int = 0
+    """The serial number of the valid voucher for its key, or 0."""
 
 
 @dataclass(slots=True)
@@ -93,6 +96,8 @@ class Lobby:
         """Returns the shared key of the valid token with that id, if this node is a member."""
         self.is_node: Callable[[bytes], bool] = lambda _key: False
         """Returns whether a public key is that of a node of this node's cluster."""
+        self.verify_vouchers: Callable[[bytes, bytes], int] = lambda _key, _message: 0
+        """Returns the serial number under which a message vouches for a public key, or 0."""
         self.looks = False
         """Whether this machine is checked (`AskSurvey`) before a survey is answered."""
         self.code_tries: int | None = None
@@ -204,7 +209,12 @@ class Lobby:
         effects: list[Effect | Outcome] = [SendStream(stream, each) for each in answers]
         if visitor.channel.failure:
             return [*effects, CloseStream(stream)]
-        if payload is not None:
+        is_node = visitor.channel.way is TrustMethod.NODE
+        if payload is not None and is_node and payload.startswith(CHAIN_MARK):
+            if not self._is_known(visitor):
+                visitor.serial = self.verify_vouchers(visitor.channel.peer_key, payload)
+                effects += [TrustStream(stream)] if visitor.serial else []
+        elif payload is not None:
             effects += self._asked(stream, visitor, payload, now)
         elif visitor.channel.open and visitor.channel.way is TrustMethod.CODE:
             effects.append(Compare(visitor.peer, visitor.channel.digits))
@@ -216,7 +226,7 @@ class Lobby:
         """Return whether the open channel of *visitor* proves more than that it has some key."""
         assert visitor.channel is not None
         if visitor.channel.way is TrustMethod.NODE:
-            return self.is_node(visitor.channel.peer_key)
+            return bool(visitor.serial) or self.is_node(visitor.channel.peer_key)
         return visitor.channel.way is not TrustMethod.CODE or visitor.accepted
 
     def _greet(
@@ -263,7 +273,8 @@ class Lobby:
             return [*refusal, CloseStream(stream)]
         if visitor.channel.way is TrustMethod.NODE:
             cluster = (cluster_of(visitor.first) or b"").hex()
-            return [Returning(stream, cluster, visitor.channel.peer_key, message, visitor.peer)]
+            key = visitor.channel.peer_key
+            return [Returning(stream, cluster, key, message, visitor.peer, visitor.serial)]
         if visitor.channel.way is TrustMethod.TOKEN:
             if ask != "join":
                 return [*self.send_json(stream, {"error": f"a token does not allow to {ask}"})]

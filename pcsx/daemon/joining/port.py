@@ -84,7 +84,7 @@ class Newcomer:
 class Returning:
     """A node with the public *key* asks as a node of *cluster*; answer on *stream*.
 
-    *host* is its address.
+    *host* is its address. *serial* is that of its valid voucher, or 0.
     """
 
     stream: int
@@ -92,6 +92,7 @@ class Returning:
     key: bytes
     question: dict[str, Any]
     host: str = ""
+    serial: int = 0
 
 
 Outcome = (

@@ -17,6 +17,8 @@ from pcsx.daemon.ports.dialogue import Credentials, Dialogue, DialogueEnd, Strea
 from pcsx.errors import Failed, PcsxError, from_json
 from pcsx.lean import dataclass
 from pcsx.ring.config import RingConfig, RingNode
+from pcsx.ring.transport.first_trust import public_of
+from pcsx.ring.vouchers import chain_for
 from pcsx.values import Now
 
 ASK_MS: Final = 8_000
@@ -71,6 +73,7 @@ class StartStop:
             dialogue = order.dialogues[name] = Dialogue(
                 self._numbers, node.addresses, self._own.by_node_key(config.cluster),
                 believes=node.key.__eq__, question=question,
+                vouchers=chain_for(config, node.id, public_of(self._own.me.identity)),
             )  # fmt: skip
             effects += dialogue.connect()
         return effects + self._end_if_complete(order)

@@ -46,6 +46,10 @@ def cluster_of(
         "needed_votes": quorum.needed,
         "quorum_reason": quorum.reason,
         "left_out": cluster_state.left_out,
+        "missing_addresses": [
+            {"link": link, "host": address.host}
+            for link, address in cluster_state.missing_addresses.items()
+        ],
         "freezes_alone": cluster_state.freezes_alone,
         "dc": cluster_state.name_of(cluster_state.dc) if cluster_state.dc else "",
         "leader": cluster_state.name_of(cluster_state.leader) if cluster_state.leader else "",

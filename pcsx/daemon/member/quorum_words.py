@@ -14,12 +14,14 @@ from pcsx.daemon.controller.controller import Controller
 from pcsx.daemon.fencing.pair import Pair
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.errors import Finding, Refused
+from pcsx.pe.address_problems import missing_address_advice
 from pcsx.ring.config import WITNESS, RingConfig
 from pcsx.ring.exposed_keys import EXPOSED
 from pcsx.ring.force_new import force_new_advice, must_rejoin
 from pcsx.ring.log.reconfiguration import LEFT, MUST_REJOIN, owed_votes, without_leaver
 from pcsx.ring.quorum import Voters, is_on, tally, tie_breaker
 from pcsx.ring.ring import Ring
+from pcsx.ring.vouchers import ADMISSIONS, VOUCHERS
 from pcsx.values import Now
 
 
@@ -47,11 +49,13 @@ def explained(
         "two_node": bool(voters.pair),
         "changing": voters.joint is not None,
         "left_out": cluster_state.left_out,
+        "address_advice": address_advice(cluster_state),
+        "uncommitted_addresses": bool(ring.uncommitted_addresses),
         "blocked": ring.log.blocked,
         "admitted": ring.log.solo.is_admitted,
         "nodes": nodes,
         "options": {name: value for name, value in config.options if "_votes" not in name
-                    and name not in (LEFT, MUST_REJOIN, EXPOSED)},
+                    and name not in (LEFT, MUST_REJOIN, EXPOSED, ADMISSIONS, VOUCHERS)},
         "solo": pair.words(now),
         "newer_elsewhere": newer_elsewhere(cluster_state, ring),
         "waits": waits_of(cluster_state, controller, now),
@@ -91,6 +95,7 @@ def sentences(cluster_state: ClusterState, ring: Ring, pair: Pair, now: Now) -> 
         )
     else:
         found.append(f"This partition has no quorum: {quorum.reason}.")
+    found += address_advice(cluster_state)
     if cluster_state.left_out:
         found.append(f"Other nodes form a view without this one: {cluster_state.left_out}.")
     if ring.log.blocked:
@@ -108,6 +113,15 @@ def sentences(cluster_state: ClusterState, ring: Ring, pair: Pair, now: Now) -> 
                 _if_lost(voters, ring.log.with_witness(cluster_state.members), (node.id,), names)
             )
     return found
+
+
+def address_advice(cluster_state: ClusterState) -> list[str]:
+    """Return what to do about each address that this node's machine does not have."""
+    names = [str(node.name) for node in cluster_state.config.nodes]
+    return [
+        "{} Run `{}`.".format(*missing_address_advice(cluster_state.name, link, lost.host, names))
+        for link, lost in cluster_state.missing_addresses.items()
+    ]
 
 
 def newer_elsewhere(cluster_state: ClusterState, ring: Ring) -> str:

@@ -12,7 +12,7 @@ from pcsx.daemon.state.messages import NodeStatus
 from pcsx.daemon.state.node_states import PENDING, is_unprobed
 from pcsx.daemon.state.records import ActionOrder
 from pcsx.ring import port
-from pcsx.ring.config import RingConfig
+from pcsx.ring.config import Address, RingConfig
 from pcsx.ring.transport.frames import Boot, ReachReason
 from pcsx.values import Now
 
@@ -81,6 +81,10 @@ class StateWriter:
     def set_left_out(self, reason: str) -> None:
         """Store why the other nodes form a view without this one."""
         self.cluster_state.left_out = reason
+
+    def set_missing_addresses(self, missing: dict[int, Address]) -> None:
+        """Store which of this node's addresses its machine does not have, by link."""
+        self.cluster_state.missing_addresses = missing
 
     def set_awaits_leader(self, awaits: bool) -> None:
         """Store whether `no-quorum-policy` waits for a leader."""

@@ -115,7 +115,7 @@ class Dialogue:
 
     *numbers* yields stream numbers, *channel* makes a channel for each connection. *believes*
     returns whether the public key of the other end is accepted. *question* is sent as soon as both
-    ends are authenticated.
+    ends are authenticated, after the *vouchers* for this node's key, if there are any.
 
     A program of release 0.2 turns down the first message. If the channel allows it, the dialogue
     then connects again, on another `stream`, with the handshake of that release.
@@ -129,12 +129,14 @@ class Dialogue:
         *,
         believes: Callable[[bytes], bool] = lambda _key: True,
         question: dict[str, Any] | None = None,
+        vouchers: bytes = b"",
     ) -> None:
         self.stream = 0
         """The number of the present connection; 0: not connected."""
         self._numbers = numbers
         self._addresses = list(addresses)
         self._make_channel, self._believes, self._question = channel, believes, question
+        self._vouchers = vouchers
         self._channel: TrustChannel | None = None
         self._address = Address("", 0)
         self._is_old = False
@@ -210,6 +212,8 @@ class Dialogue:
             if not self._believes(channel.peer_key):
                 reason = f"another machine answers at {self._address.host}"
                 return self._end(effects, DialogueEnd.STRANGER, reason)
+            if self._vouchers:
+                effects += self.send(self._vouchers)
             if self._question is not None:
                 effects += self.ask(self._question)
             return DialogueStep(effects, proven=True)

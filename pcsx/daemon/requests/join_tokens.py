@@ -15,6 +15,7 @@ from pcsx.daemon.requests.reading import bytes_of
 from pcsx.daemon.state.tokens import TokenMade, hidden
 from pcsx.errors import Failed, NoQuorum, PcsxError
 from pcsx.protocol import ClusterToken, TokenList, TokenRecord, TokenRevoke
+from pcsx.ring.config import Address
 from pcsx.ring.feature_levels import HIDDEN_TOKENS
 from pcsx.ring.port import Proposed
 from pcsx.ring.transport.first_trust import Token, digest_of
@@ -54,7 +55,22 @@ def token(context: RequestContext, request: ClusterToken, now: Now) -> list[Effe
     if config.level >= HIDDEN_TOKENS:
         shared = hidden(shared, made.id, member.me, context.life_cycle.own.me.identity)
     wish = TokenRecord(made.id.hex(), shared.hex(), until_s)
-    return record(replace(context, request=wish, answer=answer), wish, now)
+    recording = replace(context, request=wish, answer=answer)
+    if len(member.cluster_state.members) > 1:  # they reach this node at its address
+        return record(recording, wish, now)
+
+    def record_if_reachable(missing: dict[int, Address], later: Now) -> list[Effect]:
+        try:
+            for link, lost in missing.items():
+                raise Failed(
+                    f"{mine.name} does not have its address {lost.host}, so no node could join",
+                    f"pcsx cluster link update {link} {mine.name}=ADDRESS",
+                )
+            return record(recording, wish, later)
+        except PcsxError as error:
+            return context.fail(error)
+
+    return context.node.contacts.find_missing(mine.addresses, record_if_reachable)
 
 
 def record(context: RequestContext, request: TokenRecord, now: Now) -> list[Effect]:

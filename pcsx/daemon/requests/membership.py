@@ -15,6 +15,7 @@ from pcsx.daemon.member.member import Member
 from pcsx.daemon.member.quorum_words import require_quorum
 from pcsx.daemon.requests.context import RequestContext, reporting
 from pcsx.daemon.requests.join_tokens import revoke_known_to
+from pcsx.daemon.requests.readdressing import update_without_quorum
 from pcsx.daemon.requests.reading import addresses_of, bytes_of
 from pcsx.daemon.state.tokens import TokenUsed
 from pcsx.errors import Failed, Finding, NoQuorum, PcsxError, Refused
@@ -33,8 +34,10 @@ from pcsx.protocol import (
 from pcsx.ring import config_changes
 from pcsx.ring.config import Address, RingConfig, RingNode
 from pcsx.ring.exposed_keys import with_exposed
+from pcsx.ring.feature_levels import ANNOUNCEMENTS
 from pcsx.ring.port import Proposed
 from pcsx.ring.transport.first_trust import fingerprint, public_of
+from pcsx.ring.vouchers import with_vouchers
 from pcsx.values import Now, split_address
 
 Then = Callable[[Proposed, Now], list[Effect]]
@@ -68,9 +71,13 @@ def admit(context: RequestContext, request: NodeAdmit, now: Now) -> list[Effect]
             former = []
             if begun is not None:
                 config, former = config_changes.without_node(config, request.name), [begun.id]
-            return config_changes.with_newcomer(
+            config = config_changes.with_newcomer(
                 config, name=request.name, addresses=addresses, key=key, used=used + former
             )
+            if config.level < ANNOUNCEMENTS:
+                return config
+            online = [*filter(member.cluster_state.is_online, member.cluster_state.members)]
+            return with_vouchers(config, context.life_cycle.own.me.identity, key, up_to_date=online)
 
         def used_up(proposed: Proposed, _: Now) -> list[Effect]:
             if not proposed.index:
@@ -229,13 +236,7 @@ def link(context: RequestContext, request: LinkChange, now: Now) -> list[Effect]
         return _try_address(context, request, now)
 
     def here(member: Member) -> list[Effect]:
-        port = member.cluster_state.config.node(member.me).addresses[0].port
-        addresses: dict[str, Address] = {}
-        for name, text in request.addresses:
-            split = split_address(text, port)
-            if split is None or not is_numeric(split[0]):
-                raise Failed(f"{text!r} is not a numeric address of {name}", "HOST or HOST:PORT.")
-            addresses[name] = Address(*split)
+        addresses = _parse_addresses(member, request)
         if request.action == "update" and addresses:
             addresses = _without_present(member, request.link, addresses)
             if not addresses and request.priority < 0:
@@ -259,7 +260,25 @@ def link(context: RequestContext, request: LinkChange, now: Now) -> list[Effect]
         edit = _checked(member, change)
         return list(member.proposals.edit(edit, now, _done(context, {"links": request.action})))
 
+    is_move = request.action == "update" and request.addresses and request.priority < 0
+    if is_move and not context.passed and not context.member.cluster_state.quorum.quorate:
+        addresses = _parse_addresses(context.member, request)
+        return update_without_quorum(
+            context, request.link, addresses, lambda later: context.on_leader(here, later)
+        )
     return context.on_leader(here, now)
+
+
+def _parse_addresses(member: Member, request: LinkChange) -> dict[str, Address]:
+    """Return the addresses in *request* by node name, or raise `Failed`."""
+    port = member.cluster_state.config.node(member.me).addresses[0].port
+    addresses: dict[str, Address] = {}
+    for name, text in request.addresses:
+        split = split_address(text, port)
+        if split is None or not is_numeric(split[0]):
+            raise Failed(f"{text!r} is not a numeric address of {name}", "HOST or HOST:PORT.")
+        addresses[name] = Address(*split)
+    return addresses
 
 
 def rotate(context: RequestContext, _request: KeyRotate, now: Now) -> list[Effect]:

@@ -31,7 +31,7 @@ from pcsx.daemon.state.remote_registry import RemoteEntry
 from pcsx.daemon.state.removed_replicas import with_containers
 from pcsx.daemon.state.ring_nodes import like_ring
 from pcsx.lean import dataclass
-from pcsx.ring.config import RingConfig
+from pcsx.ring.config import Address, RingConfig
 from pcsx.ring.port import PeerReach, Quorum, View
 from pcsx.ring.transport.frames import Boot, Reach, ReachReason
 from pcsx.values import NodeName
@@ -78,6 +78,8 @@ class ClusterState:
     """Whether fencing is required (`stonith-enabled`). Without fencing, a takeover waits."""
     left_out: str = ""
     """The reason why the other nodes form a view without this one; empty if they do not."""
+    missing_addresses: dict[int, Address] = field(default_factory=dict)
+    """This node's addresses that its machine does not have, by link."""
     diverged: bool = False
     """Whether this node's state differs from the committed one. If so, it does not schedule."""
     awaits_leader: bool = False

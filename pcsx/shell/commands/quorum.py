@@ -58,6 +58,8 @@ def status(run: Run, words: list[str]) -> None:
         run.print("Two nodes: one may go on alone after the other is fenced for certain")
     if info["changing"]:
         run.print("Voters are changing: a quorum of both the old and the new voters is needed")
+    for advice in info.get("address_advice", ()):
+        run.print(f"Address: {advice}")
     if info["left_out"]:
         run.print(f"Left out: other nodes form a view without this one: {info['left_out']}")
     if info["blocked"]:

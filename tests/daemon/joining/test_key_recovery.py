@@ -72,7 +72,7 @@ def test_whom_the_cluster_does_not_know_gets_no_key_and_only_quorum_says_removed
     gone = replace(THREE, nodes=THREE.nodes[:2])
     assert answer_to({"ask": "recall", "lineage": 7}, "n3", gone)["verdict"] == "REMOVED"
     short_answer = answer_to({"ask": "recall", "lineage": 7}, "n3", gone, quorate=False)
-    assert set(short_answer) == {"error"}
+    assert set(short_answer) == {"error", "hint"}
     assert "keys" not in answer_to({"ask": "rejoin", "lineage": 7}, "stranger")
 
 

@@ -421,6 +421,9 @@ def link_update(run: Run, words: list[str]) -> None:
     node that is online must already have its new address. If this is its only link, the node must
     also reach the others from that address. --force skips these checks.
 
+    After the whole cluster has moved to another network, give the new addresses of all nodes at
+    once, on any one of them. This needs no quorum if that node has lost its old address.
+
     \b
     Example:
         pcsx cluster link update 1 priority=10
@@ -430,8 +433,28 @@ def link_update(run: Run, words: list[str]) -> None:
     link = _number(words[0])
     addresses, priority = _pairs(words[1:])
     _try_addresses(run, addresses, link)
-    _client(run).call(LinkChange("update", link, addresses, priority))
+    answer = _client(run).call(LinkChange("update", link, addresses, priority))
     run.changed = True
+    if answer.get("pending"):
+        _await_new_addresses(run)
+
+
+def _await_new_addresses(run: Run) -> None:
+    """Wait until the nodes have found each other at their new addresses, and committed them."""
+    run.note("This node has no quorum. Waiting for the other nodes at their new addresses...")
+    client, wait_s = _client(run), run.wait_s or JOIN_S
+    until = time.monotonic() + wait_s
+    while client.call(QuorumInfo())["uncommitted_addresses"]:
+        if time.monotonic() > until:
+            hint = (
+                "This node keeps trying until pcsx is restarted. Check the addresses, and that "
+                "pcsx is running on the other nodes. If it does not listen at the new address "
+                "there, correct `address` in pcsx.toml. If a node runs pcsx 0.3, upgrade it and "
+                "run this command there too."
+            )
+            raise TimedOut("storing the new addresses", wait_s, hint)
+        time.sleep(0.5)
+    run.print("The cluster has quorum, and has stored the new addresses.")
 
 
 def link_remove(run: Run, words: list[str]) -> None:

@@ -1,0 +1,122 @@
+"""Members tell absent nodes over TCP where they are (docs/RING.md 8.18).
+
+A node that was offline may know no running node any more: all of them have moved, or were replaced.
+It cannot ask for the present keys and addresses (`key_recovery`) until one of them calls it. The
+call carries nothing but the caller's addresses, and its vouchers if it is a new node.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from typing import Any, Final
+
+from pcsx.daemon.effects import Effect
+from pcsx.daemon.joining.moved_addresses import addresses_as_json, read
+from pcsx.daemon.ports.dialogue import Credentials, Dialogue, StreamEvent
+from pcsx.lean import dataclass
+from pcsx.ring.config import Address, RingConfig, RingNode
+from pcsx.ring.transport.first_trust import public_of
+from pcsx.ring.vouchers import admissions, chain_for
+from pcsx.values import NodeName, Now
+
+ASK: Final = "announce"
+"""The word of the question."""
+INTERVAL_MS: Final = 5_000
+VALID_MS: Final = 30_000
+"""Time in ms after which a peer that has stopped announcing itself is forgotten."""
+
+
+class Announcer:
+    """Calls absent nodes in rounds, all at once."""
+
+    def __init__(self, own: Credentials, numbers: Iterator[int]) -> None:
+        self._own, self._numbers = own, numbers
+        self._dialogues: list[Dialogue] = []
+        self._rounds = 0
+        self.deadline_ms: int | None = None
+        """When the next round is due; None: no node is absent."""
+
+    def hurry(self, now: Now) -> None:
+        """Have the next round start at once."""
+        self.deadline_ms = now.ms
+
+    def rest(self) -> list[Effect]:
+        """Stop calling, because no node is absent."""
+        self.deadline_ms = None
+        return self._hang_up()
+
+    def look(
+        self, plan: Callable[[], tuple[RingConfig, RingNode, Sequence[RingNode]]], now: Now
+    ) -> list[Effect]:
+        """Start a round if it is due. *plan* returns the configuration, this node, whom to call."""
+        if self.deadline_ms is None:
+            self.deadline_ms = now.ms + INTERVAL_MS
+        if now.ms < self.deadline_ms:
+            return []
+        self.deadline_ms = now.ms + INTERVAL_MS
+        config, me, absent = plan()
+        question = {"ask": ASK, "addresses": addresses_as_json({me.id: me.addresses})}
+        own_key, effects = public_of(self._own.me.identity), self._hang_up()
+        for node in absent:
+            dialogue = Dialogue(
+                self._numbers, [node.addresses[self._rounds % len(node.addresses)]],
+                self._own.by_node_key(config.cluster), believes=node.key.__eq__,
+                vouchers=chain_for(config, node.id, own_key), question=question,
+            )  # fmt: skip
+            self._dialogues.append(dialogue)
+            effects += dialogue.connect()
+        self._rounds += 1
+        return effects
+
+    def step(self, event: StreamEvent) -> list[Effect]:
+        """Handle an event of one of the streams. The answer has no content."""
+        for dialogue in self._dialogues:
+            if dialogue.stream == event.stream:
+                heard = dialogue.step(event)
+                return heard.effects + (dialogue.close() if heard.message is not None else [])
+        return []
+
+    def _hang_up(self) -> list[Effect]:
+        dialogues, self._dialogues = self._dialogues, []
+        return [effect for dialogue in dialogues for effect in dialogue.close()]
+
+
+@dataclass(frozen=True, slots=True)
+class _Announcement:
+    addresses: tuple[Address, ...]
+    serial: int
+    """The serial number of the caller's voucher; 0 if it needed none."""
+    until_ms: int
+
+
+class AnnouncedPeers:
+    """The authenticated nodes that have announced themselves to this one lately."""
+
+    def __init__(self) -> None:
+        self._by_key: dict[bytes, _Announcement] = {}
+
+    def record(self, key: bytes, serial: int, question: dict[str, Any], now: Now) -> bool:
+        """Store the announcement *question* of the node with *key*; return whether it is news."""
+        addresses = next(iter(read(question.get("addresses")).values()), ())
+        self._by_key = {key: last for key, last in self._by_key.items() if now.ms < last.until_ms}
+        if not addresses:
+            return False
+        previous = self._by_key.get(key)
+        self._by_key[key] = _Announcement(addresses, serial, now.ms + VALID_MS)
+        return previous is None or previous.addresses != addresses
+
+    def beyond(self, config: RingConfig, now: Now) -> tuple[RingNode, ...]:
+        """Return the peers that *config* lacks or has at other addresses, without id and name."""
+        known = {node.key: node.addresses for node in config.nodes}
+        return tuple(
+            unlisted_node(key, last.addresses)
+            for key, last in self._by_key.items()
+            if now.ms < last.until_ms and known.get(key) != last.addresses
+            # Trust ends as soon as this node learns that the peer was removed since its call.
+            if key in known or last.serial > admissions(config)
+        )
+
+
+def unlisted_node(key: bytes, addresses: tuple[Address, ...] = ()) -> RingNode:
+    """Return a stand-in for a trusted node that this node's configuration does not list."""
+    return RingNode(0, NodeName(""), addresses, key, votes=0)

@@ -1,0 +1,52 @@
+"""New addresses for a link on a node without quorum, after the cluster moved to another network.
+
+The addresses are only used at first, and passed on to the other nodes. They change no vote, so they
+cannot create a second quorum. Once the nodes have found each other, a leader commits them.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+
+from pcsx.daemon.effects import Effect
+from pcsx.daemon.requests.context import RequestContext
+from pcsx.errors import Failed, NoCluster, PcsxError
+from pcsx.ring.config import Address
+from pcsx.ring.config_changes import with_addresses, with_link_moved
+from pcsx.values import Now
+
+
+def update_without_quorum(
+    context: RequestContext,
+    link: int,
+    addresses: dict[str, Address],
+    by_leader: Callable[[Now], list[Effect]],
+) -> list[Effect]:
+    """Use *addresses* for *link* if this node has lost its address there; else ask *by_leader*."""
+    member, contacts = context.member, context.node.contacts
+    with_link_moved(member.ring.log.voters.newest, link, addresses)  # raises for invalid input
+    stored = member.ring.log.voters.newest.node(member.me).addresses
+
+    def use(missing: dict[int, Address], now: Now) -> list[Effect]:
+        if member.gone:
+            raise NoCluster("this node left the cluster before it answered")
+        # A node that lacks quorum for another reason must not queue a change: it would be
+        # committed unexpectedly, whenever quorum returns.
+        if link not in missing or member.cluster_state.quorum.quorate:
+            return by_leader(now)
+        name = member.cluster_state.name
+        if name not in addresses and member.me not in member.ring.new_addresses:
+            text = f"{name} does not have its address {missing[link].host}"
+            raise Failed(text, f"Add {name}=ADDRESS to the command.")
+        config = with_addresses(member.ring.log.voters.newest, member.ring.new_addresses)
+        config = with_link_moved(config, link, addresses)
+        effects = contacts.readdress(member, {n.id: n.addresses for n in config.nodes}, now)
+        return [*effects, *context.ok({"links": "update", "pending": True})]
+
+    def tested(missing: dict[int, Address], now: Now) -> list[Effect]:
+        try:
+            return use(missing, now)
+        except PcsxError as error:
+            return context.fail(error)
+
+    return contacts.find_missing(stored, tested)

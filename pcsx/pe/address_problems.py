@@ -1,0 +1,29 @@
+"""The problem in status of a node that does not have its cluster address."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Any
+
+
+def missing_address_advice(me: str, link: int, host: str, nodes: Sequence[str]) -> tuple[str, str]:
+    """Return the text and the command for the node *me*, which lacks *host* on *link*."""
+    effect = "no other node can join" if len(nodes) == 1 else "the other nodes cannot reach it"
+    text = (
+        f"Node {me} does not have its address {host} (link {link}), so {effect}. Restore the "
+        "address, or enter the new address of each node that has moved."
+    )
+    pairs = " ".join(f"{name}=ADDRESS" for name in nodes)
+    return text, f"pcsx cluster link update {link} {pairs}"
+
+
+def address_problems(value: Mapping[str, Any]) -> Iterator[dict[str, str]]:
+    """Yield a problem for each address that the node which reports the state *value* lacks."""
+    cluster = value["cluster"]
+    nodes = [node["name"] for node in value["nodes"] if node["type"] == "member"]
+    for missing in cluster.get("missing_addresses", ()):
+        text, command = missing_address_advice(
+            cluster["me"], missing["link"], missing["host"], nodes
+        )
+        severity = "warning" if cluster["quorate"] else "critical"
+        yield {"severity": severity, "text": text, "next": command}

@@ -1,0 +1,131 @@
+"""Vouchers, by which a node that was offline authenticates nodes that joined in the meantime.
+
+The leader that admits a node vouches for its public key to every other node. A voucher is a MAC
+under the X25519 secret of the leader and the receiver, so it needs no secrecy, and helps only the
+holder of the new node's private key. Vouchers stay in the configuration, and form a chain when a
+new node admits the next. So trust passes on even if every node that the receiver knew is replaced.
+"""
+
+from __future__ import annotations
+
+import hmac
+import struct
+from collections.abc import Collection, Iterator
+from contextlib import suppress
+from dataclasses import replace
+from typing import Final
+
+from pcsx.lean import dataclass
+from pcsx.ring.config import MAX_NODES, RingConfig
+from pcsx.ring.quorum import option
+from pcsx.ring.transport.first_trust import public_of, vouched
+from pcsx.ring.transport.noise import VoidKey
+from pcsx.values import count_of
+
+ADMISSIONS: Final = "admissions"
+"""Option with the serial number of the last admission that issued vouchers."""
+VOUCHERS: Final = "vouchers"
+"""Option with the vouchers as hexadecimal words, the oldest first."""
+CHAIN_MARK: Final = b"\x02"
+"""First byte of a message that consists of vouchers."""
+
+_FORMAT: Final = struct.Struct(">BI32s32s16s")
+
+
+@dataclass(frozen=True, slots=True)
+class Voucher:
+    """The node with the key *issuer* tells the node *receiver* that it admitted *subject*."""
+
+    receiver: int
+    serial: int
+    issuer: bytes
+    subject: bytes
+    mac: bytes
+
+    def to_bytes(self) -> bytes:
+        """Return the voucher in its format of fixed width."""
+        return _FORMAT.pack(self.receiver, self.serial, self.issuer, self.subject, self.mac)
+
+
+def admissions(config: RingConfig) -> int:
+    """Return the serial number of the last admission that *config* reflects."""
+    return count_of(option(config, ADMISSIONS) or "0")
+
+
+def with_vouchers(
+    config: RingConfig, identity: bytes, newcomer: bytes, *, up_to_date: Collection[int]
+) -> RingConfig:
+    """Return *config* with vouchers for the public key *newcomer*, issued by *identity*.
+
+    Earlier vouchers are dropped for removed nodes, and for the nodes *up_to_date*. Those get the
+    new one all the same, since they may crash before this admission reaches them.
+    """
+    serial, issuer = admissions(config) + 1, public_of(identity)
+    vouchers = [
+        voucher
+        for voucher in _stored(config)
+        if config.has(voucher.receiver) and voucher.receiver not in up_to_date
+    ]
+    for node in config.nodes:
+        if node.key not in (issuer, newcomer):
+            with suppress(VoidKey):  # nobody can own that key
+                mac = _mac(identity, node.key, _claim(config, node.key, serial, newcomer))
+                vouchers.append(Voucher(node.id, serial, issuer, newcomer, mac))
+    words = " ".join(voucher.to_bytes().hex() for voucher in vouchers)
+    options = dict(config.options) | {ADMISSIONS: str(serial), VOUCHERS: words}
+    return replace(config, options=tuple(sorted(options.items())))
+
+
+def chain_for(config: RingConfig, receiver: int, subject: bytes) -> bytes:
+    """Return the message that introduces the key *subject* to *receiver*; empty if none does."""
+    vouchers = [voucher for voucher in _stored(config) if voucher.receiver == receiver]
+    if all(voucher.subject != subject for voucher in vouchers):
+        return b""
+    return CHAIN_MARK + b"".join(voucher.to_bytes() for voucher in vouchers[-MAX_NODES:])
+
+
+def verify_chain(config: RingConfig, identity: bytes, caller: bytes, message: bytes) -> int:
+    """Return the serial number under which *message* vouches for the key *caller*, or 0.
+
+    *config* and the private key *identity* are the receiver's. The message comes from a stranger.
+    """
+    count, rest = divmod(len(message) - len(CHAIN_MARK), _FORMAT.size)
+    if rest or count > MAX_NODES:
+        return 0
+    own, trusted = public_of(identity), {node.key for node in config.nodes}
+    for fields in _FORMAT.iter_unpack(message[len(CHAIN_MARK) :]):
+        voucher = Voucher(*fields)
+        # If this node has seen the admission, the subject is in its configuration or was removed.
+        # Without this check, a removed node could get back in with its old voucher.
+        if voucher.serial <= admissions(config):
+            continue
+        # Without this check, a removed node or a stranger could vouch for itself.
+        if voucher.issuer not in trusted:
+            continue
+        try:
+            mac = _mac(
+                identity, voucher.issuer, _claim(config, own, voucher.serial, voucher.subject)
+            )
+        except VoidKey:
+            return 0
+        if not hmac.compare_digest(mac, voucher.mac):
+            return 0
+        if voucher.subject == caller:
+            return voucher.serial
+        trusted.add(voucher.subject)
+    return 0
+
+
+def _claim(config: RingConfig, receiver: bytes, serial: int, subject: bytes) -> bytes:
+    """Return what a voucher states. It is longer than a key, so it cannot pass for `formerly`."""
+    return b"admitted" + config.cluster.encode() + receiver + serial.to_bytes(4, "big") + subject
+
+
+def _mac(private: bytes, public: bytes, claim: bytes) -> bytes:
+    return bytes.fromhex(vouched(private, public, claim))[:16]
+
+
+def _stored(config: RingConfig) -> Iterator[Voucher]:
+    for word in (option(config, VOUCHERS) or "").split():
+        with suppress(ValueError, struct.error):
+            yield Voucher(*_FORMAT.unpack(bytes.fromhex(word)))
