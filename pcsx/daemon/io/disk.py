@@ -3,7 +3,8 @@
 A cluster's directory holds `hard`, `wal/NNN.seg` and `snap/INDEX-TERM.state` with its `.meta`.
 `wal.py` defines their contents; this file writes, syncs and reads them. Items that are queued
 together become durable by one `fdatasync`. After one failure, the disk is not used again in this
-boot.
+boot. `peers.json` is a copy of the ring's configuration, with which a node that has lost all its
+snapshots can still find and authenticate the others.
 """
 
 from __future__ import annotations
@@ -21,11 +22,13 @@ from pathlib import Path
 from queue import SimpleQueue
 from typing import Any, Final
 
+from pcsx.daemon.state.lost_snapshot import has_same_peers, placeholder_snapshot
 from pcsx.errors import Failed
 from pcsx.ring.config import RingConfig
 from pcsx.ring.log import wal
 from pcsx.ring.port import (
     Damage,
+    EntryKind,
     HardState,
     LogEntry,
     Persist,
@@ -48,6 +51,8 @@ BALLAST_SHARE: Final = 8
 ROOM: Final = 4 * 1024 * 1024
 """Bytes that a boot needs besides the next segment and the ballast."""
 _AMNESIAC: Final = "amnesiac"
+_PEERS: Final = "peers.json"
+_BEYOND_ANY_INDEX: Final = 1 << 64
 _ZEROS: Final = bytes(1024 * 1024)
 _PIECE: Final = 64 * 1024
 
@@ -101,19 +106,35 @@ def recover(path: Path) -> Recovered:
         (found for name in reversed(snapshots) if (found := _read_snapshot(path, name))), None
     )
     if snapshot is None:
-        raise unusable(f"no snapshot in {path / 'snap'} can be read", path)
+        peers = _read_peers(path)
+        if peers is None or len(peers.nodes) < 2:
+            raise unusable(f"no snapshot in {path / 'snap'} can be read", path)
+        snapshot = placeholder_snapshot(peers)
     slot = wal.newest_slot(_read(path / "hard"))
-    segments = [_read_segment(path / "wal" / name) for name in _segments(path)]
-    held = wal.replay(segments, slot=slot, snapshot=(snapshot.index, snapshot.term))
+    held = _replay(path, slot, (snapshot.index, snapshot.term))
     hard = slot.hard if slot else HardState()
-    damage = held.damage
-    is_cut = any(_is_cut_short(path / "wal" / name) for name in _segments(path))
-    is_cut = is_cut or _has_lost_hard(path)
-    if not newest_is_sound or not segments or is_cut or (path / _AMNESIAC).exists():
-        damage = Damage.AMNESIAC
+    # Without its newest snapshot, the node lacks entries that it has acknowledged.
+    damage = held.damage if newest_is_sound else Damage.AMNESIAC
     entries = () if damage is Damage.AMNESIAC else held.entries
     decided = (held.decided, slot.decided) if slot else ()
     return Recovered(hard, snapshot, entries, damage, held.intents, decided)
+
+
+def _replay(path: Path, slot: wal.Slot | None, snapshot: tuple[int, int]) -> wal.Replay:
+    """Return the log after *snapshot* (index, term), with any damage other than a snapshot's."""
+    files = [path / "wal" / name for name in _segments(path)]
+    held = wal.replay([*map(_read_segment, files)], slot=slot, snapshot=snapshot)
+    is_lost = not files or any(map(_is_cut_short, files)) or _has_lost_hard(path)
+    if is_lost or (path / _AMNESIAC).exists():
+        return replace(held, damage=Damage.AMNESIAC)
+    return held
+
+
+def _read_peers(path: Path) -> RingConfig | None:
+    try:
+        return RingConfig.from_bytes(_read(path / _PEERS))
+    except (ValueError, KeyError, TypeError):
+        return None
 
 
 def begin_boot(path: Path) -> Recovered:
@@ -399,14 +420,19 @@ class _Files:
         self._fd = -1
         self._at = 0
         self._size = 0
+        self._peers = _read_peers(path)
         self._open()
 
     def _open(self) -> None:
         """Continue after the last complete batch. A damaged log is not written to."""
         recovered = recover(self._path)
-        if recovered.damage is Damage.AMNESIAC and not self._amnesiac:
-            _write_whole(self._path / _AMNESIAC, b"")
-            _sync_folder(self._path)
+        if recovered.damage is not Damage.AMNESIAC:
+            self._keep_peers(recovered.snapshot, recovered.entries)
+        elif recovered.snapshot.index or self._is_log_damaged():
+            self._mark_amnesiac()
+        else:
+            # Only the snapshots are missing. The mark would keep the node from ever using its log
+            # again, even if they are put back because no other node has a copy.
             self._amnesiac = True
         for name in _segments(self._path):
             found = wal.scan(_read_segment(self._wal / name))
@@ -434,14 +460,44 @@ class _Files:
                 _write_all(self._fd, _ZEROS[: self._size - at], at)
             os.fsync(self._fd)
 
+    def _is_log_damaged(self) -> bool:
+        slot = wal.newest_slot(_read(self._path / "hard"))
+        return _replay(self._path, slot, (_BEYOND_ANY_INDEX, 0)).damage is Damage.AMNESIAC
+
+    def _mark_amnesiac(self) -> None:
+        if not (self._path / _AMNESIAC).exists():
+            _write_whole(self._path / _AMNESIAC, b"")
+            _sync_folder(self._path)
+        self._amnesiac = True
+
+    def _keep_peers(self, snapshot: Snapshot | None, entries: Iterable[LogEntry]) -> None:
+        """Copy the last configuration in *entries*, or else that of *snapshot*, if it is news."""
+        config = snapshot.config if snapshot is not None else None
+        if changes := [entry for entry in entries if entry.kind is EntryKind.CONFIG]:
+            config = RingConfig.from_bytes(changes[-1].payload)
+        if config is None or (self._peers is not None and has_same_peers(config, self._peers)):
+            return
+        self._peers = config
+        try:
+            _write_whole(self._path / _PEERS, config.to_bytes())
+        except OSError:
+            # The log does not depend on the copy, but an old one would trust removed nodes.
+            (self._path / _PEERS).unlink(missing_ok=True)
+        _sync_folder(self._path)
+
     def perform(self, group: list[Persist]) -> None:
         """Store *group* durably: the hard state, a snapshot, then the log."""
         hard = next((p.hard for p in reversed(group) if p.hard is not None), None)
         decided = max(persist.decided for persist in group)
+        last_index = 0 if self._amnesiac else max(highest for _, highest in self._segments)
         if hard is not None and hard != self._slot.hard:
             self._write_hard(hard, max(decided, self._slot.decided))
         for persist in group:
             if persist.snapshot is not None:
+                if self._amnesiac:
+                    # After a crash, the new snapshot and the old log must not pass for sound.
+                    self._mark_amnesiac()
+                    (self._path / "snap").mkdir(mode=0o700, exist_ok=True)
                 _write_snapshot(self._path, persist.snapshot)
                 if persist.truncate_from == 1:
                     self._begin_anew()
@@ -459,6 +515,10 @@ class _Files:
         newest = max((p.snapshot.index for p in group if p.snapshot is not None), default=0)
         if newest:
             self._compact(newest)
+        for persist in group:
+            # A snapshot of this node's own log may be older than its last configuration.
+            is_installed = persist.snapshot is not None and persist.snapshot.index > last_index
+            self._keep_peers(persist.snapshot if is_installed else None, persist.entries)
 
     def _write_hard(self, hard: HardState, decided: tuple[int, int]) -> None:
         self._slot = wal.Slot(self._slot.number + 1, self._batch, hard, decided)
@@ -514,6 +574,11 @@ class _Files:
             self._fd = -1
         for name in _segments(self._path):
             os.unlink(self._wal / name)
+        for stem in _snapshots(self._path):
+            # A damaged one with a higher index would make the next boot an amnesiac again.
+            if _read_snapshot(self._path, stem) is None:
+                os.unlink(self._path / "snap" / f"{stem}.meta")
+                (self._path / "snap" / f"{stem}.state").unlink(missing_ok=True)
         self._segments = []
         self._roll(0)
         self._batch = max(self._batch, self._slot.batch)

@@ -51,6 +51,13 @@ def read(state: StateDirectory, log: Callable[[str, str, Priority], None]) -> St
         file = state.path / "identity.key"
         text = f"this node's identity {file} is not the one by which its cluster knows it"
         raise disk.unusable(text, state.path / cluster)
+    if not boot_record.recovered.snapshot.index:
+        text = (
+            f"no snapshot in {state.path / cluster / 'snap'} can be read, so this node does not "
+            "vote until it has fetched the log from a leader. If no other node has the log, stop "
+            "pcsx and put the files back"
+        )
+        log("main", text, Priority.ERROR)
     return StoredNode(boot_record=boot_record)
 
 
