@@ -59,8 +59,8 @@ def test_all_step_up_once_the_last_node_is_upgraded_and_not_before(seed: int) ->
         install(made, id, NEW)
         made.until(made.at_rest, 20_000)
         write(made, id, f"after {id}")
-    made.until(lambda: levels(made) == {3}, 5000)
-    write(made, 1, "at level 3")
+    made.until(lambda: levels(made) == {NEW[1]}, 5000)
+    write(made, 1, "at the new level")
     made.until(made.at_rest, 10_000)
 
 
@@ -105,7 +105,7 @@ def upgraded() -> Cluster:
     for id in made.machines:
         install(made, id, NEW)
         made.until(made.at_rest, 20_000)
-    made.until(lambda: levels(made) == {3}, 5000)
+    made.until(lambda: levels(made) == {NEW[1]}, 5000)
     return made
 
 
@@ -115,9 +115,11 @@ def test_who_goes_back_after_the_step_is_refused_and_comes_back_when_it_is_upgra
     made.until(lambda: _is_reported(made, 3), 20_000)
     call = made.ask(3, GetStatus())
     made.run(500)
-    assert "speaks feature level 2 at most, and the cluster is at 3" in str(call.replies[-1])
+    assert f"speaks feature level 2 at most, and the cluster is at {NEW[1]}" in str(
+        call.replies[-1]
+    )
     write(made, 1, "without it")
-    assert levels(made) == {3}
+    assert levels(made) == {NEW[1]}
     install(made, 3, NEW)
     made.until(made.at_rest, 30_000)
     assert len(made.members()) == 3
@@ -153,7 +155,7 @@ def test_who_refuses_one_that_missed_the_step_tells_why() -> None:
     made.until(lambda: _is_reported(made, 3), 20_000)
     made.run(5000)
     held_out = [member_of(made, id).ring.held_out.get(3, "") for id in (1, 2)]
-    text = "refused: its pcsx speaks feature level 1 at most, and the cluster is at 3"
+    text = f"refused: its pcsx speaks feature level 1 at most, and the cluster is at {NEW[1]}"
     assert any(each.startswith(text) for each in held_out)
     assert f"n3 is {text}" in made.tail(60)
 

@@ -19,7 +19,7 @@ from typing import Final
 
 from pcsx.lean import dataclass
 from pcsx.ring.config import WITNESS, RingConfig
-from pcsx.ring.feature_levels import FEATURES, ON_DEMAND, Range, speaks
+from pcsx.ring.feature_levels import FEATURES, NOISE, ON_DEMAND, Range, speaks
 from pcsx.ring.log.entries import joint_payload
 from pcsx.ring.log.replication import Replication
 from pcsx.ring.log.state import FollowerProgress, Leading, RaftState
@@ -152,7 +152,9 @@ def automatic_change(config: RingConfig, facts: LeaderFacts) -> tuple[RingConfig
 
     def is_spoken(level: int) -> bool:
         members = held_back(config, facts.boots, facts.speaks, level)
-        return level <= facts.others_speak and not members
+        # Remote nodes and the witness are asked only about the handshake, and follow any later
+        # level. If later levels waited for their answer, they would never become active.
+        return (level > NOISE or level <= facts.others_speak) and not members
 
     level = config.level + 1
     wish = ON_DEMAND.get(level)

@@ -227,7 +227,7 @@ def test_a_remote_node_that_is_away_holds_the_feature_level_back():
         "n4"
     ]
     made.boot(4)
-    made.until(lambda: member.cluster_state.config.level == 3, 15_000)
+    made.until(lambda: member.cluster_state.config.level == NEW[1], 15_000)
 
 
 def test_a_member_that_starts_as_stopped_is_no_lobby():
