@@ -20,6 +20,7 @@ def wipe_and_boot(cluster: Cluster, id: int) -> None:
     disk.hard = HardState(boot_counter=BOOTS_AHEAD)
     disk.rot()
     cluster.lost_disks.add(id)
+    cluster.judge.restored(cluster.machines[id])
     cluster.boot(id)
 
 

@@ -19,9 +19,9 @@ STRANGER: Final = "stranger"
 NOT_IN_CLUSTER: Final = "is not running in that cluster"
 """The end of the error from a node that is not in the cluster of the node that asks."""
 _UNKNOWN: Final = (
-    "Run this on a node that was in the cluster when that one last ran. If none is left, run pcsx "
-    "cluster destroy on that node alone, remove it here, and join it again. Do not use force-new "
-    "there, as services would run twice."
+    "Run this on a node that was in the cluster when that one last ran. If none is left, stop "
+    "pcsx there and move /var/lib/pcsx away, remove the node here, and join it again. Do not use "
+    "force-new there, as services would run twice."
 )
 
 
