@@ -30,6 +30,7 @@ LAYERS = {
     "pcsx.pattern_syntax": 1,
     "pcsx.plain_text": 1,
     "pcsx.saved_text": 1,
+    "pcsx.split_brain": 1,
     "pcsx.fence_kinds": 1,
     "pcsx.sbd_report": 1,
     "pcsx.cib": 2,

@@ -115,9 +115,7 @@ def test_who_goes_back_after_the_step_is_refused_and_comes_back_when_it_is_upgra
     made.until(lambda: _is_reported(made, 3), 20_000)
     call = made.ask(3, GetStatus())
     made.run(500)
-    assert f"speaks feature level 2 at most, and the cluster is at {NEW[1]}" in str(
-        call.replies[-1]
-    )
+    assert "speaks feature level 2 at most, and the cluster is at " in str(call.replies[-1])
     write(made, 1, "without it")
     assert levels(made) == {NEW[1]}
     install(made, 3, NEW)

@@ -21,6 +21,7 @@ def wipe_and_boot(cluster: Cluster, id: int) -> None:
     disk.rot()
     cluster.lost_disks.add(id)
     cluster.judge.restored(cluster.machines[id])
+    cluster.judge.tampered.add(id)  # its placeholder is no state that the log ever had
     cluster.boot(id)
 
 
@@ -35,6 +36,7 @@ def test_node_returns_and_votes_again(count: int, id: int):
     wipe_and_boot(cluster, id)
     cluster.until(lambda: is_complete(cluster) and not log_of(cluster, id).amnesiac, 30_000)
     assert log_of(cluster, id).committed_config.node(id).votes == 1
+    assert len({node.node.member.ledger.replica.cib.digest for node in cluster.members()}) == 1
     assert len(cluster.active("db")) == 1
 
 

@@ -17,11 +17,12 @@ from pcsx.errors import Finding, Refused
 from pcsx.pe.address_problems import missing_address_advice
 from pcsx.ring.config import WITNESS, RingConfig
 from pcsx.ring.exposed_keys import EXPOSED
-from pcsx.ring.force_new import force_new_advice, must_rejoin
+from pcsx.ring.force_new import must_rejoin
 from pcsx.ring.log.reconfiguration import LEFT, MUST_REJOIN, owed_votes, without_leaver
 from pcsx.ring.quorum import Voters, is_on, tally, tie_breaker
 from pcsx.ring.ring import Ring
 from pcsx.ring.vouchers import ADMISSIONS, VOUCHERS
+from pcsx.split_brain import force_new_advice
 from pcsx.values import Now
 
 

@@ -24,8 +24,8 @@ from pcsx.daemon.ports.part import (
 from pcsx.daemon.state.node_states import LOG
 from pcsx.daemon.state.reserve_reports import NO_VOTE
 from pcsx.ring import port
-from pcsx.ring.force_new import force_new_advice
 from pcsx.ring.ring import Ring
+from pcsx.split_brain import force_new_advice
 from pcsx.values import Now
 
 MEND_MS: Final = 5_000

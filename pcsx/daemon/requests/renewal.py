@@ -8,9 +8,9 @@ from pcsx.daemon.state.ledger import FencedAlone
 from pcsx.errors import Failed, Finding, Refused
 from pcsx.protocol import ClusterForceNew, ClusterRejoin
 from pcsx.ring.config import LINEAGE_BYTES, next_lineage
-from pcsx.ring.force_new import force_new_advice
 from pcsx.ring.port import Proposed
 from pcsx.ring.transport.frames import Reach
+from pcsx.split_brain import force_new_advice
 from pcsx.values import Now
 
 
