@@ -9,7 +9,8 @@ from collections.abc import Callable
 from typing import Final
 
 from .cluster import Cluster
-from .founding import check_node, found
+from .founding import awaits_adoption, check_node, found, stop_for_adoption
+from .inspection import Inspection, with_warnings
 from .parameters import (
     FAILED,
     FAILED_PROMOTED,
@@ -27,7 +28,9 @@ from .peers import PeerServers
 from .primary import PrimaryRole
 from .rebuild import Rebuild
 from .replica import SCORE, ReplicaRole
+from .restart import InPlaceRestart
 from .server import OPEN_S, LocalServer, wait
+from .server_report import REJECTED
 
 
 class Agent:
@@ -40,6 +43,8 @@ class Agent:
         self.rebuild = Rebuild(self.server, peers)
         self.replica = ReplicaRole(self.server, self.cluster, peers, self.rebuild)
         self.primary = PrimaryRole(self.server, self.cluster, peers, self.replica)
+        self.inspection = Inspection(self.server, self.cluster, peers)
+        self.restart = InPlaceRestart(self.server)
 
     def _is_primary(self) -> bool:
         return bool(self.server.postmaster()) and not self.server.is_replica()
@@ -51,6 +56,8 @@ class Agent:
             record = self.cluster.record()
         except (ActionFailed, OSError):  # there is no cluster, as for a check of a file
             return OK
+        if self.server.has_data() and (error := self.server.configuration.check_given()):
+            raise ActionFailed(f"{REJECTED}{error}", NOT_INSTALLED)
         check_node(self.server, self.cluster, record)
         return OK
 
@@ -58,6 +65,8 @@ class Agent:
         """Start as a replica. An empty directory gets the first database, or waits for one."""
         server, parameters = self.server, self.parameters
         parameters.check()
+        if awaits_adoption(server, self.cluster):
+            stop_for_adoption(server, self.cluster)
         if self._is_primary():
             raise ActionFailed("a primary already runs here")
         if not server.postmaster() and not self.rebuild.is_running():
@@ -65,6 +74,7 @@ class Agent:
             server.unmark("damaged")  # an administrator may have mended it
             check_node(server, self.cluster, record)
             server.prepare()
+            self.restart.take_order()  # this start fulfils it
             self.rebuild.end()
             server.stop(OPEN_S)
             if record is None and parameters.node == parameters.first:
@@ -86,24 +96,38 @@ class Agent:
         self.rebuild.end()
         self.server.stop(self.parameters.timeout_s)
         self.cluster.report_stop()
+        self.inspection.forget()
         return OK
 
     def monitor(self) -> int:
         """Return the role, report score and health, and do the role's work unless it is a probe."""
         server, is_probe = self.server, given("CRM_meta_interval", "0") == "0"
+        if is_probe and awaits_adoption(server, self.cluster):
+            return NOT_RUNNING
         if not server.postmaster() and not self.rebuild.is_running():
             if server.processes():
                 raise ActionFailed("PostgreSQL's first process has ended, and others still run")
             if not (self.cluster.is_started() and self._waits_for_a_copy()):
                 # A rebuild that has just ended has started the server.
                 return OK if server.postmaster() else NOT_RUNNING
+        if not is_probe and not self.rebuild.is_running():
+            with contextlib.suppress(OSError):  # first, because pg_hba.conf may lock the agent out
+                server.refresh_configuration()
         if self.rebuild.is_running() or not self._is_primary():
             report = self._patiently(lambda: self.replica.look(may_act=not is_probe), FAILED)
-            self.cluster.report(*report, anew=is_probe)
+            self._report(*report, is_probe=is_probe)
             return OK
         report = self._patiently(lambda: self.primary.look(may_act=not is_probe), FAILED_PROMOTED)
-        self.cluster.report(*report, anew=is_probe)
+        self._report(*report, is_probe=is_probe)
         return PROMOTED
+
+    def _report(self, score: int | None, health: str, *, is_probe: bool) -> None:
+        """Report score and health, with the warnings about configuration and slots."""
+        if is_probe:
+            self.inspection.forget()
+        elif not self.rebuild.is_running():
+            health = with_warnings(health, self.inspection.warnings())
+        self.cluster.report(score, health, anew=is_probe)
 
     def _waits_for_a_copy(self) -> bool:
         if not self.server.has_data() or self.rebuild.progress():
@@ -135,6 +159,7 @@ class Agent:
         if self.rebuild.is_running() or not wait(self.server.is_open, OPEN_S):
             self.cluster.report(None, self.rebuild.progress() or "replays its log")
             raise ActionFailed("this replica is not ready")
+        self.restart.repair_paused_replica()
         self.cluster.report(*self.primary.promote())
         return OK
 
@@ -145,6 +170,10 @@ class Agent:
         if self._is_primary():
             self.server.stop(self.parameters.timeout_s - OPEN_S)
             self.server.configure()
+            if _is_stopping_everywhere():
+                # pg_upgrade refuses a server that was last shut down in recovery.
+                self.server.mark_as_standby()
+                return OK
             self.server.start(0)  # the successor's promotion need not wait until it is open
             self.cluster.report(SCORE, "replica, demoted")
         return OK
@@ -177,12 +206,26 @@ class Agent:
         return OK
 
     def reload(self) -> int:
-        """Use a new password. The next monitor uses a new mode."""
+        """Use a new password and new settings, and restart on order. A monitor uses a new mode."""
         self.parameters.check()
         self.server.prepare()
         if self._is_primary():
             self.primary.set_password()
+        if self.server.postmaster() and not self.rebuild.is_running():
+            self.server.refresh_configuration()
+            if self.restart.take_order():
+                self.restart.run()
+            self.inspection.warnings(now=True)
         return OK
+
+
+def _is_stopping_everywhere() -> bool:
+    """Return whether the present transition stops every instance, and promotes none."""
+    active, stopping, promoted = (
+        set(given(f"CRM_meta_notify_{kind}_uname").split())
+        for kind in ("active", "stop", "promote")
+    )
+    return bool(stopping) and active <= stopping and not promoted
 
 
 _ACTIONS: Final[dict[str, Callable[[Agent], int]]] = {

@@ -107,6 +107,15 @@ class Cluster:
         except ActionFailed:
             return
 
+    def publish(self, name: str, value: str) -> None:
+        """Set a private attribute of this node; an empty *value* deletes it."""
+        change = f"--update={value}" if value else "--delete"
+        self._tool("attrd_updater", "--private", f"--name={name}", change)
+
+    def published(self, name: str) -> str:
+        """Return the attribute *name* of all nodes, as `attrd_updater` prints it."""
+        return self._tool("attrd_updater", "--query", "--all", f"--name={name}")
+
     def _send_score(self, score: int | None) -> None:
         value = "--delete" if score is None else f"--update={score}"
         self._tool("crm_attribute", f"--promotion={self._resource}", "--lifetime=reboot", value)

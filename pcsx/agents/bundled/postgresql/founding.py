@@ -2,27 +2,28 @@
 
 from __future__ import annotations
 
+import contextlib
 import os
 import re
 import shutil
+import signal
 from typing import Final
 
+from .adoption import RECOVERY_LEFTOVERS, adoption_error
 from .cluster import Cluster
-from .parameters import NOT_INSTALLED, ROLE, VERSION_MIN, ActionFailed, as_caller, given, read
+from .configuration import FILES
+from .hba import ACCESS, decode_rules, has_replication_rules, rules_in
+from .parameters import NOT_INSTALLED, VERSION_MIN, ActionFailed, as_caller, given, read
 from .role import create_role
 from .rules import NOBODY, DatabaseRecord
-from .server import LocalServer, sync
+from .server import LocalServer, sync, wait
+from .settings import parse_file
 
-ACCESS: Final = (
-    f"host replication {ROLE} all scram-sha-256",
-    f"host postgres {ROLE} all scram-sha-256",
-)
-"""The lines of pg_hba.conf that the servers need."""
 _CLIENTS: Final = "host all all samenet scram-sha-256"
 
 
 def check_node(server: LocalServer, cluster: Cluster, record: DatabaseRecord | None) -> None:
-    """Raise `ActionFailed` with the cure if the server cannot start on this node."""
+    """Raise `ActionFailed` with the fix if the server cannot start on this node."""
     parameters, data = server.parameters, server.data
     version = re.search(r"\d+", server.run("postgres", "--version"))
     if version is None or int(version[0]) < VERSION_MIN:
@@ -40,14 +41,48 @@ def check_node(server: LocalServer, cluster: Cluster, record: DatabaseRecord | N
             "made, run: systemctl disable --now postgresql",
             NOT_INSTALLED,
         )
-    if given("config") and not os.path.exists(parameters.config):
+    has_fallback = server.has_data() and server.configuration.has_accepted(FILES)
+    if given("config") and not os.path.exists(parameters.config) and not has_fallback:
         raise ActionFailed(f"{parameters.config} does not exist", NOT_INSTALLED)
     if not server.is_blank() and not server.is_marked("rewinding"):
         _check_data(server, cluster, record)
+    if record is None:
+        _check_first_start(server)
+
+
+def _check_first_start(server: LocalServer) -> None:
+    """Check what the agent would otherwise work around, while the administrator is watching."""
+    parameters, configuration = server.parameters, server.configuration
     if given("config") or server.has_data():
-        access = f"{os.path.dirname(parameters.config)}/pg_hba.conf"
-        if not re.search(rf"^\s*(include|host.*\b{ROLE}\b)", read(access), re.M):
-            raise ActionFailed(f"add these lines to {access}: {'; '.join(ACCESS)}", NOT_INSTALLED)
+        lines = "\n".join(line.text for line in configuration.present_lines())
+        path = configuration.hba_path(parse_file(lines))
+        if not has_replication_rules([*decode_rules(given("hba")), *rules_in(read(path))]):
+            raise ActionFailed(f"add these lines to {path}: {'; '.join(ACCESS)}", NOT_INSTALLED)
+    is_former_replica = server.is_replica() and server.is_marked("postgresql.conf")
+    is_adopted = parameters.node == parameters.first and server.has_data() and not is_former_replica
+    if is_adopted and (error := adoption_error(server)):
+        raise ActionFailed(error, NOT_INSTALLED)
+
+
+def awaits_adoption(server: LocalServer, cluster: Cluster) -> bool:
+    """Return whether the administrator's own server is running, for the next start to take over."""
+    parameters = server.parameters
+    is_foreign = bool(server.postmaster()) and not server.has_own_options()
+    return is_foreign and parameters.node == parameters.first and cluster.record() is None
+
+
+def stop_for_adoption(server: LocalServer, cluster: Cluster) -> None:
+    """Shut the administrator's server down cleanly, once nothing speaks against the adoption."""
+    if cluster.newest_record() is not None:
+        return
+    with contextlib.suppress(ActionFailed):  # the checks read files, which must be up to date
+        server.sql("CHECKPOINT")
+    check_node(server, cluster, None)
+    # An immediate shutdown would empty the unlogged tables, so this never escalates to one.
+    if pid := server.postmaster():
+        os.kill(pid, signal.SIGINT)
+    if not wait(lambda: not server.postmaster(), server.parameters.timeout_s * 0.7):
+        raise ActionFailed(f"the server in {server.data} is still shutting down")
 
 
 def _check_data(server: LocalServer, cluster: Cluster, record: DatabaseRecord | None) -> None:
@@ -63,7 +98,8 @@ def _check_data(server: LocalServer, cluster: Cluster, record: DatabaseRecord | 
             "" if is_kept else f"has a database, but the first one is that on {parameters.first}"
         )
     if fault:
-        cure = f"To copy the cluster's instead: mv {data} {data}.old"
+        stop = "stop its server, and " if server.postmaster() else ""
+        cure = f"To copy the cluster's instead: {stop}mv {data} {data}.old"
         if record is not None and parameters.node == parameters.first:
             cure = f"To give up the recorded one for it: {cluster.forget}. {cure}"
         raise ActionFailed(f"{data} {fault}. {cure}", NOT_INSTALLED)
@@ -89,6 +125,7 @@ def found(server: LocalServer, cluster: Cluster) -> None:
         return
     if server.is_blank():
         _initialise(server)
+    server.configuration.disable_in_auto_file(RECOVERY_LEFTOVERS)
     server.configure()
     create_role(server)
     cluster.store(

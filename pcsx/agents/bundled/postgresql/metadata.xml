@@ -29,6 +29,24 @@ strict they then wait. With async they never wait, and a failover may lose the l
 <option value="sync"/><option value="strict"/><option value="async"/>
 </content>
 </parameter>
+<parameter name="settings" reloadable="1">
+<longdesc lang="en">Server parameters for all nodes, as NAME=VALUE words with a shell's quoting. They
+override postgresql.conf and ALTER SYSTEM. `pcsx postgresql set` validates and changes them.</longdesc>
+<shortdesc lang="en">Server parameters</shortdesc>
+<content type="string" default=""/>
+</parameter>
+<parameter name="hba" reloadable="1">
+<longdesc lang="en">pg_hba rules for all nodes, separated by semicolons. They come before the rules of
+each node's pg_hba.conf. `pcsx postgresql hba` validates and changes them.</longdesc>
+<shortdesc lang="en">Client authentication rules</shortdesc>
+<content type="string" default=""/>
+</parameter>
+<parameter name="restart" reloadable="1">
+<longdesc lang="en">Set by `pcsx postgresql restart` while it runs. A new value NODE:TOKEN restarts
+the server on NODE once, in its present role.</longdesc>
+<shortdesc lang="en">Restart in progress</shortdesc>
+<content type="string" default=""/>
+</parameter>
 <parameter name="data" unique-group="data">
 <longdesc lang="en">The data directory. ~/ is the home directory of the account, and the
 default is the resource's name there. The agent's files and the server's log are beside it, in DIRECTORY.pcsx.</longdesc>

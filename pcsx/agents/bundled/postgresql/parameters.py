@@ -57,6 +57,16 @@ def remove(path: str) -> None:
         os.unlink(path)
 
 
+def sync(*paths: str) -> None:
+    """Have files and directories written to the disk."""
+    for path in paths:
+        descriptor = os.open(path, os.O_RDONLY)
+        try:
+            os.fsync(descriptor)
+        finally:
+            os.close(descriptor)
+
+
 class Parameters:
     """The parameters of one call, with their defaults."""
 
@@ -82,6 +92,14 @@ class Parameters:
         self.config = given("config", f"{self.data}/postgresql.conf")
         self.own = f"{self.data}.pcsx"
         """The directory of the agent's files and the server's log. No copy replaces it."""
+        self.options_file = f"{self.data}/postmaster.opts"
+        """The file in which the server records its command line."""
+
+    @property
+    def version(self) -> int:
+        """The major version of the data directory; 0 if it has no database."""
+        text = read(f"{self.data}/PG_VERSION").strip()
+        return int(text) if text.isdecimal() else 0
 
     def check(self) -> None:
         """Raise `ActionFailed` if a parameter is invalid on every node."""

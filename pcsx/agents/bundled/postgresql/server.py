@@ -9,16 +9,24 @@ import re
 import signal
 import subprocess
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from typing import Final
 
+from .configuration import ServerConfiguration
 from .parameters import NOT_INSTALLED, ROLE, ActionFailed, Parameters, read, remove, write
+from .parameters import sync as sync
 from .rules import NOBODY, Nodes, setting_text, slot_of, unused_histories
+from .settings import RECOVERY_TARGETS, format_file, unmet_requirement
+from .settings import quoted as quoted
+from .startup import PreviousValues, raised_limits
+from .unlogged import UnloggedTables
 
 OPEN_S: Final = 10
 """Longest wait for a server to open. A longer recovery goes on, and health shows it."""
 NO_SOURCE: Final = "host=/no-primary"
 """A replica without a source still tries to connect, which shows that it has read its own log."""
+FALLBACK: Final = "fallback"
+"""The mark of a server that runs with its previous parameters; it holds the error."""
 
 SESSION_SETTINGS: Final = (
     # Without this, a user's function or operator in `public` could run as the superuser.
@@ -35,7 +43,7 @@ _SUPERUSER_SETTINGS: Final = (
 )  # fmt: skip
 
 _SETTINGS: Final = """\
-# Written by pcsx at each start. Make your settings in the file that is included below.
+# Written by pcsx at each start. Your own settings are reached by the include below.
 listen_addresses = '*'
 hba_file = {hba}
 ident_file = {ident}
@@ -62,11 +70,6 @@ primary_conninfo = {source}
 primary_slot_name = {slot}
 synchronous_standby_names = {replicas}
 """
-
-
-def quoted(text: str) -> str:
-    """Return *text* as a value of a settings file or of a connection string."""
-    return "'" + text.replace("\\", "\\\\").replace("'", "\\'") + "'"
 
 
 def literal(text: str) -> str:
@@ -100,6 +103,9 @@ class LocalServer:
             "PGAPPNAME": "pcsx", "PGPASSFILE": f"{self.own}/password",
             "PGOPTIONS": _options(SESSION_SETTINGS),
         }  # fmt: skip
+        self.configuration = ServerConfiguration(parameters, self._server_environment)
+        self.previous_values = PreviousValues(parameters, self.configuration)
+        self.unlogged = UnloggedTables(parameters)
 
     # --- programs ---------------------------------------------------------------------------------
 
@@ -159,6 +165,10 @@ class LocalServer:
         """Return whether the server runs, or would start, as a replica."""
         return os.path.exists(f"{self.data}/standby.signal")
 
+    def control(self) -> dict[str, str]:
+        """Return the output of pg_controldata, by label."""
+        return dict(re.findall(r"^([^:\n]+): +(.*)$", self.run("pg_controldata", self.data), re.M))
+
     def system(self) -> str:
         """Return the system identifier of the directory."""
         found = re.search(r"system identifier: +(\d+)", self.run("pg_controldata", self.data))
@@ -204,20 +214,54 @@ class LocalServer:
         """Write the server's settings; have it read them if they have changed."""
         given, beside = self.parameters, os.path.dirname(self.parameters.config)
         if source != NO_SOURCE:
-            source += (
-                f" application_name={quoted(given.node)} passfile={quoted(f'{self.own}/password')}"
-            )
+            passfile = quoted(f"{self.own}/password")
+            # Slot synchronisation connects to this database; streaming ignores it.
+            source += f" dbname=postgres application_name={quoted(given.node)} passfile={passfile}"
+        if has_slot and self.is_marked("restore-unlogged.sh"):
+            self.unlogged.discard()  # another node is the primary now
         values = {
             "hba": f"{beside}/pg_hba.conf", "ident": f"{beside}/pg_ident.conf",
-            "log": f"{self.own}/log", "config": given.config, "data": self.data,
+            "log": f"{self.own}/log", "config": self.configuration.file, "data": self.data,
             "port": given.port, "log_max": given.log_max, "source": source,
             "slot": slot_of(given.node) if has_slot else "", "replicas": setting_text(replicas),
         }  # fmt: skip
         text = _SETTINGS.format_map({name: quoted(value) for name, value in values.items()})
+        text += format_file(dict.fromkeys(RECOVERY_TARGETS, ""))
+        is_changed = self._apply_configuration()
         if text != read(self.settings):
             write(self.settings, text)
-            if pid := self.postmaster():
-                os.kill(pid, signal.SIGHUP)
+            is_changed = True
+        if is_changed:
+            self._reload()
+
+    def refresh_configuration(self) -> None:
+        """Apply changed files and settings to a running server, and leave its role as it is."""
+        # If ALTER SYSTEM has changed these, commits may have gone without the recorded replicas.
+        # The primary's monitor must see that and correct the record, before `configure` undoes it.
+        is_changed = self._apply_configuration(keep=("synchronous_standby_names",))
+        text, direct = read(self.settings), f"\ninclude {quoted(self.parameters.config)}\n"
+        if direct in text and os.path.exists(self.configuration.file):  # started by release 0.3.0
+            include = f"\ninclude {quoted(self.configuration.file)}\n"
+            write(self.settings, text.replace(direct, include))
+            is_changed = True
+        if is_changed:
+            self._reload()
+
+    def _apply_configuration(self, keep: Sequence[str] = ()) -> bool:
+        if not self.has_data():
+            return False
+        try:
+            return self.configuration.apply(keep=keep)
+        except OSError as error:
+            if not os.path.exists(self.configuration.file):
+                raise
+            # A full or slow disk must not fail a promotion, which can use the present files.
+            self.configuration.errors.append(str(error))
+            return True
+
+    def _reload(self) -> None:
+        if pid := self.postmaster():
+            os.kill(pid, signal.SIGHUP)
 
     # --- processes --------------------------------------------------------------------------------
 
@@ -242,14 +286,69 @@ class LocalServer:
         lines = read(f"{self.data}/postmaster.pid").split("\n")
         return len(lines) > 7 and lines[7].strip() == "ready" and bool(self.postmaster())
 
-    def start(self, seconds: float) -> None:
-        """Start the server as a replica; wait so long for it to open. Raise if it ends."""
+    def has_own_options(self) -> bool:
+        """Return whether the server was last started with the agent's configuration file."""
+        return f"--config-file={self.settings}" in read(self.parameters.options_file)
+
+    def mark_as_standby(self) -> None:
+        """Make sure that the server's next start is not that of a primary."""
         write(f"{self.data}/standby.signal", "")
         sync(f"{self.data}/standby.signal", self.data)
+
+    def start(self, seconds: float, *, as_primary: bool = False) -> None:
+        """Start the server as a replica; wait so long for it to open. Raise if it exits.
+
+        *as_primary* is only for the promoted server, right after the agent has stopped it.
+        """
+        if not as_primary:
+            self.mark_as_standby()
+            remove(self.configuration.slots_file)
+            self._forget_unused_timelines()
+        self._apply_configuration()  # a copy or a rewind has brought the primary's files
+        self.unmark(FALLBACK)
+        error = unmet_requirement(self.configuration.values())
+        if not error or not self.previous_values.recall(error):
+            try:
+                return self._start_with({}, seconds)
+            except ActionFailed:
+                error = self.last_error()
+                if not self.previous_values.recall(error):
+                    raise
+        self.mark(FALLBACK, error)
+        return self._start_with(self.previous_values.recall(error), seconds)
+
+    def _start_with(self, pinned: Mapping[str, str], seconds: float) -> None:
+        """Start with the *pinned* parameters, and with what a standby needs beyond them."""
+        values, options = self.configuration.values() | dict(pinned), dict(pinned)
+        if self.configuration.fallback_hba:
+            options["hba_file"] = self.configuration.fallback_hba
+        if not self.is_replica():
+            return self._launch(options, seconds)
+        control = self._readable_control()
+        if restore := self.unlogged.save(control):
+            commands = filter(None, (restore, values.get("recovery_end_command")))
+            options["recovery_end_command"] = "; ".join(commands)
+        while True:
+            limits = raised_limits(values, control)
+            try:
+                return self._launch(options | limits, seconds)
+            except ActionFailed:
+                # Recovery records a higher limit that it finds in the WAL, and then aborts.
+                if raised_limits(values | limits, control := self._readable_control()) == {}:
+                    raise
+                values |= limits
+                options |= limits
+
+    def _readable_control(self) -> dict[str, str]:
+        with contextlib.suppress(ActionFailed):  # the server itself reports a damaged file
+            return self.control()
+        return {}
+
+    def _launch(self, options: Mapping[str, str], seconds: float) -> None:
         if not self.processes():  # another process may have the id from before a reboot
             remove(f"{self.data}/postmaster.pid")
-        self._forget_unused_timelines()
-        words = ("-D", self.data, f"--config-file={self.settings}")
+        words = ["-D", self.data, f"--config-file={self.settings}"]
+        words += [f"--{name}={value}" for name, value in options.items()]
         with open(f"{self.own}/start.log", "w") as log:
             child = subprocess.Popen(
                 [self.parameters.program("postgres"), *words],
@@ -317,13 +416,3 @@ def reason_in(errors: str) -> str:
 def rows_of(output: str) -> list[list[str]]:
     """Return psql's output as rows."""
     return [line.split("\t") for line in output.splitlines()]
-
-
-def sync(*paths: str) -> None:
-    """Have files and directories written to the disk."""
-    for path in paths:
-        descriptor = os.open(path, os.O_RDONLY)
-        try:
-            os.fsync(descriptor)
-        finally:
-            os.close(descriptor)

@@ -1,0 +1,52 @@
+"""The checks of an existing database before the cluster takes it over. They change nothing."""
+
+from __future__ import annotations
+
+import os
+import re
+from typing import Final
+
+from .parameters import read
+from .server import LocalServer
+from .settings import parse_line
+
+RECOVERY_LEFTOVERS: Final = frozenset((
+    "restore_command", "archive_cleanup_command", "recovery_end_command",
+    "recovery_min_apply_delay",
+))  # fmt: skip
+"""A primary ignores these, but here every server starts as a standby.
+
+The archive that a database was once restored from may have later timelines of another server.
+"""
+
+
+def adoption_error(server: LocalServer) -> str:
+    """Return what the administrator must change before the adoption, or an empty string."""
+    data, configuration = server.data, server.configuration
+    if unit := _systemd_unit(server.postmaster()):
+        # The unit's stop command would hit the server that the cluster starts next.
+        return f"{unit} runs the server in {data}. Run: systemctl stop {unit}"
+    if server.is_replica():
+        return f"{data} is a standby. Adopt its primary with first=NODE, or promote it first"
+    for name in ("recovery.signal", "recovery.conf", "backup_label"):
+        if os.path.exists(f"{data}/{name}") and not server.postmaster():
+            return f"{data} has the file {name}. Start the server and let it finish its recovery"
+    lines = configuration.present_lines()
+    for line in lines:
+        name, value = parse_line(line.text) or ("", "")
+        is_set = name in RECOVERY_LEFTOVERS and not re.fullmatch(r"(0 *[a-z]*)?", value)
+        if is_set and "postgresql.auto.conf line" not in line.origin:  # the adoption disables those
+            return f"remove {name} from {line.origin}. If you need it, set it after the adoption"
+    if oids := sorted(server.unlogged.databases_with_gist()):
+        return (
+            f"the database with OID {oids[0]} has a GiST index on an unlogged table, so its "
+            "unlogged tables would be emptied. Drop the index, or run ALTER TABLE ... SET LOGGED"
+        )
+    return configuration.startup_error(lines)
+
+
+def _systemd_unit(pid: int) -> str:
+    """Return the PostgreSQL service that the process *pid* belongs to, if any."""
+    groups = read(f"/proc/{pid}/cgroup") if pid else ""
+    match = re.search(r"/((?:postgres|pgsql|patroni)[^/\n]*\.service)$", groups, re.M)
+    return match[1] if match else ""

@@ -1,0 +1,76 @@
+"""Read and replace the administrator's configuration files without losing a byte."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator
+from typing import Final, NamedTuple
+
+from .parameters import sync
+from .settings import INCLUDES, parse_line, quoted
+
+_DEPTH_MAX: Final = 8
+"""PostgreSQL allows ten levels of includes, and the agent's own files take two."""
+
+
+class ConfigLine(NamedTuple):
+    """A line of a configuration file, and its place as `FILE line NUMBER`."""
+
+    text: str
+    origin: str
+
+
+def read_exactly(path: str) -> str:
+    """Return the content of a file in any encoding; empty if it is missing or unreadable."""
+    try:
+        with open(path, "rb") as file:
+            return os.fsdecode(file.read())
+    except (FileNotFoundError, NotADirectoryError, IsADirectoryError, PermissionError):
+        return ""
+
+
+def replace_durably(path: str, text: str) -> bool:
+    """Give a file the content *text*, keeping its mode and any link; return whether it changed."""
+    path = os.path.realpath(path)
+    exists = os.path.exists(path)
+    if exists and read_exactly(path) == text:
+        return False
+    with open(os.open(f"{path}.new", os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "wb") as file:
+        file.write(os.fsencode(text))
+        if exists:
+            os.fchmod(file.fileno(), os.stat(path).st_mode)
+    sync(f"{path}.new")
+    os.replace(f"{path}.new", path)
+    sync(os.path.dirname(path))
+    return True
+
+
+def expand_includes(path: str, depth: int = 0) -> Iterator[ConfigLine]:
+    """Yield the lines of a postgresql.conf and of the files that it includes, without comments.
+
+    An include that cannot be followed stays, so that PostgreSQL reports the error.
+    """
+    if depth > _DEPTH_MAX:
+        yield ConfigLine("includes are nested too deeply", path)
+        return
+    if not os.path.isfile(path) or not os.access(path, os.R_OK):
+        yield ConfigLine(f"include {quoted(path)}", path)
+        return
+    for number, line in enumerate(read_exactly(path).split("\n"), 1):
+        if line.lstrip()[:1] in ("", "#"):
+            continue
+        origin = f"{path} line {number}"
+        directive, name = parse_line(line) or ("", "")
+        target = os.path.normpath(os.path.join(os.path.dirname(path), name))
+        if directive not in INCLUDES or not name.strip():
+            yield ConfigLine(line, origin)
+        elif directive != "include_dir":
+            if directive == "include" or os.access(target, os.R_OK):
+                yield from expand_includes(target, depth + 1)
+        elif os.path.isdir(target) and os.access(target, os.R_OK):
+            for entry in sorted(os.listdir(target)):
+                is_config = entry.endswith(".conf") and not entry.startswith(".")
+                if is_config and not os.path.isdir(f"{target}/{entry}"):
+                    yield from expand_includes(f"{target}/{entry}", depth + 1)
+        else:
+            yield ConfigLine(f"include_dir {quoted(target)}", origin)

@@ -1,0 +1,132 @@
+"""The cluster's block at the top of pg_hba.conf. Pure; the shell uses it too.
+
+PostgreSQL 15 has no `include` in that file, and pointing `hba_file` elsewhere needs a restart. So
+the agent maintains a marked block in the administrator's file, and leaves the rest as it is.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from typing import Final, NamedTuple
+
+from .parameters import ROLE
+
+ACCESS: Final = (
+    f"host replication {ROLE} all scram-sha-256",
+    f"host postgres {ROLE} all scram-sha-256",
+)
+"""The rules that the servers need to reach each other."""
+
+_BEGIN: Final = "# BEGIN pcsx. This block is overwritten; change it with `pcsx postgresql hba`."
+_END: Final = "# END pcsx"
+_FIELD: Final = r'(?:"[^"]*"|,\s*|[^\s"#])+'
+_HOST_TYPES: Final = ("host", "hostssl", "hostnossl", "hostgssenc", "hostnogssenc")
+_PASSWORD_METHODS: Final = ("scram-sha-256", "md5", "password", "trust")
+_EVERY_NODE: Final = ("all", "samenet", "0.0.0.0/0", "0.0.0.0", "::/0", "::0/0")
+
+
+class HbaRule(NamedTuple):
+    """The fields of one line. Those that it lacks are empty."""
+
+    kind: str
+    databases: list[str]
+    users: list[str]
+    address: str
+    method: str
+
+
+def _parse(line: str) -> HbaRule:
+    kind, databases, users, *rest = re.findall(_FIELD, line) + [""] * 6
+    address = "" if kind == "local" else rest.pop(0)
+    has_netmask = bool(address) and bool(re.fullmatch(r"[\d.]+|.*:.*", rest[0]))
+    return HbaRule(kind, _names(databases), _names(users), address, rest[has_netmask])
+
+
+def _names(field: str) -> list[str]:
+    return [name.strip().strip('"') for name in field.split(",")]
+
+
+def normalise_rule(line: str) -> str:
+    """Return a rule without its comment, and with single blanks between its fields."""
+    code = re.match(r'(?:"[^"]*"|[^#])*', line)
+    return " ".join(re.findall(_FIELD, code[0])) if code else ""
+
+
+def rules_in(text: str) -> list[str]:
+    """Return the normalised rules of a file."""
+    return list(filter(None, map(normalise_rule, text.replace("\\\n", "").split("\n"))))
+
+
+def encode_rules(rules: Sequence[str]) -> str:
+    """Return the value of the resource's parameter `hba`."""
+    return "; ".join(rules)
+
+
+def decode_rules(text: str) -> list[str]:
+    """Return the rules in a value of `hba`."""
+    return [rule.strip() for rule in re.findall(r'(?:"[^"]*"|[^;])+', text) if rule.strip()]
+
+
+def rule_error(rule: str) -> str:
+    """Return why *rule* cannot be a rule of the cluster, or "". PostgreSQL checks the details."""
+    is_one_rule = decode_rules(rule) == [rule.strip()] and rule.count('"') % 2 == 0
+    if not is_one_rule or not rule.replace("\t", " ").isprintable() or rule.endswith("\\"):
+        return "a pg_hba rule must be one line, with matching quotes and no semicolon outside them"
+    fields = _parse(normalise_rule(rule))
+    if fields.kind not in ("local", *_HOST_TYPES) or not fields.method:
+        return "a pg_hba rule has the form TYPE DATABASE USER ADDRESS METHOD"
+    return ""
+
+
+def without_block(text: str) -> str:
+    """Return the administrator's part of a pg_hba.conf."""
+    return re.sub(rf"(?ms)^{re.escape(_BEGIN)}\n.*?^{_END}\n", "", text)
+
+
+def has_replication_rules(rules: Sequence[str]) -> bool:
+    """Return whether *rules* mention the replication role, or include a file that might."""
+    return any(rule.startswith("include") or ROLE in _parse(rule).users for rule in rules)
+
+
+def with_block(text: str, cluster_rules: Sequence[str], account: str) -> str:
+    """Return a pg_hba.conf with *cluster_rules* first, and with what the agent needs to connect."""
+    own_part = without_block(text)
+    file_rules = rules_in(own_part)
+    rules = [*map(normalise_rule, cluster_rules), *file_rules]
+    block = []
+    if not _admits_agent(rules, account):
+        # Otherwise every monitor fails, and the cluster stops a healthy server.
+        block.append(f'local postgres "{account}" peer')
+    if not has_replication_rules(rules):
+        block += ACCESS
+    elif _is_role_shadowed(rules, len(cluster_rules)):
+        # The administrator's own rules, which may demand TLS or restrict the addresses.
+        block += [rule for rule in rules if ROLE in _parse(rule).users]
+    block += cluster_rules
+    return "\n".join([_BEGIN, *block, _END, own_part]) if block else own_part
+
+
+def _admits_agent(rules: Sequence[str], account: str) -> bool:
+    for rule in map(_parse, rules):
+        if rule.kind.startswith("include"):
+            return True  # its content is unknown, and the administrator's to check
+        databases = {"all", "postgres", "sameuser", "samerole"} & set(rule.databases)
+        if rule.kind == "local" and databases and {"all", account} & set(rule.users):
+            return rule.method in ("peer", "ident", "trust")
+    return False
+
+
+def _is_role_shadowed(rules: Sequence[str], cluster_count: int) -> bool:
+    """Return whether a rule for all users keeps the role's own rules from being reached."""
+    parsed = [*map(_parse, rules)]
+    last = max((at for at, rule in enumerate(parsed) if ROLE in rule.users), default=0)
+    return any(
+        rule.kind in ("host", "hostssl")
+        and "all" in rule.users
+        and {"all", "postgres", "replication"} & set(rule.databases)
+        and rule.method not in _PASSWORD_METHODS
+        # Rejecting one network is a deliberate ban, which must hold for the role too.
+        and (rule.address in _EVERY_NODE or (at < cluster_count and rule.method != "reject"))
+        for at, rule in enumerate(parsed[:last])
+    )

@@ -1,0 +1,156 @@
+"""The monitor's look at configuration and slots, whose warnings join the health line."""
+
+from __future__ import annotations
+
+import contextlib
+import json
+import os
+import time
+from typing import Final
+
+from . import hba
+from .cluster import Cluster
+from .config_files import read_exactly
+from .configuration import CLUSTER
+from .parameters import ActionFailed, read, remove, write
+from .peers import PeerServers
+from .restart import InPlaceRestart
+from .server import FALLBACK, LocalServer
+from .server_report import (
+    FELL_BACK,
+    ServerReport,
+    attribute_of,
+    checksum,
+    decode_reports,
+    differences,
+    file_checksums,
+)
+from .settings import STANDBY_LIMITS, limit_in, parse_file
+from .slots import UserSlots
+from .startup import recorded_limits
+
+INTERVAL_S: Final = 10
+"""The time between two inspections, unless the server or its files change."""
+_NAMES_MAX: Final = 4
+
+# Reading pg_file_settings updates pending_restart, also for files that were not reloaded. The flag
+# outlives a setting that was added and removed again, which the second condition corrects.
+_STARTUP_PARAMETERS: Final = """
+SELECT count(*) FROM pg_file_settings;
+SELECT name, setting, boot_val, pending_restart AND (source <> 'default'
+    OR lower(name) IN (SELECT lower(name) FROM pg_file_settings))
+FROM pg_settings WHERE context = 'postmaster' OR (context = 'sighup' AND name LIKE 'ssl%')"""
+
+
+def with_warnings(health: str, warnings: list[str]) -> str:
+    """Return a health line with *warnings* appended, and with at least their severity."""
+    prefix = "" if not warnings or health.startswith(("warning: ", "critical: ")) else "warning: "
+    return prefix + "; ".join([health, *warnings])
+
+
+def _listed(names: list[str]) -> str:
+    more = f" and {len(names) - _NAMES_MAX} more" if len(names) > _NAMES_MAX else ""
+    return ", ".join(names[:_NAMES_MAX]) + more
+
+
+class Inspection:
+    """Inspects this node's running server, and publishes its `ServerReport`."""
+
+    def __init__(self, server: LocalServer, cluster: Cluster, peers: PeerServers) -> None:
+        self._server, self._cluster, self._configuration = server, cluster, server.configuration
+        self._slots, self._restart = UserSlots(server, peers), InPlaceRestart(server)
+        self._attribute = attribute_of(server.parameters.resource)
+        self._result_file = f"{server.own}/inspection.json"
+
+    def warnings(self, *, now: bool = False) -> list[str]:
+        """Return the warnings of the last inspection, after a new one if it is due or *now*."""
+        subject, published, warnings = "", "", []
+        with contextlib.suppress(ValueError):
+            subject, published, warnings = json.loads(read(self._result_file))
+        # A server that is busy or has a full disk is still healthy, so no error fails the monitor.
+        with contextlib.suppress(ActionFailed, OSError):
+            if not self._server.is_open():
+                return []
+            if now or subject != self._subject() or self._is_due():
+                self._restart.repair_paused_replica()
+                report = self._report()
+                if report.encode() != published:
+                    self._cluster.publish(self._attribute, published := report.encode())
+                warnings = self._warnings_of(report)
+                write(self._result_file, json.dumps([self._subject(), published, warnings]))
+            elif not self._server.is_replica() and self._slots.holds_back_consumers():
+                self._slots.maintain_primary()
+        return warnings
+
+    def forget(self) -> None:
+        """Withdraw the report, because the server has stopped or the daemon may have lost it."""
+        with contextlib.suppress(ActionFailed, OSError):
+            if os.path.exists(self._result_file):
+                remove(self._result_file)
+                self._cluster.publish(self._attribute, "")
+
+    def _subject(self) -> str:
+        """Return a checksum of all that makes the last inspection outdated when it changes."""
+        server, configuration = self._server, self._configuration
+        return checksum(
+            f"{server.postmaster()} {server.is_replica()}", configuration.given_checksum,
+            *configuration.errors, *(line.text for line in configuration.accepted_lines()),
+            configuration.accepted("pg_hba.conf"),
+        )  # fmt: skip
+
+    def _is_due(self) -> bool:
+        return not 0 <= time.time() - os.stat(self._result_file).st_mtime < INTERVAL_S
+
+    def _report(self) -> ServerReport:
+        server, configuration = self._server, self._configuration
+        values = configuration.values()
+        running, pending = self._startup_parameters(values)
+        errors = [f"ignores an invalid configuration ({error})" for error in configuration.errors]
+        if server.is_marked(FALLBACK):
+            error = read(f"{server.own}/{FALLBACK}")
+            errors.append(f"{FELL_BACK} ({error})")
+        elif pending or not server.previous_values.is_current():
+            if error := configuration.startup_error(configuration.accepted_lines()):
+                errors.append(f"cannot use its new parameters after a restart ({error})")
+            elif not set(pending) - set(STANDBY_LIMITS):
+                server.previous_values.remember(running)
+        shared = parse_file(configuration.accepted(CLUSTER))
+        own_rules = hba.without_block(read_exactly(configuration.hba_path(values)))
+        files = file_checksums(
+            {name: value for name, value in values.items() if name not in shared},
+            hba.rules_in(own_rules),
+        )
+        restarted = self._restart.last_order()
+        return ServerReport(configuration.given_checksum, restarted, pending, errors, files)
+
+    def _startup_parameters(self, values: dict[str, str]) -> tuple[dict[str, str], list[str]]:
+        """Return the running values, and the names of those that a restart would change."""
+        server = self._server
+        floors = recorded_limits(server.control()) if server.is_replica() else {}
+        running, pending = {}, []
+        rows = (row for row in server.sql(_STARTUP_PARAMETERS) if len(row) == 4)
+        for name, setting, default, flag in rows:
+            running[name], is_pending = setting, flag == "t"
+            if name in STANDBY_LIMITS:  # the command line may have raised them
+                wanted = limit_in({name: default} | values, name)
+                is_pending = int(setting) != max(wanted, floors.get(name, 0))
+            if is_pending:
+                pending.append(name)
+        return running, sorted(pending)
+
+    def _warnings_of(self, report: ServerReport) -> list[str]:
+        server, warnings = self._server, list(report.errors)
+        if report.pending and not report.errors:
+            names = _listed(report.pending)
+            warnings.append(f"pending restart for {names} (run `pcsx postgresql restart`)")
+        if server.is_replica():
+            record = self._cluster.record()
+            with contextlib.suppress(ActionFailed):  # the health line reports an absent primary
+                if record is not None and record.primary != server.parameters.node:
+                    warnings += self._slots.maintain_replica(record.primary)
+            return warnings
+        others = decode_reports(self._cluster.published(self._attribute))
+        for node, other in sorted(others.items()):
+            if names := _listed(differences(report, other)):
+                warnings.append(f"the files on {node} differ in {names}")
+        return warnings + self._slots.maintain_primary()

@@ -1,0 +1,74 @@
+"""Restart the server in its present role, so that the cluster sees no failure and moves nothing."""
+
+from __future__ import annotations
+
+import contextlib
+from typing import Final
+
+from .parameters import ActionFailed, given, read
+from .server import OPEN_S, LocalServer, wait
+from .settings import STANDBY_LIMITS
+from .startup import recorded_limits
+
+RECONNECT_S: Final = 15
+"""Longest wait for replication to resume after a restart."""
+_DONE: Final = "restarted"
+_CAUGHT_UP: Final = (
+    "SELECT count(*) FROM pg_stat_replication JOIN pg_replication_slots ON pid = active_pid "
+    "WHERE slot_name LIKE 'pcsx\\_%' AND state = 'streaming' AND replay_lsn >= '{}'"
+)
+_IS_STREAMING: Final = "SELECT 1 FROM pg_stat_wal_receiver WHERE status = 'streaming'"
+
+
+class InPlaceRestart:
+    """`pcsx postgresql restart` orders one by setting the parameter `restart` to `NODE:TOKEN`."""
+
+    def __init__(self, server: LocalServer) -> None:
+        self._server = server
+
+    def last_order(self) -> str:
+        """Return the last order that this node has taken."""
+        return read(f"{self._server.own}/{_DONE}")
+
+    def take_order(self) -> bool:
+        """Return whether this node has a new order, and never return it again."""
+        order = given("restart")
+        if order.rpartition(":")[0] != self._server.parameters.node or order == self.last_order():
+            return False
+        self._server.mark(_DONE, order)
+        return True
+
+    def run(self) -> None:
+        """Restart the server, and wait until it replicates again."""
+        server = self._server
+        share_s = server.parameters.timeout_s / 4
+        if not server.has_own_options():
+            raise ActionFailed("the server was not started by the cluster")
+        is_primary = not server.is_replica()
+        resumed = _CAUGHT_UP.format("0/0") if is_primary else _IS_STREAMING
+        before = server.sql(resumed)
+        with contextlib.suppress(ActionFailed):  # leaves little to write while clients are away
+            server.sql(f"SET statement_timeout = {share_s * 1000:.0f}; CHECKPOINT")
+        server.stop(share_s)
+        # The role and the synchronous standbys stay in the files, so the record remains true.
+        server.start(share_s, as_primary=is_primary)
+        if is_primary and server.is_open():
+            # Replicas can lower their limits only after they have replayed the primary's new ones.
+            resumed = _CAUGHT_UP.format(server.sql("SELECT pg_current_wal_flush_lsn()")[0][0])
+        if before:
+            wait(lambda: server.is_open() and server.sql(resumed) == before, RECONNECT_S)
+
+    def repair_paused_replica(self) -> None:
+        """Restart a replica whose replay is paused because the primary has raised a limit.
+
+        It cannot resume, and a promotion would shut it down. The start raises the limit.
+        """
+        server = self._server
+        if not server.is_replica() or not server.is_open():
+            return
+        names = ", ".join(f"current_setting('{name}')" for name in STANDBY_LIMITS)
+        paused = server.sql(f"SELECT {names} WHERE pg_is_wal_replay_paused()")
+        needed = recorded_limits(server.control()).values() if paused else ()
+        if paused and any(int(own) < limit for own, limit in zip(paused[0], needed, strict=True)):
+            server.stop(OPEN_S)
+            server.start(OPEN_S)

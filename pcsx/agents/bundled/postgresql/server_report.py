@@ -1,0 +1,82 @@
+"""What each server publishes about its configuration. Pure; the shell reads it too.
+
+The report is the private node attribute `RESOURCE-settings`. It has names, and no values.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+import zlib
+from collections.abc import Mapping
+from typing import Final, NamedTuple
+
+REJECTED: Final = "PostgreSQL rejects this configuration: "
+"""The beginning of the reason with which `validate-all` refuses new settings or rules."""
+FELL_BACK: Final = "was started with its previous parameters"
+"""The beginning of the error of a server that could not start with its new ones."""
+_NODE_SPECIFIC: Final = (
+    r"listen_addresses|cluster_name|.*_file|.*_director(y|ies)|.*_dir|krb_server_keyfile"
+)
+"""Parameters that may well differ between nodes."""
+
+
+class ServerReport(NamedTuple):
+    """The state of one server's configuration."""
+
+    applied: str
+    """The `checksum` of the cluster's `settings` and `hba` that the agent has last processed."""
+    restarted: str
+    """The last value of the parameter `restart` that the agent has carried out."""
+    pending: list[str]
+    """The parameters that wait for a restart."""
+    errors: list[str]
+    files: dict[str, str]
+    """A short checksum of pg_hba.conf, and of each parameter that the node's own files set."""
+
+    def encode(self) -> str:
+        """Return the value of the attribute."""
+        return json.dumps(self._asdict(), separators=(",", ":"))
+
+
+def attribute_of(resource: str) -> str:
+    """Return the name of the attribute with the reports of the primitive *resource*."""
+    return f"{resource}-settings"
+
+
+def decode_reports(output: str) -> dict[str, ServerReport]:
+    """Return the reports by node, from the output of `attrd_updater --query --all`."""
+    reports = {}
+    for node, value in re.findall(r'^name="[^"]*" host="([^"]*)" value="(.*)"$', output, re.M):
+        try:
+            fields = json.loads(value)
+            reports[node] = ServerReport(
+                str(fields["applied"]), str(fields["restarted"]), [*map(str, fields["pending"])],
+                [*map(str, fields["errors"])], dict(fields["files"]),
+            )  # fmt: skip
+        except (ValueError, KeyError, TypeError):
+            continue
+    return reports
+
+
+def checksum(*texts: str) -> str:
+    """Return a checksum of *texts*."""
+    return f"{zlib.crc32(chr(0).join(texts).encode(errors='replace')):08x}"
+
+
+def file_checksums(settings: Mapping[str, str], hba_rules: list[str]) -> dict[str, str]:
+    """Return `ServerReport.files`. The checksums are too short to reveal a secret in a value."""
+    comparable = {
+        name: value.lower().replace(" ", "")
+        for name, value in settings.items()
+        if not re.fullmatch(_NODE_SPECIFIC, name)
+    } | {"pg_hba.conf": "\n".join(hba_rules)}
+    return {name: checksum(value)[:4] for name, value in comparable.items()}
+
+
+def differences(reference: ServerReport, other: ServerReport) -> list[str]:
+    """Return the parameters, and pg_hba.conf, in which the files of two nodes differ."""
+    if reference.applied != other.applied:
+        return []  # the cluster's settings hide different names on each, until both have them
+    names = {*reference.files, *other.files}
+    return sorted(name for name in names if reference.files.get(name) != other.files.get(name))

@@ -1,0 +1,135 @@
+"""Server parameters: their syntax, and which of them the agent needs. Pure; the shell uses it too.
+
+The resource's parameter `settings` has those for all nodes, as `NAME=VALUE` words of a shell.
+"""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections.abc import Collection, Mapping
+from typing import Final
+
+RECOVERY_TARGETS: Final = (
+    "recovery_target", "recovery_target_lsn", "recovery_target_name", "recovery_target_time",
+    "recovery_target_xid",
+)  # fmt: skip
+"""A standby that reaches one of these pauses, shuts down or promotes itself."""
+
+RESERVED: Final = frozenset((
+    *RECOVERY_TARGETS, "recovery_target_action", "recovery_target_inclusive",
+    "recovery_target_timeline", "promote_trigger_file", "config_file", "data_directory", "port",
+    "lc_messages", "hot_standby", "wal_log_hints", "max_slot_wal_keep_size", "primary_conninfo",
+    "primary_slot_name", "synchronous_standby_names",
+))  # fmt: skip
+"""The parameters that only the agent sets."""
+
+STANDBY_LIMITS: Final = {
+    "max_connections": "max_connections setting",
+    "max_locks_per_transaction": "max_locks_per_xact setting",
+    "max_prepared_transactions": "max_prepared_xacts setting",
+    "max_wal_senders": "max_wal_senders setting",
+    "max_worker_processes": "max_worker_processes setting",
+}
+"""Parameters that a standby needs at least as high as its primary, with their pg_control labels."""
+
+INCLUDES: Final = ("include", "include_if_exists", "include_dir")
+_DEFAULT_LIMITS: Final = {
+    "max_connections": 100, "max_locks_per_transaction": 64, "max_prepared_transactions": 0,
+    "max_wal_senders": 10, "max_worker_processes": 8, "max_replication_slots": 10,
+}  # fmt: skip
+_SENDERS_MIN: Final = 3
+"""One replica that streams, and the two connections of a base backup."""
+_INSTEAD: Final = {
+    "port": "set the resource's parameter port instead",
+    "max_slot_wal_keep_size": "set the resource's parameter log_max instead",
+    "synchronous_standby_names": "set the resource's parameter mode instead",
+}
+_NAME: Final = r"[A-Za-z_][\w$]*(?:\.[A-Za-z_][\w$]*)*"
+_LINE: Final = rf"\s*({_NAME})\s*(?:=\s*|\s|(?='))('(?:[^'\\]|\\.|'')*'|[^\s#']+)\s*(?:#.*)?"
+
+
+def quoted(text: str) -> str:
+    """Return *text* as a value of a configuration file or of a connection string."""
+    return "'" + text.replace("\\", "\\\\").replace("'", "\\'") + "'"
+
+
+def unquoted(text: str) -> str:
+    """Return the value that a configuration file writes as *text*."""
+    if len(text) < 2 or text[0] != "'" or text[-1] != "'":
+        return text
+    return re.sub(r"\\(.)|'(')", lambda match: match[1] or match[2], text[1:-1])
+
+
+def parse_line(line: str) -> tuple[str, str] | None:
+    """Return the name and the value in a line of a configuration file, or None."""
+    match = re.fullmatch(_LINE, line)
+    return (match[1].lower(), unquoted(match[2])) if match else None
+
+
+def parse_file(text: str) -> dict[str, str]:
+    """Return the parameters in a configuration file. The last value of a name counts."""
+    return dict(filter(None, map(parse_line, text.split("\n"))))
+
+
+def format_file(settings: Mapping[str, str]) -> str:
+    """Return *settings* as a configuration file."""
+    return "".join(f"{name} = {quoted(value)}\n" for name, value in settings.items())
+
+
+def comment_out(text: str, names: Collection[str]) -> str:
+    """Return the configuration file *text* with the lines that set *names* as comments."""
+    return "\n".join(
+        f"# Disabled by pcsx: {line}" if (parse_line(line) or [""])[0] in names else line
+        for line in text.split("\n")
+    )
+
+
+def encode_settings(settings: Mapping[str, str]) -> str:
+    """Return the value of the resource's parameter `settings`."""
+    return " ".join(f"{name}={shlex.quote(value)}" for name, value in sorted(settings.items()))
+
+
+def decode_settings(text: str) -> dict[str, str]:
+    """Return the parameters in a value of `settings`. Raise `ValueError` if it is malformed."""
+    pairs = [word.partition("=") for word in shlex.split(text)]
+    if not all(equals for _, equals, _ in pairs):
+        raise ValueError("settings must consist of NAME=VALUE words")
+    return {name.lower(): value for name, _, value in pairs}
+
+
+def setting_error(name: str, value: str) -> str:
+    """Return why the cluster cannot store this parameter, or an empty string."""
+    if not re.fullmatch(_NAME, name, re.ASCII) or name in INCLUDES:
+        return f"'{name}' is not the name of a server parameter"
+    if name in RESERVED or name == "hba_file":
+        return "; ".join(filter(None, (f"{name} is managed by pcsx", _INSTEAD.get(name))))
+    if not value.replace("\t", " ").isprintable():
+        return f"the value of {name} contains a line break or a control character"
+    return unmet_requirement({name: value})
+
+
+def limit_in(settings: Mapping[str, str], name: str) -> int:
+    """Return the value of a limit such as `max_connections`, or its default."""
+    value = settings.get(name, "").strip()
+    try:
+        if re.fullmatch("0[0-7]+", value):
+            return int(value, 8)
+        return int(value, 16) if value.lower().startswith("0x") else round(float(value))
+    except (ValueError, OverflowError):
+        return _DEFAULT_LIMITS[name]
+
+
+def unmet_requirement(settings: Mapping[str, str]) -> str:
+    """Return why replication or the agent cannot work with *settings*, or an empty string."""
+    if settings.get("wal_level", "").lower() == "minimal":
+        return "wal_level must be replica or logical"
+    for name in ("max_wal_senders", "max_replication_slots"):
+        if limit_in(settings, name) < _SENDERS_MIN:
+            return f"{name} must be at least {_SENDERS_MIN}"
+    if not settings.get("unix_socket_directories", "default").strip():
+        return "unix_socket_directories must not be empty"
+    addresses = set(re.findall(r'[^\s,"]+', settings.get("listen_addresses", "*")))
+    if addresses <= {"localhost", "127.0.0.1", "::1"}:
+        return "listen_addresses must include the node's address and the virtual IP, or be '*'"
+    return ""

@@ -1,0 +1,73 @@
+"""The parameters on the server's command line, which override all of its files."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Mapping
+from typing import Final
+
+from .config_files import read_exactly, replace_durably
+from .configuration import ServerConfiguration
+from .parameters import Parameters
+from .server_report import checksum
+from .settings import RESERVED, STANDBY_LIMITS, limit_in
+
+_NEVER_PINNED: Final = RESERVED | {"hba_file"}
+
+
+def recorded_limits(control: Mapping[str, str]) -> dict[str, int]:
+    """Return the limits of the last primary, from the output of pg_controldata."""
+    return {name: int(control.get(label, 0)) for name, label in STANDBY_LIMITS.items()}
+
+
+def raised_limits(settings: Mapping[str, str], control: Mapping[str, str]) -> dict[str, str]:
+    """Return the limits that a standby needs higher than in *settings*, or it refuses to start."""
+    return {
+        name: str(needed)
+        for name, needed in recorded_limits(control).items()
+        if needed > limit_in(settings, name)
+    }
+
+
+class PreviousValues:
+    """The startup parameters with which the server last ran, for a start that fails with new ones.
+
+    No check finds every such failure beforehand: the memory may be too small, for example.
+    """
+
+    def __init__(self, parameters: Parameters, configuration: ServerConfiguration) -> None:
+        self._parameters, self._configuration = parameters, configuration
+        self._file = f"{parameters.own}/previous-values.json"
+
+    def remember(self, running: Mapping[str, str]) -> None:
+        """Store the values of a server that is running with its present configuration."""
+        content = [self._parameters.version, self._checksum(), running]
+        replace_durably(self._file, json.dumps(content))
+
+    def is_current(self) -> bool:
+        """Return whether the stored values belong to the present configuration."""
+        return self._load()[0] == self._checksum()
+
+    def recall(self, error: str) -> dict[str, str]:
+        """Return the values to try after *error*; none if the configuration has not changed."""
+        settings_checksum, running = self._load()
+        if settings_checksum == self._checksum():
+            return {}
+        # TLS can be enabled by a reload, and an unrelated error must not switch it off again.
+        is_about_tls = bool(re.search("SSL|certificate|key file", error))
+        return {
+            name: value
+            for name, value in running.items()
+            if name not in _NEVER_PINNED and (is_about_tls or not name.startswith("ssl"))
+        }
+
+    def _load(self) -> tuple[str, dict[str, str]]:
+        try:
+            version, settings_checksum, running = json.loads(read_exactly(self._file))
+        except ValueError:
+            return "", {}
+        return (settings_checksum, running) if version == self._parameters.version else ("", {})
+
+    def _checksum(self) -> str:
+        return checksum(repr(sorted(self._configuration.values().items())))
