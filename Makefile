@@ -39,11 +39,17 @@ $(STAMP): pyproject.toml
 	$(BIN)/pip install --quiet --disable-pip-version-check --editable '.[dev]'
 	@touch $(STAMP)
 
+# The demo needs none of the development tools, which take 200 MB.
+$(BIN)/pcsx:
+	$(PYTHON) -m venv $(VENV)
+	$(BIN)/pip install --quiet --disable-pip-version-check --editable '.[web]'
+
 # Where PYTHONDONTWRITEBYTECODE is set, each start of a daemon would compile all of it again.
 compiled: setup
 	@$(BIN)/python -m compileall -q pcsx
 
-demo: compiled
+demo: $(BIN)/pcsx
+	@$(BIN)/python -m compileall -q pcsx
 	$(BIN)/pcsx demo
 
 lint: setup

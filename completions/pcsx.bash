@@ -1,7 +1,7 @@
 # Completion of pcsx for bash. Made from the command tree: make generated.
 _pcsx_words() {
     case "$1" in
-        '') printf '%s\n' 'acl' 'agent' 'alert' 'apply' 'booth' 'cib' 'cluster' 'compat' 'completion' 'config' 'configure' 'constraint' 'corosync' 'daemon' 'demo' 'diff' 'dr' 'drill' 'group' 'history' 'install-unit' 'lock' 'maintenance' 'metrics' 'monitor' 'node' 'panic' 'postgresql' 'property' 'quorum' 'recipe' 'redo' 'report' 'resource' 'ring' 'rule' 'sam' 'shell' 'simulate' 'status' 'stonith' 'store' 'tag' 'ticket' 'transition' 'undo' 'web' 'why' 'witness' ;;
+        '') printf '%s\n' 'acl' 'agent' 'alert' 'apply' 'booth' 'cib' 'cluster' 'compat' 'completion' 'config' 'configure' 'constraint' 'corosync' 'daemon' 'demo' 'diff' 'dr' 'drill' 'group' 'history' 'install-unit' 'lock' 'logs' 'maintenance' 'metrics' 'monitor' 'node' 'panic' 'postgresql' 'property' 'quorum' 'recipe' 'redo' 'report' 'resource' 'ring' 'rule' 'sam' 'shell' 'simulate' 'status' 'stonith' 'store' 'tag' 'ticket' 'transition' 'undo' 'web' 'why' 'witness' ;;
         'acl') printf '%s\n' 'can' 'config' 'disable' 'enable' 'group' 'permission' 'role' 'user' ;;
         'acl can') printf '%s\n' 'read' 'write' ;;
         'acl group') printf '%s\n' 'create' 'delete' ;;
@@ -452,6 +452,7 @@ _pcsx_kinds() {
         'history') printf '%s\n' 'reply' ;;
         'host auth') printf '%s\n' 'node' ;;
         'host deauth') printf '%s\n' 'node' ;;
+        'logs') printf '%s\n' 'node' ;;
         'node attribute') printf '%s\n' 'node' ;;
         'node drain') printf '%s\n' 'node' ;;
         'node maintenance') printf '%s\n' 'node' ;;
@@ -820,6 +821,7 @@ _pcsx_is() {
         'lock list') printf '%s\n' open ;;
         'lock release') printf '%s\n' open ;;
         'lock run') printf '%s\n' open ;;
+        'logs') printf '%s\n' open ;;
         'maintenance') printf '%s\n' open ;;
         'maintenance off') printf '%s\n' open ;;
         'maintenance on') printf '%s\n' open ;;

@@ -1,3 +1,3 @@
-"""pcsx keeps services running when machines die; the same program is the daemon and the shell."""
+"""pcsx, a high-availability cluster manager. One program is both the daemon and the shell."""
 
 __version__ = "0.4.0"

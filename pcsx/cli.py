@@ -15,7 +15,7 @@ from typing import Final
 
 import click
 
-from pcsx.errors import Finding, PcsxError, Refused, Severity, did_you_mean
+from pcsx.errors import Finding, PcsxError, Refused, Severity
 from pcsx.shell.core.guard import BUG, run_words
 from pcsx.shell.core.overview import SUMMARY, all_commands, first_screen
 from pcsx.shell.core.run import Run
@@ -104,13 +104,13 @@ class RootCommand(click.Group):
 
 root = RootCommand(
     "pcsx",
-    help="""pcsx keeps services running when machines die. It is both the daemon on every node and
-    the command line of the administrator.
+    help="""pcsx is a high-availability cluster manager. It is both the daemon on every node and
+    the administrator's command line.
 
     \b
     Example: see what runs where
         pcsx status
-    Example: a virtual address, checked every ten seconds
+    Example: a virtual IP, monitored every ten seconds
         pcsx resource create vip ocf:heartbeat:IPaddr2 ip=192.0.2.9 op monitor interval=10s
     Example: work on a file instead of the running cluster
         pcsx -f cib.xml resource config
@@ -136,13 +136,23 @@ def unknown_word(word: str, known: list[str], rest: Sequence[str] = ()) -> PcsxE
     A subcommand without its command is completed, with the arguments *rest*: for `pcsx move vip`,
     the hint is `pcsx resource move vip`.
     """
-    hint = did_you_mean([word], known) or "pcsx --help lists the commands."
+    from pcsx.shell.core.guesses import hint_for_guess, hint_for_typo
+
+    hint = (
+        hint_for_guess([word, *rest])
+        or _hint_for_subcommand(word, rest)
+        or hint_for_typo(word, known)
+        or "pcsx --help lists the commands."
+    )
+    return Refused([Finding.error("unknown-command", word, f"no command '{word}'", hint=hint)])
+
+
+def _hint_for_subcommand(word: str, rest: Sequence[str]) -> str:
     for noun in ("resource", "node", "stonith", "cluster"):
         level = root.get_command(click.Context(root), noun)
         if isinstance(level, click.Group) and word in level.commands:
-            hint = f"Did you mean: {' '.join(['pcsx', noun, word, *rest])}?"
-            break
-    return Refused([Finding.error("unknown-command", word, f"no command '{word}'", hint=hint)])
+            return f"Did you mean: {' '.join(['pcsx', noun, word, *rest])}?"
+    return ""
 
 
 def run(argv: list[str]) -> int:

@@ -117,7 +117,7 @@ class Agents:
                         "agent-unknown",
                         text,
                         f"Unable to find agent '{text}', try specifying its full name",
-                        hint=self.near(text),
+                        hint=f"{self.near(text)} A systemd unit is written systemd:{text}.".strip(),
                     )
                 ]
             )

@@ -129,7 +129,7 @@ def _example(block: str) -> Iterator[str]:
 
 def _overview(tree: Tree, nouns: list[str]) -> Iterator[str]:
     yield from _section("NAME")
-    yield "pcsx \\- keeps services running when machines die"
+    yield "pcsx \\- high-availability cluster manager"
     yield from _section("SYNOPSIS")
     yield ".B pcsx"
     yield "[\\fIOPTION\\fR]... \\fICOMMAND\\fR ..."

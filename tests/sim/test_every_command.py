@@ -22,9 +22,9 @@ from tests.sim.cluster import Cluster
 
 READING_VERBS = """
 agents booth can check classes cluster cluster-wide config convert corosync defaults describe diff
-discover dry-run explain get get-property graph history info links list metrics monitor next nodes
-pcsd providers qdevice query quorum ref relations replay resources show simulate standards stats
-status tickets time timing validate verify view wait watch why xml
+discover dry-run explain get get-property graph history info links list logs metrics monitor next
+nodes pcsd providers qdevice query quorum ref relations replay resources show simulate standards
+stats status tickets time timing validate verify view wait watch why xml
 """.split()  # noqa: SIM905
 READING = ("client local-auth", "completion", "stonith history update", "stonith test")
 NOT_RUN = {

@@ -1,4 +1,4 @@
-"""The agent `ocf:pcsx:facts`: answers one question about this machine as JSON, for recipes.
+"""The agent `ocf:pcsx:facts`: answers one question about this machine as JSON, for commands.
 
 It changes nothing, and runs only the programs that this file names. Its only action is `ask`, which
 a client reaches through the request that runs agents; that needs the right to change everything.
@@ -29,6 +29,7 @@ COMPRESSED: Final = "zlib:"
 TIMEOUT_S: Final = 20
 UNIMPLEMENTED: Final = 3
 
+_JOURNAL: Final = ("journalctl", "--quiet", "--no-pager", "--output=short-iso", "--lines=50")
 QUERIES: Final = {
     "addresses": ("ip", "-json", "address", "show"),
     "drbd-configuration": ("drbdadm", "dump-xml"),
@@ -38,6 +39,8 @@ QUERIES: Final = {
     "haproxy": ("haproxy", "-c", "-f", "/etc/haproxy/haproxy.cfg"),
     "host": ("getent", "ahosts", "{}"),
     "mysql-options": ("my_print_defaults", "--mysqld"),
+    "tag-journal": (*_JOURNAL, "--identifier={}"),
+    "unit-journal": (*_JOURNAL, "--unit={}"),
     "unit": ("systemctl", "show", "--property=LoadState,UnitFileState,ActiveState,ExecStart", "{}"),
     "unit-places": ("systemctl", "show", "--property=User,StateDirectory,Environment", "{}"),
     "user": ("getent", "passwd", "{}"),

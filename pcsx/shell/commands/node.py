@@ -25,6 +25,10 @@ command = CommandGroup(
     \b
     Example: move all resources off a node before it is shut down
         pcsx node standby n1 --wait
+    Example: list the nodes
+        pcsx status nodes
+    Example: add a node, which waits in `pcsx cluster accept`
+        pcsx cluster node add n4
     """,
 )
 
@@ -166,8 +170,8 @@ _TEXTS = {
     "maintenance": "Leave all resources of nodes alone: they keep running, and are not monitored.",
     "unmaintenance": "Manage and monitor the resources of nodes again.",
 }
-_CRM = {"unstandby": ("online",), "unmaintenance": ("ready",)}
-"""Names of the same commands in crm."""
+_ALIASES = {"unstandby": ("online", "undrain"), "unmaintenance": ("ready",)}
+"""Other names of the same commands: those of crm, and the opposite of `drain`."""
 
 for _verb, _text in _TEXTS.items():
     _body = _states(_verb.removeprefix("un"), on=not _verb.startswith("un"))
@@ -176,7 +180,7 @@ for _verb, _text in _TEXTS.items():
         f"Example:\n    pcsx node {_verb} node1 --wait"
     )
     command.verb(
-        _verb, *_CRM.get(_verb, ()), usage="[NODE]...", options={"all": "Apply to all nodes."}
+        _verb, *_ALIASES.get(_verb, ()), usage="[NODE]...", options={"all": "Apply to all nodes."}
     )(_body)
 
 
@@ -187,6 +191,8 @@ def drain(run: Run, words: list[str]) -> None:
     \b
     Example:
         pcsx node drain n1 --wait=300
+    Example: let the node run resources again
+        pcsx node unstandby n1
     """
     run.live_only("it waits for the cluster")
     run.change(lambda base: nodes.set_on_all(base, list(dict.fromkeys(words)), {"standby": "on"}))

@@ -7,53 +7,54 @@ from typing import Final
 
 FIRST: Final[Mapping[str, Mapping[str, str]]] = {
     "Show": {
-        "status": "Show problems, nodes and resources.",
-        "monitor": "Show the status, updated live.",
-        "web": "Show the status on a page in the browser.",
-        "why": "Explain why a resource runs where it does, or does not run.",
+        "status": "Show problems, nodes, resources and failover readiness.",
+        "web": "Open the web UI.",
+        "why": "Explain why a resource is running where it is, or is not running.",
+        "logs": "Show the logs of a resource.",
         "history": "Show changes, failures, fencing and moves.",
     },
-    "Resources": {
-        "resource": "Create, change, move and delete resources.",
+    "Services": {
+        "recipe": "Set up a web server, a database or another common service.",
+        "resource": "Create, change, move and delete resources; add health checks.",
         "constraint": "Set location, order and colocation of resources.",
-        "stonith": "Configure fence devices; fence a node.",
+        "drill": "Test failover: move each service to each node and back.",
     },
     "Cluster": {
-        "cluster": "Set up, start, stop and extend the cluster.",
-        "node": "Set standby, maintenance and attributes of nodes.",
+        "cluster": "Set up, start and stop the cluster; add and remove nodes.",
+        "node": "Drain nodes for maintenance; run rolling updates.",
+        "stonith": "Configure fencing (STONITH); fence a node.",
         "property": "Show and set cluster-wide options.",
-        "quorum": "Show and configure quorum and the witness.",
     },
-    "Change safely": {
-        "config": "Show, save, load and compare the configuration.",
-        "simulate": "Show what the cluster would do.",
-        "undo": "Undo a change of the configuration.",
+    "Configuration": {
+        "config": "Show, back up, load and compare the configuration.",
+        "apply": "Make the configuration match a file.",
+        "undo": "Undo a configuration change.",
     },
-    "Begin": {
-        "demo": "Try a cluster on this machine, and see a node fail.",
+    "Get started": {
+        "demo": "Try a cluster on this machine, and watch a failover.",
         "shell": "Open the interactive shell, with completion.",
     },
 }
 """The commands of the first screen, in groups."""
 
 MORE: Final[Mapping[str, Mapping[str, str]]] = {
-    "Configuration": {
+    "More configuration": {
         "acl": "Set who may read and change the configuration.",
         "alert": "Run programs when something happens.",
-        "apply": "Change the configuration to that of a file.",
         "cib": "Work on shadow configurations.",
         "configure": "Edit the configuration in crm's language.",
         "diff": "Compare two versions of the configuration.",
-        "recipe": "Create common services from a few values.",
         "redo": "Repeat a change that was undone.",
         "rule": "Test rules, and show when they change.",
+        "simulate": "Show what the cluster would do.",
         "tag": "Name sets of resources.",
     },
     "Operation": {
         "agent": "List and describe agents, and validate parameters.",
-        "drill": "Move each service to each node and back; measure the outages.",
         "maintenance": "Pause the management of resources or nodes.",
+        "monitor": "Show the status, updated live.",
         "postgresql": "Configure, restart and repair a PostgreSQL database.",
+        "quorum": "Show and configure quorum and the witness.",
         "report": "Collect logs and state in one file.",
         "ring": "Show the connections between the nodes.",
         "transition": "Show, draw and replay past decisions.",
@@ -90,7 +91,7 @@ SUMMARY: Final = {
 
 def first_screen() -> Iterator[str]:
     """Yield the lines that `pcsx` prints: the most important commands."""
-    yield "pcsx keeps services running when machines die. Usage: pcsx COMMAND ..."
+    yield "pcsx is a high-availability cluster manager. Usage: pcsx COMMAND ..."
     yield from _groups(FIRST)
     yield ""
     yield "pcsx COMMAND --help explains a command, pcsx help --all lists all commands and options."

@@ -116,6 +116,7 @@ _COMMON: Final = {
     for word in (f"--{option.name}", f"-{option.short}")
     if len(word) > 1 and (word[:2] != "--" or len(option.name) > 1)
 }
+_UNCUT: Final = 1000
 _NUMBER: Final = re.compile(r"-(\d+|INFINITY|inf|infinity)", re.IGNORECASE)
 
 
@@ -216,9 +217,11 @@ def _long(name: str, word: str) -> CommandOption:
         return TABLE[near[0]]
     if near:
         raise wrong_words(f"option --{name} is not unique: {', '.join(sorted(near))}")
+    similar = did_you_mean([name], [known for known in TABLE if len(known) > 1])
     raise wrong_words(
         f"option {word.partition('=')[0]} not recognized",
-        hint=did_you_mean([f"--{name}"], [f"--{known}" for known in TABLE]),
+        hint=re.sub(r"(?<=[:,] )", "--", similar)
+        or f"A parameter of a resource is written without dashes, as {name}=VALUE.",
     )
 
 
@@ -437,11 +440,20 @@ class CommandGroup(WordsCommand, click.Group):
         """Write the list of commands; the largest levels have it in groups."""
         from pcsx.shell.core.levels import LEVELS, listing
 
-        if ctx.command_path.split()[1:] != [self.name] or self.name not in LEVELS:
-            super().format_commands(ctx, formatter)
+        shown = [name for name in self.list_commands(ctx) if not self.commands[name].hidden]
+        if ctx.command_path.split()[1:] == [self.name] and self.name in LEVELS:
+            formatter.write("\n" + "\n".join(listing(str(self.name), shown)) + "\n")
             return
-        shown = (name for name in self.list_commands(ctx) if not self.commands[name].hidden)
-        formatter.write("\n" + "\n".join(listing(str(self.name), shown)) + "\n")
+        # click would cut each summary at the end of its line; these are wrapped.
+        summaries = [(name, self.commands[name].get_short_help_str(_UNCUT)) for name in shown]
+        with formatter.section("Commands"):
+            formatter.write_dl(summaries)
+
+    def format_options(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
+        """Write the options of the command that runs by default, then the commands."""
+        if self.default:
+            self.commands[self.default].format_options(ctx, formatter)
+        self.format_commands(ctx, formatter)
 
     def takes_default(self, words: list[str]) -> bool:
         """Return whether *words*, which begin with no command, are for the default command."""
@@ -449,11 +461,14 @@ class CommandGroup(WordsCommand, click.Group):
 
     def unknown(self, ctx: click.Context, words: list[str]) -> PcsxError:
         """Return the error for words that name no command of this level."""
+        from pcsx.shell.core.guesses import hint_for_guess, hint_for_typo
+
         known = [name for name in self.list_commands(ctx) if not self.commands[name].hidden]
         listed = f"Commands of '{ctx.command_path}': {', '.join(known)}."
         if not words:
             return wrong_words(f"'{ctx.command_path}' needs a command", hint=listed)
-        hint = did_you_mean(words[:1], known) or listed
+        guess = hint_for_guess([*ctx.command_path.split()[1:], *words])
+        hint = guess or hint_for_typo(words[0], known) or listed
         return wrong_words(f"no command '{ctx.command_path} {words[0]}'", hint=hint)
 
     def collect_usage_pieces(self, ctx: click.Context) -> list[str]:

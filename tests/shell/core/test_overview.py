@@ -24,7 +24,7 @@ def test_each_command_is_listed_once_or_is_an_alias():
 
 def test_the_first_screen_is_short(shell: Shell):
     lines = list(first_screen())
-    assert sum(len(group) for group in FIRST.values()) <= 17
+    assert sum(len(group) for group in FIRST.values()) <= 18
     assert len(lines) <= 31
     assert max(map(len, lines)) <= 90
     assert shell.bare().out == shell.bare("--help").out == "\n".join(lines) + "\n"

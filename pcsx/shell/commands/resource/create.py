@@ -56,6 +56,8 @@ def create(run: Run, words: list[str]) -> None:
     \b
     Example: a web server in a group, after the members that are there
         pcsx resource create web ocf:heartbeat:apache op monitor interval=30s --group g-web
+    Example: the systemd unit myapp.service
+        pcsx resource create myapp systemd:myapp
     """
     id, agent_text, rest = words[0], words[1], words[2:]
     parts = args.sections(rest, KEYWORDS, once=("op",))

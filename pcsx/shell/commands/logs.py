@@ -1,0 +1,109 @@
+"""`pcsx logs`: a resource's journal and its agent's output, from the nodes where it ran."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from pcsx.errors import Failed, NoCluster, PcsxError
+from pcsx.shell.changes import changes_command
+
+if TYPE_CHECKING:
+    from pcsx.cib.document import Cib
+    from pcsx.pe.model import Primitive
+    from pcsx.shell.core.run import Run
+
+
+def show_logs(run: Run, words: list[str]) -> None:
+    """Print the journals and the failed operations of the resource in *words*."""
+    from pcsx.shell.commands.resource.trace import stories, story_lines
+    from pcsx.shell.output.running import primitives_of, read_now
+
+    run.live_only("it asks the nodes")
+    resource, node = words[0], (words[1:] or [""])[0]
+    instances = primitives_of(read_now(run.cib()), resource)
+    if not instances:
+        raise _unknown(run.cib(), resource)
+    journals: list[dict[str, Any]] = []
+    operations: list[dict[str, Any]] = []
+    for id, primitive in {instance.base_id: instance for instance in instances}.items():
+        recorded = stories(run, id, node)
+        operations += recorded
+        nodes = [node] if node else _nodes_where_it_ran(run.cib(), id, recorded)
+        journals += filter(None, (_read_journal(run, primitive, name) for name in nodes))
+    run.give({"journals": journals, "operations": operations})
+    for journal in journals:
+        run.print(f"Journal of {journal['resource']} on {journal['node']} ({journal['source']}):")
+        run.print("\n".join(f"  {line}" for line in journal["lines"] or ["no entries"]))
+    for operation in reversed(operations):
+        run.print("\n".join(story_lines(operation)))
+    if not journals and not operations:
+        run.print(f"There are no logs of {resource}. To see why: pcsx why {resource}")
+
+
+def _unknown(cib: Cib, resource: str) -> Failed:
+    from pcsx.cib.elements import RESOURCES
+    from pcsx.errors import did_you_mean
+
+    ids = [element.get("id", "") for element in cib.tree.iter(*RESOURCES)]
+    hint = did_you_mean([resource], ids) or "For the daemon's own log: journalctl -u pcsx"
+    return Failed(f"resource '{resource}' does not exist", hint)
+
+
+def _nodes_where_it_ran(cib: Cib, id: str, operations: list[dict[str, Any]]) -> list[str]:
+    """Return the nodes on which *id* was started or has failed, or is running."""
+    from pcsx.shell.output.running import nodes_of
+
+    started = {
+        state.get("uname", "")
+        for state in cib.tree.iterfind("status/node_state")
+        for history in state.iterfind("lrm/lrm_resources/lrm_resource")
+        if history.get("id", "").partition(":")[0] == id
+        and any(entry.get("operation") != "monitor" for entry in history)
+    }
+    return sorted({*started, *nodes_of(cib, id), *(entry["node"] for entry in operations)})
+
+
+def _read_journal(run: Run, primitive: Primitive, node: str) -> dict[str, Any] | None:
+    """Return the last journal lines of *primitive* on *node*; warn if they cannot be read."""
+    from pcsx.cib.secrets import secrets_of
+    from pcsx.plain_text import one_line
+    from pcsx.redact import redacted, without_values
+    from pcsx.shell.crm.recipes.survey import facts_of
+    from pcsx.shell.secrets import private_in
+
+    standard, _, agent = primitive.agent
+    if standard in ("systemd", "service", "lsb"):
+        query, source = "unit-journal", agent
+    else:  # the tag under which OCF agents write to syslog
+        query, source = "tag-journal", f"{agent}({primitive.base_id})"
+    try:
+        output = facts_of(node).query(query, source)
+        if output.status:
+            raise Failed(output.err.strip() or f"journalctl exited with {output.status}")
+    except NoCluster:
+        raise
+    except PcsxError as error:
+        run.warn(f"cannot read the journal on {node} ({error})", code="no-diary", subject=node)
+        return None
+    private = private_in(run, run.cib())
+    text = without_values(output.out.encode(), secrets_of(run.cib(), private)).decode()
+    lines = [one_line(redacted(line, private)) for line in text.splitlines()]
+    return {"resource": primitive.base_id, "node": node, "source": source, "lines": lines}
+
+
+command = changes_command(
+    "logs",
+    """Show the logs of a resource, from the nodes where it ran.
+
+    For each node, this prints the last 50 journal lines of the systemd unit or of the OCF agent.
+    Then it prints the agent's output for each operation that failed or was traced.
+
+    \b
+    Example:
+        pcsx logs nginx
+    Example: only from one node
+        pcsx logs nginx n2
+    """,
+    usage="ID [NODE]",
+    body=show_logs,
+)

@@ -1,0 +1,72 @@
+"""Hints for commands that do not exist: typing errors, and habits from k3s, Nomad or Patroni."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from typing import Final
+
+_GUESSES: Final = """
+plan = apply FILE --dry-run | Every changing command takes --dry-run.
+failover, switchover, migrate = resource move RESOURCE NODE | To test failover: pcsx drill
+fence list, fence status, fence ls = stonith status | To list fence agents: pcsx stonith list
+fence test, fence history, fence config = stonith $2
+fence create, fence add, stonith add = stonith create ID AGENT
+fence, fencing = stonith --help
+nodes, get node, get nodes, list nodes, node ls, members = status nodes
+get, list, ls, ps, resources, services, service, job, resource ls = resource status
+describe, inspect, show, resource inspect, resource get = resource config *
+log, journal, resource logs, resource log, service logs, alloc logs = logs RESOURCE
+events = history
+node add, node join, add node = cluster node add NODE | On the new node first: pcsx cluster accept
+node remove, node rm, node delete = cluster node remove NODE
+node cordon, cordon, node disable = node standby *
+node uncordon, uncordon, undrain, node enable, node resume, node eligibility = node unstandby *
+node reboot, node upgrade, node update, upgrade = node rolling --reboot -- COMMAND
+token create, token new, cluster token create = cluster token
+init, bootstrap, cluster create = cluster setup NAME NODE...
+health, healthcheck, health-check, resource health, resource healthcheck = resource check --help
+run, resource add, resource run, service add, service create = resource create ID systemd:UNIT
+resource set, resource edit, resource modify, resource change = resource update ID NAME=VALUE
+vip = resource create vip ocf:heartbeat:IPaddr2 ip=ADDRESS
+ui, dashboard = web
+rollback = undo
+backup, restore = config $1 FILE
+"""
+"""Guessed commands, and the one to type instead. `*` stands for the words after the guess, and `$N`
+for its N-th word. A remark may follow the `|`."""
+
+_DRASTIC: Final = frozenset(("panic", "fence", "destroy", "force-new", "confirm"))
+_CLOSE: Final = 0.7
+_VERY_CLOSE: Final = 0.8
+"""How similar a word must be before a command that crashes or fences a node is suggested."""
+
+
+def hint_for_guess(words: Sequence[str]) -> str:
+    """Return the hint for the command line *words* if it is a common guess, or ""."""
+    table = {
+        tuple(guess.split()): answer
+        for line in _GUESSES.strip().splitlines()
+        for guesses, _, answer in [line.partition(" = ")]
+        for guess in guesses.split(", ")
+    }
+    length = next((n for n in (3, 2, 1) if tuple(words[:n]) in table and n <= len(words)), 0)
+    if not length:
+        return ""
+    command, _, remark = table[tuple(words[:length])].partition(" | ")
+    filled = {"*": " ".join(words[length:]), "$1": words[0], "$2": words[length - 1]}
+    line = " ".join(filled.get(word, word) for word in command.split()).strip()
+    return f"Did you mean: pcsx {line}? {remark}".strip()
+
+
+def hint_for_typo(word: str, commands: Iterable[str]) -> str:
+    """Return the hint with those of *commands* that *word* may be a typing error for, or ""."""
+    from difflib import SequenceMatcher  # slow to load and rarely needed
+
+    from pcsx.errors import did_you_mean
+
+    def is_plausible(command: str) -> bool:
+        is_opposite = word == f"un{command}" or command == f"un{word}"
+        threshold = _VERY_CLOSE if command in _DRASTIC else _CLOSE
+        return not is_opposite and SequenceMatcher(None, command, word).ratio() >= threshold
+
+    return did_you_mean([word], filter(is_plausible, commands))

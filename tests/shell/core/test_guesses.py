@@ -1,0 +1,71 @@
+"""Unknown commands lead to the right one, and help is complete."""
+
+from __future__ import annotations
+
+import re
+
+import click
+import pytest
+
+from pcsx import cli
+from pcsx.shell.core import guesses
+from tests.shell.support import Shell, shell
+
+__all__ = ["shell"]
+
+
+@pytest.mark.parametrize(
+    ("typed", "hint"),
+    [
+        ("plan", "pcsx apply FILE --dry-run"),
+        ("failover", "pcsx resource move"),
+        ("fence list", "pcsx stonith status"),
+        ("fence history", "pcsx stonith history?"),
+        ("get nodes", "pcsx status nodes"),
+        ("node add n4", "pcsx cluster node add"),
+        ("node uncordon n1", "pcsx node unstandby n1?"),
+        ("token create", "pcsx cluster token?"),
+        ("resource logs web", "pcsx logs"),
+        ("resource update web --ip 192.0.2.1", "as ip=VALUE"),
+        ("resource create a --gruop g", "Did you mean: --group?"),
+        ("resource create app myapp.service", "systemd:myapp.service"),
+    ],
+)
+def test_common_guess_leads_to_the_command(shell: Shell, typed: str, hint: str):
+    ran = shell(typed)
+    assert ran.status == 1 and hint in ran.err
+
+
+@pytest.mark.parametrize(
+    ("typed", "known"), [("pan", "panic"), ("unban", "ban"), ("move", "unmove")]
+)
+def test_hint_is_never_drastic_or_the_opposite(typed: str, known: str):
+    assert guesses.hint_for_typo(typed, [known]) == ""
+
+
+def find_command(words: list[str]) -> tuple[click.Command, list[str]]:
+    command = cli.root
+    while words and isinstance(command, click.Group):
+        below = command.get_command(click.Context(command), words[0])
+        if below is None:
+            break
+        command, words = below, words[1:]
+    return command, words
+
+
+def test_each_hint_names_a_command():
+    for line in guesses._GUESSES.strip().splitlines():
+        for guess in line.partition(" = ")[0].split(", "):
+            hint = guesses.hint_for_guess(guess.split())
+            command, rest = find_command(re.search(r"pcsx (.*?)\?", hint)[1].split())
+            assert not isinstance(command, click.Group) or rest in ([], ["--help"]), hint
+
+
+@pytest.mark.parametrize("noun", ["node", "config", "status", "quorum", "resource check"])
+def test_help_cuts_no_summary(shell: Shell, noun: str):
+    listed = shell.bare(*noun.split(), "--help").out.partition("Commands:")[2]
+    assert listed and not re.search(r"[a-z,;]\.\.\.$", listed, re.M)
+
+
+def test_help_of_a_group_has_the_options_of_its_default_command(shell: Shell):
+    assert "--watch" in shell.bare("status", "--help").out
