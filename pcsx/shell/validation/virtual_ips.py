@@ -9,9 +9,11 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from functools import lru_cache
-from typing import TYPE_CHECKING
+from ipaddress import ip_network
+from itertools import product
+from typing import TYPE_CHECKING, Any
 
-from pcsx.cib.edit.read import every_parameter, resource_ids
+from pcsx.cib.edit.read import every_parameter, kind_of, resource_ids
 from pcsx.cib.virtual_ips import (
     VirtualIp,
     address_conflict,
@@ -24,8 +26,11 @@ from pcsx.errors import Finding, NotAuthorised, PcsxError, Severity
 
 if TYPE_CHECKING:
     from pcsx.cib.document import Cib
-    from pcsx.pe.reserve.machine.facts import MachineFacts
+    from pcsx.pe.reserve.machine.facts import InterfaceAddress
     from pcsx.shell.core.context import CommandContext
+
+_Nodes = list[dict[str, Any]]
+"""The nodes in the daemon's status."""
 
 
 def check_virtual_ips(run: CommandContext, old: Cib, new: Cib) -> list[Finding]:
@@ -47,75 +52,110 @@ def check_virtual_ips(run: CommandContext, old: Cib, new: Cib) -> list[Finding]:
     if run.is_import:  # the nodes of its cluster may have shared an address on purpose
         findings = [replace(each, severity=Severity.WARNING, force="") for each in findings]
     if run.is_live and (added or stopped):
-        unclaimed = [vip for vip in added if vip.address not in owners]
-        findings += _check_running_cluster(run, old, unclaimed, stopped)
+        from pcsx.protocol import GetStatus
+
+        nodes = run.source.call(GetStatus())["nodes"]
+        findings += _check_stopped(old, new, stopped, nodes)
+        if unclaimed := [vip for vip in added if vip.address not in owners]:
+            findings += _check_added(run, old, unclaimed, nodes)
     return findings
 
 
-def _check_running_cluster(
-    run: CommandContext, old: Cib, added: list[VirtualIp], stopped: list[VirtualIp]
+def _check_added(
+    run: CommandContext, old: Cib, vips: list[VirtualIp], nodes: _Nodes
 ) -> Iterator[Finding]:
-    """Compare the *added* and *stopped* virtual IPs with the addresses that the cluster knows."""
-    from pcsx.protocol import GetStatus, QuorumInfo
+    """Yield a finding for each of the new *vips* whose address a node or the witness has."""
+    from pcsx.protocol import QuorumInfo
 
-    nodes = run.source.call(GetStatus())["nodes"]
-    owners = owners_by_address((f"node {n['name']}", _without_ports(n["addresses"])) for n in nodes)
-    all_nodes = owners | remote_owners(old)
-    yield from (
-        _cut_off(vip, all_nodes[vip.address]) for vip in stopped if vip.address in all_nodes
-    )
-    if not added:
-        return
+    owners = _link_owners(nodes)
     if witness := run.source.call(QuorumInfo())["witness"]:
         owners |= owners_by_address([("the witness", _without_ports(witness["addresses"]))])
-    yield from (
-        address_conflict(vip, owners[vip.address]) for vip in added if vip.address in owners
-    )
+    yield from (address_conflict(vip, owners[vip.address]) for vip in vips if vip.address in owners)
     # A node rightly has the address of an imported resource, or of a deleted one that is stopping.
     orphans = {element.get("id") for element in old.tree.iter("lrm_resource")}
     orphans -= set(resource_ids(old))
-    added = [vip for vip in added if vip.address not in owners and vip.resource not in orphans]
-    if added and not run.is_import:
-        from pcsx.shell.crm.recipes.survey import facts_of
+    vips = [vip for vip in vips if vip.address not in owners and vip.resource not in orphans]
+    if not vips or run.is_import:
+        return
+    addresses, unanswered = _ask_interfaces(nodes, vips[0])
+    yield from unanswered
+    for vip, (node, own) in product(vips, addresses):
+        if vip.address == str(own.ip) and own.is_floating:
+            text = (
+                f"{node} has {vip.address} on {own.interface} already; the cluster will remove it "
+                f"there when {vip.resource} stops"
+            )
+            yield Finding.warning("address-in-use", vip.resource, text)
+        elif vip.address == str(own.ip):
+            yield address_conflict(vip, f"node {node} ({own.interface})")
 
-        yield from check_interfaces(added, [facts_of(n["name"]) for n in nodes if n["online"]])
+
+def _check_stopped(old: Cib, new: Cib, vips: list[VirtualIp], nodes: _Nodes) -> Iterator[Finding]:
+    """Yield an error for each of *vips* whose stop would remove a node's own address."""
+    owners = _link_owners(nodes) | remote_owners(old)
+    yield from (_cut_off(vip, owners[vip.address]) for vip in vips if vip.address in owners)
+    # Without `nic`, the agent adds an address only beside another one of the same network. So an
+    # address that is alone in its network was there before the resource.
+    settled = {*owners, *(vip.address for vip in virtual_ips(new))}
+    vips = [
+        vip
+        for vip in vips
+        if vip.address not in settled
+        and "nic" not in every_parameter(old, vip.resource)
+        and kind_of(old, vip.resource) == "primitive"
+    ]
+    if not vips:
+        return
+    addresses, unanswered = _ask_interfaces(nodes, vips[0])
+    yield from (finding for finding in unanswered if finding.severity is Severity.ERROR)
+    for vip, (node, own) in product(vips, addresses):
+        if vip.address == str(own.ip) and not own.is_floating:
+            # Secondary addresses are other virtual IPs, which may vanish with this one.
+            networks = (
+                ip_network((other.ip, other.prefix), strict=False)
+                for name, other in addresses
+                if name == node and other != own and not other.is_floating
+            )
+            if not any(own.ip in network for network in networks):
+                yield _cut_off(vip, f"node {node} ({own.interface})")
 
 
-def check_interfaces(vips: list[VirtualIp], nodes: list[MachineFacts]) -> Iterator[Finding]:
-    """Yield a finding for each of *vips* that an interface of one of *nodes* has already."""
+def _link_owners(nodes: _Nodes) -> dict[str, str]:
+    return owners_by_address(
+        (f"node {node['name']}", _without_ports(node["addresses"])) for node in nodes
+    )
+
+
+def _ask_interfaces(
+    nodes: _Nodes, vip: VirtualIp
+) -> tuple[list[tuple[str, InterfaceAddress]], list[Finding]]:
+    """Return the online nodes' addresses, and a finding about *vip* for each missing answer."""
     from concurrent.futures import ThreadPoolExecutor
 
+    from pcsx.shell.crm.recipes.survey import facts_of
+
+    names = [node["name"] for node in nodes if node["online"]]
     with ThreadPoolExecutor(16) as threads:
-        answers = {node.name: threads.submit(node.interfaces) for node in nodes}
+        answers = {name: threads.submit(facts_of(name).interfaces) for name in names}
+    addresses, unanswered = [], []
     for name, answer in answers.items():
         try:
-            present = [own for addresses in answer.result().values() for own in addresses]
+            interfaces = answer.result()
         except PcsxError as error:
-            text = f"cannot check whether {name} has the address {vips[0].address} ({error})"
-            # Reading a node's interfaces needs every right, which creating a resource does not.
+            text = f"cannot check whether {name} has the address {vip.address} ({error})"
+            # Reading a node's interfaces needs every right, which changing a resource does not.
             if isinstance(error, NotAuthorised):
-                yield Finding.warning("not-checked", name, text)
+                unanswered.append(Finding.warning("not-checked", name, text))
             else:
-                yield Finding.error("not-checked", name, text, force="not-checked")
+                unanswered.append(Finding.error("not-checked", name, text, force="not-checked"))
             continue
-        for own in present:
-            # Direct routing keeps the virtual IP on the loopback interface of every node.
-            for vip in (v for v in vips if v.address == str(own.ip) and own.interface != "lo"):
-                if own.is_floating:
-                    text = (
-                        f"{name} has {vip.address} on {own.interface} already; the cluster will "
-                        f"remove it there when {vip.resource} stops"
-                    )
-                    yield Finding.warning("address-in-use", vip.resource, text)
-                else:
-                    yield address_conflict(vip, f"node {name} ({own.interface})")
+        interfaces.pop("lo", None)  # direct routing keeps the virtual IP there on every node
+        addresses += [(name, own) for group in interfaces.values() for own in group]
+    return addresses, unanswered
 
 
 def _cut_off(vip: VirtualIp, owner: str) -> Finding:
-    text = (
-        f"this change stops {vip.resource}, which removes {vip.address} from {owner} and cuts "
-        "that node off"
-    )
+    text = f"stopping {vip.resource} removes {vip.address} from {owner}, which needs that address"
     hint = (
         f"To delete {vip.resource} without stopping it:\n"
         "    pcsx property set stop-orphan-resources=false\n"

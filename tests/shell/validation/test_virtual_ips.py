@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from pcsx.errors import Failed, NotAuthorised
+from pcsx.cib.virtual_ips import require_no_virtual_ip
+from pcsx.errors import Failed, NotAuthorised, Refused
 from pcsx.pe.reserve.machine.facts import MachineFacts
 from tests.shell.validation.support import LiveShell, live
 from tests.shell.validation.test_every_way_in import IP, store
@@ -89,3 +90,19 @@ def test_stop_of_a_nodes_address_needs_force(live: LiveShell, line: str):
     ran = live(line)
     assert ran.status == 1 and "removes 192.0.2.2 from node n2" in ran.err
     assert "removes 192.0.2.2" in live(f"{line} --force").err
+
+
+@pytest.mark.parametrize(
+    ("parameters", "status"),
+    [("ip=203.0.113.2", 1), ("ip=203.0.113.20", 0), ("ip=203.0.113.2 nic=eth1", 0)],
+)
+def test_deletion_of_a_nodes_only_address_in_a_network_needs_force(live, parameters, status):
+    store(live, f"primitive vip {IP} params {parameters}")
+    assert live("resource delete vip").status == status
+
+
+def test_new_node_or_witness_cannot_have_a_virtual_ip(live: LiveShell):
+    store(live, f"primitive vip {IP} params ip=192.0.2.020")
+    require_no_virtual_ip(live.cib, "the witness", ["192.0.2.21"])
+    with pytest.raises(Refused, match="address of the witness"):
+        require_no_virtual_ip(live.cib, "the witness", ["192.0.2.20"])
