@@ -174,3 +174,13 @@ def test_keys_on_disks_must_be_the_same_for_both_clusters(value: str, codes: lis
     device = f"""<primitive id="s" class="stonith" type="fence_scsi"><instance_attributes id="s-i">
     <nvpair id="s-k" name="key_value" value="{value}"/></instance_attributes></primitive>"""
     assert [finding.code for finding in compare.not_ready(with_resource(device))] == codes
+
+
+def test_takeover_stops_if_systemd_does_not_report_sbd(monkeypatch: pytest.MonkeyPatch, tmp_path):
+    def time_out(*_: str) -> str:
+        raise Failed("systemctl gave no answer within 60 s")
+
+    monkeypatch.setattr(pacemaker, "_SYSTEMD_DIR", str(tmp_path))
+    monkeypatch.setattr(pacemaker, "_run", time_out)
+    with pytest.raises(Failed, match="no answer"):
+        pacemaker.runs_sbd()

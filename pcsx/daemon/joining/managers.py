@@ -13,6 +13,8 @@ from pcsx.errors import Finding, Refused
 
 PROGRAMS: Final = {"pacemakerd": "Pacemaker", "corosync": "Corosync"}
 """Names of cluster managers, by the name of their process."""
+UNKNOWN: Final = "possibly another cluster manager"
+"""Stands for the result of a failed search. Other nodes put it into the same sentence as a name."""
 CODE: Final = "other-manager"
 """Code of the refusal, which --force overrides."""
 _LOOK: Final = f"""
@@ -27,11 +29,13 @@ exit 0
 
 def look() -> Invocation:
     """Return the command that prints the processes of other managers, one name in each line."""
-    return Invocation(("/bin/sh", "-c", _LOOK), (("PATH", "/usr/bin:/bin"),), b"", 5_000)
+    return Invocation(("/bin/sh", "-c", _LOOK), (("PATH", "/usr/bin:/bin"),), b"", 15_000)
 
 
 def found_by(exit: Exit) -> tuple[str, ...]:
     """Return the managers that run, from the output of `look`."""
+    if exit.code != 0:  # a search that ended early may have missed one
+        return (UNKNOWN,)
     names = set(exit.stdout.decode(errors="replace").split())
     return tuple(title for name, title in PROGRAMS.items() if name in names)
 
@@ -42,6 +46,9 @@ def refusal(node: str, managers: tuple[str, ...]) -> Finding:
     runs = "run" if len(managers) > 1 else "runs"
     text = f"{names} {runs} on {node}: both would start, stop and fence the same services"
     hint = f"On {node}: systemctl disable --now pacemaker corosync"
+    if managers == (UNKNOWN,):
+        text = f"cannot check whether Pacemaker or Corosync is running on {node}"
+        hint = "The search for their processes failed or timed out. Repeat the command."
     return Finding.error(CODE, node, text, hint=hint, force=CODE)
 
 

@@ -21,6 +21,7 @@ COROSYNC_CONF: Final = "/etc/corosync/corosync.conf"
 _PATH: Final = "/usr/sbin:/usr/bin:/sbin:/bin"
 """The directories of Pacemaker's tools; pcsx's tools of the same names may be elsewhere."""
 _CALL_S: Final = 60.0
+_SYSTEMD_DIR: Final = "/run/systemd/system"
 
 
 def configuration() -> Cib:
@@ -33,12 +34,14 @@ def configuration() -> Cib:
 
 
 def runs_sbd() -> bool:
-    """Return whether sbd runs on this machine."""
-    try:
-        _run("systemctl", "is-active", "--quiet", "sbd.service")
-    except Failed:
+    """Return whether sbd runs on this machine; raise `Failed` if systemd does not answer.
+
+    A takeover that overlooked sbd would stop it, and leave the cluster without fencing.
+    """
+    if not Path(_SYSTEMD_DIR).is_dir():
         return False
-    return True
+    state = _run("systemctl", "show", "--property=ActiveState", "--value", "sbd.service")
+    return state.strip() in ("active", "activating", "reloading")
 
 
 def set_maintenance(value: str) -> None:

@@ -48,6 +48,12 @@ def test_nothing_is_found_where_nothing_runs():
     assert managers.found_by(Exit(code=0, stdout=b"sleep\n")) == ()
 
 
+@pytest.mark.parametrize("exit", [Exit(timed_out=True), Exit(signal=9), Exit(errno=12)])
+def test_failed_search_refuses(exit: Exit):
+    (unknown,) = managers.found_by(exit)
+    assert "cannot check" in managers.refusal("n1", (unknown,)).text
+
+
 def node(*, stopped: bool = False) -> Brain:
     chance = Random(1)
     made = Brain(

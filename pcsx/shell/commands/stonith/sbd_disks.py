@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import os
 import sys
 from pathlib import Path
@@ -96,7 +97,10 @@ def _require_unused(run: Run, path: str) -> None:
     try:
         with SbdDisk(path) as disk:
             readers = [name for name, slot in disk.slots().items() if disk.mark(slot)]
-    except OSError:
+    except OSError as error:
+        if error.errno != errno.EINVAL:  # only then is the disk known not to be sbd's
+            text = f"cannot check whether readers use {path} ({error.strerror})"
+            run.judge([Finding.error("not-checked", path, text, force="not-checked")])
         return
     if readers:
         text = f"{path} is in use by the readers on {', '.join(readers)}"
