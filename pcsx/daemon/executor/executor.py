@@ -640,6 +640,11 @@ class Executor:
             if _purpose_of(order) != SEARCH:
                 self._keep_track(order, outcome)
             return [self._answer(order, Refuse(operation.order, self._stopping.event.why))]
+        if operation.killed and outcome.rc not in _EXPECTED and order.task == "monitor":
+            # Quorum came back while this probe was being killed. It says nothing of the resource,
+            # so the DC repeats it. As a failure it would have a healthy service restarted.
+            self._free(name, resource)
+            return [self._answer(order, Refuse(operation.order, "it was interrupted"))]
         effects: list[ExecutorEffect] = [
             AgentCallEnded(order, exit, outcome, self.is_traced(order))
         ]

@@ -496,6 +496,16 @@ def test_a_start_that_stop_all_ends_has_not_failed_and_is_stopped():
     assert rig.effects[-1] == AllStopped(())
 
 
+def test_probe_that_is_killed_just_before_quorum_returns_is_not_a_failure():
+    rig = Rig()
+    probe = rig.obey("monitor")
+    rig.step(StopAll("this boot has found no quorum"))
+    assert rig.killed() == [1]
+    rig.step(Resume())
+    rig.end(1, None, signal=9)
+    assert rig.effects == [Refuse(probe, "it was interrupted")]
+
+
 def test_stop_all_stops_what_an_earlier_daemon_left_running():
     rig = Rig()
     probe = replace(rig.order("monitor", "left"), target_rc=7)
