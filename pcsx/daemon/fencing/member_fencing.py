@@ -22,6 +22,7 @@ from pcsx.daemon.fencing.pair_duel import SoloEffect
 from pcsx.daemon.fencing.power_poll import PollPower
 from pcsx.daemon.fencing.silent_nodes import SilentNodes
 from pcsx.daemon.fencing.switch_on import CASE as SWITCH_ON
+from pcsx.daemon.fencing.unattended_nodes import UnattendedNodes
 from pcsx.daemon.fencing.unfencing import unfencers
 from pcsx.daemon.owners import Take
 from pcsx.daemon.ports import controller as dc
@@ -66,6 +67,9 @@ class Fences(Part):
         self._waits: dict[int, list[Answerer]] = {}
         self.silent = SilentNodes(cluster_state, ring, fencer, proposals, member_port, self)
         self._left_off = LeftOff(cluster_state, fencer, proposals)
+        self._unattended = UnattendedNodes(
+            cluster_state, fencer, proposals, member_port, self.silent.asks_for
+        )
         self._patterns = LevelPatterns(cluster_state, fencer.known, numbers)
         self.asked: dict[int, tuple[str, list[Answerer]]] = {}
         """Target -> the action whose commit was proposed, and the clients that wait for it."""
@@ -79,7 +83,12 @@ class Fences(Part):
     def deadline_ms(self) -> int | None:
         """Return when to `look` again, if time alone may change the facts."""
         due_ms = earlier(self._left_off.deadline_ms, self._patterns.deadline_ms)
-        return earlier(self.pair.deadline_ms(), due_ms)
+        return earlier(self.pair.deadline_ms(), earlier(due_ms, self._unattended.deadline_ms))
+
+    def tick(self, now: Now) -> list[Effect]:
+        """Note what is due. `look` follows each event, and does the work."""
+        self._unattended.tick(now)
+        return []
 
     def news_handlers(self) -> Mapping[type, NewsHandler]:
         """Return the handlers of orders to fence, of closed cases, and of returning nodes."""
@@ -305,7 +314,8 @@ class Fences(Part):
             effects += self.step(effect, now) if isinstance(effect, FenceTarget) else [effect]
         if self.pair.concerned:
             effects += self._look_at_pair(now)
-        polled = frozenset(self.pair.awaited)
+        effects += self._unattended.look(now)
+        polled = frozenset((*self.pair.awaited, *self._unattended.polled))
         if polled != self.fencer.poll.targets:
             effects += self.step(PollPower(polled), now)
         return effects

@@ -177,7 +177,7 @@ class SilentNodes:
                 continue
             if now.ms <= known.since_ms + self._fencer.power.late_ms:
                 continue
-            if self._asks_for(id):
+            if self.asks_for(id):
                 yield str(cluster_state.name_of(id)), known.boot.counter
 
     def _takes_over(self, node: int, boot: int) -> bool:
@@ -186,9 +186,9 @@ class SilentNodes:
         if self._looked.get(node) == office:
             return False
         self._looked[node] = office
-        return self._asks_for(node)
+        return self.asks_for(node)
 
-    def _asks_for(self, node: int) -> bool:
+    def asks_for(self, node: int) -> bool:
         """Return whether this member asks for the power of *node*: the leader does if it can."""
         cluster_state = self._cluster_state
         able = [

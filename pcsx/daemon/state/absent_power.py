@@ -1,0 +1,33 @@
+"""The power of absent nodes that nothing fences, as the member that polls their devices reports."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Mapping
+from typing import Final
+
+from pcsx.cib.transient import PRIVATE
+from pcsx.daemon.state.cluster_state import ClusterState
+
+ABSENT_POWER: Final = f"{PRIVATE}absent-power"
+"""The polling member's attribute: JSON with `on` or `off` for each `node:boot`."""
+
+
+def encode_powers(cluster_state: ClusterState, powers: Mapping[int, str]) -> str:
+    """Return the value of the attribute for *powers*, which are by node id."""
+    by_boot = {_key(cluster_state, node): power for node, power in sorted(powers.items())}
+    return json.dumps(by_boot) if by_boot else ""
+
+
+def reported_power(cluster_state: ClusterState, node: int) -> str:
+    """Return `on` or `off` for the last boot of the absent *node*, or "" if nobody knows."""
+    powers = set()
+    for id in cluster_state.members:
+        member = cluster_state.node_table.nodes.get(id)
+        if member is not None and (report := member.attributes.get(ABSENT_POWER)):
+            powers.add(json.loads(report).get(_key(cluster_state, node)))
+    return "on" if "on" in powers else "off" if "off" in powers else ""
+
+
+def _key(cluster_state: ClusterState, node: int) -> str:
+    return f"{node}:{cluster_state.newest_boot(node)}"
