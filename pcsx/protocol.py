@@ -518,6 +518,17 @@ class CheckReadiness(Request):
 
 
 @dataclass(frozen=True, slots=True)
+class SearchCopies(Request):
+    """Probe each managed service where it should not be running or promoted. Nothing is changed.
+
+    Answers `extra_copies`, each with `resource`, `node` and `role`, and `incomplete`: why not all
+    nodes were probed, or empty. The copies that are found enter the status.
+    """
+
+    do: ClassVar[str] = "search-copies"
+
+
+@dataclass(frozen=True, slots=True)
 class ProbeDevices(Request):
     """Query the power state of every node from *node* (empty: this one), without fencing any.
 

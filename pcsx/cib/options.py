@@ -451,7 +451,7 @@ META: Final = _table((
     ),
     Option(
         "pcsx-skip-checks", Kind.STRING, "",
-        "Checks that nodes leave out before a takeover, with commas between: agent, unit, files",
+        "Checks to skip for the resource, separated by commas: agent, unit, files, copies",
         own=True,
     ),
     _number("clone-max", "", "Maximum number of instances in the cluster", 0),

@@ -19,6 +19,7 @@ from pcsx.cib.tickets import plain_values
 from pcsx.pe.address_problems import address_problems
 from pcsx.pe.agent_health import add_health, health_problems
 from pcsx.pe.checks import check_objects, check_problems, is_checker
+from pcsx.pe.extra_copies import extra_copy_problems
 from pcsx.pe.fence_limits import limit_problems, limits_object
 from pcsx.pe.hints import is_small, not_meant_to_run
 from pcsx.pe.model import Bundle, Clone, Collective, Node, Primitive, Resource, Role, WorkingSet
@@ -179,6 +180,7 @@ def _cluster_object(work: WorkingSet, live: Json | None) -> dict[str, Any]:
                 "version",
                 "waits_for",
                 "alert_faults",
+                "extra_copies",
                 "left_out",
                 "missing_addresses",
             )
@@ -287,6 +289,8 @@ def problems(value: Json) -> Iterator[dict[str, str]]:
             yield _problem("critical", f"This node is left out: {left_out}.", "pcsx ring links")
     if fault := cluster.get("scheduler_fault"):
         yield _problem("critical", f"{fault}.", "pcsx cluster verify\npcsx undo")
+    for copy in extra_copy_problems(value, leaves(value["resources"])):
+        yield _problem(copy.severity, copy.text, copy.next)
     yield from _fencing_problems(value)
     whys = [one.get("why", "") for one in leaves(value["resources"])]
     for problem in limit_problems(value.get("fence_limits", {}), whys):

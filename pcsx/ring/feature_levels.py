@@ -43,6 +43,9 @@ STORY: Final = 3
 FENCE_TURNS: Final = 4
 """Programs that speak this level take turns in a fence race, whichever level is active."""
 
+REPROBES: Final = 4
+"""From this level on, nodes can answer a repeated probe without recording it in their history."""
+
 ON_DEMAND: Final[dict[int, str]] = {REMOTE_NODES: "remote_nodes"}
 """Levels that become active only if the quorum option with this name is on, or on the way up.
 

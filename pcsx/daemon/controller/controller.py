@@ -432,7 +432,7 @@ class Controller:
                     NotifiedOperation(state.id_of(each.node or ""), each.resource or "", each.id)
                     for each in operations
                 )
-                order, target = self._order(action), state.id_of(action.node or "")
+                order, target = self.order_of(action), state.id_of(action.node or "")
                 effects.append(MulticastOrder(OwedNotification(member.id, target, order, after)))
         return effects
 
@@ -524,7 +524,7 @@ class Controller:
             case "maintenance_nodes":
                 return self.run.step(ActionConfirmed(action.id), now)
             case _:
-                orders.setdefault(node.id, []).append(self._order(action))
+                orders.setdefault(node.id, []).append(self.order_of(action))
                 self._ordered[action.id] = (
                     target,
                     self.cluster_state.node_table.nodes[target].boot.counter,
@@ -538,7 +538,8 @@ class Controller:
             return node
         return next((node for node in config.nodes if str(node.id) == action.node_id), None)
 
-    def _order(self, action: GraphAction) -> ActionOrder:
+    def order_of(self, action: GraphAction) -> ActionOrder:
+        """Return the order for *action*, with this DC's term and transition number."""
         return ActionOrder(
             term=self.cluster_state.order_term,
             transition=self.number,

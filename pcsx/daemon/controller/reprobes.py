@@ -9,7 +9,6 @@ from __future__ import annotations
 
 from collections.abc import Collection
 from dataclasses import replace
-from typing import Final
 
 from pcsx.cib import Cib
 from pcsx.cib.cluster_options import cluster_options
@@ -22,10 +21,8 @@ from pcsx.daemon.state.messages import AttributesChanged
 from pcsx.daemon.state.node_states import NodeStatusTable
 from pcsx.pe import Transition
 from pcsx.pe import reprobe_scopes as scopes
+from pcsx.ring.feature_levels import REPROBES
 from pcsx.values import Now, parse_bool
-
-REPROBES: Final = 4
-"""The feature level from which nodes do not record a probe that confirms their history."""
 
 
 class Reprobes:

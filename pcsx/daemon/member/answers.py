@@ -17,6 +17,7 @@ from pcsx.daemon.controller.scheduler_faults import scheduler_fault_of
 from pcsx.daemon.executor.local_node import TOOLS
 from pcsx.daemon.fencing.case_json import fencing_of
 from pcsx.daemon.state.cluster_state import ClusterState
+from pcsx.daemon.state.extra_copies import extra_copies_of
 from pcsx.daemon.state.ledger import Fencing
 from pcsx.daemon.state.node_states import ALERT_FAULTS, FENCE_FAULTS, LOG
 from pcsx.daemon.state.reserve_reports import WAITS_FOR
@@ -60,6 +61,7 @@ def cluster_of(
         "log_index": cluster_state.ledger.index,
         "waits_for": waits_for(cluster_state, controller) or _shared_wait(cluster_state),
         "scheduler_fault": scheduler_fault_of(cluster_state),
+        "extra_copies": extra_copies_of(cluster_state),
         "alert_faults": [*_alert_faults(cluster_state)],
         "recovery": recovery_of(cluster_state, controller, devices),
         "fencing": fencing_summary(

@@ -50,6 +50,7 @@ from pcsx.daemon.member.alert_events import AlertEvents
 from pcsx.daemon.member.answers import cluster_of, nodes_of, quorum_of, waits_for
 from pcsx.daemon.member.broken_paths import BrokenPaths
 from pcsx.daemon.member.cib_members import CibMembers
+from pcsx.daemon.member.copy_search import CopySearch
 from pcsx.daemon.member.crash_news import CrashNews
 from pcsx.daemon.member.decided_facts import DecidedFacts
 from pcsx.daemon.member.fence_evidence import FenceEvidence
@@ -250,6 +251,7 @@ class Member:
         add(NodeReports(writer, takeover, self.alert_events, member_port, self._in_transition))
         add(Forecasts(state, own_report, numbers, lambda: controller.at_rest))
         self.readiness_checks = add(ReadinessChecks(state, local, own_report, numbers))
+        self.copy_search = add(CopySearch(state, controller, member_port, numbers))
         self.shared_waits = add(SharedWaits(own_report, partial(waits_for, state, controller)))
         self.own_faults = OwnFaults(state, ring, own_report)
         add(Unblocking(proposals, member_port))

@@ -3,13 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from pcsx.cib.transient import PRIVATE
+from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.json_input import json_object
-
-if TYPE_CHECKING:
-    from pcsx.daemon.state.node_states import NodeTable
 
 EXTRA_COPIES: Final = f"{PRIVATE}#extra-copies"
 """The node attribute with these services: JSON, the role by resource."""
@@ -28,11 +26,11 @@ def copies_in(attributes: Mapping[str, str]) -> dict[str, str]:
     return {name: role for name, role in copies.items() if role in (STARTED, PROMOTED)}
 
 
-def reported_copies(node_table: NodeTable) -> list[tuple[int, str, str]]:
-    """Return node, resource and role of each extra copy on a node that is in the cluster."""
+def extra_copies_of(cluster_state: ClusterState) -> list[dict[str, str]]:
+    """Return `resource`, `node` and `role` of each extra copy on a node that is in the cluster."""
     return [
-        (id, resource, role)
-        for id, node in sorted(node_table.nodes.items())
+        {"resource": resource, "node": cluster_state.name_of(id), "role": role}
+        for id, node in sorted(cluster_state.node_table.nodes.items())
         if node.is_shown
         for resource, role in sorted(copies_in(node.attributes).items())
     ]

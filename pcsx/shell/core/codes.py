@@ -370,6 +370,8 @@ cannot-start: A node could not start a resource that it may have to take over. R
 there, and ask again with pcsx cluster check.
 start-risk: A resource can start on the node, but a file differs between nodes, or its unit is \
 not fit for a cluster. The meta attribute pcsx-skip-checks leaves such a check out.
+extra-copy: A service is running, or is promoted, on a node where the cluster did not arrange \
+that. Stop it there, or have the cluster recover it with pcsx resource refresh.
 not-checked: A node cannot find out whether a resource would start there, or did not answer. \
 As an error it refuses the change, because a check was left out; --force overrides that.
 reserve: The loss of one node, or the next fault of a link, would end a service.

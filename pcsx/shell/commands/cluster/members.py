@@ -571,13 +571,14 @@ def check(run: Run, words: list[str]) -> None:
 
     Each node also checks whether it could start the services that it may take over, and starts
     nothing. With --fix, names of nodes that cannot be resolved here are added to /etc/hosts. The
-    exit status is 1 if there is an error.
+    exit status is 1 if there is an error, such as a second copy of a service.
 
     \b
     Example:
         pcsx cluster check
     """
     from pcsx.cib.unsupported_agents import unusable_findings
+    from pcsx.shell.extra_copies import find_extra_copies
     from pcsx.shell.readiness import could_run, reserve_findings
 
     client = _client(run)
@@ -585,6 +586,7 @@ def check(run: Run, words: list[str]) -> None:
         status = client.call(GetStatus())
         nodes, me = status["nodes"], str(status["cluster"]["me"])
         in_cluster = [*unusable_findings(run.cib()), *_bootstrap_key(), *could_run()]
+        in_cluster += find_extra_copies(client)
         in_cluster += reserve_findings(client, in_cluster)
     except NoCluster:
         in_cluster = []

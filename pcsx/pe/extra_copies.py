@@ -1,0 +1,105 @@
+"""Extra copies: services that run, or are promoted, where the cluster did not arrange that.
+
+`search_probes` lists the probes that look for them (`daemon/member/copy_search.py` sends these),
+and `extra_copy_problems` words what the nodes have found.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from datetime import datetime
+from typing import Any, Final, NamedTuple
+
+from pcsx.cib.document import Cib
+from pcsx.pe.assign.initial_scores import prepare_scores
+from pcsx.pe.checks import is_checker
+from pcsx.pe.model import Role
+from pcsx.pe.read.working_set import read_constraints, working_set
+from pcsx.pe.recursion import deep_recursion
+from pcsx.pe.reprobe_scopes import SEARCH
+from pcsx.pe.reprobes import ProbeTarget, probe_actions, probe_targets
+from pcsx.pe.transition import GraphAction
+
+SKIPPED: Final = "copies"
+"""The word in `pcsx-skip-checks` that exempts a resource from the search."""
+
+Json = Mapping[str, Any]
+
+
+class CopyProblem(NamedTuple):
+    """A problem for the status, with the *next* commands, about the primitive *resource*."""
+
+    severity: str
+    text: str
+    next: str
+    resource: str
+
+
+def search_probes(cib: Cib, wall: datetime) -> list[GraphAction]:
+    """Return a probe for each managed service on each node where it is stopped or unpromoted."""
+    with deep_recursion():
+        work = working_set(cib, wall)
+        read_constraints(work)
+        prepare_scores(work)
+        targets = [target for target in probe_targets(work) if _is_worth_probing(target)]
+        return list(probe_actions(work, targets, SEARCH, first_id=1))
+
+
+def _is_worth_probing(target: ProbeTarget) -> bool:
+    rsc, node = target
+    skipped = rsc.meta.get("pcsx-skip-checks", "").replace(",", " ").split()
+    if node.in_maintenance or is_checker(rsc) or SKIPPED in skipped:
+        return False
+    return node not in rsc.active or (rsc.top.promotable and rsc.role != Role.PROMOTED)
+
+
+def extra_copy_problems(value: Json, primitives: Iterable[Json]) -> Iterator[CopyProblem]:
+    """Yield a problem for each extra copy in the status *value*, which has these *primitives*."""
+    copies = value["cluster"].get("extra_copies", ())
+    if not copies:
+        return
+    instances: dict[str, list[Json]] = {}
+    for primitive in primitives:
+        for name in {primitive["id"], primitive["id"].partition(":")[0]}:
+            instances.setdefault(name, []).append(primitive)
+    in_maintenance = {node["name"] for node in value["nodes"] if node["maintenance"]}
+    for copy in copies:
+        same = instances.get(copy["resource"], [])
+        # What is left alone may run anywhere. It is probed again when its maintenance ends.
+        if any(rsc["managed"] for rsc in same) and copy["node"] not in in_maintenance:
+            yield from _problem_of(copy["resource"], copy["node"], copy["role"], same)
+
+
+def _problem_of(name: str, node: str, role: str, same: Sequence[Json]) -> Iterator[CopyProblem]:
+    id = name.partition(":")[0]
+    refresh = f"pcsx resource refresh {id}"
+    elsewhere = sorted({other for rsc in same for other in rsc["nodes"]} - {node})
+    if any(rsc["pending"] == "migrate_to" for rsc in same):
+        return  # it appears on the target of a live migration before that node has a record
+    if all(rsc["disabled"] for rsc in same):
+        text = f"{name} is disabled, but is running on {node}. A refresh has the cluster stop it."
+        yield CopyProblem("critical", text, refresh, id)
+    elif role == Role.PROMOTED.label:
+        primaries = sorted(n for rsc in same if rsc["role"] == role for n in rsc["nodes"])
+        beside = f" beside the primary on {', '.join(primaries)}" if primaries else ""
+        text = (
+            f"{name} is promoted on {node}{beside}, although the cluster did not promote it. "
+            f"Save what was written on {node}, then demote or stop it there."
+        )
+        yield CopyProblem("critical", text, f"pcsx cluster check\n{refresh}", id)
+    elif name != same[0]["id"]:  # an anonymous clone is made to run on several nodes
+        text = f"{name} is running on {node}, although the cluster did not start it there."
+        yield CopyProblem("warning", text, refresh, id)
+    elif elsewhere:
+        text = (
+            f"A second copy of {name} is running on {node}, beside the one on "
+            f"{', '.join(elsewhere)}. Stop it on {node} and run the check again, or refresh {id} "
+            "to have the cluster recover it."
+        )
+        yield CopyProblem("critical", text, f"pcsx cluster check\n{refresh}", id)
+    else:
+        text = (
+            f"{name} is running on {node}, although the cluster did not start it, so it could be "
+            "started a second time."
+        )
+        yield CopyProblem("critical", text, refresh, id)

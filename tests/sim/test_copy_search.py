@@ -1,0 +1,117 @@
+"""The DC finds services that run where it did not start them, and changes nothing."""
+
+from __future__ import annotations
+
+import pytest
+
+from pcsx.daemon.member import copy_search
+from pcsx.protocol import Cleanup, GetState, SearchCopies
+from tests.sim.remotes.test_remotes import served
+from tests.sim.roles import RoleCluster
+from tests.sim.test_left_running import set_meta
+from tests.sim.test_reprobes import Site, leave_alone
+from tests.sim.trouble import set_standby
+
+
+def answer(cluster, request, id=2):
+    call = cluster.ask(id, request)
+    cluster.until(lambda: call.done, 60_000)
+    assert call.ok is not None, call.replies
+    return call.ok
+
+
+def critical(cluster) -> list[dict[str, str]]:
+    problems = answer(cluster, GetState())["state"]["problems"]
+    return [problem for problem in problems if problem["severity"] == "critical"]
+
+
+def start_second_copy(site: Site, resource: str = "db"):
+    site.cluster.judge.exclusive = set()
+    other = next(m for m in site.cluster.members() if resource not in m.services)
+    other.services[resource] = "started"
+    return other
+
+
+def test_second_copy_is_critical_until_it_is_stopped(monkeypatch):
+    site = Site(monkeypatch)
+    assert answer(site.cluster, SearchCopies()) == {"incomplete": "", "extra_copies": []}
+    other = start_second_copy(site)
+    copies = answer(site.cluster, SearchCopies())["extra_copies"]
+    assert copies == [{"resource": "db", "node": other.name, "role": "Started"}]
+    (problem,) = critical(site.cluster)
+    assert f"second copy of db is running on {other.name}" in problem["text"]
+    assert "pcsx resource refresh db" in problem["next"]
+    del other.services["db"]
+    site.cluster.run(copy_search.RECHECK_MS + 1000)
+    assert critical(site.cluster) == [] and site.changes == []
+
+
+def test_periodic_search_finds_a_disabled_service_and_refresh_stops_it(monkeypatch):
+    monkeypatch.setattr(copy_search, "INTERVAL_MS", 5000)
+    monkeypatch.setattr(copy_search, "RECHECK_MS", 1000)
+    site = Site(monkeypatch)
+    site.edit(lambda tree: set_meta(tree, "primitive", "db", "target-role", "Stopped"))
+    start_second_copy(site)
+    site.cluster.run(7000)
+    (problem,) = critical(site.cluster)
+    assert "db is disabled, but is running" in problem["text"]
+    answer(site.cluster, Cleanup("db", refresh=True))
+    site.settle()
+    assert site.cluster.active("db") == [] and critical(site.cluster) == []
+
+
+def test_second_primary_is_found(monkeypatch):
+    site = Site(monkeypatch, RoleCluster)
+    replica = next(m for m in site.cluster.members() if m not in site.cluster.promoted())
+    monkeypatch.setattr(site.cluster.role_judge, "acted", lambda: None)
+    replica.services["store"] = "promoted"
+    answer(site.cluster, SearchCopies())
+    (problem,) = critical(site.cluster)
+    assert f"store is promoted on {replica.name} beside the primary" in problem["text"]
+
+
+@pytest.mark.parametrize("code", [1, 6])
+def test_probe_that_cannot_work_is_no_alarm_and_no_failure(monkeypatch, code):
+    site = Site(monkeypatch)
+    site.exits |= {("monitor", "db", m.name): code for m in site.cluster.members()}
+    assert answer(site.cluster, SearchCopies()) == {"incomplete": "", "extra_copies": []}
+    assert site.changes == [] and not site.has_failures()
+
+
+def test_moving_service_is_no_alarm(monkeypatch):
+    site = Site(monkeypatch)
+    site.cluster.faults.agent_ms = (700, 700)
+    search = site.cluster.ask(2, SearchCopies())
+    site.edit(lambda tree: set_standby(tree, site.host("vip").name, "on"), settle=False)
+    assert answer(site.cluster, SearchCopies())["extra_copies"] == []
+    assert search.ok["extra_copies"] == []
+
+
+def test_unmanaged_service_is_not_probed(monkeypatch):
+    site = Site(monkeypatch)
+    site.edit(leave_alone("members", 0, on=True))
+    start_second_copy(site, "web")
+    assert answer(site.cluster, SearchCopies())["extra_copies"] == []
+
+
+def test_cluster_with_an_older_node_is_not_searched(monkeypatch):
+    site = Site(monkeypatch, old=(3,))
+    start_second_copy(site)
+    assert "upgraded" in answer(site.cluster, SearchCopies())["incomplete"]
+    assert site.changes == []
+
+
+def test_remote_node_is_searched_and_probed_after_maintenance():
+    cluster = served()
+    cluster.judge.exclusive = set()
+    remote, member = cluster.machines[4], cluster.machines[1]
+    cluster.edit(lambda tree: set_meta(tree, "primitive", "db", "is-managed", "false"))
+    cluster.run(1000)
+    member.services["db"] = remote.services.pop("db")
+    cluster.edit(lambda tree: set_meta(tree, "primitive", "db", "target-role", "Stopped"))
+    cluster.edit(lambda tree: set_meta(tree, "primitive", "db", "is-managed", "true"))
+    cluster.run(2000)
+    assert cluster.active("db") == []
+    remote.services["db"] = "started"
+    copies = answer(cluster, SearchCopies())["extra_copies"]
+    assert copies == [{"resource": "db", "node": "n4", "role": "Started"}]
