@@ -6,7 +6,7 @@ result from it.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 
 from pcsx.lean import dataclass
 from pcsx.pe.actions.fencing import can_fence
@@ -37,9 +37,9 @@ class Remedy:
 class RemedyFinder:
     """Finds remedies for a scheduled working set."""
 
-    def __init__(self, explainer: Explainer) -> None:
-        """Use the working set of *explainer*."""
-        self.explainer = explainer
+    def __init__(self, explainer: Explainer, silent: Collection[str] = ()) -> None:
+        """Use the working set of *explainer*. The nodes *silent* went offline without a stop."""
+        self.explainer, self._silent = explainer, silent
         self.work: WorkingSet = explainer.work
 
     def remedies(self, rsc: Primitive, on: str = "") -> list[Remedy]:
@@ -147,8 +147,7 @@ class RemedyFinder:
         elif node.unclean:
             yield from self._lost(node)
         elif not node.online and not node.is_pcmk_remote:
-            yield Remedy(f"To bring {node.name} back", f"pcsx cluster start {node.name}",
-                         Wishes(nodes_up=(node.name,)))  # fmt: skip
+            yield self._bring_back(node)
         elif node.is_guest and not node.online and node.connection is not None and depth:
             launcher = node.connection.launcher
             if launcher is not None and launcher is not rsc and launcher.assigned is None:
@@ -187,6 +186,14 @@ class RemedyFinder:
                 f"To let {rsc.base_id} run on {node.name}",
                 f"pcsx constraint location {rsc.topmost.base_id} prefers {node.name}",
             )
+
+    def _bring_back(self, node: Node) -> Remedy:
+        """Propose `cluster start` only for a node that was stopped: it needs a running daemon."""
+        wishes = Wishes(nodes_up=(node.name,))
+        if node.name in self._silent:
+            return Remedy(f"When {node.name} is powered on and has rejoined", "", wishes)
+        aim = f"To bring {node.name} back, if it is powered on"
+        return Remedy(aim, f"pcsx cluster start {node.name}", wishes)
 
     def _lost(self, node: Node) -> Iterator[Remedy]:
         yield Remedy(

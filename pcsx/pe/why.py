@@ -28,6 +28,7 @@ from pcsx.pe.model import (
 from pcsx.pe.notes import reasons_of
 from pcsx.pe.reasons import Reason, Why
 from pcsx.pe.scores import NEVER, score_text
+from pcsx.pe.transition import REPORTED
 
 _EVERYWHERE: Final = (
     Why.DISABLED, Why.STOP_ALL, Why.BLOCKED, Why.REMOVED, Why.MULTIPLE_ACTIVE, Why.NO_QUORUM,
@@ -36,6 +37,8 @@ _EVERYWHERE: Final = (
 )  # fmt: skip
 """Reasons that apply on every node."""
 _TIED: Final = (Why.PRIMARY_NOWHERE, Why.BELONGS_NOWHERE, Why.ROLE_NOWHERE)
+_COLOCATIONS: Final = (Why.BELONGS, Why.COLOCATED, Why.COLOCATED_APART)
+"""Reasons that rule out nodes only until the other resource moves."""
 _CHANGES: Final = (
     Why.RESTARTED, Why.RELOADED, Why.STOPPED, Why.PROMOTED, Why.NOT_PROMOTED, Why.FAILED_STOP,
 )  # fmt: skip
@@ -253,6 +256,10 @@ class Explainer:
             listed = ", ".join(f"{name} {score_text(score)}" for score, name in others[:3])
             equal = "; the scores are equal" if others[0][0] == mine else ""
             yield f"Its score is {score_text(mine)} on {node.name}, and elsewhere {listed}{equal}."
+        elif isinstance(rsc.topmost, Clone | Bundle):
+            yield f"The other nodes are unavailable to this instance, so it gets {node.name}."
+        elif any(reason.why in _COLOCATIONS for reason in self._about(rsc)):
+            yield "Its node is determined by its group or its colocations."
         else:
             yield f"{node.name} is the only node that can run it."
 
@@ -513,7 +520,8 @@ class Explainer:
             when = f", last {moment:%H:%M:%S}" if same else f", last {moment:%Y-%m-%d %H:%M:%S}"
         words = operation.get("exit-reason")
         code = f': "{words}"' if words else f": exit code {failure.exit_code}"
-        return f" to {operation.task}{when}{code}"
+        what = "its health check" if operation.task == REPORTED else f"to {operation.task}"
+        return f" {what}{when}{code}"
 
     # --- nodes
 

@@ -529,3 +529,27 @@ def test_stickiness_is_told_of_the_node_where_the_instance_is() -> None:
 def test_what_is_no_longer_configured_says_so_on_every_node() -> None:
     cib = cluster(primitive("other"), histories={"a": started("gone")})
     assert "it is no longer configured" in why(cib, "gone", "b")
+
+
+def test_member_of_a_group_names_the_nodes_that_could_take_over():
+    shop, running = (
+        group("shop", primitive("vip"), primitive("web")),
+        started("vip") + started("web"),
+    )
+    ban = '<rsc_location id="l" rsc="web" node="c" score="-INFINITY"/>'
+    cib = cluster(shop, nodes="a b c d", histories={"a": running}, constraints=ban)
+    assert "only node" not in why(cib, "web")
+    assert "Nodes that could take over: b, d." in why(cib, "web")
+    explanation = story(cib)
+    explanation.start_faults = {("web", "b"): "line 3 is invalid", ("vip", "d"): "no eth1"}
+    text = "\n".join(explanation.of_resource("web"))
+    assert "No other node could take over." in text and "cannot start there (line 3" in text
+
+
+def test_node_without_power_gets_no_advice_of_cluster_start():
+    ban = '<rsc_location id="l" rsc="web" node="a" score="-INFINITY"/>'
+    explanation = story(cluster(primitive("web"), constraints=ban, lost="b"))
+    assert "cluster start b" in "\n".join(explanation.of_resource("web"))
+    explanation.silent = ["b"]
+    text = "\n".join(explanation.of_resource("web"))
+    assert "cluster start" not in text and "When b is powered on" in text

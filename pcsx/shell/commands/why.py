@@ -103,10 +103,8 @@ def command(
     story = CibExplanation(cib, wall, sanitized=not run.is_live)
     if number and not transition:
         run.print(f"In transition {number}, decided {wall:%Y-%m-%d %H:%M:%S}:")
-    if run.is_live and not number and any(node.unclean for node in story.work.nodes):
-        from pcsx.protocol import GetStatus
-
-        story.fencing = run.source.call(GetStatus())["cluster"].get("fencing", {})
+    if run.is_live and not number:
+        _add_live_facts(run, story)
     lines = story.of_node(fenced) if fenced else story.of_resource(asked, on, advise=moved is None)
     for line in lines:
         run.print(line)
@@ -114,6 +112,17 @@ def command(
         run.print(LONE_NODE)
         story.data["note"] = LONE_NODE
     run.give(story.data | ({"transition": number} if number else {}))
+
+
+def _add_live_facts(run: Run, explanation: CibExplanation) -> None:
+    """Give *explanation* what the daemon knows and the CIB does not."""
+    from pcsx.protocol import GetStatus
+    from pcsx.shell.start_faults import start_faults
+
+    live = run.source.call(GetStatus())
+    explanation.fencing = live["cluster"].get("fencing", {})
+    explanation.silent = [node["name"] for node in live["nodes"] if node.get("why") != "left"]
+    explanation.start_faults = start_faults(live)
 
 
 def _show_last_fencing(run: Run, node: str) -> bool:

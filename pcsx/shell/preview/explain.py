@@ -8,8 +8,8 @@ from __future__ import annotations
 import contextlib
 import io
 import shlex
-from collections.abc import Iterable, Mapping
-from dataclasses import asdict
+from collections.abc import Collection, Iterable, Mapping
+from dataclasses import asdict, replace
 from datetime import datetime
 from typing import Any, Final
 
@@ -17,11 +17,12 @@ import click
 
 from pcsx.cib.document import Cib
 from pcsx.errors import Failed, PcsxError, unknown
-from pcsx.pe.model import Primitive, WorkingSet
+from pcsx.pe.model import Bundle, Clone, Primitive, Role, WorkingSet
 from pcsx.pe.read.working_set import working_set
 from pcsx.pe.remedies import Remedy, RemedyFinder, Tried, fate, tried
 from pcsx.pe.schedule import decide
 from pcsx.pe.state import fencing_words
+from pcsx.pe.takeover_nodes import NODES_MAX, TakeoverFinder
 from pcsx.pe.transition import Transition
 from pcsx.pe.whatif import with_wishes
 from pcsx.pe.why import Explainer, Explanation, as_lines, is_held
@@ -57,6 +58,10 @@ class CibExplanation:
         self.explainer = Explainer(self.work)
         self.fencing: Mapping[str, Any] = {}
         """The state of the cluster's fencing, if a running cluster reports it."""
+        self.silent: Collection[str] = ()
+        """The nodes that went offline without a stop, if a running cluster reports them."""
+        self.start_faults: Mapping[tuple[str, str], str] = {}
+        """Why a start would fail, by resource and node, if a running cluster reports it."""
         self.data: dict[str, Any] = {"wall": wall.isoformat(timespec="seconds")}
 
     def decided(self, cib: Cib) -> tuple[WorkingSet, Transition]:
@@ -86,6 +91,11 @@ class CibExplanation:
             hint = "pcsx resource status lists them."
             raise Failed(*unknown("resource", name, self.work.by_id, hint))
         found = [self.explainer.explain(primitive, on) for primitive in primitives]
+        takeovers = self._find_takeovers(primitives) if advise else {}
+        found = [
+            self._with_outlook(explanation, primitive, takeovers.get(primitive.id))
+            for explanation, primitive in zip(found, primitives, strict=True)
+        ]
         lines = as_lines(found)
         waits = self._waits(primitives)
         lines += [f"  {text}" for text in waits.values()]
@@ -106,6 +116,7 @@ class CibExplanation:
             "explanations": [_as_json(each) for each in found],
             "depends_on": [_as_json(each) for each in depends_on],
             "waits": waits,
+            "could_take_over": takeovers,
             "deep_checks": deep,
             "outcomes": ["" if outcome is None else outcome.text for _, outcome in advice],
             "advice": [
@@ -116,6 +127,40 @@ class CibExplanation:
             ],
         }  # fmt: skip
         return lines
+
+    def _find_takeovers(self, primitives: list[Primitive]) -> dict[str, list[str]]:
+        """Return the nodes that could take over each of *primitives* that stays on one node."""
+        unfit = [
+            (rsc.id if rsc.instance is None else rsc.top.id, node)
+            for id, node in self.start_faults
+            for rsc in self.work.by_base_id.get(id, ())[:1]
+        ]
+        finder = TakeoverFinder(self.cib, self.wall, unfit, sanitized=self.sanitized)
+        return {
+            rsc.id: finder.find_nodes(rsc.id, rsc.active[0].name)
+            for rsc in primitives
+            if rsc.managed and rsc.active == [rsc.assigned] and rsc.next_role > Role.STOPPED
+            if not isinstance(rsc.topmost, Clone | Bundle)
+        }
+
+    def _with_outlook(
+        self, explanation: Explanation, rsc: Primitive, takeovers: list[str] | None
+    ) -> Explanation:
+        """Add the nodes that could take *rsc* over, and those on which it is known not to start."""
+        texts, rows = explanation.texts, []
+        if takeovers:
+            limit = " at least" if len(takeovers) == NODES_MAX else ""
+            texts += (f"Nodes that could take over{limit}: {', '.join(takeovers)}.",)
+        elif takeovers is not None and not any("is the only node" in text for text in texts):
+            texts += ("No other node could take over.",)
+        for row in explanation.nodes:
+            notes = row.texts
+            if fault := self.start_faults.get((rsc.base_id, row.node)):
+                notes += (f"it cannot start there ({fault})",)
+            elif row.verdict == "no" and row.node in (takeovers or ()):
+                notes += ("this node could take over in a failover",)
+            rows.append(replace(row, texts=notes))
+        return replace(explanation, texts=texts, nodes=tuple(rows))
 
     def _waits(self, primitives: list[Primitive]) -> dict[str, str]:
         """Return the nodes whose fencing *primitives* wait for, each with a sentence about it."""
@@ -150,7 +195,7 @@ class CibExplanation:
 
     def _advice(self, primitives: list[Primitive], on: str) -> list[tuple[Remedy, Tried | None]]:
         """Return the remedies with their simulated effect; those that suffice come first."""
-        adviser = RemedyFinder(self.explainer)
+        adviser = RemedyFinder(self.explainer, self.silent)
         found = dict.fromkeys(
             remedy for primitive in primitives for remedy in adviser.remedies(primitive, on)
         )

@@ -134,7 +134,24 @@ def _with_recorded(
             }  # fmt: skip
             failures.setdefault((event["node"], failure["resource"], event["task"]), failure)
     found = [*known, *unexplained([*failures.values()], known)]
-    return sorted(found, key=lambda story: -int(story["wall_s"]))
+    return _with_causes(run, sorted(found, key=lambda story: -int(story["wall_s"])))
+
+
+def _with_causes(run: Run, records: list[dict[str, Any]]) -> list[dict[str, Any]]:
+    """Add the fault that a readiness check has found to each node's newest failure of a resource.
+
+    An agent often exits with a misleading code, and discards what the service itself has said.
+    """
+    from pcsx.pe.reserve.readiness import FAULTS, INVALID
+    from pcsx.protocol import GetStatus
+    from pcsx.shell.start_faults import start_faults
+
+    faults = start_faults(run.source.call(GetStatus()), (FAULTS, INVALID)) if records else {}
+    for record in records:
+        key = (record["resource"].partition(":")[0], record["node"])
+        if not is_well(record) and record["task"] in ("start", "monitor") and key in faults:
+            record["cause"] = faults.pop(key)
+    return records
 
 
 def is_well(story: dict[str, Any]) -> bool:
@@ -180,6 +197,8 @@ def story_lines(story: dict[str, Any]) -> list[str]:
     elif story["timeout_ms"]:
         end += f" after {story['took_ms']} ms"
     lines = [f"{when} {story['node']}: {story['resource']} {story['task']}{every}: {end}"]
+    if story.get("cause"):
+        lines.append(f"  likely cause: {story['cause']}")
     if story["reason"]:
         lines.append(f"  reason: {story['reason']}")
     if not story["timeout_ms"]:

@@ -1,0 +1,49 @@
+"""Finds the nodes that could take a resource over, by planning without one node after the other."""
+
+from __future__ import annotations
+
+from collections.abc import Collection
+from datetime import datetime
+from typing import Final
+
+from pcsx.cib.document import Cib
+from pcsx.pe.injections import Wishes
+from pcsx.pe.model import Primitive, Role, WorkingSet
+from pcsx.pe.read.working_set import working_set
+from pcsx.pe.schedule import decide
+from pcsx.pe.whatif import with_bans, with_wishes
+from pcsx.pe.why import is_held
+
+NODES_MAX: Final = 4
+"""Most nodes that are named. Each costs a run of the scheduler."""
+
+
+class TakeoverFinder:
+    """Plans on *cib* at *wall*, where each (resource, node) in *unfit* would fail to start."""
+
+    def __init__(
+        self, cib: Cib, wall: datetime, unfit: Collection[tuple[str, str]], *, sanitized: bool
+    ) -> None:
+        self._cib = with_bans(cib, unfit) if unfit else cib
+        self._wall, self._sanitized = wall, sanitized
+        self._plans: dict[tuple[str, ...], WorkingSet] = {}
+
+    def find_nodes(self, id: str, present: str) -> list[str]:
+        """Return the nodes to which the primitive *id* would go from *present*, the best first."""
+        nodes = [present]
+        while len(nodes) <= NODES_MAX:
+            rsc = self._plan_without(tuple(nodes)).by_id.get(id)
+            if not isinstance(rsc, Primitive) or rsc.assigned is None or rsc.assigned.name in nodes:
+                break
+            if rsc.next_role <= Role.STOPPED or is_held(rsc):
+                break
+            nodes.append(rsc.assigned.name)
+        return nodes[1:]
+
+    def _plan_without(self, nodes: tuple[str, ...]) -> WorkingSet:
+        if nodes not in self._plans:
+            wishes = Wishes(attributes=tuple(f"standby=on@{node}" for node in nodes))
+            cib = with_wishes(self._cib, wishes, self._wall, start_is_fatal=True).cib
+            self._plans[nodes] = working_set(cib, self._wall, sanitized=self._sanitized)
+            decide(self._plans[nodes])
+        return self._plans[nodes]
