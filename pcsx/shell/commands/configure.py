@@ -425,9 +425,10 @@ class ConfigureLevel:
         was_changed = session.changed
         self.run.take({name: value for name, value in given.items() if name != "yes"})
         try:
-            is_done = self._commit_agreed(confirm) if confirm is not None else session.commit()
-            if is_done and "confirmed" in given:
-                self.run.note(f"To keep the changes, type within {given['confirmed']}: config keep")
+            if confirm is not None:
+                self._commit_agreed(confirm)
+            else:
+                session.commit()
         except (PcsxError, KeyboardInterrupt):
             follow(session, quietly=True)
             if was_changed and not session.changed:

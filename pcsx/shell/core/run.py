@@ -42,6 +42,7 @@ class Run(CommandContext):
         self.wanted = WantedState()
         self.has_acted = False
         """A change has reached the cluster, and stays even if the command fails."""
+        self._is_undo_pending = False
         self.was_overtaken = False
         """The commit failed, and another change came after this command read the configuration."""
 
@@ -95,6 +96,13 @@ class Run(CommandContext):
                 self.was_overtaken = self.source.cib().version.epoch != base.version.epoch
             raise
         self._cib, self.has_acted = new.with_version(version), True
+        if self.confirm_s:
+            self._is_undo_pending = True
+            change = f"{version.admin_epoch}.{version.epoch}"
+            self.note(
+                f"Change {change} will be undone in {self.confirm_s:g} s. "
+                f"To keep it: pcsx config keep {change}"
+            )
 
     def start_again(self) -> None:
         """Return to the state before the command, which has not acted yet."""
@@ -120,6 +128,9 @@ class Run(CommandContext):
         """Return the error with which this command ends, if it has read an old configuration."""
         if isinstance(error, Refused | Failed) and self._doubt:
             self.warn(f"This node's configuration may be out of date; {self._doubt}")
+        is_real = error is None and not self.flag("dry-run")
+        if is_real and self.option("confirmed") and not self._is_undo_pending:
+            self.warn("Nothing will be undone; --confirmed only undoes configuration changes.")
         if error is None and self.changed is False:
             try:
                 self.require_newest()

@@ -11,6 +11,7 @@ from datetime import datetime
 from math import isinf
 from typing import Any, Final
 
+from pcsx.cib.edit.upkeep import DRAINING, FAILED, REBOOTING, RETURNING, RUNNING
 from pcsx.pe.reserve.assessment import ANSWERS
 from pcsx.pe.reserve.verdict import reserve_of
 from pcsx.pe.state import leaves
@@ -90,6 +91,9 @@ def _lines(
         ),
     )
     yield from _of_reserve(value.get("reserve") or reserve_of(None))
+    yield from _of_checks(value.get("checks", ()))
+    yield from _of_upkeep(value)
+    yield from _of_alerts(cluster)
     yield from _of_fencing(value["nodes"], fencings)
     yield from _of_failovers(failovers)
 
@@ -134,6 +138,76 @@ def _of_reserve(reserve: Json) -> Iterator[str]:
                 if row["tested_at"]
             ),
         )
+
+
+def _of_checks(checks: Sequence[Json]) -> Iterator[str]:
+    """Yield the results of health checks. A check's label is its number: URLs may be secret."""
+    for name, key, help in (
+        ("passing", "passes", "Whether a health check passes on a node."),
+        ("failing", "fails", "Whether a health check fails on a node."),
+    ):
+        samples: list[Sample] = []
+        for check in checks:
+            labels = {
+                "resource": check["resource"],
+                "check": check["number"],
+                "kind": check["kind"],
+            }
+            nodes = sorted({*check["nodes"], *check["passes"], *check["fails"]})
+            samples += [(labels | {"node": node}, node in check[key]) for node in nodes]
+        yield from family(f"pcsx_check_{name}", help, samples)
+
+
+def _of_upkeep(value: Json) -> Iterator[str]:
+    """Yield the metrics of drills and rolling updates."""
+    records = {"passed": value.get("last_drill"), "failed": value.get("failed_drill")}
+    yield from family(
+        "pcsx_drill_failed", "Whether the last drill has failed.", [({}, bool(records["failed"]))]
+    )
+    yield from family(
+        "pcsx_last_drill_timestamp_seconds",
+        "When the last drill with that result ended; 0 if none is on record.",
+        (
+            ({"result": name}, _epoch_s(drill["at"]) if drill else 0)
+            for name, drill in records.items()
+        ),
+    )
+    phases = {turn["node"]: turn["phase"] for turn in value.get("rolling", ())}
+    yield from family(
+        "pcsx_rolling_update",
+        "Whether the rolling update of a node is in that phase.",
+        (
+            ({"node": node["name"], "phase": phase}, phases.get(node["name"]) == phase)
+            for node in value["nodes"]
+            for phase in (DRAINING, RUNNING, REBOOTING, RETURNING, FAILED)
+        ),
+    )
+
+
+def _epoch_s(moment: str) -> int:
+    try:
+        return int(datetime.fromisoformat(moment).timestamp())
+    except ValueError:  # the record is a node attribute, which anybody may have edited
+        return 0
+
+
+def _of_alerts(cluster: Json) -> Iterator[str]:
+    faults = cluster.get("alert_faults", ())
+    yield from family(
+        "pcsx_alerts_failing",
+        "How many alerts have failed at their last call on some node.",
+        [({}, len({fault["alert"] for fault in faults}))],
+    )
+    yield from family(
+        "pcsx_alert_failing",
+        "Which alert has failed at its last call on which node.",
+        (({"alert": fault["alert"], "node": fault["node"]}, 1) for fault in faults),
+    )
+    yield from family(
+        "pcsx_alert_messages_waiting",
+        "How many messages about incidents have not reached all recipients yet.",
+        [({}, cluster.get("alerts_waiting", 0))],
+    )
 
 
 def _of_resources(parts: Sequence[Json]) -> Iterator[str]:

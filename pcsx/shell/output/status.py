@@ -39,6 +39,7 @@ def screen(value: Json, *, signs: Mapping[str, str], width: int = 0) -> list[str
     """Return the state as few lines; only problems may be wider than *width*."""
     width = width or _terminal_width()
     lines = [summary_line(value), *(line[:width] for line in _drill_lines(value))]
+    lines += _undo_lines(value)
     lines += [line[:width] for line in (*_readiness_hints(value), *_wait_lines(value))]
     if value["problems"]:
         lines += ["", *_problem_lines(value["problems"], signs, width)]
@@ -84,8 +85,12 @@ def summary_line(value: Json) -> str:
         words.append(_count(counts["instances"], "resource"))
     elif down:
         words.append(f"{_count(down, 'resource')} {'is' if down == 1 else 'are'} down")
+    elif wanted and _disabled(value["resources"]):
+        words.append(f"{_count(wanted, 'resource')} running")
     elif wanted:
         words.append(f"all {_count(wanted, 'resource')} run" if wanted > 1 else "1 resource runs")
+    if value["observed"] and (disabled := _disabled(value["resources"])):
+        words.append(f"{len(disabled)} disabled")
     if not cluster["quorate"] and value["observed"]:
         words.append("no quorum")
     elif text := reserve_text(value):
@@ -105,8 +110,19 @@ def _readiness_hints(value: Json) -> Iterator[str]:
 
 
 def _drill_lines(value: Json) -> list[str]:
+    if failed := value.get("failed_drill"):
+        return [f"Last drill: FAILED at {failed['at']} ({failed['reason'].removesuffix('.')})"]
     drill = value.get("last_drill")
     return [f"Last drill: passed at {drill['at']} ({drill['scope']})"] if drill else []
+
+
+def _undo_lines(value: Json) -> Iterator[str]:
+    """Yield each change that was made with `--confirmed` and is not confirmed yet."""
+    for pending in value["cluster"].get("unconfirmed", ()):
+        change, until = pending["change"], time.localtime(pending["undo_at_s"])
+        is_today = until[:3] == time.localtime()[:3]
+        at = time.strftime("%H:%M:%S" if is_today else "%Y-%m-%d %H:%M", until)
+        yield f"Change {change} will be undone at {at}. To keep it: pcsx config keep {change}"
 
 
 def _wait_lines(value: Json) -> list[str]:
@@ -143,6 +159,18 @@ def _wanted(resources: Sequence[Json], online: set[str]) -> Iterator[Json]:
         yield from inner
 
 
+def _disabled(resources: Sequence[Json]) -> set[str]:
+    """Return the names of the disabled primitives, each clone's once."""
+    return {leaf["name"] for leaf in _leaves(resources) if leaf["disabled"]}
+
+
+def _stopped_members(leaves: Sequence[Json]) -> Iterator[str]:
+    """Yield the members of a running group, cloned or not, that run on no node."""
+    running = {leaf["name"] for leaf in leaves if leaf["nodes"]}
+    stopped = {leaf["name"]: leaf["disabled"] for leaf in leaves if leaf["name"] not in running}
+    return (f"{name} (disabled)" if is_disabled else name for name, is_disabled in stopped.items())
+
+
 def _problem_lines(problems: Sequence[Json], signs: Mapping[str, str], width: int) -> Iterator[str]:
     """Yield the problems, worst first, each with the first command that helps."""
     ordered = sorted(problems, key=lambda one: one["severity"] != "critical")
@@ -172,6 +200,8 @@ def _placement(value: Json) -> Iterator[tuple[str, list[str]]]:
         leaves = list(_leaves([top]))
         nodes = list(dict.fromkeys(node for leaf in leaves for node in leaf["nodes"]))
         name = top["id"]
+        members = [*_stopped_members(leaves)] if nodes and top["kind"] != "bundle" else []
+        stopped += members
         if any(leaf["agent"].startswith("stonith:") for leaf in leaves):
             devices.append(name if nodes or top["disabled"] else f"{name} (stopped)")
         elif not nodes:
@@ -185,8 +215,9 @@ def _placement(value: Json) -> Iterator[tuple[str, list[str]]]:
                     there.setdefault(leaf["nodes"][0], []).append(f"{name} (promoted)")
         else:
             has_failed = any(leaf["failed"] for leaf in leaves)
+            remark = " (failed)" if has_failed else " (partly stopped)" if members else ""
             for node in nodes:
-                there.setdefault(node, []).append(f"{name} (failed)" if has_failed else name)
+                there.setdefault(node, []).append(name + remark)
     for node in value["nodes"]:
         state = node["state"].partition(" (")[0].lower() if value["observed"] else "never seen"
         notes = [*(["DC"] if node["dc"] else []), *([state] if state != "online" else [])]
@@ -228,7 +259,7 @@ def status_lines(
         if full and not reserve.get("services"):
             lines += [f"  unknown: {sentence}" for sentence in reserve["unknown"]]
         lines += [*(table_lines(reserve) if full else ()), *_readiness_hints(value)]
-    lines += [*_drill_lines(value), *_wait_lines(value)]
+    lines += [*_drill_lines(value), *_undo_lines(value), *_wait_lines(value)]
     found = value["problems"]
     if found:
         lines.append("")
