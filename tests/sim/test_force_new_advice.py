@@ -46,3 +46,19 @@ def test_status_advises_rejoin_until_the_node_has_rejoined():
     cluster.power_off(2)
     cluster.run(2000)
     assert not problems_on(cluster, 1, "force-new")
+
+
+def test_force_new_is_refused_while_a_node_with_quorum_keeps_calling(monkeypatch):
+    cluster = started(3)
+    cluster.run(500)
+    carry = cluster.network.carry
+    monkeypatch.setattr(  # a firewall drops UDP to and from n3
+        cluster.network, "carry", lambda path, *rest: () if 3 in path else carry(path, *rest)
+    )
+    cluster.run(18_000)
+    force_new = ClusterForceNew(("n1", "n2"))
+    assert "is running at 10.0.0." in str(answer_to(cluster, 3, force_new)["error"])
+    for id in (1, 2):
+        cluster.power_off(id)
+    cluster.run(10_500)
+    assert "is running" not in str(answer_to(cluster, 3, ClusterForceNew(()))["error"])

@@ -22,6 +22,8 @@ from pcsx.values import NodeName, Now
 ASK: Final = "announce"
 """The word of the question."""
 INTERVAL_MS: Final = 5_000
+RUNNING_MS: Final = 2 * INTERVAL_MS
+"""Time in ms for which a call shows that the caller is running."""
 VALID_MS: Final = 30_000
 """Time in ms after which a peer that has stopped announcing itself is forgotten."""
 
@@ -86,7 +88,10 @@ class _Announcement:
     addresses: tuple[Address, ...]
     serial: int
     """The serial number of the caller's voucher; 0 if it needed none."""
-    until_ms: int
+    at_ms: int
+
+    def is_valid(self, now: Now) -> bool:
+        return now.ms < self.at_ms + VALID_MS
 
 
 class AnnouncedPeers:
@@ -98,12 +103,20 @@ class AnnouncedPeers:
     def record(self, key: bytes, serial: int, question: dict[str, Any], now: Now) -> bool:
         """Store the announcement *question* of the node with *key*; return whether it is news."""
         addresses = next(iter(read(question.get("addresses")).values()), ())
-        self._by_key = {key: last for key, last in self._by_key.items() if now.ms < last.until_ms}
+        self._by_key = {key: last for key, last in self._by_key.items() if last.is_valid(now)}
         if not addresses:
             return False
         previous = self._by_key.get(key)
-        self._by_key[key] = _Announcement(addresses, serial, now.ms + VALID_MS)
+        self._by_key[key] = _Announcement(addresses, serial, now.ms)
         return previous is None or previous.addresses != addresses
+
+    def still_calling(self, now: Now) -> dict[bytes, tuple[Address, int]]:
+        """Return the address and the time of the last call of each peer that counts as running."""
+        return {
+            key: (last.addresses[0], last.at_ms)
+            for key, last in self._by_key.items()
+            if now.ms - last.at_ms <= RUNNING_MS
+        }
 
     def beyond(self, config: RingConfig, now: Now) -> tuple[RingNode, ...]:
         """Return the peers that *config* lacks or has at other addresses, without id and name."""
@@ -111,7 +124,7 @@ class AnnouncedPeers:
         return tuple(
             unlisted_node(key, last.addresses)
             for key, last in self._by_key.items()
-            if now.ms < last.until_ms and known.get(key) != last.addresses
+            if last.is_valid(now) and known.get(key) != last.addresses
             # Trust ends as soon as this node learns that the peer was removed since its call.
             if key in known or last.serial > admissions(config)
         )

@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+
 from pcsx.daemon.effects import Effect
+from pcsx.daemon.joining.announcements import RUNNING_MS
 from pcsx.daemon.requests.context import RequestContext
 from pcsx.daemon.state.ledger import FencedAlone
 from pcsx.errors import Failed, Finding, Refused
@@ -42,6 +45,7 @@ def force_new(context: RequestContext, request: ClusterForceNew, now: Now) -> li
             text = f"it is not confirmed that {name} is off"
             hint = f"{force_new_advice(others)}."
             findings.append(Finding.error("not-answered-for", name, text, hint=hint))
+    findings += _running_peers(context, now)
     if findings:
         raise Refused(findings)
     wall_s = int(now.wall.timestamp())
@@ -61,6 +65,23 @@ def force_new(context: RequestContext, request: ClusterForceNew, now: Now) -> li
         return list(context.ok({"lineage": f"{lineage:016x}", "lost": list(others)}))
 
     return list(member.proposals.force_new(lineage, facts, context.user, now, then))
+
+
+def _running_peers(context: RequestContext, now: Now) -> Iterator[Finding]:
+    """Yield the nodes that the ring does not hear, but that keep calling this one over TCP."""
+    state = context.member.cluster_state
+    ids = {node.key: node.id for node in state.config.nodes}
+    for key, (address, at_ms) in context.life_cycle.announced.still_calling(now).items():
+        id = ids.get(key, 0)
+        if id in state.members or at_ms <= state.lost_ms.get(id, 0):
+            continue  # the ring has heard it since
+        name = state.name_of(id) if id else "a node that joined while this one was offline"
+        text = f"{name} is running at {address.host}, and may have quorum"
+        hint = (
+            "Open the cluster's UDP port between the two, and this node joins automatically. If "
+            f"you have just powered that node off, try again in {RUNNING_MS // 1000} s."
+        )
+        yield Finding.error("is-up", name, text, hint=hint)
 
 
 def rejoin(context: RequestContext, request: ClusterRejoin, now: Now) -> list[Effect]:

@@ -90,7 +90,7 @@ def _waiting(wait: dict[str, Any]) -> str:
 def _node(node: dict[str, Any]) -> str:
     notes = []
     if node.get("must_rejoin"):
-        notes.append("left out by force-new; run pcsx cluster rejoin there")
+        notes.append("left out by force-new, until it runs `pcsx cluster rejoin`")
     elif node["owed"]:
         notes.append(f"{node['owed']} owed, once it has caught up")
     if node["tie_breaker"]:
