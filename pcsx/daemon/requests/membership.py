@@ -7,6 +7,7 @@ from typing import Any
 
 from pcsx.cib import Cib
 from pcsx.cib.edit import nodes
+from pcsx.cib.virtual_ips import require_no_virtual_ip
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.events import ChildExited
 from pcsx.daemon.joining.moved_addresses import attempt, tried
@@ -64,6 +65,7 @@ def admit(context: RequestContext, request: NodeAdmit, now: Now) -> list[Effect]
             _check_name_is_free(member, request.name)
         _check_not_fenced(member)
         addresses = addresses_of(request.addresses)
+        _check_not_virtual(member, request.name, addresses)
         used = [*member.ledger.boots.admitted, *member.ledger.boots.over]
 
         def edit(config: RingConfig) -> RingConfig:
@@ -241,6 +243,8 @@ def link(context: RequestContext, request: LinkChange, now: Now) -> list[Effect]
             addresses = _without_present(member, request.link, addresses)
             if not addresses and request.priority < 0:
                 return list(context.ok({"links": request.action, "already": True}))
+        for name, address in addresses.items():
+            _check_not_virtual(member, name, (address,))
 
         def change(config: RingConfig) -> RingConfig:
             number = request.link
@@ -267,6 +271,12 @@ def link(context: RequestContext, request: LinkChange, now: Now) -> list[Effect]
             context, request.link, addresses, lambda later: context.on_leader(here, later)
         )
     return context.on_leader(here, now)
+
+
+def _check_not_virtual(member: Member, name: str, addresses: tuple[Address, ...]) -> None:
+    """Refuse a virtual IP as an address of the node *name*: its stop would cut that node off."""
+    hosts = [address.host for address in addresses]
+    require_no_virtual_ip(member.ledger.replica.cib, f"node {name}", hosts)
 
 
 def _parse_addresses(member: Member, request: LinkChange) -> dict[str, Address]:
