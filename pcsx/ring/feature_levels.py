@@ -46,6 +46,12 @@ FENCE_TURNS: Final = 4
 REPROBES: Final = 4
 """From this level on, nodes can answer a repeated probe without recording it in their history."""
 
+CHECK_OPTIONS: Final = 4
+"""From this level on, health checks may have the options `host`, `sni` and `on-fail`."""
+
+ALERTS_FROM_STATUS: Final = 4
+"""From this level on, problems in the status are incidents, and any member delivers messages."""
+
 ON_DEMAND: Final[dict[int, str]] = {REMOTE_NODES: "remote_nodes"}
 """Levels that become active only if the quorum option with this name is on, or on the way up.
 

@@ -48,7 +48,7 @@ def main(seconds: float) -> None:
             f"checker {checker:.2f} %, daemon from {without:.2f} to {daemon:.2f} %"
         )
         cluster.pcsx("resource check remove web --all")
-        cluster.pcsx(f"resource check add web {checked.PAGE} --wait=120")
+        cluster.pcsx(f"resource check add web {checked.PAGE} timeout=1s --wait=120")
         away_s, stop_s = checked.freeze(cluster)
         print(f"frozen nginx: {away_s - stop_s:.2f} s (at most 8), and {stop_s:.2f} s for its stop")
         cluster.pcsx("resource cleanup web --wait=120")

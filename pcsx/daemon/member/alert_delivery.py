@@ -30,9 +30,10 @@ from pcsx.daemon.ports.member import MemberPort
 from pcsx.daemon.ports.part import MessageHandler, Part
 from pcsx.daemon.ports.proposals import Proposals
 from pcsx.daemon.state.cluster_state import ClusterState
-from pcsx.daemon.state.incidents import ALERTS_FROM_STATUS, IncidentComposed, IncidentDelivered
+from pcsx.daemon.state.incidents import IncidentComposed, IncidentDelivered
 from pcsx.daemon.state.messages import DeliveryOrder, DeliveryResult
 from pcsx.lean import dataclass
+from pcsx.ring.feature_levels import ALERTS_FROM_STATUS
 from pcsx.ring.port import Proposed
 from pcsx.values import Now
 

@@ -31,11 +31,11 @@ from pcsx.daemon.ports.part import (
 )
 from pcsx.daemon.state import messages
 from pcsx.daemon.state.cluster_state import ClusterState
-from pcsx.daemon.state.incidents import ALERTS_FROM_STATUS
 from pcsx.daemon.state.story import PROBLEM, RESOLVED, StoryEvent
 from pcsx.errors import PcsxError
 from pcsx.pe.alarms import Alarm, alarms_of
 from pcsx.ring import port
+from pcsx.ring.feature_levels import ALERTS_FROM_STATUS
 from pcsx.values import Now
 
 LOOK_MS: Final = 5000

@@ -2,14 +2,10 @@
 
 from __future__ import annotations
 
-from typing import Final
-
 from pcsx.cib.checks import EXTENDED_OPTIONS, uses_extended_options
 from pcsx.cib.document import Cib
 from pcsx.errors import Failed
-
-CHECK_OPTIONS: Final = 4
-"""The feature level from which all nodes read the `EXTENDED_OPTIONS`."""
+from pcsx.ring.feature_levels import CHECK_OPTIONS
 
 
 def require_readable_checks(level: int, old: Cib, new: Cib) -> None:

@@ -15,8 +15,6 @@ from typing import Any, Final
 from pcsx.daemon.state.story import PROBLEM, RESOLVED, StoryEvent
 from pcsx.lean import dataclass
 
-ALERTS_FROM_STATUS: Final = 4
-"""The feature level from which problems are incidents, and any member delivers messages."""
 EVENTS_MAX: Final = 2000
 """Most events of one incident. The history has the others."""
 MESSAGES_MAX: Final = 20
