@@ -21,6 +21,7 @@ from pcsx.pe.agent_health import add_health, health_problems
 from pcsx.pe.checks import check_objects, check_problems, is_checker
 from pcsx.pe.extra_copies import extra_copy_problems
 from pcsx.pe.fence_limits import limit_problems, limits_object
+from pcsx.pe.fencing_status import left_running_problem, lone_node_problems, unclean_problem
 from pcsx.pe.hints import is_small, not_meant_to_run
 from pcsx.pe.model import Bundle, Clone, Collective, Node, Primitive, Resource, Role, WorkingSet
 from pcsx.pe.pgsql_health import add_replica_health, with_safe_advice
@@ -287,6 +288,7 @@ def problems(value: Json) -> Iterator[dict[str, str]]:
         yield _problem("critical", f"No quorum: {reason}.", "pcsx quorum status")
         if left_out := cluster.get("left_out"):
             yield _problem("critical", f"This node is left out: {left_out}.", "pcsx ring links")
+    yield from (_problem(*problem) for problem in lone_node_problems(value))
     if fault := cluster.get("scheduler_fault"):
         yield _problem("critical", f"{fault}.", "pcsx cluster verify\npcsx undo")
     for copy in extra_copy_problems(value, leaves(value["resources"])):
@@ -312,7 +314,7 @@ def problems(value: Json) -> Iterator[dict[str, str]]:
     updated = {turn["node"] for turn in value["rolling"]}
     for node in value["nodes"] if value["observed"] else ():
         own = node | {"standby": False} if node["name"] in updated else node
-        yield from _node_problems(own, cluster["fencing"], value["at"])
+        yield from _node_problems(own, value)
     yield from _waiting_locks(value)
     yield from _uncovered(value)
     for resource in leaves(value["resources"]):
@@ -399,21 +401,6 @@ def _problem(severity: str, text: str, command: str) -> dict[str, str]:
     return {"severity": severity, "text": text, "next": command}
 
 
-def fencing_words(fencing: Json, name: str) -> str:
-    """Return the state of the fencing of the node *name* as text; empty if there is none.
-
-    *fencing* has the cluster's open fencings, and failed ones that were not solved since.
-    """
-    under_way = any(case["target"] == name for case in fencing.get("open", ()))
-    failed = next((case for case in fencing.get("failed", ()) if case["target"] == name), None)
-    if failed is None:
-        return "Its fencing is under way." if under_way else ""
-    times = "once" if failed["times"] == 1 else f"{failed['times']} times"
-    reason = (failed["reason"] or "no reason is known").removesuffix(".")
-    again = " It is being retried." if under_way else ""
-    return f"Its fencing failed {times}: {reason}.{again}"
-
-
 def _waiting_locks(value: Json) -> Iterator[dict[str, str]]:
     """Report that cluster file systems are blocked because a lost node is not fenced yet."""
     lost = [
@@ -451,13 +438,6 @@ def _uncovered(value: Json) -> Iterator[dict[str, str]]:
 def _lost_problem(node: Json, at: str) -> dict[str, str]:
     """Report when the services of a lost node start elsewhere, or what they wait for."""
     name, wait_s = node["name"], node.get("takeover_s")
-    if runs := node.get("left_running"):
-        return _problem(
-            "warning",
-            f"The daemon on {name} was stopped, but its services are still running: "
-            f"{', '.join(runs)}. Start it, or confirm that the machine is off.",
-            f"pcsx stonith confirm {name}",
-        )
     if wait_s is None:
         why = node.get("takeover_why")
         reason = f" ({why})" if why else ""
@@ -473,7 +453,7 @@ def _lost_problem(node: Json, at: str) -> dict[str, str]:
     return _problem("warning", text, "pcsx status --watch")
 
 
-def _node_problems(node: Json, fencing: Json, at: str) -> Iterator[dict[str, str]]:
+def _node_problems(node: Json, value: Json) -> Iterator[dict[str, str]]:
     name = node["name"]
     if node.get("log"):
         yield _problem("warning", f"Node {name} {node['log']}.", "pcsx ring status")
@@ -495,15 +475,12 @@ def _node_problems(node: Json, fencing: Json, at: str) -> Iterator[dict[str, str
         yield _problem("warning", text, "pcsx ring links")
         if not node["unclean"] and not node["lost"]:
             return
-    if node["lost"] or (node.get("left_running") and not node["unclean"]):
-        yield _lost_problem(node, at)
+    if node.get("left_running") and (node["lost"] or not node["unclean"]):
+        yield _problem(*left_running_problem(node, value))
+    elif node["lost"]:
+        yield _lost_problem(node, value["at"])
     elif node["unclean"]:
-        yield _problem(
-            "critical",
-            f"Node {name} is {node['state']}: it must be fenced before its resources start "
-            f"elsewhere. {fencing_words(fencing, name)}".rstrip(),
-            f"pcsx stonith history {name}",
-        )
+        yield _problem(*unclean_problem(node, value))
     elif node["pending"]:
         yield _problem("warning", f"Node {name} is joining.", "pcsx status --watch")
     elif not node["online"] and node.get("must_rejoin"):

@@ -72,9 +72,7 @@ def test_services_that_run_without_their_daemon_are_named():
     made._node(made.machines[int(where[1:])], events.Terminate())
     made.run(3000)
     shown = state(made, made.members()[0].id)
-    assert f"The daemon on {where} was stopped, but its services are still running: db" in texts(
-        shown
-    )
+    assert f"The daemon on {where} was stopped and left db" in texts(shown)
     (db,) = [each for each in leaves(shown["resources"]) if each["id"] == "db"]
     assert db["nodes"] == [where]
 

@@ -14,12 +14,13 @@ from pcsx.cib.fencing import priorities_of
 from pcsx.daemon.executor.running import running_on
 from pcsx.daemon.fencing.fence_race import MARGIN_MS, Racer, Turns, timing_of, turns_of
 from pcsx.daemon.fencing.fencer import FenceDone, Fencer, FenceTarget
-from pcsx.daemon.fencing.pair_duel import Look, Proven, Solo
+from pcsx.daemon.fencing.pair_duel import Attempt, Look, Proven, Solo
 from pcsx.daemon.fencing.power_watch import Power
 from pcsx.daemon.fencing.switch_on import SwitchOn
 from pcsx.daemon.state.cluster_state import ClusterState
-from pcsx.daemon.state.ledger import FencedAlone
+from pcsx.daemon.state.ledger import FencedAlone, Fencing
 from pcsx.daemon.state.node_states import NodeHistory
+from pcsx.daemon.state.solo_status import SoloStatus
 from pcsx.lean import dataclass
 from pcsx.ring.feature_levels import FENCE_TURNS, speaks
 from pcsx.ring.force_new import force_new_advice
@@ -271,6 +272,45 @@ class Pair:
             )
         self.solo.see(self.look(now))
         return self.solo.words(now)
+
+    def status(self, now: Now) -> SoloStatus | None:
+        """Return what this node does about its lost partner; None unless it is alone."""
+        state, solo = self._cluster_state, self.solo
+        if state.quorum.quorate or not state.members:
+            return None
+        partner = self._ring.log.solo.partner
+        if not partner or partner in state.members:
+            return None
+        if not self._ring.log.solo.is_admitted:
+            return SoloStatus(partner, "started-alone")
+        if self._lost_at_ms(partner) is None:
+            return SoloStatus(partner, "partner-stopped")
+        if not self._fencer.known.candidates(state.name_of(partner)) or not state.fencing:
+            return SoloStatus(partner, "no-device")
+        wait_ms = max(0, (solo.deadline_ms or 0) - now.ms)
+        failure = solo.last_failure if solo.failures else None
+        return SoloStatus(
+            partner,
+            "waiting" if solo.is_waiting else "fencing",
+            next_attempt_s=int(now.wall.timestamp() + wait_ms / 1000) if solo.is_waiting else 0,
+            running=self._case_of(solo.running) if solo.running is not None else None,
+            last_failure=self._case_of(failure) if failure is not None else None,
+            failures=solo.failures,
+        )
+
+    def unrecorded_cases(self) -> list[Fencing]:
+        """Return this node's attempts that no log has: the one under way, and the failed ones."""
+        attempts = [*filter(None, [self.solo.running]), *reversed(self.solo.failed)]
+        return [self._case_of(attempt) for attempt in attempts]
+
+    def _case_of(self, attempt: Attempt) -> Fencing:
+        state = self._cluster_state
+        return Fencing(
+            attempt.case, *attempt.target, attempt.action, 0, True,
+            f"the solo rule, from {state.name}", attempt.began_s,
+            verdict="failed" if attempt.ended_s else "", reason=attempt.reason, executor=state.me,
+            took_ms=attempt.took_ms, ended_s=attempt.ended_s,
+        )  # fmt: skip
 
     def record(self, proven: Proven, *, by: str) -> FencedAlone:
         """Return the log's record of a fencing that was done without the log."""

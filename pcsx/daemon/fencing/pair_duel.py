@@ -148,6 +148,13 @@ class Solo:
         """Store the facts for `words`, without acting on them."""
         self._look = look
 
+    def forget_failures(self, target: int) -> int:
+        """Delete the failed attempts against *target* (0: any node); return their number."""
+        forgotten = [attempt for attempt in self.failed if target in (0, attempt.target[0])]
+        for attempt in forgotten:
+            self.failed.remove(attempt)
+        return len(forgotten)
+
     def owns(self, case: int) -> bool:
         """Return whether *case* belongs to the solo rule, whose numbers are below zero."""
         return case < 0

@@ -16,6 +16,7 @@ from pcsx.daemon.controller.controller import Controller
 from pcsx.daemon.controller.scheduler_faults import scheduler_fault_of
 from pcsx.daemon.executor.local_node import TOOLS
 from pcsx.daemon.fencing.case_json import fencing_of
+from pcsx.daemon.state.absent_power import reported_power
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.extra_copies import extra_copies_of
 from pcsx.daemon.state.ledger import Fencing
@@ -23,7 +24,7 @@ from pcsx.daemon.state.node_states import ALERT_FAULTS, FENCE_FAULTS, LOG
 from pcsx.daemon.state.reserve_reports import WAITS_FOR
 from pcsx.daemon.state.takeover_wait import watchdog_of
 from pcsx.pe.agent_health import lines_in
-from pcsx.ring.force_new import must_rejoin
+from pcsx.ring.force_new import SPLIT_BRAIN_WARNING, must_rejoin
 from pcsx.ring.transport.frames import Reach
 
 SCHEMA = "pcsx-cluster/1"
@@ -131,6 +132,7 @@ def recovery_of(
         )
         recovery[str(node.name)] = {
             "left_running": node_state.left_running if node_state is not None else [],
+            "power": reported_power(cluster_state, node.id),
             "takeover_s": -(-wait.wait_ms // 1000) if wait and wait.wait_ms else None,
             "takeover_why": wait.why if wait is not None else "",
             "uncovered": devices.enabled
@@ -166,19 +168,42 @@ def fencing_summary(
     """
     closed = [case for case in cluster_state.ledger.fencings.values() if case.verdict == "done"]
     last = max((case.ended_s for case in closed), default=0)
+    under_way, solo = cluster_state.ledger.open_cases(), cluster_state.solo
+    if solo is not None and solo.running is not None:
+        under_way.append(solo.running)
     return {
         "required": cluster_state.options.fencing_enabled,
         "devices": devices,
         "watchdog_timeout_ms": watchdog_timeout_ms,
         "last_done_s": last,
         "device_faults": [*device_faults(cluster_state)],
-        "open": [fencing_of(case, cluster_state) for case in cluster_state.ledger.open_cases()],
+        "open": [fencing_of(case, cluster_state) for case in under_way],
         "failed": [
             {**fencing_of(case, cluster_state), "times": times}
-            for case, times in failed_of(
-                cluster_state.ledger.fencings.values(), cluster_state.ledger.boots.admitted
-            )
+            for case, times in unresolved_failures(cluster_state)
         ],
+        "solo": _solo_of(cluster_state),
+    }
+
+
+def unresolved_failures(cluster_state: ClusterState) -> list[tuple[Fencing, int]]:
+    """Return the last failure of each node that is still not fenced, and the number of failures."""
+    ledger, solo = cluster_state.ledger, cluster_state.solo
+    failures = failed_of(ledger.fencings.values(), ledger.boots.admitted)
+    if solo is None or solo.last_failure is None:
+        return failures
+    others = [failure for failure in failures if failure[0].target != solo.partner]
+    return [*others, (solo.last_failure, solo.failures)]
+
+
+def _solo_of(cluster_state: ClusterState) -> dict[str, Any] | None:
+    if (solo := cluster_state.solo) is None:
+        return None
+    return {
+        "partner": cluster_state.name_of(solo.partner),
+        "state": solo.state,
+        "next_attempt_s": solo.next_attempt_s,
+        "warning": SPLIT_BRAIN_WARNING if solo.state == "started-alone" else "",
     }
 
 

@@ -354,6 +354,7 @@ class Member:
             effects += self.bundle_nodes.follow(now, at_rest=self.controller.at_rest)
         if not (self.shutdown.leaving or self.cluster_state.diverged):
             effects += self.fences.look(now)
+            self.state_writer.set_solo(self.fences.pair.status(now))
             effects += self.succession.look(now)
         return effects
 

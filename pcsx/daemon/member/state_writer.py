@@ -11,6 +11,7 @@ from pcsx.daemon.state.left_running import read
 from pcsx.daemon.state.messages import NodeStatus
 from pcsx.daemon.state.node_states import PENDING, is_unprobed
 from pcsx.daemon.state.records import ActionOrder
+from pcsx.daemon.state.solo_status import SoloStatus
 from pcsx.ring import port
 from pcsx.ring.config import Address, RingConfig
 from pcsx.ring.transport.frames import Boot, ReachReason
@@ -85,6 +86,10 @@ class StateWriter:
     def set_missing_addresses(self, missing: dict[int, Address]) -> None:
         """Store which of this node's addresses its machine does not have, by link."""
         self.cluster_state.missing_addresses = missing
+
+    def set_solo(self, status: SoloStatus | None) -> None:
+        """Store what this node does about its lost partner, if it is the lone node of two."""
+        self.cluster_state.solo = status
 
     def set_awaits_leader(self, awaits: bool) -> None:
         """Store whether `no-quorum-policy` waits for a leader."""

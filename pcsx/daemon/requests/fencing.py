@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import heapq
 from collections import deque
 from typing import Any
 
@@ -10,6 +11,7 @@ from pcsx.daemon.effects import Effect
 from pcsx.daemon.events import ChildExited
 from pcsx.daemon.fencing.case_json import fencing_of
 from pcsx.daemon.fencing.pair_duel import Proven
+from pcsx.daemon.member.answers import unresolved_failures
 from pcsx.daemon.member.member import Member
 from pcsx.daemon.requests.context import RequestContext, reporting
 from pcsx.daemon.requests.reading import node_named
@@ -18,6 +20,7 @@ from pcsx.daemon.state.sbd_readers import SbdReaders
 from pcsx.errors import Failed, NoQuorum, Refused
 from pcsx.errors import Finding as Remark
 from pcsx.protocol import ConfirmFence, Fence, FenceHistory, ForgetFences, ProbeDevices
+from pcsx.ring.force_new import force_new_advice
 from pcsx.ring.port import Proposed
 from pcsx.values import Now
 
@@ -108,6 +111,10 @@ def _confirm_alone(context: RequestContext, request: ConfirmFence, now: Now) -> 
     """
     member = context.member
     target = member.ring.log.solo.target
+    solo, node = member.cluster_state.solo, member.cluster_state.id_of(request.node)
+    if solo is not None and (solo.partner, solo.state) == (node, "started-alone"):
+        text = f"this node started without {request.node}, which may have newer changes"
+        return context.fail(NoQuorum(f"{text}. {force_new_advice([request.node])}"))
     if target is None or target[0] != node_named(member.cluster_state.config, request.node).id:
         return []
     wall_s = int(now.wall.timestamp())
@@ -125,14 +132,19 @@ def _confirm_alone(context: RequestContext, request: ConfirmFence, now: Now) -> 
 def history(context: RequestContext, request: FenceHistory, _now: Now) -> dict[str, Any]:
     """Return the recorded fencings, the newest first."""
     cluster_state = context.member.cluster_state
-    cases = [
-        fencing_of(case, cluster_state)
-        for _, case in sorted(cluster_state.ledger.fencings.items(), reverse=True)
-    ]
+    recorded = [case for _, case in sorted(cluster_state.ledger.fencings.items(), reverse=True)]
+    unrecorded = context.member.fences.pair.unrecorded_cases()
+    merged = heapq.merge(recorded, unrecorded, key=lambda case: -case.began_s)
+    cases = [fencing_of(case, cluster_state) for case in merged]
     if request.node:
         cases = [case for case in cases if case["target"] == request.node]
     required = cluster_state.options.fencing_enabled
-    return {"history": cases, "required": required}
+    unfenced = [
+        cluster_state.name_of(case.target)
+        for case, _ in unresolved_failures(cluster_state)
+        if case.target not in cluster_state.members
+    ]
+    return {"history": cases, "required": required, "unfenced": unfenced}
 
 
 def forget(context: RequestContext, request: ForgetFences, now: Now) -> list[Effect]:
@@ -142,6 +154,7 @@ def forget(context: RequestContext, request: ForgetFences, now: Now) -> list[Eff
         target = node_named(member.cluster_state.config, request.node).id if request.node else 0
         known = member.ledger.fencings.values()
         count = sum(1 for case in known if case.verdict and target in (0, case.target))
+        count += member.fences.pair.solo.forget_failures(target)
 
         def then(proposed: Proposed, _: Now) -> list[Effect]:
             if not proposed.index:
@@ -151,6 +164,11 @@ def forget(context: RequestContext, request: ForgetFences, now: Now) -> list[Eff
         fact = FencesForgotten(target, context.user, int(now.wall.timestamp()))
         return list(member.proposals.decide(fact, now, then))
 
+    state = context.member.cluster_state
+    if state.quorum.quorate and not state.leading:  # the leader cannot delete what only we have
+        context.member.fences.pair.solo.forget_failures(
+            node_named(state.config, request.node).id if request.node else 0
+        )
     return context.on_leader(here, now, lookup="pcsx stonith history")
 
 

@@ -30,6 +30,7 @@ from pcsx.daemon.state.owed_notifications import OwedNotifications
 from pcsx.daemon.state.remote_registry import RemoteEntry
 from pcsx.daemon.state.removed_replicas import with_containers
 from pcsx.daemon.state.ring_nodes import like_ring
+from pcsx.daemon.state.solo_status import SoloStatus
 from pcsx.lean import dataclass
 from pcsx.ring.config import Address, RingConfig
 from pcsx.ring.port import PeerReach, Quorum, View
@@ -68,6 +69,8 @@ class ClusterState:
     """The member that got the order to fence, by case, in this view. Its status may be older."""
     partner: int = 0
     """The other voter, if the ring's newest configuration has exactly two voters of equal votes."""
+    solo: SoloStatus | None = None
+    """What this node does about its lost partner, if it is the lone node of two."""
     held_out: dict[int, str] = field(default_factory=dict)
     """Nodes that are heard but not yet in the view, with the reason."""
     former: dict[int, str] = field(default_factory=dict)

@@ -5,7 +5,8 @@ from __future__ import annotations
 import sys
 from typing import Any
 
-from pcsx.errors import Failed
+from pcsx.errors import Failed, NoQuorum
+from pcsx.shell import lone_node
 from pcsx.shell.core import args
 from pcsx.shell.core.asking import yes
 from pcsx.shell.core.called import is_called
@@ -182,6 +183,8 @@ def unblock(run: Run, words: list[str]) -> None:
     offline node still runs a resource, the resource may be started here too: check those nodes
     first. The command is recorded.
 
+    On the lone node of a two-node cluster, this is pcsx stonith confirm for the other node.
+
     \b
     Example:
         pcsx quorum unblock --force
@@ -198,8 +201,20 @@ def unblock(run: Run, words: list[str]) -> None:
         "If offline nodes still run resources, these may run twice and damage data.\n"
         "Are you sure that all offline nodes are powered off? [y/N] "
     )
+    solo = lone_node.solo_status(run)
+    if solo and lone_node.has_started_without(solo, solo["partner"]):
+        lone_node.warn_of_new_cluster(run, solo)
     if not run.force and not yes(question):
         raise Failed("nothing was changed")
+    if solo:
+        run.give({"unblocked": True} | lone_node.confirm_off(run, solo["partner"], solo))
+        return
+    info = _quorum_info(run)
+    if not info["blocked"] and info["votes"] < info["needed_votes"]:
+        raise NoQuorum(
+            f"unblocking adds no votes, and only {info['votes']} of the {info['needed_votes']} for "
+            "quorum are here. Start the missing nodes, or see pcsx quorum explain"
+        )
     answer = run.source.call(QuorumUnblock())
     run.give(answer)
     run.changed = bool(answer["unblocked"])

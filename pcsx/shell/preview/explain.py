@@ -17,11 +17,11 @@ import click
 
 from pcsx.cib.document import Cib
 from pcsx.errors import Failed, PcsxError, unknown
+from pcsx.pe.fencing_status import fencing_explanation, hold_of
 from pcsx.pe.model import Bundle, Clone, Primitive, Role, WorkingSet
 from pcsx.pe.read.working_set import working_set
 from pcsx.pe.remedies import Remedy, RemedyFinder, Tried, fate, tried
 from pcsx.pe.schedule import decide
-from pcsx.pe.state import fencing_words
 from pcsx.pe.takeover_nodes import NODES_MAX, TakeoverFinder
 from pcsx.pe.transition import Transition
 from pcsx.pe.whatif import with_wishes
@@ -75,6 +75,8 @@ class CibExplanation:
         if node is None:
             raise self._no_node(name)
         texts = self.explainer.fencing(node)
+        if node.unclean and self.fencing and (explanation := self._fencing_of(node.name)):
+            texts.append(explanation)
         self.data |= {"node": node.name, "texts": texts}
         return texts
 
@@ -170,9 +172,15 @@ class CibExplanation:
             node.name for primitive in primitives for node in primitive.active if node.unclean
         )
         return {
-            name: f"It waits until {name} is fenced. {fencing_words(self.fencing, name)}".rstrip()
+            name: f"It waits until {name} is fenced. {self._fencing_of(name)}".rstrip()
             for name in names
         }
+
+    def _fencing_of(self, name: str) -> str:
+        work = self.work
+        is_managing = any(part.managed for top in work.resources for part in top.walk())
+        hold = hold_of(is_maintenance=work.options.maintenance_mode, is_managing=is_managing)
+        return fencing_explanation(self.fencing, name, hold)
 
     def _deep_checks(self, primitives: list[Primitive]) -> list[str]:
         """Return how to delete deep checks without parameters, which agents may recommend."""

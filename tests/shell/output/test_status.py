@@ -7,7 +7,7 @@ from datetime import UTC, datetime
 
 import pytest
 
-from pcsx.pe.state import fencing_words
+from pcsx.pe.fencing_status import fencing_words
 from pcsx.shell.core.wanted import WantedState
 from pcsx.shell.shortfalls import Shortfalls
 from tests.shell.support import EMPTY, Shell

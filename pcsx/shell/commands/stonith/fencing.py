@@ -9,6 +9,7 @@ from datetime import datetime
 from typing import Any, Final
 
 from pcsx.errors import Failed, NoQuorum
+from pcsx.shell import lone_node
 from pcsx.shell.core.asking import yes
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
@@ -91,28 +92,27 @@ def confirm(run: Run, words: list[str]) -> None:
 
     First make sure that the node is off: if it still runs, data will be damaged.
 
+    On a node of a two-node cluster that started without its partner, this forces a new cluster, as
+    pcsx cluster force-new does. Verify first that no other machine runs this cluster.
+
     \b
     Example:
         pcsx stonith confirm n2 --force
     """
-    from pcsx.protocol import ConfirmFence
-
     run.live_only("it tells the cluster that a node is off")
-    if not run.force:
-        _ask(words[0])
-    run.give(run.source.call(ConfirmFence(words[0])))
-    run.changed = True
-    run.print(f"Node: {words[0]} confirmed fenced")
-
-
-def _ask(node: str) -> None:
-    if not sys.stdin.isatty():
+    node = words[0]
+    if not run.force and not sys.stdin.isatty():
         raise Failed(
             f"to confirm that '{node}' is off, --force is needed",
             "First make sure that it is off. If it still runs, data will be damaged.",
         )
-    if not yes(f"{OFF_WARNING.format(node=node)}\nAre you sure that it is off? [y/N] "):
+    solo = lone_node.solo_status(run)
+    if lone_node.has_started_without(solo, node):
+        lone_node.warn_of_new_cluster(run, solo)
+    question = f"{OFF_WARNING.format(node=node)}\nAre you sure that it is off? [y/N] "
+    if not run.force and not yes(question):
         raise Failed("Canceled")
+    run.give(lone_node.confirm_off(run, node, solo))
 
 
 def show(run: Run, words: list[str]) -> None:
@@ -122,17 +122,20 @@ def show(run: Run, words: list[str]) -> None:
     Example:
         pcsx stonith history n2
     """
+    from pcsx.pe.fencing_status import confirm_advice
     from pcsx.protocol import FenceHistory
 
     run.live_only("it asks the cluster")
-    found: list[dict[str, Any]] = run.source.call(FenceHistory(words[0] if words else ""))[
-        "history"
-    ]
+    answer = run.source.call(FenceHistory(words[0] if words else ""))
+    found: list[dict[str, Any]] = answer["history"]
     run.give(found)
     for entry in found:
         run.print(record_text(entry))
     if not found:
         run.print("No fencing is recorded.")
+    for node in answer.get("unfenced", ()):
+        if not words or node == words[0]:
+            run.print(f"{node} is not fenced yet. Repair the device, or {confirm_advice(node)}")
 
 
 def cleanup(run: Run, words: list[str]) -> None:

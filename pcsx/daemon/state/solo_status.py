@@ -1,0 +1,23 @@
+"""What the lone node of a two-node cluster does about its partner. No log can record that."""
+
+from __future__ import annotations
+
+from pcsx.daemon.state.ledger import Fencing
+from pcsx.lean import dataclass
+
+
+@dataclass(frozen=True, slots=True)
+class SoloStatus:
+    """The fencing of *partner* by this node, which has no quorum.
+
+    *state* is `fencing`, `waiting` for its turn, or the reason why this node does not fence:
+    `started-alone`, `partner-stopped` or `no-device`.
+    """
+
+    partner: int
+    state: str
+    next_attempt_s: int = 0
+    """When the wait ends, in seconds since the epoch."""
+    running: Fencing | None = None
+    last_failure: Fencing | None = None
+    failures: int = 0

@@ -1,0 +1,135 @@
+"""Status texts about absent nodes that may still run services: what is known, and what to do."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from datetime import datetime
+from typing import Any, Final
+
+Json = Mapping[str, Any]
+Problem = tuple[str, str, str]
+"""Severity, text, and next command."""
+
+RESTART_S: Final = 20
+"""For how long a stopped daemon is taken to be restarting, if nothing is known of its machine."""
+POWERED_RESTART_S: Final = 300
+"""The same for a machine that has power. It may have rebooted or hung nevertheless."""
+
+MAINTENANCE_HOLD: Final = "Maintenance mode holds up its fencing."
+UNMANAGED_HOLD: Final = "It is not fenced while all resources are unmanaged or in maintenance."
+
+
+def fencing_words(fencing: Json, name: str) -> str:
+    """Return the state of the fencing of the node *name* as text; empty if there is none.
+
+    *fencing* has the cluster's open fencings, and failed ones that were not solved since.
+    """
+    under_way = any(case["target"] == name for case in fencing.get("open", ()))
+    failed = _failure_of(fencing, name)
+    if failed is None:
+        return "Its fencing is under way." if under_way else ""
+    times = "once" if failed["times"] == 1 else f"{failed['times']} times"
+    reason = (failed["reason"] or "no reason is known").removesuffix(".")
+    again = " It is being retried." if under_way else ""
+    return f"Its fencing failed {times}: {reason}.{again}"
+
+
+def _failure_of(fencing: Json, name: str) -> Json | None:
+    return next((case for case in fencing.get("failed", ()) if case["target"] == name), None)
+
+
+def confirm_advice(name: str) -> str:
+    """Return the way out if the node *name* cannot be fenced, as the end of a sentence."""
+    return f"make sure that {name} is powered off and run `pcsx stonith confirm {name}`."
+
+
+def fencing_explanation(fencing: Json, name: str, hold: str = "") -> str:
+    """Return the state of the fencing of *name* with the way out; empty if nothing is known.
+
+    *hold* is the reason why the scheduler does not fence.
+    """
+    solo = fencing.get("solo") or {}
+    state = solo.get("state") if solo.get("partner") == name else None
+    words, confirm = fencing_words(fencing, name), confirm_advice(name)
+    if state == "started-alone":
+        return (
+            f"This node started without {name}, so it does not fence it. Start {name}. "
+            f"{solo['warning']}. Only if no other machine runs this cluster, {confirm} That forces "
+            "a new cluster with the configuration of this node."
+        )
+    if state == "partner-stopped":
+        return f"It was stopped cleanly, so it is not fenced. Start it, or {confirm}"
+    if state == "no-device":
+        return f"No fence device can fence it from this node. To take over, {confirm}"
+    if hold and state is None and not any(c["target"] == name for c in fencing.get("open", ())):
+        return f"{hold} End the maintenance, or {confirm}"
+    if _failure_of(fencing, name) is not None:
+        return f"{words} Repair the fence device, or {confirm}"
+    if state == "waiting":
+        moment = datetime.fromtimestamp(solo["next_attempt_s"]).astimezone()
+        return f"This node waits until {moment:%H:%M:%S}, so that the two do not fence each other."
+    return words
+
+
+def hold_of(*, is_maintenance: bool, is_managing: bool) -> str:
+    """Return why the scheduler fences no node, or "". *is_managing*: a resource is managed."""
+    return MAINTENANCE_HOLD if is_maintenance else "" if is_managing else UNMANAGED_HOLD
+
+
+def unclean_problem(node: Json, value: Json) -> Problem:
+    """Report that *node* must be fenced, and why it has not been."""
+    name, cluster = node["name"], value["cluster"]
+    is_managing = not value["resources"] or _has_managed(value["resources"])
+    hold = hold_of(is_maintenance=cluster["maintenance"], is_managing=is_managing)
+    explanation = fencing_explanation(cluster["fencing"], name, hold)
+    text = (
+        f"Node {name} is {node['state']}: it must be fenced before its resources start "
+        f"elsewhere. {explanation}"
+    )
+    is_held = explanation.startswith(MAINTENANCE_HOLD)
+    command = "pcsx maintenance off" if is_held else f"pcsx stonith history {name}"
+    return "critical", text.rstrip(), command
+
+
+def _has_managed(resources: Sequence[Json]) -> bool:
+    return any(top["managed"] or _has_managed(top.get("children", ())) for top in resources)
+
+
+def lone_node_problems(value: Json) -> Iterator[Problem]:
+    """Report the way out for a node of two that started alone, unless its partner's line has it."""
+    fencing = value["cluster"]["fencing"]
+    solo = fencing.get("solo") or {}
+    partner = solo.get("partner")
+    is_unclean = any(node["name"] == partner and node["unclean"] for node in value["nodes"])
+    if solo.get("state") == "started-alone" and not is_unclean:
+        yield "critical", fencing_explanation(fencing, solo["partner"]), "pcsx quorum explain"
+
+
+def left_running_problem(node: Json, value: Json) -> Problem:
+    """Report what is known of the services that the stopped daemon of *node* left running."""
+    name, power, cluster = node["name"], node.get("power"), value["cluster"]
+    lead = f"The daemon on {name} was stopped and left {', '.join(node['left_running'])} running"
+    confirm = f"pcsx stonith confirm {name}"
+    if power == "off":
+        text = f"{lead}, but its fence device reports that {name} is off, so nothing runs there."
+        if cluster["maintenance"]:
+            text += " Maintenance mode holds up their recovery."
+            return "critical", text, "pcsx maintenance off"
+        return (
+            "critical",
+            f"{text} {fencing_explanation(cluster['fencing'], name)}".rstrip(),
+            confirm,
+        )
+    absent_s = datetime.fromisoformat(value["at"]).timestamp() - node.get("since_s", 0)
+    is_restarting = absent_s < (POWERED_RESTART_S if power == "on" else RESTART_S)
+    evidence = (
+        f"Its fence device reports that {name} has power"
+        if power == "on"
+        else f"No fence device reports the power of {name}"
+    )
+    text = (
+        f"{lead}. {evidence}, and whether these services are up is unknown. Start the daemon, or "
+        "confirm that the machine is off."
+    )
+    text = f"{text} {fencing_words(cluster['fencing'], name)}".rstrip()
+    return "warning" if is_restarting else "critical", text, confirm

@@ -1,0 +1,47 @@
+"""Lets the lone node of a two-node cluster continue, once its partner is confirmed as off.
+
+A node that started without its partner cannot know what the partner has decided since. So for it
+the confirmation forces a new cluster, which the partner must rejoin.
+"""
+
+from __future__ import annotations
+
+from typing import Any, Final
+
+from pcsx.shell.core.run import Run
+
+STARTED_ALONE: Final = "started-alone"
+
+
+def solo_status(run: Run) -> dict[str, Any]:
+    """Return what this node does about its lost partner; empty unless it is a lone node of two."""
+    from pcsx.protocol import GetStatus
+
+    return dict(run.source.call(GetStatus())["cluster"].get("fencing", {}).get("solo") or {})
+
+
+def has_started_without(solo: dict[str, Any], node: str) -> bool:
+    """Return whether this node started alone, and *node* is its partner."""
+    return (solo.get("state"), solo.get("partner")) == (STARTED_ALONE, node)
+
+
+def warn_of_new_cluster(run: Run, solo: dict[str, Any]) -> None:
+    """Print the risks of continuing on a node that started alone."""
+    run.note(
+        f"This node started without {solo['partner']}, so continuing forces a new cluster "
+        f"(force-new). Configuration changes that only {solo['partner']} has will be lost. "
+        f"{solo['warning']}."
+    )
+
+
+def confirm_off(run: Run, node: str, solo: dict[str, Any]) -> dict[str, Any]:
+    """Record that *node* is powered off, print the result, and return the daemon's answer."""
+    from pcsx.protocol import ClusterForceNew, ConfirmFence
+
+    is_forced = has_started_without(solo, node)
+    answer = run.source.call(ClusterForceNew((node,)) if is_forced else ConfirmFence(node))
+    run.changed = True
+    run.print(f"Node: {node} confirmed fenced")
+    if is_forced:
+        run.print(f"When {node} is running again, run there: pcsx cluster rejoin")
+    return {"confirmed": node} | answer
