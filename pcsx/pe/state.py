@@ -14,7 +14,7 @@ from typing import Any, Final
 
 from pcsx.cib.checks import configured
 from pcsx.cib.document import Cib
-from pcsx.cib.edit.upkeep import is_drilling, last_drill, turns
+from pcsx.cib.edit.upkeep import failed_drill, is_drilling, last_drill, turns
 from pcsx.cib.tickets import plain_values
 from pcsx.pe.address_problems import address_problems
 from pcsx.pe.agent_health import add_health, health_problems
@@ -137,6 +137,7 @@ def status_object(cib: Cib, live: Json | None, wall: datetime) -> tuple[dict[str
         "reserve": reserve_of(facts),
         "drilling": is_drilling(cib),
         "last_drill": last_drill(cib),
+        "failed_drill": failed_drill(cib),
         "rolling": [turn._asdict() for turn in turns(cib)],
     }
     add_replica_health(leaves(value["resources"]), work)
@@ -181,6 +182,8 @@ def _cluster_object(work: WorkingSet, live: Json | None) -> dict[str, Any]:
                 "version",
                 "waits_for",
                 "alert_faults",
+                "alerts_waiting",
+                "unconfirmed",
                 "extra_copies",
                 "left_out",
                 "missing_addresses",

@@ -6,7 +6,7 @@ import pytest
 
 from pcsx.cib.edit import nodes, upkeep
 from pcsx.cib.patch import diff
-from pcsx.protocol import Commit
+from pcsx.protocol import Commit, GetStatus
 from tests.sim.test_story import Outside, answer, started, state
 
 
@@ -29,6 +29,8 @@ def test_service_leaves_the_failed_target_of_a_drill(monkeypatch, fault):
     commit_unconfirmed(
         cluster, home, lambda cib: upkeep.with_drill_scores(cib, "web", "Started", bans), "drill"
     )
+    if fault == "start":
+        assert len(answer(cluster, home, GetStatus())["cluster"]["unconfirmed"]) == 1
     cluster.until(lambda: cluster.active("web") != [f"n{home}"], 10_000, 1)
     if fault == "power":
         cluster.power_off(target)

@@ -16,6 +16,7 @@ from pcsx.daemon.controller.controller import Controller
 from pcsx.daemon.controller.scheduler_faults import scheduler_fault_of
 from pcsx.daemon.executor.local_node import TOOLS
 from pcsx.daemon.fencing.case_json import fencing_of
+from pcsx.daemon.member.unconfirmed_changes import pending_undos
 from pcsx.daemon.state.absent_power import reported_power
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.extra_copies import extra_copies_of
@@ -64,6 +65,8 @@ def cluster_of(
         "scheduler_fault": scheduler_fault_of(cluster_state),
         "extra_copies": extra_copies_of(cluster_state),
         "alert_faults": [*_alert_faults(cluster_state)],
+        "alerts_waiting": len(cluster_state.ledger.incidents.outbox),
+        "unconfirmed": pending_undos(cluster_state.ledger),
         "recovery": recovery_of(cluster_state, controller, devices),
         "fencing": fencing_summary(
             cluster_state, len(devices.devices), watchdog_timeout_ms=devices.watchdog_timeout_ms

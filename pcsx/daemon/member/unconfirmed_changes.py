@@ -12,9 +12,9 @@ from __future__ import annotations
 from collections.abc import Mapping
 from contextlib import suppress
 from functools import partial
-from typing import Final
+from typing import Any, Final
 
-from pcsx.cib.edit.upkeep import has_drill_bans, is_drilling
+from pcsx.cib.edit.upkeep import DRILL_PREFIX, has_drill_bans, is_drilling
 from pcsx.cib.replica import Change, ChangeCommitted, propose
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.ports.part import (
@@ -131,6 +131,19 @@ class TimedUndo(Part):
         if not answer.index and isinstance(fact, CibChange):
             self._cluster_state.ledger.replica.forget_pending(Change.from_bytes(fact.change))
         return []
+
+
+def pending_undos(ledger: Ledger) -> list[dict[str, Any]]:
+    """Return the changes that wait for a user's confirmation, the most urgent first.
+
+    The locations of a drill are left out, because nobody should be advised to keep them.
+    """
+    pending = []
+    for name, until_s in sorted(ledger.trials.items(), key=lambda trial: trial[::-1]):
+        with suppress(PcsxError):  # the history no longer has it, so it cannot be undone
+            if DRILL_PREFIX.encode() not in ledger.history.find(name).change.patch:
+                pending.append({"change": name, "undo_at_s": until_s})
+    return pending
 
 
 def _from_wall(until_s: int, now: Now) -> int:

@@ -1,0 +1,32 @@
+"""The problems of a status that raise an alert."""
+
+from __future__ import annotations
+
+from pcsx.cib.edit import nodes, upkeep
+from pcsx.pe.alarms import alarms_of
+from pcsx.pe.state import status_object
+from tests.pe.assign.test_network_checks import checked
+from tests.pe.small import NOON, cluster, primitive, started
+
+HEALTHY = cluster(primitive("web"), histories={"a": started("web")})
+
+
+def alarms(cib):
+    return list(alarms_of(status_object(cib, None, NOON)[0]))
+
+
+def test_standby_and_an_update_in_progress_raise_no_alarm():
+    drained = nodes.set_attributes(HEALTHY, "b", {"standby": "on"})
+    assert alarms(upkeep.with_turn(drained, upkeep.Turn("b", upkeep.RUNNING, "noon"))) == []
+
+
+def test_failed_update_and_failed_drill_raise_an_alarm():
+    cib = upkeep.with_turn(HEALTHY, upkeep.Turn("b", upkeep.FAILED, "noon", reason="no space"))
+    update, drill = alarms(upkeep.with_failed_drill(cib, "noon", "no answer"))
+    assert "no space" in update.text and "no answer" in drill.text
+
+
+def test_dead_link_stays_one_subject_while_it_spreads():
+    (standby,), (everywhere,) = (alarms(checked(f"{a} fails holds")) for a in ("holds", "fails"))
+    assert standby.subject == everywhere.subject and standby.identity != everywhere.identity
+    assert (standby.services, everywhere.services) == ((), ("vip",))
