@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import shutil
 from dataclasses import replace
 from pathlib import Path
@@ -60,8 +61,27 @@ def test_snapshots_can_be_put_back_after_a_start_without_them(place: Path):
     assert disk.begin_boot(place).entries == ENTRIES
 
 
-def test_snapshots_that_are_put_back_do_not_hide_a_lost_vote(place: Path):
-    delete(place, "snap", "hard")
+def test_node_whose_log_was_empty_is_an_amnesiac_too(place: Path):
+    disk.found(joined := place.with_name("joined"), Snapshot(9, 2, CURRENT, b"joined"))
+    disk.begin_boot(joined)
+    delete(joined, "snap")
+    assert disk.begin_boot(joined).damage is Damage.AMNESIAC
+
+
+def test_interrupted_repair_leaves_an_amnesiac(place: Path, monkeypatch: pytest.MonkeyPatch):
+    def fail(_files: object) -> None:
+        raise OSError(errno.EIO, "interrupted")
+
+    delete(place, "snap")
+    monkeypatch.setattr(disk._Files, "_begin_anew", fail)
+    with pytest.raises(AssertionError, match="interrupted"):
+        write(place, Persist(1, truncate_from=1, snapshot=Snapshot(2, 1, FOUNDED, b"fetched")))
+    assert disk.begin_boot(place).damage is Damage.AMNESIAC
+
+
+@pytest.mark.parametrize("lost", ["hard", "wal"])
+def test_snapshots_that_are_put_back_do_not_hide_other_losses(place: Path, lost: str):
+    delete(place, "snap", lost)
     disk.begin_boot(place)
     shutil.move(place.parent / "snap", place / "snap")
     assert disk.begin_boot(place).damage is Damage.AMNESIAC
