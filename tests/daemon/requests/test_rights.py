@@ -14,6 +14,7 @@ from pcsx.protocol import (
     Changes,
     Cleanup,
     Commit,
+    Confirm,
     Fence,
     GetCib,
     GroupSend,
@@ -79,7 +80,7 @@ def test_each_request_has_a_row_in_the_table() -> None:
 
 def test_an_open_request_changes_nothing_or_is_checked_place_by_place() -> None:
     changing = {kind for kind, (_, right) in TABLE.items() if right is OPEN and not kind.only_reads}
-    assert changing == {Commit, Tool}
+    assert changing == {Commit, Confirm, Tool}
 
 
 def test_a_user_and_their_groups_travel_as_one_word() -> None:
