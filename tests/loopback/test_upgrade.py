@@ -154,15 +154,18 @@ def test_rolling_upgrade_from_the_last_release_restarts_no_service(town: Release
     town.upgrade("n1")
     assert town.feature()["held_back"] == {"n2": f"speaks {level} at most"}
     town.upgrade("n2")
-    assert set(town.feature()["held_back"]) == {"n3", "the witness"}
-    until(lambda: town.json("n2", "quorum", "witness", "status")["witness"]["here"], town.logs)
-    town.upgrade_itself("n3")
-    until(lambda: set(town.feature()["held_back"]) == {"the witness"}, town.logs)
-    assert town.feature()["level"] == level
+    until(lambda: {town.feature(n)["level"] for n in ("n1", "n2")} == {FEATURES[1]}, town.logs)
 
+    def has_witness():
+        return town.json("n2", "quorum", "witness", "status")["witness"]["here"]
+
+    # The remote node and the witness of the last release follow the cluster to the new level.
+    until(has_witness, town.logs)
+    town.must("resource cleanup on-n3 --wait=60")
+    town.upgrade_itself("n3")
     town.stand.end()
     town.start_from(HERE, "witness")
-    until(lambda: {town.feature(n)["level"] for n in ("n1", "n2")} == {FEATURES[1]}, town.logs)
+    until(has_witness, town.logs)
     assert town.services() == services
 
 
