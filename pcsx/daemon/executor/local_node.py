@@ -150,6 +150,12 @@ class LocalNode:
         counted = self._count(record)
         self.set(counted)
         effects: list[LocalEffect] = [MulticastStatus(Ran(record, counted))]
+        if record.task == "demote" and record.status != PENDING:
+            # A demote that an order forces comes without a cancel. If the monitor's record stayed,
+            # the scheduler would not start that monitor again after the next promotion.
+            ended = self._ended_monitors(record.resource)
+            keys = [key for key in ended if not failed(ended[key])]
+            effects += self._drop_records(record.resource, keys)
         if not record.interval_ms or failed(record):  # the scheduler knows the state from now on
             effects += self._report_extra_copy(record.resource, "")
         if record.status != PENDING and not (record.interval_ms and _is_well(record)):
@@ -170,22 +176,27 @@ class LocalNode:
     def _reprobed(self, probe: OpRecord) -> list[LocalEffect]:
         """Correct the history by the *probe* of a resource that is managed again."""
         id, effects = probe.resource, list[LocalEffect]()
-        live = self.executor.recurring_keys(id)
-        slots = self.history.slots(id)
-        failure = f"{id}_last_failure_0"
-        gone = [key for key, old in slots.items() if key == old.key and old.interval_ms]
-        gone = [key for key in gone if key not in live]
+        gone = list(self._ended_monitors(id))
         saved = self._saved_failures.pop(id, None)
         if saved is not None and reprobes.is_conclusive(probe):
             # A stop by hand is no failure: it must not restart or ban the resource, or fence.
-            gone += [failure] if failure in slots else []
+            gone.append(f"{id}_last_failure_0")
             effects += self._change_attributes(tuple((dict(self._failures(id)) | saved).items()))
-        for key in gone:
-            self.history.drop(id, key)
-            effects.append(MulticastStatus(Acknowledged(0, 0, 0, resource=id, key=key)))
+        effects += self._drop_records(id, gone)
         if not reprobes.is_confirmed(self.history, probe):
             return effects + self._take(probe)
         return [*effects, *self._report_extra_copy(id, ""), _not_recorded(probe)]
+
+    def _ended_monitors(self, id: str) -> dict[str, OpRecord]:
+        """Return the records of the recurring operations of *id* that have ended, by key."""
+        live, slots = self.executor.recurring_keys(id), self.history.slots(id)
+        recurring = {key: old for key, old in slots.items() if old.interval_ms and key == old.key}
+        return {key: old for key, old in recurring.items() if key not in live}
+
+    def _drop_records(self, id: str, keys: list[str]) -> list[LocalEffect]:
+        for key in keys:
+            self.history.drop(id, key)
+        return [MulticastStatus(Acknowledged(0, 0, 0, resource=id, key=key)) for key in keys]
 
     def _searched(self, probe: OpRecord) -> list[LocalEffect]:
         """Report whether *probe* has found a copy of which the cluster does not know."""

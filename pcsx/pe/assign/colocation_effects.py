@@ -218,7 +218,9 @@ def _affect_by_clone(
         elif colocation.dependent_role == Role.PROMOTED:
             _prioritize_by_clone(dependent, clone, colocation)
         return
-    if _interleaves(colocation.dependent, clone.clone_node_max):
+    _forbid_lonely_promotion(dependent, clone.children, colocation)
+    # To stay apart, an instance must avoid all instances, and not only the one it would pair with.
+    if _interleaves(colocation.dependent, clone.clone_node_max) and colocation.score > NEVER:
         match = _compatible(work, dependent, clone.children, Role.UNKNOWN)
         if match is not None:
             affect(work, dependent, match, colocation)
@@ -289,6 +291,21 @@ def _prioritize_by_clone(dependent: Resource, clone: Clone, colocation: Colocati
     dependent.promotion_priority = add_scores(dependent.promotion_priority, change)
 
 
+def _forbid_lonely_promotion(
+    dependent: Resource, instances: Iterable[Resource], colocation: Colocation
+) -> None:
+    """Keep *dependent* unpromoted if its promoted role needs one of *instances*, and has none.
+
+    Limiting its nodes is not enough: they are restored if no node is left, so that it runs at all.
+    """
+    where, attribute = dependent.assigned, colocation.attribute
+    if where is None or colocation.dependent_role != Role.PROMOTED or colocation.score < INFINITY:
+        return
+    values = {attribute_of(rsc, node, attribute) for rsc in instances for node in nodes_of(rsc)}
+    if attribute_of(dependent, where, attribute) not in values:
+        role_resource(dependent).promotion_priority = NEVER
+
+
 def _interleaves(dependent: Resource, per_node_max: int) -> bool:
     match dependent:
         case Clone():
@@ -354,7 +371,8 @@ def _affect_by_bundle(
     if not bundle.is_assigned:
         return
     containers = [replica.container for replica in bundle.replicas]
-    if isinstance(colocation.dependent, Clone | Bundle):
+    _forbid_lonely_promotion(dependent, containers, colocation)
+    if isinstance(colocation.dependent, Clone | Bundle) and colocation.score > NEVER:
         match = _compatible(work, dependent, containers, Role.UNKNOWN)
         if match is not None:
             affect(work, dependent, match, colocation)

@@ -242,7 +242,22 @@ class Propagation:
             self.summary.changes += 1
         if changed & _THEN and then.rsc is not None and then.rsc.parent is not None:
             self.settle(then)
+        if changed & _THEN and _loses_prerequisite(first, then, effect):
+            self._require(then, "demote", because=first)
+        if changed & _THEN and _restarts_promoted(then):
+            self._require(then, "promote", because=first)
         return changed
+
+    def _require(self, beside: Action, task: str, *, because: Action) -> None:
+        """Require *task* of the instance of the action *beside*, and the monitors that it ends."""
+        assert beside.rsc is not None
+        for action in beside.rsc.actions:
+            is_monitor = action.interval_ms and action.node is beside.node
+            if (action.task == task or is_monitor) and action.flags & OPTIONAL:
+                _take(action, OPTIONAL, because)
+                self.summary.changes += 1
+                self.settle(action)
+                self._settle_dependents(action)
 
     # --- Colocations ------------------------------------------------------------------------------
 
@@ -316,6 +331,40 @@ def _awaited(first: Action, then: Action) -> Action:
         key = f"{rsc.id}_{task}_0"
     found = rsc.actions_by_key.get(key)
     return found[0] if found else first
+
+
+def _loses_prerequisite(first: Action, then: Action, effect: int) -> bool:
+    """Return whether an instance is promoted now, and what its promotion needs stops or restarts.
+
+    Pacemaker leaves it promoted, although the order asks for a demote before that stop.
+    """
+    rsc, needed = then.rsc, first.rsc
+    if then.task != "promote" or rsc is None or needed is None or rsc.topmost is needed.topmost:
+        return False
+    if rsc.kind != ResourceKind.PRIMITIVE or rsc.role != Role.PROMOTED or not rsc.managed:
+        return False
+    # A further instance of a clone starts without interrupting the others.
+    is_single = needed.topmost.kind in (ResourceKind.PRIMITIVE, ResourceKind.GROUP)
+    return effect == BLOCK or (effect == FWD and is_single and state_of(needed) > Role.STOPPED)
+
+
+def _restarts_promoted(action: Action) -> bool:
+    """Return whether *action* restarts a promoted instance whose promotion others depend on.
+
+    If its promote stayed optional, they would start while it is still unpromoted.
+    """
+    rsc = action.rsc
+    if action.task != "start" or action.flags & OPTIONAL or rsc is None:
+        return False
+    if rsc.kind != ResourceKind.PRIMITIVE or not rsc.role == rsc.next_role == Role.PROMOTED:
+        return False
+    top = rsc.topmost
+    return any(
+        link.kind & BLOCK and link.then.rsc is not None and link.then.rsc.topmost is not top
+        for own in top.actions
+        if own.task in ("promote", "promoted", "notified")
+        for link in own.after
+    )
 
 
 def is_stuck_stop(action: Action) -> bool:

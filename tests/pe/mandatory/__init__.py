@@ -1,0 +1,1 @@
+"""Random configurations, and a checker of mandatory constraints that shares no scheduler code."""
