@@ -10,7 +10,7 @@ from lxml import etree
 
 from pcsx.cib.attributes import property_of
 from pcsx.protocol import Cleanup
-from tests.sim import fence_races, half_alive, roles, trouble
+from tests.sim import fence_races, half_alive, hand_moves, roles, trouble
 from tests.sim.administrators import Administrators
 from tests.sim.cluster import NEW, Call, Cluster
 from tests.sim.faults import Faults
@@ -168,6 +168,9 @@ class Chaos:
         self.upgrades &= not fence_races.is_race(seed)
         if self.upgrades:
             self.cluster.upgrading = Random(f"upgrade {seed}")
+        can_move = len(self.cluster.machines) > 1 and not (self.unfenced or self.upgrades)
+        if can_move and hand_moves.is_drawn(seed):
+            self.menu = tuple(hand_moves.MENU)
         faults = self.cluster.faults
         fails = faults.agent_fails or faults.agent_hangs or "starve" in self.menu
         self._fencing_hangs = bool(faults.fence_hangs)
@@ -312,7 +315,8 @@ class Chaos:
 
     def _trouble(self) -> None:
         name = self.chance.choice(self.menu)
-        (trouble.MENU | fence_races.MENU | half_alive.MENU | roles.MENU)[name](self.cluster_state)
+        menus = trouble.MENU | fence_races.MENU | half_alive.MENU | hand_moves.MENU | roles.MENU
+        menus[name](self.cluster_state)
 
     def _administrate(self, number: int) -> None:
         """Have administrators do some things in this round, now and then two at once."""

@@ -9,6 +9,7 @@ import time
 from collections import Counter
 from collections.abc import Callable
 
+from tests.storm import hand_moves
 from tests.storm.lab import NOT_ANSWERED, Lab, Node, now
 
 Finish = Callable[[], bool]
@@ -26,7 +27,7 @@ class Administrator:
         self._tasks: dict[Callable[[Node], Finish | None], int] = {
             self.move: 6, self.standby: 3, self.maintenance: 2, self.unmanage: 1, self.stop: 2,
             self.remove: 1, self.rotate: 1, self.undo: 2, self.recreate: 1, self.cleanup: 2,
-            self.attribute: 1,
+            self.attribute: 1, self.move_by_hand: 3,
         }  # fmt: skip
 
     def work(self, chance: random.Random, seconds: float) -> None:
@@ -90,6 +91,18 @@ class Administrator:
         what = self._chance.choice(("plain", "vm", "grp"))
         self._type(f"resource unmanage {what}")
         return lambda: self._undone('name="is-managed" value="false"', f"resource manage {what}")
+
+    def move_by_hand(self, node: Node) -> Finish | None:
+        if self.open.keys() & {"maintenance", "unmanage", "stop", "remove"}:
+            return None  # they would end this maintenance, or take the node out of the cluster
+        begin, pattern, end = self._chance.choice(hand_moves.WAYS)
+        if self._type(begin)[0] == 0 and self._type("status wait 10")[0] == 0:
+            hand_moves.move_by_hand(self._lab, node)
+        # No other task begins before the maintenance has ended: it might stop the node's daemon.
+        until = now() + 60
+        while not self._undone(pattern, end) and now() < until:
+            time.sleep(1)
+        return lambda: self._undone(pattern, end)
 
     def _undone(self, pattern: str, command: str) -> bool:
         """Type *command* if the newest configuration has *pattern*; return whether it is gone."""
