@@ -9,7 +9,7 @@ from pcsx.protocol import Cleanup, GetState, SearchCopies
 from tests.sim.remotes.test_remotes import served
 from tests.sim.roles import RoleCluster
 from tests.sim.test_left_running import set_meta
-from tests.sim.test_reprobes import Site, leave_alone
+from tests.sim.test_reprobes import Site, leave_alone, slow
 from tests.sim.trouble import set_standby
 
 
@@ -70,7 +70,7 @@ def test_second_primary_is_found(monkeypatch):
     assert f"store is promoted on {replica.name} beside the primary" in problem["text"]
 
 
-@pytest.mark.parametrize("code", [1, 6])
+@pytest.mark.parametrize("code", [1, slow(6)])
 def test_probe_that_cannot_work_is_no_alarm_and_no_failure(monkeypatch, code):
     site = Site(monkeypatch)
     site.exits |= {("monitor", "db", m.name): code for m in site.cluster.members()}
@@ -78,6 +78,7 @@ def test_probe_that_cannot_work_is_no_alarm_and_no_failure(monkeypatch, code):
     assert site.changes == [] and not site.has_failures()
 
 
+@pytest.mark.slow
 def test_moving_service_is_no_alarm(monkeypatch):
     site = Site(monkeypatch)
     site.cluster.faults.agent_ms = (700, 700)
@@ -101,6 +102,7 @@ def test_cluster_with_an_older_node_is_not_searched(monkeypatch):
     assert site.changes == []
 
 
+@pytest.mark.slow
 def test_remote_node_is_searched_and_probed_after_maintenance():
     cluster = served()
     cluster.judge.exclusive = set()

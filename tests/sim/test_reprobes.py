@@ -20,6 +20,10 @@ STICKY = """<meta_attributes id="defaults">
 <nvpair id="sticky" name="resource-stickiness" value="100"/></meta_attributes>"""
 
 
+def slow(value):
+    return pytest.param(value, marks=pytest.mark.slow)
+
+
 class Site:
     """A cluster whose resources stay where they are, with a log of the agents' calls."""
 
@@ -111,7 +115,7 @@ def leave_alone(scope: str, node: int, *, on: bool):
     return change
 
 
-@pytest.mark.parametrize("scope", ["cluster", "node", "group", "members", "defaults"])
+@pytest.mark.parametrize("scope", ["cluster", "node", "members", *map(slow, ("group", "defaults"))])
 def test_service_moved_by_hand_is_found_without_restart_or_failure(monkeypatch, scope):
     site = Site(monkeypatch)
     node = site.host("vip").id
@@ -149,6 +153,7 @@ def test_expired_rule_ends_maintenance_with_probes(monkeypatch):
     assert site.changes == [] and not site.has_failures()
 
 
+@pytest.mark.slow
 def test_transient_maintenance_of_a_node_ends_with_probes(monkeypatch):
     site = Site(monkeypatch)
     machine = site.host("vip")
@@ -166,9 +171,7 @@ def test_transient_maintenance_of_a_node_ends_with_probes(monkeypatch):
     assert site.changes == [] and not site.has_failures()
 
 
-@pytest.mark.parametrize(
-    "after_ms", [0, *(pytest.param(ms, marks=pytest.mark.slow) for ms in (15, 30, 45, 60, 90))]
-)
+@pytest.mark.parametrize("after_ms", [0, *map(slow, (15, 30, 45, 60, 90))])
 def test_new_dc_completes_the_probes(monkeypatch, after_ms):
     site = Site(monkeypatch)
     dc = site.dc
@@ -204,7 +207,7 @@ def test_role_changed_by_hand_never_gives_two_primaries(monkeypatch):
     assert site.changes == [] and not site.has_failures()
 
 
-@pytest.mark.parametrize("code", [5, 6])
+@pytest.mark.parametrize("code", [slow(5), 6])
 def test_passive_node_without_the_files_changes_nothing(monkeypatch, code):
     site = Site(monkeypatch)
     passive = next(m.name for m in site.cluster.members() if m is not site.host("db"))
@@ -225,3 +228,14 @@ def test_service_stopped_by_hand_on_a_node_in_maintenance_stays_stopped(monkeypa
     assert site.changes == []
     site.edit(leave_alone("node", machine.id, on=False))
     assert len(site.cluster.active("db")) == 1
+
+
+def test_demote_forced_by_an_order_does_not_lose_the_monitor(monkeypatch):
+    site = Site(monkeypatch, RoleCluster)
+    order = {"id": "db-store", "first": "db", "then": "stores", "then-action": "promote"}
+    site.edit(lambda tree: etree.SubElement(tree.find(".//constraints"), "rsc_order", order))
+    site.edit(lambda tree: set_meta(tree, "primitive", "db", "target-role", "Stopped"))
+    assert site.cluster.promoted() == [] and site.cluster.active("app") == []
+    site.edit(lambda tree: set_meta(tree, "primitive", "db", "target-role", "Started"))
+    (primary,) = site.cluster.promoted()
+    assert primary.node.member.local.executor.recurring_keys("store") == {"store_monitor_7000"}

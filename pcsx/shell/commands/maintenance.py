@@ -36,7 +36,7 @@ command = CommandGroup(
 def turn_on(run: Run, words: list[str]) -> None:
     """Begin maintenance of the cluster, or of one node or resource.
 
-    With --for TIME it ends by itself after that time, unless you run pcsx config keep.
+    With --for TIME it ends automatically after that time, unless you run pcsx config keep.
 
     \b
     Example: a node, for half an hour
@@ -55,6 +55,7 @@ def turn_on(run: Run, words: list[str]) -> None:
 def turn_off(run: Run, words: list[str]) -> None:
     """End maintenance of the cluster, or of one node or resource.
 
+    The resources are probed on all nodes first, so a service that you have moved by hand is found.
     What is still in maintenance is shown: a node can have a setting of its own.
 
     \b
