@@ -830,6 +830,7 @@ class Executor:
             changed_s=changed_s,
             exec_ms=took_ms,
             queue_ms=max(0, operation.began_ms - operation.queued_ms),
+            is_promoted=self._roles.is_promoted(operation.runs.resource),
         )
 
     @property

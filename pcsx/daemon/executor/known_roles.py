@@ -1,4 +1,4 @@
-"""The instances on this node that are certainly not promoted.
+"""The instances on this node that are certainly promoted, or certainly not.
 
 A history cannot tell: the record of a failed stop replaces the one that showed the role.
 """
@@ -17,6 +17,7 @@ _UNPROMOTED: Final = frozenset(
     (("monitor", OK), ("monitor", NOT_RUNNING), ("start", OK), ("demote", OK), ("stop", OK))
 )
 """The tasks and results after which an instance is not promoted."""
+_PROMOTED: Final = frozenset((("promote", OK), ("monitor", RUNNING_PROMOTED)))
 
 
 class KnownRoles:
@@ -24,10 +25,19 @@ class KnownRoles:
 
     def __init__(self) -> None:
         self._unpromoted: set[str] = set()
+        self._promoted: set[str] = set()
+
+    def is_promoted(self, resource: str) -> bool:
+        """Return whether the last operation that shows the role of *resource* left it promoted."""
+        return resource in self._promoted
 
     def take(self, order: ActionOrder, outcome: Outcome) -> Outcome:
         """Return *outcome*. The reason of a failed stop says if the instance may be promoted."""
         name, task, code = order.resource, order.task, plain(outcome.rc)
+        if outcome.status == OperationStatus.DONE and (task, code) in _PROMOTED:
+            self._promoted.add(name)
+        elif task in ("start", "stop", "promote", "demote", "monitor"):
+            self._promoted.discard(name)
         if task == "promote" or code in (RUNNING_PROMOTED, FAILED_PROMOTED):
             self._unpromoted.discard(name)
         elif outcome.status == OperationStatus.DONE and (task, code) in _UNPROMOTED:

@@ -10,7 +10,7 @@ from pcsx.agents.outcome import OK, RUNNING_PROMOTED
 from pcsx.cib import Cib
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.node_states import PENDING, failed
-from pcsx.daemon.state.records import OpRecord
+from pcsx.daemon.state.records import RELOADED, OpRecord
 from pcsx.daemon.state.story import StoryEvent
 from pcsx.plain_text import one_line
 from pcsx.redact import redacted
@@ -69,6 +69,8 @@ class OperationEvents:
         was_failing = where in self._failing
         if record.task != "notify":
             self._failing.discard(where)
+        if record.reason == RELOADED:  # the history would show a start or a promotion
+            return "", ""
         if record.task == "monitor":
             if record.interval_ms:
                 return ("resource", "recovered") if was_failing else ("", "")

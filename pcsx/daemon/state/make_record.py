@@ -10,7 +10,7 @@ from collections.abc import Mapping
 
 from pcsx.agents import AgentDescription, OperationStatus, Outcome
 from pcsx.agents.outcome import NOT_RUNNING, OK
-from pcsx.daemon.state.records import ActionOrder, OpRecord
+from pcsx.daemon.state.records import RELOADED, ActionOrder, OpRecord
 from pcsx.pe.digests import compared_parameters, digest_of, restart_digest_of
 from pcsx.pe.transition import MOVES
 
@@ -24,18 +24,21 @@ def record_of(
     changed_s: int,
     exec_ms: int,
     queue_ms: int,
+    is_promoted: bool = False,
 ) -> OpRecord:
     """Return the record of *order* with the result *outcome*.
 
     If the agent's *metadata* is unknown, the record has no digests for reloads and private
     parameters. Then every change causes a restart, which is safe.
     """
-    task, key = order.task, order.key
+    task, key, reason = order.task, order.key, outcome.reason
     if task in ("reload-agent", "reload"):
-        # A successful reload counts as a new start, a failed one as a failed monitor.
-        task = (
-            "start" if outcome.rc == OK or outcome.status == OperationStatus.PENDING else "monitor"
-        )
+        # A successful reload counts as a new start, a failed one as a failed monitor. As a start,
+        # it would hide a promotion: the DC would promote again, or stop without a demotion.
+        if outcome.rc == OK or outcome.status == OperationStatus.PENDING:
+            task, reason = "promote" if is_promoted else "start", reason or RELOADED
+        else:
+            task = "monitor"
         key = f"{order.resource}_{task}_0"
     meta = dict(order.meta)
     moves = order.task in MOVES
@@ -55,7 +58,7 @@ def record_of(
         call=call,
         rc=outcome.rc,
         status=int(outcome.status),
-        reason=outcome.reason,
+        reason=reason,
         term=order.term,
         transition=order.transition,
         action=order.action,

@@ -7,6 +7,8 @@ from typing import Final
 from pcsx.lean import dataclass
 from pcsx.pe.transition import MOVES
 
+RELOADED: Final = "reloaded"
+"""The reason in the record of a reload, whose task is `start` or `promote`."""
 STARTS: Final = MOVES | {"start", "promote"}
 """Tasks that make a resource run. They begin only while this node sees the leader's lease."""
 

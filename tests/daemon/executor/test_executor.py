@@ -398,6 +398,23 @@ def test_a_reload_counts_as_a_start_or_as_a_failed_monitor(code: int, task: str)
     assert [(record.task, record.key) for record in rig.records()] == [(task, f"r_{task}_0")]
 
 
+@pytest.mark.parametrize(
+    ("before", "task"),
+    [
+        ([("promote", 0)], "promote"),
+        ([("monitor", 8)], "promote"),
+        ([("promote", 1)], "start"),
+        ([("promote", 0), ("demote", 0)], "start"),
+    ],
+)
+def test_reload_keeps_the_role_in_the_history(before: list[tuple[str, int]], task: str):
+    rig = Rig()
+    for earlier, code in [*before, ("reload-agent", 0)]:
+        rig.obey(earlier)
+        rig.end(rig.spawned()[-1], code)
+    assert [record.task for record in rig.records()] == [task]
+
+
 def test_a_migration_tells_from_where_to_where():
     rig = Rig()
     rig.obey("migrate_to", meta=(("migrate_source", "a"), ("migrate_target", "b")))
