@@ -2,7 +2,8 @@
 """The rig's Debian machines without kernels of their own: systemd in namespaces, at full speed.
 
 The verbs are those of `machines.py`, with `up N --image DIR`. For tests of what administrators do;
-a kernel that panics, a shared disk or a watchdog need the real machines.
+a kernel that panics, a shared disk or a watchdog need the real machines. All machines see the same
+directory at `/shared`.
 """
 
 from __future__ import annotations
@@ -40,6 +41,7 @@ ln -s /proc/self/fd dev/fd
 mount -t tmpfs -o mode=1777 tmpfs dev/shm
 mount -t tmpfs -o mode=755,nosuid,nodev,noexec tmpfs run
 mount --bind "$home" host
+mkdir -p "$home/../.shared" shared && mount --bind "$home/../.shared" shared
 # The settings of the kernel that all machines share cannot be changed from here.
 mount --bind proc/sys proc/sys
 mount -o remount,bind,ro proc/sys

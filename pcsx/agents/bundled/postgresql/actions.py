@@ -43,7 +43,7 @@ class Agent:
         self.rebuild = Rebuild(self.server, peers)
         self.replica = ReplicaRole(self.server, self.cluster, peers, self.rebuild)
         self.primary = PrimaryRole(self.server, self.cluster, peers, self.replica)
-        self.inspection = Inspection(self.server, self.cluster, peers)
+        self.inspection = Inspection(self.server, self.cluster)
         self.restart = InPlaceRestart(self.server)
 
     def _is_primary(self) -> bool:

@@ -13,7 +13,6 @@ from .cluster import Cluster
 from .config_files import read_exactly
 from .configuration import CLUSTER
 from .parameters import ActionFailed, read, remove, write
-from .peers import PeerServers
 from .restart import InPlaceRestart
 from .server import FALLBACK, LocalServer
 from .server_report import (
@@ -56,9 +55,9 @@ def _listed(names: list[str]) -> str:
 class Inspection:
     """Inspects this node's running server, and publishes its `ServerReport`."""
 
-    def __init__(self, server: LocalServer, cluster: Cluster, peers: PeerServers) -> None:
+    def __init__(self, server: LocalServer, cluster: Cluster) -> None:
         self._server, self._cluster, self._configuration = server, cluster, server.configuration
-        self._slots, self._restart = UserSlots(server, peers), InPlaceRestart(server)
+        self._slots, self._restart = UserSlots(server, cluster), InPlaceRestart(server)
         self._attribute = attribute_of(server.parameters.resource)
         self._result_file = f"{server.own}/inspection.json"
 
@@ -78,8 +77,8 @@ class Inspection:
                     self._cluster.publish(self._attribute, published := report.encode())
                 warnings = self._warnings_of(report)
                 write(self._result_file, json.dumps([self._subject(), published, warnings]))
-            elif not self._server.is_replica() and self._slots.holds_back_consumers():
-                self._slots.maintain_primary()
+            else:
+                self._slots.refresh_standby_slots()
         return warnings
 
     def forget(self) -> None:
@@ -112,7 +111,7 @@ class Inspection:
         elif pending or not server.previous_values.is_current():
             if error := configuration.startup_error(configuration.accepted_lines()):
                 errors.append(f"cannot use its new parameters after a restart ({error})")
-            elif not set(pending) - set(STANDBY_LIMITS):
+            elif not pending:
                 server.previous_values.remember(running)
         shared = parse_file(configuration.accepted(CLUSTER))
         own_rules = hba.without_block(read_exactly(configuration.hba_path(values)))
@@ -143,14 +142,9 @@ class Inspection:
         if report.pending and not report.errors:
             names = _listed(report.pending)
             warnings.append(f"pending restart for {names} (run `pcsx postgresql restart`)")
-        if server.is_replica():
-            record = self._cluster.record()
-            with contextlib.suppress(ActionFailed):  # the health line reports an absent primary
-                if record is not None and record.primary != server.parameters.node:
-                    warnings += self._slots.maintain_replica(record.primary)
-            return warnings
-        others = decode_reports(self._cluster.published(self._attribute))
-        for node, other in sorted(others.items()):
-            if names := _listed(differences(report, other)):
-                warnings.append(f"the files on {node} differ in {names}")
-        return warnings + self._slots.maintain_primary()
+        if not server.is_replica():
+            others = decode_reports(self._cluster.published(self._attribute))
+            for node, other in sorted(others.items()):
+                if names := _listed(differences(report, other)):
+                    warnings.append(f"the files on {node} differ in {names}")
+        return warnings + self._slots.maintain()

@@ -44,10 +44,15 @@ def attribute_of(resource: str) -> str:
     return f"{resource}-settings"
 
 
+def attribute_values(output: str) -> dict[str, str]:
+    """Return the values by node, from the output of `attrd_updater --query --all`."""
+    return dict(re.findall(r'^name="[^"]*" host="([^"]*)" value="(.*)"$', output, re.M))
+
+
 def decode_reports(output: str) -> dict[str, ServerReport]:
     """Return the reports by node, from the output of `attrd_updater --query --all`."""
     reports = {}
-    for node, value in re.findall(r'^name="[^"]*" host="([^"]*)" value="(.*)"$', output, re.M):
+    for node, value in attribute_values(output).items():
         try:
             fields = json.loads(value)
             reports[node] = ServerReport(

@@ -6,12 +6,16 @@ slots, so on every version each replica creates and advances a copy of those.
 
 from __future__ import annotations
 
+import json
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 
+from .cluster import Cluster
 from .config_files import read_exactly, replace_durably
-from .peers import PeerServers
+from .parameters import ActionFailed
+from .rules import slot_of
 from .server import LocalServer, literal
+from .server_report import attribute_values
 from .settings import format_file
 
 _IS_UNUSABLE: Final = (
@@ -105,40 +109,66 @@ def _logical_slots(names: list[str]) -> str:
 
 
 class UserSlots:
-    """Maintains the slots of this node's server. Both methods return warnings for status."""
+    """Maintains the slots of this node's server.
 
-    def __init__(self, server: LocalServer, peers: PeerServers) -> None:
-        self._server, self._peers = server, peers
+    The primary publishes its slots in a private attribute. Asking its server instead would hold up
+    a replica's monitor, and with it a promotion, just when the primary is lost.
+    """
+
+    def __init__(self, server: LocalServer, cluster: Cluster) -> None:
+        self._server, self._cluster = server, cluster
+        self._attribute = f"{server.parameters.resource}-slots"
         self._mirrored_file = f"{server.own}/mirrored-slots"
 
-    def maintain_primary(self) -> list[str]:
+    def maintain(self) -> list[str]:
+        """Publish the primary's slots, or follow them on a replica; return warnings for status."""
+        server, me = self._server, self._server.parameters.node
+        published = attribute_values(self._cluster.published(self._attribute))
+        rows = server.sql(_SLOTS)
+        user_rows = sorted(row for row in rows if not _is_own(row[0]))
+        local = _slots_of(user_rows)
+        value = "" if server.is_replica() else json.dumps(user_rows, separators=(",", ":"))
+        if value != published.pop(me, ""):
+            self._cluster.publish(self._attribute, value)
+        if not server.is_replica():
+            replace_durably(self._mirrored_file, " ".join(local))
+            self._set_standby_slots(_slots_of(rows))
+            return primary_warnings(local, server.parameters.version)
+        has_work = local or any(listing != "[]" for listing in published.values())
+        record = self._cluster.record() if has_work else None
+        if record is None or record.primary not in published:
+            return []
+        try:
+            source = _slots_of(json.loads(published[record.primary]))
+        except (ValueError, TypeError):
+            return []
+        return self._follow(source, local)
+
+    def refresh_standby_slots(self) -> None:
+        """Let a primary's logical consumers go on soon after a replica has left."""
+        if not self._server.is_replica() and read_exactly(self._server.configuration.slots_file):
+            self._set_standby_slots(_slots_of(self._server.sql(_SLOTS)))
+
+    def _set_standby_slots(self, slots: Slots) -> None:
         """Keep logical consumers from getting ahead of the replicas that could be promoted."""
-        server, slots = self._server, _slots_of(self._server.sql(_SLOTS))
-        replace_durably(self._mirrored_file, " ".join(sorted(_of_users(slots))))
         # Consumers wait for every slot in this list, so it must not name an absent replica.
-        standbys = sorted(n for n, slot in slots.items() if _is_own(n) and slot.is_active)
-        is_needed = any(slot.is_failover for slot in slots.values())
-        text = format_file({"synchronized_standby_slots": ",".join(standbys)} if is_needed else {})
-        if text != read_exactly(server.configuration.slots_file):
-            replace_durably(server.configuration.slots_file, text)
-            server.refresh_configuration()
-        return primary_warnings(slots, server.parameters.version)
+        text = ""
+        if any(slot.is_failover for slot in slots.values()):
+            of_nodes = slots.keys() & map(slot_of, self._cluster.addresses)
+            standbys = sorted(name for name in of_nodes if slots[name].is_active)
+            text = format_file({"synchronized_standby_slots": ",".join(standbys)})
+        if text != read_exactly(self._server.configuration.slots_file):
+            replace_durably(self._server.configuration.slots_file, text)
+            self._server.refresh_configuration()
 
-    def holds_back_consumers(self) -> bool:
-        """Return whether the primary has failover slots, whose consumers wait for replicas."""
-        return bool(read_exactly(self._server.configuration.slots_file))
-
-    def maintain_replica(self, primary: str) -> list[str]:
-        """Follow the slots of *primary*. Raise `ActionFailed` if it does not answer."""
-        server = self._server
-        (in_recovery,), *rows = self._peers.ask(primary, "SELECT pg_is_in_recovery()", _SLOTS)
-        if in_recovery != "f":
-            return []  # a standby's list says nothing about the slots that should exist
-        source, local = _of_users(_slots_of(rows)), _of_users(_slots_of(server.sql(_SLOTS)))
+    def _follow(self, source: Slots, local: Slots) -> list[str]:
         mirrored = set(read_exactly(self._mirrored_file).split()) & set(local)
         replace_durably(self._mirrored_file, " ".join(sorted({*mirrored, *source})))
         if statements := replica_statements(source, local, mirrored):
-            server.sql(";\n".join(statements))
+            try:
+                self._server.sql(";\n".join(statements))
+            except ActionFailed as error:
+                return [f"cannot copy the primary's replication slots ({error})"]
         return replica_warnings(source, local, mirrored)
 
 
@@ -153,7 +183,3 @@ def _slots_of(rows: list[list[str]]) -> dict[str, ReplicationSlot]:
 
 def _is_own(name: str) -> bool:
     return name.startswith(_OWN_PREFIX)
-
-
-def _of_users(slots: Slots) -> dict[str, ReplicationSlot]:
-    return {name: slot for name, slot in slots.items() if not _is_own(name)}
