@@ -394,8 +394,9 @@ def _try_addresses(run: Run, addresses: tuple[tuple[str, str], ...], link: int =
                 )
         except Refused as error:
             run.judge(error.findings)
-        except (Failed, NoQuorum):
-            run.note(f"{name} cannot check {address}, because it runs an older pcsx")
+        except (Failed, NoQuorum) as error:  # a mistyped address would cut the node off
+            text = f"cannot check whether {name} has the address {address} ({error})"
+            run.judge([Finding.error("not-checked", name, text, force="not-checked")])
 
 
 def link_add(run: Run, words: list[str]) -> None:
