@@ -6,8 +6,15 @@ from random import Random
 
 import pytest
 
-from pcsx.agents.bundled.postgresql import rules
-from pcsx.agents.bundled.postgresql.rules import NOBODY, DatabaseRecord, Standing, SyncStep
+from pcsx.agents.bundled.postgresql import divergence, rules, wal
+from pcsx.agents.bundled.postgresql.rules import (
+    NOBODY,
+    DatabaseRecord,
+    Standing,
+    SyncSetting,
+    SyncStep,
+)
+from pcsx.agents.bundled.postgresql.wal import WalPoint
 
 NODES = ("a", "b", "c", "d")
 
@@ -18,10 +25,19 @@ class Database:
     def __init__(self, seed: int, next_step=rules.next_step, is_certain=rules.is_certain) -> None:
         self.chance, self.next_step, self.is_certain = Random(seed), next_step, is_certain
         self.logs = dict.fromkeys(NODES, 0)
-        self.record, self.setting, self.acknowledged = DatabaseRecord("1", "a"), NOBODY, 0
+        self.record, self.quorum = DatabaseRecord("1", "a"), 1
+        self.setting, self.wanted, self.acknowledged = SyncSetting(), SyncSetting(), 0
+
+    @property
+    def recorded(self) -> SyncSetting:
+        return SyncSetting(self.record.replicas, self.quorum)
 
     def some(self, nodes) -> frozenset[str]:
         return frozenset(node for node in sorted(nodes) if self.chance.random() < 0.5)
+
+    def some_setting(self, nodes) -> SyncSetting:
+        chosen = self.some(nodes)
+        return SyncSetting(chosen, self.chance.randint(1, max(1, len(chosen))))
 
     def live(self) -> None:
         primary, others = self.record.primary, set(NODES) - {self.record.primary}
@@ -29,30 +45,38 @@ class Database:
             case 0:
                 self.logs[primary] += 1
             case 1:
-                self.logs[self.chance.choice(sorted(others))] = self.logs[primary]
+                self.logs |= dict.fromkeys(self.some(others), self.logs[primary])
             case 2 | 3:
-                self.take(self.next_step(self.record.replicas, self.setting, self.some(others)))
+                if self.recorded == self.wanted or self.chance.random() < 0.2:
+                    self.wanted = self.some_setting(others)
+                self.take(self.next_step(self.recorded, self.setting, self.wanted))
             case 4:
                 self.fail_over(self.some(NODES))
-        confirmed = [self.logs[node] for node in self.setting or [self.record.primary]]
-        self.acknowledged = max(self.acknowledged, *confirmed)
+        self.acknowledged = max(self.acknowledged, self.confirmed(self.setting))
+
+    def confirmed(self, setting: SyncSetting) -> int:
+        logs = [self.logs[node] for node in setting.nodes or [self.record.primary]]
+        return sorted(logs)[-setting.quorum]
 
     def take(self, step: SyncStep | None) -> None:
         if step is None:
             return
-        has_all = any(self.logs[node] == self.logs[self.record.primary] for node in step.nodes)
         if step.what == rules.SETTING:
-            self.setting = step.nodes
-        elif step.what == rules.RECORD or has_all:
-            self.record = self.record._replace(replicas=step.nodes)
+            self.setting = step.value
+        elif step.what == rules.RECORD or self.confirmed(step.value) == max(self.logs.values()):
+            self.record = self.record._replace(replicas=step.value.nodes)
+            self.quorum = step.value.quorum
 
     def fail_over(self, seen: frozenset[str]) -> None:
-        if not seen or not self.is_certain(self.record, seen):
+        if not seen or not self.is_certain(self.record, seen, self.quorum):
             return
         end, new = max(self.logs[node] for node in seen), self.chance.choice(sorted(seen))
         assert end >= self.acknowledged, "an acknowledged commit is lost"
+        if self.chance.random() < 0.8:  # most are only tried, so that a primary takes many steps
+            return
         self.logs = {node: min(log, end) for node, log in self.logs.items()} | {new: end}
-        self.record, self.setting = DatabaseRecord("1", new), seen - {new}
+        self.record, self.quorum = DatabaseRecord("1", new), 1
+        self.setting = self.wanted = SyncSetting(seen - {new})
 
 
 def search(**variant) -> None:
@@ -72,10 +96,14 @@ def setting_first(recorded, setting, wanted):
 
 def without_proof(recorded, setting, wanted):
     step = rules.next_step(recorded, setting, wanted)
-    return step and (SyncStep(rules.RECORD, step.nodes) if step.what == rules.PROVE else step)
+    return step and (SyncStep(rules.RECORD, step.value) if step.what == rules.PROVE else step)
 
 
-def one_replica_is_enough(record, seen):
+def quorum_stays(recorded, setting, wanted):
+    return rules.next_step(recorded._replace(quorum=1), setting, wanted)
+
+
+def one_replica_is_enough(record, seen, quorum):
     return record.primary in seen or bool(record.replicas & seen)
 
 
@@ -84,6 +112,7 @@ def one_replica_is_enough(record, seen):
     [
         {"next_step": setting_first},
         {"next_step": without_proof},
+        {"next_step": quorum_stays},
         {"is_certain": one_replica_is_enough},
     ],
 )
@@ -95,11 +124,11 @@ def test_a_weaker_rule_is_caught(variant):
 @pytest.mark.parametrize("seed", range(20))
 def test_four_steps_reach_any_wanted_replicas(seed: int):
     database = Database(seed)
-    recorded, database.setting, wanted = (database.some("bcd") for _ in range(3))
-    database.record = DatabaseRecord("1", "a", recorded)
+    recorded, database.setting, wanted = (database.some_setting("bcd") for _ in range(3))
+    database.record, database.quorum = DatabaseRecord("1", "a", recorded.nodes), recorded.quorum
     for _ in range(4):
-        database.take(rules.next_step(database.record.replicas, database.setting, wanted))
-    assert database.record.replicas == database.setting == wanted
+        database.take(rules.next_step(database.recorded, database.setting, wanted))
+    assert database.recorded == database.setting == wanted
 
 
 @pytest.mark.parametrize(
@@ -129,9 +158,10 @@ def test_a_promotion_passes_the_timeline_that_only_a_lost_primary_may_have():
 
 
 def test_a_setting_that_somebody_else_made_promises_nothing():
-    assert rules.setting_of(rules.setting_text(frozenset({"n-1", "n.2"}))) == {"n-1", "n.2"}
+    setting = SyncSetting(frozenset({"n-1", "n.2"}), 2)
+    assert rules.setting_of(rules.setting_text(*setting)) == setting
     for other in ("*", 'FIRST 1 ("a")', 'ANY 1 ("a",b)', ""):
-        assert rules.setting_of(other) == NOBODY
+        assert rules.setting_of(other) == SyncSetting()
 
 
 def replica(timeline: int, end: int, replayed: int | None = None) -> Standing:
@@ -145,17 +175,63 @@ def test_a_later_timeline_is_newer_than_a_longer_log():
 
 def test_only_a_replica_that_replayed_past_the_fork_cannot_follow():
     forks = rules.forks_of("1\t0/100\tno recovery target\n\n2\t1/0\tno recovery target\n")
-    source = replica(4, 1 << 33)
+    source = replica(4, 1 << 33)._replace(forks=forks)
     assert forks == {1: 0x100, 2: 1 << 32}
-    assert rules.can_follow(replica(1, 0x180, replayed=0x100), source, forks)
-    assert not rules.can_follow(replica(1, 0x101), source, forks)
-    assert not rules.can_follow(replica(3, 0x100), source, forks)
+    assert rules.can_follow(replica(1, 0x180, replayed=0x100), source)
+    assert not rules.can_follow(replica(1, 0x101), source)
+    assert not rules.can_follow(replica(3, 0x100)._replace(forks={1: 0x80}), source)
+
+
+def test_equal_timelines_with_different_forks_have_diverged():
+    own, source = (replica(2, 900)._replace(forks={1: fork}) for fork in (100, 200))
+    assert rules.common_point(own, source) == WalPoint(1, 100)
+
+
+def test_newest_replica_is_chosen_by_flushed_wal():
+    assert rules.newest({"a": replica(2, 500), "b": replica(2, 900, replayed=100)}, "a") == "b"
 
 
 def test_a_replica_whose_log_the_primary_has_removed_is_known():
-    oldest, size = "000000000000000100000002", 16 << 20
-    assert rules.is_log_gone(replica(1, (1 << 32) + 2 * size - 1), oldest, size)
-    assert not rules.is_log_gone(replica(1, (1 << 32) + 2 * size), oldest, size)
+    start = wal.parse_segment("000000000000000100000002", 16 << 20).lsn
+    source = replica(1, 1 << 40)._replace(wal_start=start)
+    assert start == (1 << 32) + (32 << 20)
+    assert rules.is_wal_gone(replica(1, start - 1), source)
+    assert not rules.is_wal_gone(replica(1, start), source)
+
+
+def test_segment_with_a_fork_is_read_from_the_newer_timeline():
+    size, forks = 16 << 20, {1: 0x2000100, 2: 0x4000000}
+    names = [wal.locate_segment(lsn, 5, forks, size) for lsn in (0x1000050, 0x2000050, 0x4000050)]
+    assert [(int(name[:8]), int(name[8:])) for name in names] == [(1, 1), (2, 2), (5, 4)]
+
+
+def test_new_primary_inherits_complete_unarchived_segments_and_skipped_histories():
+    def segment(timeline: int, number: int) -> str:
+        return f"{timeline:08X}{number:016X}"
+
+    histories = [f"{timeline:08X}.history" for timeline in (2, 3, 4)]
+    files = [*(segment(2, number) for number in range(2, 8)), segment(4, 5), *histories]
+    forks = {1: 0x1000100, 2: 0x5000100}
+    inherited = wal.select_inherited_files(files, 0x3000000, 4, forks, 16 << 20)
+    assert inherited == [segment(2, 3), segment(2, 4), "00000003.history"]
+
+
+def test_promotions_of_another_database_prove_nothing():
+    promotions = [divergence.Promotion(3, WalPoint(2, 1 << 33), "synchronous")]
+    text = divergence.format_promotions("7", promotions)
+    assert divergence.parse_promotions("7", text) == promotions
+    assert divergence.parse_promotions("77", text) == []
+
+
+def test_promotion_proves_nothing_once_the_primary_has_gone_back_before_it():
+    promotions = [divergence.Promotion(3, WalPoint(2, 500), "synchronous")]
+    verdicts = [
+        divergence.judge_divergence(
+            divergence.Divergence(WalPoint(2, fork), WalPoint(2, 900)), promotions
+        )
+        for fork in (500, 499)
+    ]
+    assert verdicts == [divergence.DISCARD, divergence.KEEP]
 
 
 def test_nodes_with_similar_names_have_different_slots():
@@ -176,7 +252,27 @@ def test_nodes_with_similar_names_have_different_slots():
     ],
 )
 def test_only_errors_of_the_data_lead_to_a_new_copy(error: str, is_damage: bool):
-    assert rules.is_damage(error) == is_damage
+    for prefix in ("", "2026-01-01 10:00:00 UTC [51] "):
+        lines = [f"{prefix}FATAL:  {error}", _STARTUP_EXIT]
+        assert bool(rules.find_damage(lines)) == is_damage
+
+
+_STARTUP_EXIT = "[50] LOG:  startup process (PID 51) exited with exit code 1"
+
+
+@pytest.mark.parametrize(
+    "lines",
+    [
+        ['[60] FATAL:  database "order_history" does not exist', _STARTUP_EXIT],
+        ['[60] FATAL:  database "invalid page in block" does not exist', _STARTUP_EXIT],
+        ["[60] FATAL:  invalid page in block 1 of relation base/5/1259", _STARTUP_EXIT],
+        ["[60] FATAL:  invalid page in block 1 of relation base/5/1259"],
+        ["[60] ERROR:  x", "\t[51] FATAL:  requested timeline 5", f"\t{_STARTUP_EXIT}"],
+        ["[60] STATEMENT:  [51] FATAL:  requested timeline 5", _STARTUP_EXIT],
+    ],
+)
+def test_errors_of_clients_are_not_damage(lines: list[str]):
+    assert not rules.find_damage(lines)
 
 
 def test_a_replica_that_only_waits_for_its_source_is_not_at_a_dead_end():

@@ -9,7 +9,9 @@ from collections.abc import Callable
 from typing import Final
 
 from .cluster import Cluster
+from .evidence import DataEvidence
 from .founding import awaits_adoption, check_node, found, stop_for_adoption
+from .health import explain_busy
 from .inspection import Inspection, with_warnings
 from .parameters import (
     FAILED,
@@ -25,12 +27,15 @@ from .parameters import (
     read,
 )
 from .peers import PeerServers
-from .primary import PrimaryRole
+from .policy import check_policy
+from .primary import SCORE as PRIMARY_SCORE
+from .primary import PrimaryRole, UnorderedPrimary
 from .rebuild import Rebuild
 from .replica import SCORE, ReplicaRole
 from .restart import InPlaceRestart
 from .server import OPEN_S, LocalServer, wait
 from .server_report import REJECTED
+from .switchover import shut_down_for_switchover
 
 
 class Agent:
@@ -42,7 +47,8 @@ class Agent:
         peers = PeerServers(self.server, self.cluster)
         self.rebuild = Rebuild(self.server, peers)
         self.replica = ReplicaRole(self.server, self.cluster, peers, self.rebuild)
-        self.primary = PrimaryRole(self.server, self.cluster, peers, self.replica)
+        self.primary = PrimaryRole(self.server, self.cluster, peers)
+        self.evidence = DataEvidence(self.server)
         self.inspection = Inspection(self.server, self.cluster)
         self.restart = InPlaceRestart(self.server)
 
@@ -52,6 +58,7 @@ class Agent:
     def validate(self) -> int:
         """Check the parameters, and that the server could start on this node."""
         self.parameters.check()
+        check_policy()
         try:
             record = self.cluster.record()
         except (ActionFailed, OSError):  # there is no cluster, as for a check of a file
@@ -77,6 +84,7 @@ class Agent:
             self.restart.take_order()  # this start fulfils it
             self.rebuild.end()
             server.stop(OPEN_S)
+            self.evidence.inspect(record)
             if record is None and parameters.node == parameters.first:
                 found(server, self.cluster)
             if server.has_data():
@@ -137,15 +145,22 @@ class Agent:
     def _patiently(
         self, look: Callable[[], tuple[int | None, str]], code: int
     ) -> tuple[int | None, str]:
-        """Return what *look* finds. After the crash of one session, the server restarts itself."""
+        """Return what *look* finds. A server that is busy, or recovers from a crash, is alive."""
         try:
             return look()
-        except ActionFailed:
-            wait(self._answers, self.parameters.timeout_s / 2)
+        except UnorderedPrimary:
+            raise
+        except ActionFailed as error:
+            is_busy = explain_busy(self.server, str(error))
+            wait(self._answers, 2 if is_busy else self.parameters.timeout_s / 2)
         try:
             return look()
-        except ActionFailed as trouble:
-            raise ActionFailed(str(trouble), code) from None
+        except ActionFailed as error:
+            if reason := explain_busy(self.server, str(error)):
+                # A stop would end the sessions that it serves, or begin the recovery anew.
+                score, role = (None, "replica") if code == FAILED else (PRIMARY_SCORE, "primary")
+                return score, f"warning: {role}; {reason}"
+            raise ActionFailed(str(error), code) from None
 
     def _answers(self) -> bool:
         with contextlib.suppress(ActionFailed):
@@ -155,9 +170,10 @@ class Agent:
     def promote(self) -> int:
         """Become the primary, if no acknowledged commit is lost by that."""
         if self._is_primary():
+            self.cluster.report(*self.primary.look(may_act=False))  # fails if it was not ordered
             return OK
         if self.rebuild.is_running() or not wait(self.server.is_open, OPEN_S):
-            self.cluster.report(None, self.rebuild.progress() or "replays its log")
+            self.cluster.report(None, self.rebuild.progress() or "replays its WAL")
             raise ActionFailed("this replica is not ready")
         self.restart.repair_paused_replica()
         self.cluster.report(*self.primary.promote())
@@ -168,7 +184,17 @@ class Agent:
         if not self.server.postmaster():
             return NOT_RUNNING
         if self._is_primary():
-            self.server.stop(self.parameters.timeout_s - OPEN_S)
+            seconds = self.parameters.timeout_s - OPEN_S
+            if set(given("CRM_meta_notify_promote_uname").split()) - {self.parameters.node}:
+                seconds /= 2
+                shut_down_for_switchover(self.server, seconds)
+            self.server.stop(seconds)
+            with contextlib.suppress(ActionFailed):
+                if record := self.cluster.record():
+                    self.evidence.inspect(record)  # it may have been started since the last monitor
+            if self.evidence.is_unordered():
+                self.server.mark_as_standby()
+                return OK  # it has failed, so a stop follows
             self.server.configure()
             if _is_stopping_everywhere():
                 # pg_upgrade refuses a server that was last shut down in recovery.
@@ -194,7 +220,9 @@ class Agent:
             return OK
         if self.server.postmaster() and not self.rebuild.progress():
             self.replica.connect_to(promoted[0])
-        elif report := self.replica.follow(promoted[0]):
+            return OK
+        record = self.cluster.record()
+        if record and record.primary == promoted[0] and (report := self.replica.follow(record)):
             self.cluster.report(*report)
         return OK
 

@@ -9,12 +9,20 @@ import time
 from functools import cached_property
 from typing import Final
 
-from .parameters import ActionFailed, Parameters, as_caller, read, remove, write
-from .rules import DatabaseRecord, record_of
+from .divergence import Promotion, format_promotions, parse_promotions
+from .parameters import ActionFailed, Parameters, as_caller, given, read, remove, write
+from .rules import DatabaseRecord, Nodes, record_of
 
 REPEAT_S: Final = 30
 """Score and health are sent again after this time, even if they have not changed."""
 _NOT_SET: Final = 105
+
+FORCE: Final = "force"
+"""The request to promote a node although commits may be lost."""
+REBUILD: Final = "force-rebuild"
+"""The request to rewind a node or to copy it anew: `rewind` or `copy`, and the timeline."""
+Requests = dict[tuple[str, str], str]
+"""What administrators have asked for, by node and request. Each is a node attribute."""
 
 
 class Cluster:
@@ -39,21 +47,56 @@ class Cluster:
             raise ActionFailed(done.stderr.strip() or f"{name} ended with {done.returncode}")
         return done.stdout.strip()
 
+    def _read_property(self, name: str) -> str:
+        words = (f"--name={self._resource}-{name}", "--query", "--quiet")
+        return self._tool("crm_attribute", *self._property, *words)
+
+    def _write_property(self, name: str, value: str) -> None:
+        change = f"--update={value}" if value else "--delete"
+        self._tool("crm_attribute", *self._property, f"--name={self._resource}-{name}", change)
+
     def record(self) -> DatabaseRecord | None:
         """Return the record as this node knows it, or None."""
-        words = (f"--name={self._resource}-record", "--query", "--quiet")
-        return record_of(self._tool("crm_attribute", *self._property, *words))
+        return record_of(self._read_property("record"))
 
     def newest_record(self) -> DatabaseRecord | None:
         """Return the record as it is committed. A write makes this node catch up with the log."""
-        value = f"--update={self._node} {time.time():.3f}"
-        self._tool("crm_attribute", *self._property, f"--name={self._resource}-read-by", value)
+        self._write_property("read-by", f"{self._node} {time.time():.3f}")
         return self.record()
 
     def store(self, record: DatabaseRecord) -> None:
         """Commit *record*; raise `ActionFailed` without quorum."""
-        words = (f"--name={self._resource}-record", f"--update={record.text()}")
-        self._tool("crm_attribute", *self._property, *words)
+        self._write_property("record", record.text())
+
+    # Release 0.3 rejects a record with further fields, so these have properties of their own.
+
+    def quorum(self, record: DatabaseRecord) -> int:
+        """Return on how many of the replicas in *record* each acknowledged commit is."""
+        count, _, digest = self._read_property("record-quorum").partition(" ")
+        return int(count) if digest == record.digest() and re.fullmatch("[1-9][0-9]?", count) else 1
+
+    def store_quorum(self, record: DatabaseRecord, quorum: int) -> None:
+        """Commit the *quorum*. It holds only as long as *record* does."""
+        self._write_property("record-quorum", f"{quorum} {record.digest()}" if quorum > 1 else "")
+
+    def stray_timeline(self, system: str) -> int:
+        """Return the highest timeline that a promotion by hand has begun in *system*, or 0."""
+        stored_system, _, timeline = self._read_property("record-stray").partition(" ")
+        return int(timeline) if stored_system == system and timeline.isdecimal() else 0
+
+    def note_stray_timeline(self, system: str, timeline: int) -> None:
+        """Keep later promotions from *timeline*, whose files may be in the WAL archive."""
+        if timeline > self.stray_timeline(system):
+            self._write_property("record-stray", f"{system} {timeline}")
+
+    def promotions(self, system: str) -> list[Promotion]:
+        """Return the last promotions of the database *system* that left WAL behind."""
+        return parse_promotions(system, self._read_property("record-promotions"))
+
+    def add_promotion(self, system: str, promotion: Promotion) -> None:
+        """Commit *promotion* as the last one."""
+        text = format_promotions(system, [*self.promotions(system), promotion])
+        self._write_property("record-promotions", text)
 
     @cached_property
     def addresses(self) -> dict[str, str]:
@@ -63,14 +106,60 @@ class Cluster:
         hosts = re.findall(r"^nodelist\.node\.(\d+)\.ring0_addr \(str\) = (.+)$", keys, re.M)
         return {names[id]: host for id, host in hosts if names[id] != self._node}
 
-    def is_forced(self) -> bool:
-        """Return whether an administrator wants this node promoted, whatever is lost."""
-        words = (f"--node={self._node}", f"--name={self.force}", "--query", "--quiet")
-        return self._tool("crm_attribute", *words).lower() in ("yes", "true", "1")
+    def running_nodes(self) -> Nodes:
+        """Return the other nodes that run the resource. Monitors are not told, and get none."""
 
-    def end_force(self) -> None:
-        """Remove the administrator's word, which counts for one promotion."""
-        self._tool("crm_attribute", f"--node={self._node}", f"--name={self.force}", "--delete")
+        def listed(name: str) -> Nodes:
+            return frozenset(given(f"CRM_meta_notify_{name}_uname").split())
+
+        return ((listed("active") - listed("stop")) | listed("start")) - {self._node}
+
+    def requests(self) -> Requests:
+        """Return the administrators' requests for all nodes."""
+        text = self._tool("cibadmin", "--query", "--scope=nodes")
+        if self.force not in text:
+            return {}
+        with as_caller():  # imported late, because it would slow every monitor
+            from xml.etree import ElementTree
+
+            nodes = ElementTree.fromstring(text)
+        names = {f"{self._resource}-{request}": request for request in (FORCE, REBUILD)}
+        return {
+            (node.get("uname", ""), names[name]): pair.get("value", "")
+            for node in nodes.iter("node")
+            for pair in node.iterfind("instance_attributes/nvpair")
+            if (name := pair.get("name", "")) in names
+        }
+
+    def clear_request(self, node: str, request: str) -> None:
+        """Remove a request that was carried out, or has expired."""
+        name = f"--name={self._resource}-{request}"
+        self._tool("crm_attribute", f"--node={node}", name, "--delete")
+
+    def command(self, verb: str) -> str:
+        """Return the command line of `pcsx postgresql VERB` for this node."""
+        return f"pcsx postgresql {verb} {self._node} {self._resource}"
+
+    def previews(self) -> dict[str, str]:
+        """Return what a forced promotion would do on each node that is waiting for one."""
+        text = self._tool("attrd_updater", f"--name={self.force}-preview", "--query", "--all")
+        return dict(re.findall(r'host="([^"]+)" value="([^"]+)"', text))
+
+    def publish_preview(self, text: str) -> None:
+        """Show what a forced promotion of this node would do; an empty *text* withdraws that."""
+        sent, name = f"{self._started}.preview", f"--name={self.force}-preview"
+        with as_caller():
+            if not text and not os.path.exists(sent):
+                return
+            os.makedirs(os.path.dirname(sent), exist_ok=True)
+            write(sent, "")
+        try:
+            self._tool("attrd_updater", name, f"--update={text}" if text else "--delete")
+        except ActionFailed:
+            return  # the next monitor tries again
+        if not text:
+            with as_caller():
+                remove(sent)
 
     def is_started(self) -> bool:
         """Return whether the resource was started in this boot of the machine."""
@@ -101,6 +190,7 @@ class Cluster:
         """Mark the resource as stopped, and remove score and health if the daemon answers."""
         with as_caller():
             remove(self._started)
+        self.publish_preview("")
         try:
             self._send_score(None)
             self._send_health("")

@@ -4,7 +4,8 @@
 <longdesc lang="en">
 Runs PostgreSQL 15 or later as one primary with replicas, in a promotable clone with notify=true. It
 makes the first database, copies it to the other nodes, and rewinds a former primary. A replica is
-promoted only if it has, or can fetch, every acknowledged commit. Data is never deleted.
+promoted only if it has, or can fetch, every acknowledged commit. It never discards data that may be
+the only copy of such a commit.
 `pcsx recipe run postgresql` configures it.
 </longdesc>
 <shortdesc lang="en">PostgreSQL with replicas that copy, rewind and rejoin by themselves</shortdesc>
@@ -45,6 +46,23 @@ each node's pg_hba.conf. `pcsx postgresql hba` validates and changes them.</long
 <longdesc lang="en">Set by `pcsx postgresql restart` while it runs. A new value NODE:TOKEN restarts
 the server on NODE once, in its present role.</longdesc>
 <shortdesc lang="en">Restart in progress</shortdesc>
+<content type="string" default=""/>
+</parameter>
+<parameter name="synchronous_count" reloadable="1">
+<longdesc lang="en">The number of replicas for which a commit waits. With mode=sync it waits for
+fewer while fewer are streaming.</longdesc>
+<shortdesc lang="en">Number of synchronous standbys</shortdesc>
+<content type="integer" default="1"/>
+</parameter>
+<parameter name="nosync" reloadable="1">
+<longdesc lang="en">The nodes for which commits never wait, separated by commas.</longdesc>
+<shortdesc lang="en">Nodes that are never synchronous</shortdesc>
+<content type="string" default=""/>
+</parameter>
+<parameter name="nofailover" reloadable="1">
+<longdesc lang="en">The nodes that are never promoted, separated by commas. They still replicate,
+and give their WAL to the node that is promoted.</longdesc>
+<shortdesc lang="en">Nodes that are never promoted</shortdesc>
 <content type="string" default=""/>
 </parameter>
 <parameter name="data" unique-group="data">

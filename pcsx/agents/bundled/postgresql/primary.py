@@ -1,81 +1,106 @@
-"""The primary: its promotion, and the replicas for which its commits wait."""
+"""The primary: its promotion, its right to stay the primary, and its line of health."""
 
 from __future__ import annotations
 
+import contextlib
 import os
-import time
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator
 from typing import Final
 
-from . import role, rules
-from .cluster import Cluster
-from .parameters import ActionFailed, write
+from . import election, role, rules
+from .archive import WalArchive
+from .candidate import Candidacy, PromotionCandidate
+from .cluster import FORCE, Cluster
+from .divergence import Promotion
+from .evidence import ACKNOWLEDGED, REACHED, DataEvidence
+from .health import Report, age_of, check_peers, compose_health
+from .parameters import FAILED_PROMOTED, ActionFailed, write
 from .peers import PeerServers
-from .replica import Candidacy, ReplicaRole, Report
-from .rules import NOBODY, DatabaseRecord, Nodes, Standing
+from .policy import read_policy
+from .rules import NOBODY, DatabaseRecord, Nodes, SyncSetting
 from .server import LocalServer, literal, wait
+from .synchronous import Senders, SynchronousStandbys
+from .wal import WalPoint
 
 SCORE: Final = 1000
-CERTAIN_S: Final = 10
-"""Longest wait of a promotion for the servers that it must see."""
 FOLLOW_S: Final = 15
 """Time after a promotion in which commits wait for replicas that have not connected yet."""
-PROOF_S: Final = 2
-"""Longest wait of one monitor for each part of a proof."""
-
-_STATE: Final = """
-SELECT current_setting('synchronous_standby_names'), pg_walfile_name(pg_current_wal_lsn()),
-    pg_current_wal_flush_lsn(), current_setting('synchronous_commit');
-SELECT application_name, sync_state, flush_lsn FROM pg_stat_replication
-WHERE state = 'streaming' AND flush_lsn IS NOT NULL OR sync_state <> 'async'"""
 
 
-class Senders:
-    """The primary's state at one moment, and that of the replicas that it sends to."""
-
-    def __init__(self, server: LocalServer, nodes: Iterable[str]) -> None:
-        (self.text, file, flushed, self.commit), *rows = server.sql(_STATE)
-        self.setting = rules.setting_of(self.text)
-        self.timeline, self.flushed = int(file[:8], 16), rules.lsn_of(flushed)
-        self.counted = frozenset(name for name, state, _ in rows if state != "async")
-        """The replicas whose word acknowledges a commit."""
-        known = frozenset(nodes)
-        self.ends = {name: rules.lsn_of(end) for name, _, end in rows if end and name in known}
+class UnorderedPrimary(ActionFailed):
+    """The server runs as a primary that the cluster did not promote."""
 
 
 class PrimaryRole:
     """The work of this node to become and to stay the primary."""
 
-    def __init__(
-        self, server: LocalServer, cluster: Cluster, peers: PeerServers, replica: ReplicaRole
-    ) -> None:
-        self._server, self._cluster, self._peers, self._replica = server, cluster, peers, replica
+    def __init__(self, server: LocalServer, cluster: Cluster, peers: PeerServers) -> None:
+        self._server, self._cluster, self._peers = server, cluster, peers
         self._parameters, self._me = server.parameters, server.parameters.node
+        self._evidence, self._policy = DataEvidence(server), read_policy()
+        self._archive = WalArchive(server, peers)
+
+    # --- promotion --------------------------------------------------------------------------------
 
     def promote(self) -> Report:
         """Fetch the commits that other replicas have, record the new primary, and open it."""
-        server, mode = self._server, self._parameters.mode
-        record = self._cluster.newest_record()
-        seen, obstacle = self._wait_until_certain(record)
-        if not obstacle:
-            self._catch_up(seen)
-        system, timeline = seen[self._me].system, rules.next_timeline(record, seen.values())
-        self._cluster.store(DatabaseRecord(system, self._me, NOBODY, mode == "async", timeline))
-        if obstacle:
-            self._cluster.end_force()
+        if self._me in self._policy.nofailover:
+            self._cluster.report(None, "replica; excluded from failover")
+            raise ActionFailed(f"{self._me} is listed in nofailover")
+        candidate = PromotionCandidate(self._server, self._cluster, self._peers)
+        former = self._cluster.newest_record()
+        candidacy = candidate.await_clearance(former)
+        candidate.catch_up(candidacy)  # or commits that only another replica confirmed are lost
+
+        survey, source = candidacy.survey, candidacy.survey.seen[candidacy.assessment.source]
+        known = [*survey.seen.values(), *filter(None, survey.replaying.values())]
+        stray = self._cluster.stray_timeline(source.system)
+        timeline = max(rules.next_timeline(former, known), stray + 1)
+        is_async = self._parameters.mode == "async"
+        record = DatabaseRecord(source.system, self._me, NOBODY, is_async, timeline)
+        promotion = Promotion(timeline, source.replay_position, candidacy.basis)
+        if candidacy.is_forced:
+            # Both come first. After a crash in between, the force would be armed for the next
+            # failover, or an earlier promotion would vouch for WAL that this one gives up.
+            self._cluster.add_promotion(record.system, promotion)
+            self._expire_requests(None)
+        self._cluster.store(record)
+        self._evidence.note_promotion(record.system, timeline)
+        self._evidence.reset(record.system, source.replay_position)
+        self._begin_promotion(former, candidacy, timeline)
+
+        # PostgreSQL promotes meanwhile. Without the entry, diverged WAL is kept, not discarded.
+        with contextlib.suppress(ActionFailed):
+            if candidacy.basis in (election.SYNCHRONOUS, election.ASYNC):
+                self._cluster.add_promotion(record.system, promotion)
+        self._expire_requests(None)
+        self._cluster.publish_preview("")
+        begun = self._await_promotion()
+        if begun != timeline:  # `restore_command` has found a history file with that number
+            self._evidence.note_promotion(record.system, begun)
+            self._cluster.store(record._replace(timeline=begun))
+        self._evidence.publish(record.system)
+        return SCORE, "primary"
+
+    def _begin_promotion(
+        self, former: DatabaseRecord | None, candidacy: Candidacy, timeline: int
+    ) -> None:
+        server, seen = self._server, candidacy.survey.seen
+        source = seen[candidacy.assessment.source]
         followers = frozenset(
-            n for n, one in seen.items() if one.timeline == seen[self._me].timeline
+            node
+            for node, standing in seen.items()
+            if standing.timeline == source.timeline and not standing.is_unordered
         )
-        replicas = NOBODY if mode == "async" else rules.wanted_replicas(
-            followers - {self._me}, NOBODY, self._others(), may_be_alone=mode != "strict"
-        )  # fmt: skip
-        server.configure(replicas=replicas)
-        write(f"{server.own}/promoted", "")
+        setting = self._choose_standbys(followers, NOBODY, is_new=False)
+        server.configure(replicas=setting.nodes, quorum=setting.quorum)
         server.unmark("password-set")
-        # Slots keep the log for the former primary and replicas, which may be away for long.
-        known = {*seen, *((record.primary, *record.replicas) if record else ())} - {self._me}
+        was_primary = former is not None and former.primary == self._me
+        self._archive.prepare_promotion(source.end, was_primary=was_primary)
+        # Slots keep the WAL for the former primary and replicas, which may be away for long.
+        known = {*seen, *((former.primary, *former.replicas) if former else ())} - {self._me}
         slots = ",".join(literal(rules.slot_of(node)) for node in sorted(known))
-        server.skip_timelines(range(seen[self._me].timeline + 1, timeline))
+        server.skip_timelines(range(source.timeline + 1, timeline))
         server.sql(
             f"SELECT pg_create_physical_replication_slot(name, true) "
             f"FROM unnest(ARRAY[{slots}]::text[]) AS name "
@@ -83,50 +108,35 @@ class PrimaryRole:
             "SELECT pg_promote(false)"
         )
 
+    def _await_promotion(self) -> int:
+        """Wait until the server accepts writes; return its timeline."""
+        server, files = self._server, [""]
+
         def is_done() -> bool:
             if not server.postmaster():
-                raise ActionFailed(f"PostgreSQL ended in its promotion: {server.last_error()}")
-            return not server.is_replica() and server.sql("SELECT pg_is_in_recovery()") == [["f"]]
+                raise ActionFailed(f"PostgreSQL exited in its promotion: {server.last_error()}")
+            if not server.is_replica():
+                files[:] = server.sql(
+                    "SELECT CASE WHEN pg_is_in_recovery() THEN '' "
+                    "ELSE pg_walfile_name(pg_current_wal_lsn()) END"
+                )[0]
+            return bool(files[0])
 
         if not wait(is_done, self._parameters.timeout_s):
-            raise ActionFailed("the promotion did not end in time")
-        return SCORE, "primary"
+            raise ActionFailed("the promotion did not finish in time")
+        return int(files[0][:8], 16)
 
-    def _wait_until_certain(self, record: DatabaseRecord | None) -> Candidacy:
-        """Return what was seen, with an obstacle only if an administrator has forced it."""
-        until_s = time.monotonic() + CERTAIN_S
-        while (found := self._replica.candidacy(record)).obstacle:
-            is_possible = self._me in found.seen and not any(
-                one.is_primary for one in found.seen.values()
-            )
-            if is_possible and self._cluster.is_forced():
-                break
-            if time.monotonic() > until_s:
-                self._cluster.report(None, f"warning: {found.obstacle}")
-                raise ActionFailed(found.obstacle)
-            time.sleep(0.05)
-        return found
+    def _expire_requests(self, timeline: int | None) -> None:
+        """Remove every force, and the requests for rebuilds that are not about *timeline*.
 
-    def _catch_up(self, seen: Mapping[str, Standing]) -> None:
-        best = rules.newest(seen, self._me)
-        if best == self._me:
-            return
-        self._server.configure(source=self._peers.source(best))
+        A force that outlived its outage would let a later failover lose commits unasked.
+        """
+        with contextlib.suppress(ActionFailed, OSError):  # the next monitor tries again
+            for (node, request), value in self._cluster.requests().items():
+                if request == FORCE or node == self._me or value.split()[1:] != [str(timeline)]:
+                    self._cluster.clear_request(node, request)
 
-        def has_all() -> bool:
-            own = self._peers.survey([self._me]).get(self._me)
-            return (
-                own is not None
-                and rules.newest({best: seen[best], self._me: own}, self._me) != best
-            )
-
-        if not wait(has_all, self._parameters.timeout_s / 2):
-            reason = f"cannot fetch the newest commits from {best}: {self._server.last_error()}"
-            self._cluster.report(None, f"warning: {reason}")
-            raise ActionFailed(reason)
-
-    def _others(self) -> Nodes:
-        return frozenset(self._cluster.addresses)
+    # --- the running primary ----------------------------------------------------------------------
 
     def set_password(self) -> None:
         """Give the role of the replication the configured password."""
@@ -142,79 +152,124 @@ class PrimaryRole:
         )
 
     def look(self, *, may_act: bool = True) -> Report:
-        """Return score and health. If it *may_act*, make commits wait for the replicas that run."""
-        senders = Senders(self._server, self._others())
-        health = f"primary, timeline {senders.timeline}"
-        if may_act and not self._server.is_marked("password-set"):
-            self.set_password()  # it may have changed while no primary ran
-        try:
-            record = self._adjust(senders) if may_act else self._cluster.record()
-        except ActionFailed as trouble:
-            return SCORE, f"warning: {health}; cannot record its replicas: {trouble}"
-        streaming = ", ".join(sorted(senders.ends))
-        if self._parameters.mode == "async":
-            return SCORE, f"{health}, asynchronous to {streaming or 'no replica'}"
-        if senders.commit in ("off", "local", "remote_write"):
-            text = f"synchronous_commit is {senders.commit}, so a failover may lose commits"
-            return SCORE, f"warning: {health}; {text}"
-        if not streaming and self._parameters.mode == "strict":
-            return SCORE, f"critical: {health}; writes wait, because no replica streams"
-        if not streaming or record is None or not record.replicas:
-            return SCORE, f"warning: {health}; only this node has all commits"
-        return SCORE, f"{health}, synchronous to {streaming}"
+        """Return score and health. If it *may_act*, make commits wait for the replicas that run.
 
-    def _adjust(self, senders: Senders) -> DatabaseRecord:
-        """Take steps until record and setting name the replicas that stream; return the record."""
-        mode, record = self._parameters.mode, self._cluster.record()
-        is_async = mode == "async"
-        if record is not None and record.primary != self._me:
-            record = self._cluster.newest_record()
-        timeline = max(senders.timeline, record.timeline if record else 0)
-        if record is None or record.primary != self._me or record.is_async != is_async:
-            record = DatabaseRecord(self._server.system(), self._me, NOBODY, is_async, timeline)
+        Raise `UnorderedPrimary` if the cluster has not promoted this server.
+        """
+        if not self._server.has_own_options() or self._evidence.is_unordered():
+            raise self._reject("was started as a primary outside of the cluster")
+        senders = Senders(self._server, self._cluster.addresses)
+        summary = f"primary, timeline {senders.timeline}"
+        try:
+            record = self._confirm_record(senders)
+            if may_act:
+                record = self._maintain(record, senders)
+        except UnorderedPrimary:
+            raise
+        except (ActionFailed, OSError) as error:
+            return SCORE, f"warning: {summary}; cannot record its replicas: {error}"
+        return SCORE, self._describe(summary, record, senders, may_act=may_act)
+
+    def _reject(self, reason: str) -> UnorderedPrimary:
+        if os.path.isdir(self._server.own):
+            self._evidence.note_unordered()
+        self._cluster.report(None, f"critical: {reason}")
+        return UnorderedPrimary(f"PostgreSQL {reason}", FAILED_PROMOTED)
+
+    def _confirm_record(self, senders: Senders) -> DatabaseRecord:
+        """Return the record, if it names this server as the primary."""
+        system, timeline = senders.system, senders.timeline
+        primary = election.RunningPrimary(
+            self._me,
+            system,
+            timeline,
+            was_promoted=self._evidence.promoted_to(system) == timeline,
+            is_rolled_back=(timeline, senders.flushed) < self._evidence.point(REACHED, system),
+        )
+        record = self._cluster.record()
+        if election.judge_primary(record, primary) != election.ACCEPT:
+            with contextlib.suppress(ActionFailed):  # without quorum, this node's copy decides
+                record = self._cluster.newest_record()
+        verdict = election.judge_primary(record, primary)
+        if verdict == election.REJECT:
+            # If it wrote the record, it would win against the servers that have the commits.
+            raise self._reject(f"runs as a primary on timeline {timeline} without a promotion")
+        is_async = self._parameters.mode == "async"
+        if record is None or verdict == election.REPAIR or record.is_async != is_async:
+            record = DatabaseRecord(system, self._me, NOBODY, is_async, timeline)
             self._cluster.store(record)
-        elif record.timeline != timeline:
-            self._cluster.store(record := record._replace(timeline=timeline))
-        mark = f"{self._server.own}/promoted"
-        is_new = os.path.exists(mark) and 0 <= time.time() - os.stat(mark).st_mtime < FOLLOW_S
-        may_be_alone = mode == "sync" and not (is_new and senders.setting)
-        wanted = NOBODY if is_async else rules.wanted_replicas(
-            frozenset(senders.ends), senders.setting, self._others(), may_be_alone=may_be_alone
-        )  # fmt: skip
-        setting = senders.setting
-        while step := rules.next_step(record.replicas, setting, wanted):
-            if step.what == rules.SETTING:
-                self._set(setting := step.nodes)
-                continue
-            if step.what == rules.PROVE and not self._prove(
-                step.nodes, was_alone=not record.replicas
-            ):
-                break
-            self._cluster.store(record := record._replace(replicas=step.nodes))
+        if not primary.was_promoted:  # by release 0.3, or by the start of the first database
+            self._evidence.note_promotion(system, timeline)
+            self._evidence.publish(system)
         return record
 
-    def _set(self, replicas: Nodes) -> None:
-        self._server.configure(replicas=replicas)
-        if not wait(
-            lambda: Senders(self._server, ()).text == rules.setting_text(replicas), PROOF_S
-        ):
-            raise ActionFailed(
-                "run ALTER SYSTEM RESET synchronous_standby_names, which pcsx must set"
-            )
+    def _maintain(self, record: DatabaseRecord, senders: Senders) -> DatabaseRecord:
+        """Do the primary's recurring work; return the record."""
+        if not self._server.is_marked("password-set"):
+            self.set_password()  # it may have changed while no primary ran
+        # Before the standbys: a force must be gone when this node may be left with the only copy.
+        self._expire_requests(record.timeline)
+        self._evidence.advance(
+            REACHED, record.system, WalPoint(record.timeline, senders.record_end)
+        )
+        if not record.is_async:
+            acknowledged = WalPoint(record.timeline, senders.acknowledged)
+            self._evidence.advance(ACKNOWLEDGED, record.system, acknowledged)
+        is_new = age_of(f"{self._server.own}/promoted") < FOLLOW_S
+        wanted = self._choose_standbys(
+            frozenset(senders.ends), senders.setting.nodes, is_new=is_new
+        )
+        standbys = SynchronousStandbys(self._server, self._cluster)
+        return standbys.adjust(record, senders.setting, wanted)
 
-    def _prove(self, replicas: Nodes, *, was_alone: bool) -> bool:
-        """Return whether only *replicas* acknowledge commits, and one has all earlier ones."""
+    def _choose_standbys(self, streaming: Nodes, setting: Nodes, *, is_new: bool) -> SyncSetting:
+        mode, count = self._parameters.mode, self._policy.synchronous_count
+        if mode == "async":
+            return SyncSetting()
+        eligible = frozenset(self._cluster.addresses) - self._policy.nosync
+        awaited = setting & eligible if mode == "sync" and is_new else NOBODY
+        if awaited:
+            count = min(count, len(awaited | (streaming & eligible)))
+        may_degrade = mode == "sync" and not awaited
+        return rules.choose_standbys(streaming, setting, eligible, count, may_degrade=may_degrade)
 
-        def senders() -> Senders:
-            return Senders(self._server, replicas)
+    def _describe(
+        self, summary: str, record: DatabaseRecord, senders: Senders, *, may_act: bool
+    ) -> str:
+        mode, count = self._parameters.mode, self._policy.synchronous_count
+        streaming = frozenset(senders.ends)
+        synchronous = NOBODY if mode == "async" else streaming - self._policy.nosync
+        if mode == "strict" and len(synchronous) < count:
+            few = f"only {len(synchronous)} of {count} synchronous replicas stream"
+            reason = few if synchronous else "no synchronous replica streams"
+            return f"critical: {summary}; writes wait, because {reason}"
+        if synchronous and record.replicas:
+            summary += f", synchronous to {', '.join(sorted(synchronous))}"
+            summary += f" (any {min(count, len(synchronous))})" if count > 1 else ""
+        if mode == "async":
+            summary += f", asynchronous to {', '.join(sorted(streaming)) or 'no replica'}"
+        elif streaming - synchronous:
+            summary += f"; not waiting for {', '.join(sorted(streaming - synchronous))}"
+        warnings = list(self._find_risks(record, senders, synchronous))
+        warnings += check_peers(self._server, self._peers, streaming)
+        if may_act:
+            warnings += self._archive.tend_primary(senders.archive_mode, senders.timeline)
+        return compose_health(summary, warnings)
 
-        if not senders().ends or not wait(lambda: senders().counted <= replicas, PROOF_S):
-            return False
-        if was_alone:
-            # Commits begin to wait only when the checkpointer has read the setting.
-            try:
-                self._server.sql(f"SET statement_timeout = '{PROOF_S}s'; CHECKPOINT")
-            except ActionFailed:
-                return False
-        end = senders().flushed
-        return wait(lambda: max(senders().ends.values(), default=0) >= end, PROOF_S)
+    def _find_risks(
+        self, record: DatabaseRecord, senders: Senders, synchronous: Nodes
+    ) -> Iterator[str]:
+        """Yield the reasons why a failover would not happen now, or would lose commits."""
+        count = self._policy.synchronous_count
+        if not set(senders.ends) - self._policy.nofailover and (record.is_async or senders.ends):
+            yield "no replica can take over"
+        if record.is_async:
+            return
+        if senders.commit in ("off", "local", "remote_write"):
+            yield f"synchronous_commit is {senders.commit}, so a failover may lose commits"
+        if not synchronous or not record.replicas:
+            yield "only this node has all commits"
+        elif absent := sorted(record.replicas - set(senders.ends)):
+            yield f"a failover would wait for {', '.join(absent)}"
+        elif len(synchronous) < count:
+            yield f"only {len(synchronous)} of {count} synchronous replicas stream"

@@ -1,150 +1,268 @@
-"""The rewind or the new copy of a replica, in the background, so that no timeout limits it."""
+"""The rewind or the new copy of a replica, in the background, so that no timeout limits it.
+
+Neither destroys data without proof. A copy keeps the old directory. A rewind saves the diverged
+WAL first, and is not done at all if that WAL may hold the only copy of acknowledged commits.
+"""
 
 from __future__ import annotations
 
 import contextlib
-import fcntl
+import glob
 import os
 import re
 import shutil
-import signal
-import time
-from typing import Final
+from typing import Final, NamedTuple
 
+from .archive import WalArchive
+from .background import BackgroundJob
+from .basebackup import BaseBackup, dated
+from .divergence import DISCARD, KEEP
+from .evidence import DataEvidence
+from .health import age_of
 from .parameters import ActionFailed, read, remove, write
 from .peers import PeerServers
-from .rules import slot_of
-from .server import OPEN_S, LocalServer, reason_in, sync, wait
+from .rules import Standing
+from .server import OPEN_S, LocalServer, sync
+from .wal import WalPoint, format_lsn, is_segment, parse_segment, split_by_timeline
 
 RETRY_S: Final = 20
 """The delay before a rebuild that failed is tried again."""
+REFUSAL_S: Final = 120
+"""How long status shows that a requested rebuild has failed."""
 STOP_S: Final = 120
 FAILURE: Final = "warning: "
+_KEPT: Final = "kept"
+
+
+class Rewind(NamedTuple):
+    """A diverged server, the last point that it shares with the primary, and the verdict."""
+
+    own: Standing
+    common: WalPoint | None
+    verdict: str
+
+    def key(self, source: Standing) -> str:
+        """Return a text that changes when the divergence does."""
+        return f"{self.own.replay_position.text()} {source.timeline}"
 
 
 class Rebuild:
-    """One process at a time. It holds a lock while it works, and writes its progress to a file."""
+    """One process at a time, which writes its progress to a file."""
 
     def __init__(self, server: LocalServer, peers: PeerServers) -> None:
         self._server, self._peers = server, peers
-        self._lock, self._progress = f"{server.own}/rebuild.lock", f"{server.own}/rebuild"
+        self._job = BackgroundJob(f"{server.own}/rebuild.lock")
+        self._progress = f"{server.own}/rebuild"
+        self._refusal = f"{server.own}/rebuild-refused"
+        self._evidence, self._archive = DataEvidence(server), WalArchive(server, peers)
 
     def is_running(self) -> bool:
         """Return whether the process works."""
-        try:
-            with open(self._lock) as file:
-                fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
-        except BlockingIOError:
-            return True
-        except FileNotFoundError:
-            pass
-        return False
+        return self._job.is_running()
 
     def progress(self) -> str:
         """Return the line of health of a rebuild that has not succeeded yet; else nothing."""
         return read(self._progress)
 
+    def refusal(self) -> str:
+        """Return why a rebuild that an administrator has recently asked for was not done."""
+        return read(self._refusal) if age_of(self._refusal) < REFUSAL_S else ""
+
     def end(self) -> None:
         """End the process and its programs. What they leave is cleared by the next rebuild."""
-
-        def kill() -> bool:
-            if not self.is_running():
-                return True
-            with contextlib.suppress(ValueError, ProcessLookupError):
-                os.killpg(max(int(read(self._lock)), 2), signal.SIGKILL)
-            return False
-
-        if not wait(kill, 10):
+        if not self._job.kill():
             raise ActionFailed("the copy of the database does not end; a disk may hang")
         remove(self._progress)
 
-    def begin(self, primary: str, timeline: int, *, may_rewind: bool) -> None:
+    def is_kept(self) -> bool:
+        """Return whether the data directory waits for an administrator's decision."""
+        return self._server.is_marked(_KEPT)
+
+    def kept_reason(self, rewind: Rewind, source: Standing) -> str:
+        """Return what the diverged WAL holds; nothing if it has not been examined yet."""
+        key, _, reason = read(f"{self._server.own}/{_KEPT}").partition("\n")
+        return reason if key == rewind.key(source) else ""
+
+    def release(self) -> None:
+        """Note that the data directory has not diverged, or not any more."""
+        self._server.unmark(_KEPT)
+
+    def notes(self) -> list[str]:
+        """Return what rebuilds have left for an administrator to know."""
+        data = glob.escape(self._server.data)
+        saved = sorted(glob.glob(f"{data}.old-*") + glob.glob(f"{data}.wal-*"), key=age_of)
+        more = f" and {len(saved) - 1} more" if len(saved) > 1 else ""
+        notes = [f"earlier data is saved in {saved[0]}{more}"] if saved else []
+        wanted = read(f"{self._server.own}/waldir-missing")
+        if wanted and not os.path.islink(f"{self._server.data}/pg_wal"):
+            notes.append(f"pg_wal is in the data directory, because {wanted} cannot be created")
+        return notes
+
+    def begin(
+        self,
+        primary: str,
+        source: Standing,
+        rewind: Rewind | None = None,
+        *,
+        is_requested: bool = False,
+    ) -> None:
         """Rebuild from *primary* in a new process, unless the last try has only just failed."""
         has_failed = self.progress().startswith(FAILURE)
-        if has_failed and 0 <= time.time() - os.stat(self._progress).st_mtime < RETRY_S:
+        if has_failed and not is_requested and age_of(self._progress) < RETRY_S:
             return
-        source = self._peers.source(primary)
-        lock = os.open(self._lock, os.O_RDWR | os.O_CREAT | os.O_TRUNC, 0o600)
-        fcntl.flock(lock, fcntl.LOCK_EX)
+        if is_requested:
+            self._server.unmark("copied")
+            remove(self._refusal)
+        connection = self._peers.source(primary)
         write(self._progress, f"preparing to follow {primary}")
-        if os.fork():
-            wait(lambda: read(self._lock), 5)
-            os.close(lock)
-            return
-        try:
-            os.setsid()
-            os.setresuid(*[os.geteuid()] * 3)
-            for stream in range(3):
-                os.dup2(os.open(os.devnull, os.O_RDWR), stream)
-            os.write(lock, b"%d" % os.getpid())
-            self._work(primary, source, timeline, may_rewind=may_rewind)
-            remove(self._progress)
-        except (ActionFailed, OSError) as error:
-            write(self._progress, f"{FAILURE}cannot copy from {primary}: {error}")
-        finally:
-            os._exit(0)
 
-    def _work(self, primary: str, source: str, timeline: int, *, may_rewind: bool) -> None:
+        def work() -> None:
+            try:
+                if rewind is None or rewind.verdict != KEEP or not self._keep(rewind, source):
+                    self._rebuild(primary, connection, source, rewind)
+            except (ActionFailed, OSError) as error:
+                failure = f"cannot copy from {primary}: {error}"
+                if not (is_requested and self._server.postmaster()):
+                    write(self._progress, FAILURE + failure)
+                    return
+                write(self._refusal, failure)  # it goes on with the data that it has
+            remove(self._progress)
+
+        self._job.start(work)
+
+    def _keep(self, rewind: Rewind, source: Standing) -> bool:
+        """Return whether the server is kept: it is, unless its diverged WAL has no commit."""
+        self._server.configure()  # without a source, so that its WAL stays as it is
+        commits = self._count_commits(rewind)
+        if commits == 0:
+            return False
+        reason = f"{commits} commit{'' if commits == 1 else 's'}" if commits else "WAL"
+        self._server.mark(_KEPT, f"{rewind.key(source)}\n{reason}")
+        return True
+
+    def _count_commits(self, rewind: Rewind) -> int | None:
+        """Return the number of commits in the diverged WAL, or None if it cannot all be read."""
+        own = rewind.own
+        if rewind.common is None or own.end != own.replayed:
+            return None
+        commits = 0
+        for timeline, start, end in split_by_timeline(rewind.common, own.position, own.forks):
+            try:
+                table = self._server.run(
+                    "pg_waldump", f"--path={self._server.data}/pg_wal", f"--timeline={timeline}",
+                    f"--start={format_lsn(start)}", f"--end={format_lsn(end)}", "--stats=record",
+                )  # fmt: skip
+            except ActionFailed:
+                return None
+            if not re.search("^Total ", table, re.M):
+                return None
+            # A prepared transaction is a promise to its coordinator, as a commit is to a client.
+            counts = re.findall(r"^Transaction/(?:COMMIT\w*|PREPARE) +(\d+)", table, re.M)
+            commits += sum(map(int, counts))
+        return commits
+
+    def _rebuild(
+        self, primary: str, connection: str, source: Standing, rewind: Rewind | None
+    ) -> None:
         server = self._server
-        server.stop(STOP_S)
-        server.configure(source=source, has_slot=True)
-        # If a rewind to this timeline has not helped, a second one would not either.
-        if may_rewind and server.has_data() and read(f"{server.own}/rewound") != str(timeline):
-            with contextlib.suppress(ActionFailed):
-                self._rewind(primary, source, timeline)
+        if rewind is not None and self._can_rewind(rewind, source):
+            self._stop(connection)
+            # A failure leads to a copy, which keeps the whole directory.
+            with contextlib.suppress(ActionFailed, OSError):
+                self._rewind(primary, connection, source, rewind)
                 server.start(OPEN_S)
                 return
-        server.stop(STOP_S)
         # If the last copy has never opened, more of them would only fill the disk.
-        if not (server.has_data() and server.is_marked("copied")):
-            self._copy(primary, source)
+        if server.has_data() and server.is_marked("copied"):
+            self._stop(connection)
+        else:
+            self._copy(primary, connection, source)
         server.start(OPEN_S)
 
-    def _rewind(self, primary: str, source: str, timeline: int) -> None:
+    def _stop(self, connection: str) -> None:
+        server = self._server
+        server.stop(STOP_S)
+        if not server.is_blank() and not self._evidence.is_unordered():
+            self._archive.adopt_unarchived()
+        server.configure(source=connection, has_slot=True)
+
+    def _copy(self, primary: str, connection: str, source: Standing) -> None:
+        server, backup = self._server, BaseBackup(self._server, self._peers, self._progress)
+        backup.prepare(primary)
+        was_open = server.is_open()
+        self._stop(connection)
+        try:
+            backup.take(primary, connection)
+        except ActionFailed:
+            if was_open:  # if the primary is lost, the failover may need this server's WAL
+                server.configure()
+                server.start(OPEN_S)
+            raise
+        self._finish(source.system)
+        server.mark("copied")
+        server.unmark("rewinding", "damaged")
+
+    def _can_rewind(self, rewind: Rewind, source: Standing) -> bool:
+        # If a rewind to this timeline has not helped, a second one would not either.
+        has_failed = read(f"{self._server.own}/rewound") == str(source.timeline)
+        # pg_rewind finds the fork by timeline numbers, so it does nothing if they are equal.
+        shared = {rewind.own.timeline, *rewind.own.forks} & {source.timeline, *source.forks}
+        is_distinct = rewind.common is not None and max(shared, default=0) == rewind.common.timeline
+        return self._server.has_data() and is_distinct and not has_failed
+
+    def _rewind(self, primary: str, connection: str, source: Standing, rewind: Rewind) -> None:
         server = self._server
         write(self._progress, f"rewinding to follow {primary}")
+        if rewind.verdict == DISCARD:
+            # Sessions with `synchronous_commit = off` may have had commits here all the same.
+            shutil.rmtree(last := f"{server.own}/unacknowledged-wal", ignore_errors=True)
+            with contextlib.suppress(OSError):
+                self._save_wal(rewind, last)
+        elif rewind.verdict != KEEP:  # which is rewound only if it has no commits
+            self._save_wal(rewind, dated(f"{server.data}.wal"))
         # Before PostgreSQL 16, pg_rewind sees a new timeline only after a checkpoint.
-        server.run("psql", "-Xw", "--command=CHECKPOINT", f"{source} dbname=postgres")
-        server.mark("rewound", str(timeline))
+        server.run("psql", "-Xw", "--command=CHECKPOINT", f"{connection} dbname=postgres")
+        server.mark("rewound", str(source.timeline))
         words = (
-            f"--target-pgdata={server.data}", f"--source-server={source} dbname=postgres",
+            f"--target-pgdata={server.data}", f"--source-server={connection} dbname=postgres",
             f"--config-file={server.settings}",
         )  # fmt: skip
         server.mark("rewinding")
         server.run("pg_rewind", *words)
+        self._finish(source.system)
         server.unmark("rewinding")
 
-    def _copy(self, primary: str, source: str) -> None:
-        """Copy beside the directory, so that a part of a copy is never taken for a database."""
-        server, copy = self._server, f"{self._server.data}.copy"
-        shutil.rmtree(copy, ignore_errors=True)
-        self._require_room(primary)
-        process = server.begin(
-            "pg_basebackup", f"--pgdata={copy}", f"--dbname={source}", "--checkpoint=fast",
-            f"--slot={slot_of(server.parameters.node)}", "--progress", "--no-password",
-        )  # fmt: skip
-        assert process.stderr is not None
-        errors = ""
-        for line in process.stderr:
-            if done := re.search(r"kB \((\d+)%\)", line):
-                write(self._progress, f"copying from {primary}, {done[1]} %")
-            else:
-                errors += line
-        if process.wait():
-            raise ActionFailed(reason_in(errors))
-        if not server.is_blank():
-            os.rename(server.data, f"{server.data}.old-{time.strftime('%Y%m%d-%H%M%S')}")
-        os.rename(copy, server.data)
-        sync(os.path.dirname(server.data))
-        server.unmark("rewinding", "damaged")
-        server.mark("copied")
+    def _save_wal(self, rewind: Rewind, target: str) -> None:
+        """Copy the segments from the fork on, and the timeline histories, to *target*."""
+        assert rewind.common is not None
+        own, wal = rewind.own, f"{self._server.data}/pg_wal"
+        first = rewind.common.lsn - rewind.common.lsn % own.segment_bytes
+        starts = {
+            name: parse_segment(name[:24], own.segment_bytes)
+            for name in os.listdir(wal)
+            if is_segment(name.removesuffix(".partial"))
+        }
+        names = [
+            name
+            for name, start in starts.items()
+            if start.timeline >= rewind.common.timeline and first <= start.lsn < own.end
+        ]
+        if not {starts[name].lsn for name in names} >= set(
+            range(first, own.end, own.segment_bytes)
+        ):
+            raise FileNotFoundError(f"{wal} no longer has all WAL since the fork")
+        os.mkdir(target, 0o700)
+        try:
+            for name in names + [name for name in os.listdir(wal) if name.endswith(".history")]:
+                sync(shutil.copy(f"{wal}/{name}", target))
+        except OSError:
+            shutil.rmtree(target)  # a full disk would fail the rebuild too
+            raise
+        sync(target, os.path.dirname(target))
 
-    def _require_room(self, primary: str) -> None:
-        ((size,),) = self._peers.ask(primary, "SELECT sum(pg_database_size(oid)) FROM pg_database")
-        beside = os.path.dirname(self._server.data)
-        free = shutil.disk_usage(beside).free
-        if free < int(size) * 1.1:
-            raise ActionFailed(
-                f"it needs {int(size) >> 20:,} MB, and {beside} has {free >> 20:,} MB free. "
-                f"Old data is never deleted; remove {self._server.data} yourself if it may go"
-            )
+    def _finish(self, system: str) -> None:
+        """Drop what was known about the data that has just been replaced."""
+        self._archive.disown_copied_status()
+        self._evidence.forget()
+        self._evidence.publish(system)
+        self.release()

@@ -2,49 +2,63 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+import contextlib
 from typing import Final, NamedTuple
 
-from . import rules
-from .cluster import Cluster
+from . import election, rules
+from .archive import ARCHIVE_SLOT, WalArchive
+from .candidate import PromotionCandidate
+from .cluster import FORCE, REBUILD, Cluster
+from .divergence import KEEP, SAVE, Divergence, judge_divergence
+from .evidence import ACKNOWLEDGED, REACHED, DataEvidence
+from .health import Report, check_peers, compose_health
 from .parameters import ActionFailed
 from .peers import PeerServers
-from .rebuild import Rebuild
+from .policy import read_policy
+from .rebuild import Rebuild, Rewind
 from .rules import DatabaseRecord, Standing
 from .server import LocalServer, literal, wait
+from .wal import WalPoint
 
+SCORE_PAUSED: Final = 10
+SCORE_LAGGING: Final = 50
 SCORE: Final = 100
 SCORE_OF_LAST_PRIMARY: Final = 200
 SCORE_FORCED: Final = 500
+LAGGING_BYTES: Final = 256 << 20
+"""A promotion replays all WAL first, so a replica with more to replay is the second choice."""
 ROOM_TO_PROMOTE: Final = 32 << 20
-"""The bytes for two new files of the log. A promotion that fails makes the others wait for it."""
+"""The bytes for two new WAL segments. A promotion that fails makes the others wait for it."""
 
-Report = tuple[int | None, str]
-"""A promotion score, or None if the server must not be promoted, and a line of health."""
-
-_RECEIVER: Final = """
--- On a former primary, these slots would keep the log for nobody.
+_RECEIVER: Final = f"""
+-- On a former primary, these slots would keep the WAL for nobody.
 DO $$BEGIN PERFORM pg_drop_replication_slot(slot_name) FROM pg_replication_slots
-WHERE slot_name LIKE 'pcsx\\_%' AND NOT active; END$$;
-SELECT sender_host, received_tli, greatest(0, latest_end_lsn - pg_last_wal_replay_lsn())
-FROM pg_stat_wal_receiver WHERE status = 'streaming'"""
+WHERE slot_name LIKE 'pcsx\\_%' AND slot_name <> '{ARCHIVE_SLOT}' AND NOT active; END$$;
+SELECT sender_host, received_tli, pg_last_wal_replay_lsn(),
+    greatest(0, latest_end_lsn - pg_last_wal_replay_lsn()),
+    greatest(0, extract(epoch FROM now() - pg_last_xact_replay_timestamp()))::bigint,
+    pg_is_wal_replay_paused(), current_setting('archive_mode')
+FROM pg_stat_wal_receiver WHERE status = 'streaming'
+-- A walreceiver that hangs still says that it streams.
+AND (current_setting('wal_receiver_timeout') = '0'
+    OR now() - last_msg_receipt_time < 2 * current_setting('wal_receiver_timeout')::interval)"""
 _RENEW_SLOT: Final = (
     "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots "
     "WHERE slot_name = {slot} AND wal_status = 'lost'",
     "SELECT pg_create_physical_replication_slot({slot}, true) "
     "WHERE NOT EXISTS (SELECT FROM pg_replication_slots WHERE slot_name = {slot})",
 )
-_OLDEST_FILE: Final = (
-    "SELECT '00000000' || min(substr(name, 9)), pg_size_bytes(current_setting('wal_segment_size')) "
-    "FROM pg_ls_waldir() WHERE name ~ '^[0-9A-F]{24}$'"
-)
 
 
-class Candidacy(NamedTuple):
-    """The servers that this replica has reached, and any obstacle to its promotion."""
+class _Receiver(NamedTuple):
+    """The state of a standby that streams from the primary."""
 
-    seen: dict[str, Standing]
-    obstacle: str = ""
+    timeline: int
+    replayed: int
+    behind_bytes: int
+    behind_s: int
+    is_paused: bool
+    archive_mode: str
 
 
 class ReplicaRole:
@@ -54,13 +68,18 @@ class ReplicaRole:
         self, server: LocalServer, cluster: Cluster, peers: PeerServers, rebuild: Rebuild
     ) -> None:
         self._server, self._cluster, self._peers, self._rebuild = server, cluster, peers, rebuild
-        self._me = server.parameters.node
+        self._me, self._evidence = server.parameters.node, DataEvidence(server)
+        self._preview = ""
 
     def look(self, *, may_act: bool = True) -> Report:
         """Return score and health. If it *may_act*, make the server follow the primary."""
+        self._preview = ""
         score, health = self._look(may_act=may_act)
+        self._cluster.publish_preview(self._preview)
+        if score is not None and self._me in read_policy().nofailover:
+            return None, f"{health}; excluded from failover"
         if score is not None and (free := self._server.free_for_log()) < ROOM_TO_PROMOTE:
-            return None, f"warning: has only {free >> 20} MB free for its log, so is not promoted"
+            return None, f"warning: has only {free >> 20} MB free for its WAL, so is not promoted"
         return score, health
 
     def _look(self, *, may_act: bool) -> Report:
@@ -69,11 +88,15 @@ class ReplicaRole:
         if self._server.is_open():
             self._server.unmark("copied")
         record = self._cluster.record()
-        if streaming := self._streaming(record):
-            return streaming
-        primary = record.primary if record is not None and may_act else self._me
-        if primary != self._me and (report := self.follow(primary)):
-            return report
+        if record is not None and record.primary != self._me:
+            # On its way to a fork that it cannot pass, a standby streams an older timeline too.
+            receiver = self._read_receiver(record.primary, record.timeline)
+            request = self._take_request(record, is_streaming=bool(receiver)) if may_act else ""
+            # WAL from a primary that was not ordered is compared first, even if it seems to stream.
+            if receiver and request != "copy" and not self._evidence.is_unordered():
+                return self._describe(record, receiver, may_act=may_act)
+            if may_act and (report := self.follow(record, request)):
+                return report
         if not self._server.postmaster() and record is not None and record.primary == self._me:
             return None, (
                 "warning: was the primary, and is empty. If no node has the data and you want a "
@@ -85,7 +108,7 @@ class ReplicaRole:
         if not self._server.postmaster():
             return None, self._rebuild.progress() or "empty, waits for a primary to copy from"
         if not self._server.is_open():
-            return None, "replays its log"
+            return None, "replays its WAL"
         return self._without_primary(record)
 
     def give_up_if_damaged(self) -> bool:
@@ -93,109 +116,195 @@ class ReplicaRole:
         server, record = self._server, self._cluster.record()
         if record is None or record.primary == self._me or server.is_marked("copied"):
             return False
-        if rules.is_damage(server.last_error()):
+        if rules.find_damage(server.last_lines()):
             server.mark("damaged")
         return server.is_marked("damaged")
 
-    def _streaming(self, record: DatabaseRecord | None) -> Report | None:
-        if record is None or record.primary == self._me or not self._server.is_open():
+    def _take_request(self, record: DatabaseRecord, *, is_streaming: bool) -> str:
+        """Return `rewind` or `copy` if an administrator has asked for it, under this primary."""
+        with contextlib.suppress(ActionFailed, OSError):  # the next monitor tries again
+            requests = self._cluster.requests()
+            if is_streaming and (self._me, FORCE) in requests:
+                self._cluster.clear_request(self._me, FORCE)  # a primary of release 0.3 does not
+            if (value := requests.get((self._me, REBUILD))) is None:
+                return ""
+            if value == f"copy {record.timeline}":
+                return "copy"
+            if value == f"rewind {record.timeline}" and not is_streaming:
+                return "rewind"
+            self._cluster.clear_request(self._me, REBUILD)
+        return ""
+
+    # --- streaming --------------------------------------------------------------------------------
+
+    def _read_receiver(self, primary: str, timeline_min: int = 0) -> _Receiver | None:
+        if not self._server.is_open():
             return None
-        for host, timeline, behind in self._server.sql(_RECEIVER):
-            if host == self._cluster.addresses.get(record.primary):
-                return SCORE, f"replica, timeline {timeline}, {rules.lag_text(int(behind))}"
+        for host, timeline, replayed, *lag, paused, archive_mode in self._server.sql(_RECEIVER):
+            if host == self._cluster.addresses.get(primary) and int(timeline) >= timeline_min:
+                behind_bytes, behind_s = map(int, lag)
+                position = rules.lsn_of(replayed)
+                return _Receiver(
+                    int(timeline), position, behind_bytes, behind_s, paused == "t", archive_mode
+                )
         return None
 
-    def connect_to(self, primary: str) -> None:
-        """Have the server ask *primary* for the log; it refuses a log that does not fit its own."""
-        self._server.configure(source=self._peers.source(primary), has_slot=True)
+    def _describe(self, record: DatabaseRecord, receiver: _Receiver, *, may_act: bool) -> Report:
+        position = WalPoint(receiver.timeline, receiver.replayed)
+        reached = self._evidence.point(REACHED, record.system)
+        self._evidence.advance(REACHED, record.system, position)
+        lag = rules.describe_lag(
+            receiver.behind_bytes,
+            receiver.behind_s,
+            is_stuck=receiver.is_paused or position == reached,
+        )
+        warnings = []
+        score = SCORE_LAGGING if receiver.behind_bytes > LAGGING_BYTES else SCORE
+        if receiver.is_paused:
+            score = SCORE_PAUSED
+            warnings.append("WAL replay is paused")
+        if position < reached:
+            with contextlib.suppress(OSError):
+                self._evidence.publish(record.system)
+            warnings.append("has older data than it had, so a failover cannot rely on it yet")
+        standbys = record.replicas & set(self._cluster.addresses)
+        warnings += check_peers(self._server, self._peers, standbys)
+        if may_act:
+            archive = WalArchive(self._server, self._peers)
+            warnings += archive.tend_replica(receiver.archive_mode, record.primary)
+            self._evidence.note_following(record.system)
+        summary = f"replica, timeline {receiver.timeline}, {lag}"
+        if refusal := self._rebuild.refusal():
+            return score, compose_health(refusal, [summary, *warnings])
+        return score, compose_health(summary, warnings, self._rebuild.notes())
 
-    def follow(self, primary: str) -> Report | None:
-        """Follow *primary*, after a rebuild if that is needed; return None if it is not there."""
-        server, is_open = self._server, self._server.is_open()
+    def connect_to(self, primary: str) -> None:
+        """Have the server ask *primary* for WAL; it refuses a timeline that does not fit."""
+        # The walreceiver would overwrite WAL that PostgreSQL cannot tell from the primary's.
+        if not self._evidence.is_unordered() and not self._rebuild.is_kept():
+            self._server.configure(source=self._peers.source(primary), has_slot=True)
+
+    # --- following a primary ----------------------------------------------------------------------
+
+    def follow(self, record: DatabaseRecord, request: str = "") -> Report | None:
+        """Follow the primary, after a rebuild if that is needed; return None if it is not there."""
+        server, primary, is_open = self._server, record.primary, self._server.is_open()
         seen = self._peers.survey([primary, *([self._me] if is_open else [])])
         source, own = seen.get(primary), seen.get(self._me)
         if source is None or not source.is_primary:
             return None
         if own is not None and own.system != source.system:
             return None, f"warning: {primary} runs another database; {server.data} is left as it is"
+        if source.system != record.system or record.timeline not in (0, source.timeline):
+            # Nothing is rewound to match a server that somebody has promoted or restored by hand.
+            return (
+                None,
+                f"warning: does not follow {primary}, whose timeline is not the recorded one",
+            )
         try:
             slot = literal(rules.slot_of(self._me))
-            commands = (*(each.format(slot=slot) for each in _RENEW_SLOT), _OLDEST_FILE)
-            oldest, segment_bytes = self._peers.ask(primary, *commands)[-1]
-            is_behind_fork = own is None or own.timeline == source.timeline
-            forks = {} if is_behind_fork else self._peers.forks(primary, source)
-        except ActionFailed as trouble:
-            return None, f"warning: cannot follow {primary}: {trouble}"
-        has_forked = own is not None and not rules.can_follow(own, source, forks)
+            self._peers.ask(primary, *(command.format(slot=slot) for command in _RENEW_SLOT))
+            if request:
+                # In this order, `--wait` never sees the request gone beside the old line of health.
+                self._cluster.report(None, f"preparing to follow {primary}")
+                self._cluster.clear_request(self._me, REBUILD)
+            if request == "copy":
+                self._rebuild.begin(primary, source, is_requested=True)
+                return None, self._rebuild.progress()
+            if own is not None:
+                own = self._peers.with_forks(self._me, own)
+                source = self._peers.with_forks(primary, source)
+                if divergence := self._find_divergence(primary, own, source):
+                    return self._rejoin(primary, own, source, divergence, is_accepted=bool(request))
+        except ActionFailed as error:
+            return None, f"warning: cannot follow {primary}: {error}"
         if own is not None:
-            is_cut_off = rules.is_log_gone(own, oldest, int(segment_bytes))
+            is_cut_off = rules.is_wal_gone(own, source)
         else:  # a server that cannot open answers no question
             is_cut_off = not is_open and rules.is_dead_end(server.last_lines()[-8:])
-        if has_forked or is_cut_off or not server.has_data() or self._rebuild.progress():
-            self._rebuild.begin(primary, source.timeline, may_rewind=has_forked)
+        if is_cut_off or not server.has_data() or self._rebuild.progress():
+            self._rebuild.begin(primary, source)
             return None, self._rebuild.progress()
+        if own is not None and own.is_settled:
+            self._rebuild.release()
+            if self._evidence.is_unordered():
+                self._evidence.note_following(record.system)
         self.connect_to(primary)
         if own is None:
-            return None, f"replays the log of {primary}"
-        record = DatabaseRecord(source.system, primary)
-        if wait(lambda: self._streaming(record), 1) and (report := self._streaming(record)):
-            return report
+            return None, f"replays the WAL of {primary}"
+        if wait(lambda: self._read_receiver(primary), 1) and (now := self._read_receiver(primary)):
+            return self._describe(record, now, may_act=True)
         if not own.is_settled:
-            return None, "replays its log"
+            return None, "replays its WAL"
+        if server.sql("SELECT pg_is_wal_replay_paused()") == [["t"]]:
+            return None, f"warning: WAL replay is paused, so it does not replicate from {primary}"
         return None, f"warning: does not replicate from {primary}: {server.last_error()}"
 
+    def _find_divergence(self, primary: str, own: Standing, source: Standing) -> Divergence | None:
+        """Return the WAL that this server has replayed and the primary lacks, or None."""
+        common = rules.common_point(own, source)
+        is_same = self._peers.compare_wal({self._me: own, primary: source}, common.lsn)
+        is_unordered = self._evidence.is_unordered()
+        if common == own.replay_position and (is_same or (is_same is None and not is_unordered)):
+            return None
+        # Positions mean nothing if the WAL before them differs, and a primary that is behind its
+        # replica on their common timeline has lost WAL.
+        is_fork = common != own.replay_position and (own.timeline, own.forks) != (
+            source.timeline,
+            source.forks,
+        )
+        promoted_to = self._evidence.promoted_to(own.system)
+        return Divergence(
+            common if is_fork and is_same is not False else None,
+            own.replay_position,
+            is_unordered,
+            self._evidence.point(ACKNOWLEDGED, own.system),
+            own.timeline if promoted_to is None else promoted_to,
+        )
+
+    def _rejoin(
+        self,
+        primary: str,
+        own: Standing,
+        source: Standing,
+        divergence: Divergence,
+        *,
+        is_accepted: bool,
+    ) -> Report:
+        """Rewind a diverged server if that loses nothing unasked, or else keep it as it is."""
+        if not own.is_settled and not is_accepted:
+            return None, "replays its WAL"  # the rest of it may have commits
+        if own.timeline > source.timeline:
+            self._cluster.note_stray_timeline(own.system, own.timeline)
+        promotions = self._cluster.promotions(own.system)
+        verdict = SAVE if is_accepted else judge_divergence(divergence, promotions)
+        rewind = Rewind(own, divergence.common, verdict)
+        if verdict == KEEP and (extra := self._rebuild.kept_reason(rewind, source)):
+            if refusal := self._rebuild.refusal():
+                return None, f"warning: its data is kept; {refusal}"
+            return None, (
+                f"warning: has {extra} that the primary {primary} lacks, so its data is kept. "
+                f"To save its WAL and rewind it: {self._cluster.command('rejoin')}"
+            )
+        self._rebuild.begin(primary, source, rewind, is_requested=is_accepted)
+        return None, self._rebuild.progress() or "compares its WAL with the primary's"
+
+    # --- without a primary ------------------------------------------------------------------------
+
     def _without_primary(self, record: DatabaseRecord | None) -> Report:
-        seen, obstacle = self.candidacy(record)
-        if obstacle and self._cluster.is_forced() and not _primaries(seen):
+        with contextlib.suppress(OSError):  # the standby may have been started without the agent
+            self._evidence.publish(record.system if record else "")
+        candidacy = PromotionCandidate(self._server, self._cluster, self._peers).evaluate(record)
+        self._preview = candidacy.preview.text() if candidacy.preview else ""
+        if candidacy.is_forced:
             return SCORE_FORCED, "warning: is to be promoted by force"
-        if obstacle:
-            return None, f"warning: {obstacle}"
+        if not candidacy.basis:
+            return None, f"warning: {candidacy.reason}"
         assert record is not None
         if record.primary == self._me:
+            if election.is_rolled_back(record, self._me, candidacy.survey.seen[self._me]):
+                return SCORE_LAGGING, "warning: was the primary, and has older data than it had"
             return SCORE_OF_LAST_PRIMARY, "replica, ready to be promoted"
         if (fault := self._peers.faults.get(record.primary, "")) and "FATAL" in fault:
             return SCORE, f"warning: {record.primary} refuses the replication: {fault}"
         return SCORE, f"warning: does not replicate: no primary answers on {record.primary}"
-
-    def candidacy(self, record: DatabaseRecord | None) -> Candidacy:
-        """Ask all servers, and return whether this one could get every acknowledged commit."""
-
-        def settled(found: Mapping[str, Standing]) -> dict[str, Standing]:
-            system = (
-                record.system if record else found[self._me].system if self._me in found else ""
-            )
-            return {n: one for n, one in found.items() if one.is_settled and one.system == system}
-
-        def is_enough(found: Mapping[str, Standing]) -> bool:
-            # Without synchronous replicas, each further answer may save commits.
-            if record is None or record.is_async:
-                return record is not None and set(self._cluster.addresses) - set(found) <= {
-                    record.primary
-                }
-            return rules.is_certain(record, settled(found))
-
-        seen = settled(self._peers.survey([self._me, *self._cluster.addresses], is_enough))
-        force = f"pcsx node attribute {self._me} {self._cluster.force}=yes"
-        if primaries := _primaries(seen):
-            return Candidacy(seen, f"{primaries[0]} is a primary, but the cluster's record differs")
-        if self._me not in seen:
-            return Candidacy(seen, "has not replayed its log yet")
-        if record is None:
-            text = "the cluster has no record of this database. If this node has the newest data"
-            return Candidacy(seen, f"{text}: {force}")
-        if not rules.is_certain(record, seen):
-            return Candidacy(
-                seen,
-                f"waits for {rules.awaited(record, seen)}, where acknowledged commits may be that "
-                f"are not here. To lose those and go on: {force}",
-            )
-        best = rules.newest(seen, self._me)
-        own, source = seen[self._me], seen[best]
-        forks = self._peers.forks(best, source) if own.timeline != source.timeline else {}
-        if not rules.can_follow(own, source, forks):
-            return Candidacy(seen, f"must be rewound once a primary runs; {best} is newer")
-        return Candidacy(seen)
-
-
-def _primaries(seen: Mapping[str, Standing]) -> list[str]:
-    return sorted(node for node, standing in seen.items() if standing.is_primary)

@@ -1,25 +1,34 @@
-"""The agent's decisions, as pure functions.
+"""The record, the servers' positions and the synchronous standbys, as pure functions.
 
 A commit is acknowledged once the primary and any one replica of `synchronous_standby_names` have
 it on disk. The cluster keeps a `DatabaseRecord`, for which this always holds: the primary has every
 acknowledged commit, and if the record names replicas, each such commit is on at least one of them.
 So whoever sees the primary's data, or that of all these replicas, sees every acknowledged commit.
+`election.py` decides about promotions on that basis, and `divergence.py` about rewinds.
 """
 
 from __future__ import annotations
 
 import re
 import zlib
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from types import MappingProxyType
 from typing import Final, NamedTuple
+
+from .wal import ORIGIN, Forks, WalPoint, find_common_point, format_size
 
 Nodes = frozenset[str]
 NOBODY: Final[Nodes] = frozenset()
-_OF_THE_MACHINE: Final = re.compile("No space left|Permission denied|Input/output|Read-only file")
+_DAMAGE: Final = re.compile(
+    "(syntax error|invalid data) in history file|according to history file|requested timeline "
+    "|unexpected (previous )?timeline ID|could not locate (a valid|required) checkpoint record"
+    "|WAL contains references to invalid pages|invalid page in block"
+)
+_LOG_LINE: Final = re.compile(r"(\S.*?)??\b(LOG|FATAL|PANIC|ERROR|DETAIL|STATEMENT|CONTEXT):  (.*)")
 
 
 class DatabaseRecord(NamedTuple):
-    """The cluster's knowledge of the database. Only its primary, or the next one, writes it."""
+    """The cluster's knowledge of the database. Only an ordered promotion changes its primary."""
 
     system: str
     """PostgreSQL's system identifier."""
@@ -34,6 +43,10 @@ class DatabaseRecord(NamedTuple):
         """Return the record as the value of a property."""
         replicas = "async" if self.is_async else f"replicas={','.join(sorted(self.replicas))}"
         return f"system={self.system} primary={self.primary} timeline={self.timeline} {replicas}"
+
+    def digest(self) -> str:
+        """Return a short token that changes whenever the record does."""
+        return f"{zlib.crc32(self.text().encode()):08x}"
 
 
 def record_of(text: str) -> DatabaseRecord | None:
@@ -57,6 +70,25 @@ class Standing(NamedTuple):
     replayed: int
     is_settled: bool
     """Whether `end` is true: a replica has read its own log, and replays the last timeline."""
+    forks: Forks = MappingProxyType({})
+    """Its timeline's history. It is fetched only where it is needed."""
+    reached: WalPoint = ORIGIN
+    """The furthest point at which the agent has seen this server, kept outside of its data."""
+    is_unordered: bool = False
+    """Whether it has run as a primary that the cluster did not promote."""
+    wal_start: int = 0
+    """The LSN at which its oldest segment begins."""
+    segment_bytes: int = 16 << 20
+
+    @property
+    def position(self) -> WalPoint:
+        """The end of the WAL on its disk, which may be in the middle of a record."""
+        return WalPoint(self.timeline, self.end)
+
+    @property
+    def replay_position(self) -> WalPoint:
+        """The end of the last record that it has applied."""
+        return WalPoint(self.timeline, self.replayed)
 
 
 def lsn_of(text: str) -> int:
@@ -71,11 +103,14 @@ def forks_of(history: str) -> dict[int, int]:
     return {int(timeline): lsn_of(end) for timeline, end in found}
 
 
-def is_certain(record: DatabaseRecord, seen: Iterable[str]) -> bool:
-    """Return whether the servers *seen* together have every commit that must not be lost."""
+def is_certain(record: DatabaseRecord, seen: Iterable[str], quorum: int = 1) -> bool:
+    """Return whether the servers *seen* together have every acknowledged commit.
+
+    Each commit is on *quorum* of the recorded replicas, so fewer than that may be missing.
+    """
     nodes = frozenset(seen)
-    has_replicas = bool(record.replicas) and record.replicas <= nodes
-    return record.is_async or record.primary in nodes or has_replicas
+    has_replicas = bool(record.replicas & nodes) and len(record.replicas - nodes) < quorum
+    return record.primary in nodes or has_replicas
 
 
 def awaited(record: DatabaseRecord, seen: Iterable[str]) -> str:
@@ -85,15 +120,19 @@ def awaited(record: DatabaseRecord, seen: Iterable[str]) -> str:
 
 
 def newest(standings: Mapping[str, Standing], me: str) -> str:
-    """Return the node with the newest timeline and the longest log; of equals, *me*."""
-    return max(standings, key=lambda node: (*standings[node][2:4], node == me, node))
+    """Return the node with the newest timeline and the most WAL; of equals, *me*."""
+    # A standby acknowledges what it has flushed. By replayed WAL, a slow one would be passed over.
+    return max(standings, key=lambda node: (standings[node].position, node == me, node))
 
 
-def can_follow(own: Standing, source: Standing, forks: Mapping[int, int]) -> bool:
-    """Return whether all that *own* has replayed is in the log of *source*, which has *forks*."""
-    if own.timeline == source.timeline:
-        return own.replayed <= source.end
-    return own.replayed <= forks.get(own.timeline, -1)
+def common_point(own: Standing, source: Standing) -> WalPoint:
+    """Return how much of what *own* has replayed is in the history of *source*."""
+    return find_common_point(own.replay_position, own.forks, source.position, source.forks)
+
+
+def can_follow(own: Standing, source: Standing) -> bool:
+    """Return whether all that *own* has replayed is in the history of *source*."""
+    return common_point(own, source) == own.replay_position
 
 
 def next_timeline(record: DatabaseRecord | None, seen: Iterable[Standing]) -> int:
@@ -110,10 +149,24 @@ def unused_histories(files: Collection[str]) -> list[str]:
     return [name for name in files if name.endswith(".history") and name[:8] > last > ""]
 
 
-def is_damage(error: str) -> bool:
-    """Return whether a server has ended with *error* because its data or its log is damaged."""
-    signs = "history|(requested|unexpected) timeline|checkpoint record|invalid page"
-    return re.search(signs, error) is not None and not _OF_THE_MACHINE.search(error)
+def find_damage(lines: Sequence[str]) -> str:
+    """Return the error with which damaged data has ended a server, given the end of its log.
+
+    Only the startup process counts. Clients choose the text of their own errors, so a database
+    named `order_history` or a killed session would otherwise have sound data replaced.
+    """
+    entries = [match.groups("") for line in lines if (match := _LOG_LINE.match(line))]
+    errors: list[tuple[str, str]] = []
+    for prefix, severity, text in entries:
+        if severity in ("FATAL", "PANIC") and _DAMAGE.match(text):
+            errors.append((prefix, text))
+        ended = re.match(r"startup process \(PID (\d+)\) (exited|was terminated by signal 6)", text)
+        if severity == "LOG" and ended:
+            for error_prefix, error in reversed(errors):
+                process = re.search(r"\[(\d+)\]", error_prefix)  # log_line_prefix may lack it
+                if process is None or process[1] == ended[1]:
+                    return error
+    return ""
 
 
 def is_dead_end(lines: Iterable[str]) -> bool:
@@ -122,49 +175,72 @@ def is_dead_end(lines: Iterable[str]) -> bool:
     return any(re.search(signs, line) for line in lines)
 
 
-def wanted_replicas(
-    streaming: Nodes, setting: Nodes, others: Nodes, *, may_be_alone: bool
-) -> Nodes:
-    """Return the replicas for which commits should wait; without one, a guess blocks writes."""
-    if streaming or may_be_alone:
-        return streaming
-    return setting or others
+class SyncSetting(NamedTuple):
+    """A value of `synchronous_standby_names`: commits wait for any *quorum* of the *nodes*."""
+
+    nodes: Nodes = NOBODY
+    quorum: int = 1
+
+
+def choose_standbys(
+    streaming: Nodes, setting: Nodes, eligible: Nodes, count: int, *, may_degrade: bool
+) -> SyncSetting:
+    """Return the standbys for which commits should wait.
+
+    If too few of the *eligible* nodes stream and it *may_degrade*, commits wait for fewer than
+    *count*. Otherwise absent nodes are listed, so that writes block until they return.
+    """
+    nodes = streaming & eligible
+    if may_degrade:
+        return SyncSetting(nodes, max(1, min(count, len(nodes))))
+    if len(nodes) < count:
+        nodes |= setting & eligible
+    # An empty list would turn synchronous replication off, so it gets a name that no node has.
+    return SyncSetting(nodes if len(nodes) >= count else eligible or frozenset({"(none)"}), count)
 
 
 class SyncStep(NamedTuple):
-    """One step towards other synchronous replicas: what to change, and to which nodes."""
+    """One step towards other synchronous standbys: what to change, and its new value."""
 
     what: str
-    nodes: Nodes
+    value: SyncSetting
 
 
 RECORD: Final = "record"
 SETTING: Final = "setting"
 PROVE: Final = "prove"
-"""As `RECORD`, but only once the setting is in force and one of the nodes has the whole log."""
+"""As `RECORD`, but only once the setting is in force and its quorum has all of the WAL."""
 
 
-def next_step(recorded: Nodes, setting: Nodes, wanted: Nodes) -> SyncStep | None:
+def next_step(recorded: SyncSetting, setting: SyncSetting, wanted: SyncSetting) -> SyncStep | None:
     """Return the next step, after which the record is still true; None if all three agree."""
-    if recorded and not (setting and setting <= recorded):  # somebody else changed one of them
-        return SyncStep(RECORD, NOBODY)
+    if recorded.nodes and not (setting.nodes and setting.nodes <= recorded.nodes):
+        # Somebody else changed one of them, so an unrecorded standby may have acknowledged commits.
+        return SyncStep(RECORD, SyncSetting())
+    if recorded.quorum > min(setting.quorum, wanted.quorum):
+        # The record must promise less before commits wait for fewer standbys.
+        return SyncStep(RECORD, SyncSetting(recorded.nodes))
     if setting != wanted:
-        if recorded and not (wanted and wanted <= recorded):
-            return SyncStep(RECORD, recorded | wanted if wanted else NOBODY)
+        if recorded.nodes and not (wanted.nodes and wanted.nodes <= recorded.nodes):
+            # A standby is recorded before it can acknowledge, or a promotion would not ask it.
+            nodes = recorded.nodes | wanted.nodes if wanted.nodes else NOBODY
+            return SyncStep(RECORD, SyncSetting(nodes))
         return SyncStep(SETTING, wanted)
     return SyncStep(PROVE, wanted) if recorded != wanted else None
 
 
-def setting_text(nodes: Nodes) -> str:
-    """Return the value of `synchronous_standby_names` that waits for any one of *nodes*."""
+def setting_text(nodes: Nodes, quorum: int = 1) -> str:
+    """Return the value of `synchronous_standby_names` that waits for any *quorum* of *nodes*."""
     names = ",".join(f'"{node}"' for node in sorted(nodes))
-    return f"ANY 1 ({names})" if nodes else ""
+    return f"ANY {quorum} ({names})" if nodes else ""
 
 
-def setting_of(text: str) -> Nodes:
-    """Return the nodes in a value that `setting_text` made. Any other value promises nothing."""
+def setting_of(text: str) -> SyncSetting:
+    """Return the setting that `setting_text` wrote. Any other value promises nothing."""
+    quorum = re.match("ANY ([0-9]{1,4}) ", text)
     nodes = frozenset(re.findall(r'"([^"]+)"', text))
-    return nodes if setting_text(nodes) == text else NOBODY
+    setting = SyncSetting(nodes, int(quorum[1]) if quorum else 1)
+    return setting if setting_text(*setting) == text else SyncSetting()
 
 
 def slot_of(node: str) -> str:
@@ -173,13 +249,13 @@ def slot_of(node: str) -> str:
     return f"pcsx_{plain}" if plain == node else f"pcsx_{plain}_{zlib.crc32(node.encode()):x}"
 
 
-def is_log_gone(own: Standing, oldest_file: str, segment_bytes: int) -> bool:
-    """Return whether a server whose log begins with *oldest_file* lacks what *own* needs next."""
-    begin = (int(oldest_file[8:16], 16) << 32) + int(oldest_file[16:24], 16) * segment_bytes
-    return own.is_settled and own.end < begin
+def is_wal_gone(own: Standing, source: Standing) -> bool:
+    """Return whether *source* has removed the WAL that *own* needs next."""
+    return own.is_settled and own.end < source.wal_start
 
 
-def lag_text(behind: int) -> str:
-    """Return a replica's lag of so many bytes as text."""
-    megabytes = behind >> 20
-    return f"{megabytes:,} MB behind" if megabytes > 0 else "up to date"
+def describe_lag(behind_bytes: int, behind_s: int, *, is_stuck: bool) -> str:
+    """Return a replica's lag as text. Under 1 MB counts only if replay *is_stuck*, or is slow."""
+    if behind_bytes == 0 or (behind_bytes < 1 << 20 and not is_stuck):
+        return "up to date"
+    return f"{format_size(behind_bytes)} and {behind_s} s behind"

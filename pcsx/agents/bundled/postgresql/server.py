@@ -135,7 +135,13 @@ class LocalServer:
 
     def sql(self, text: str) -> list[list[str]]:
         """Run SQL as the superuser; return the rows."""
-        return rows_of(output_of(self.begin_sql(self.connection()), text))
+        try:
+            return rows_of(output_of(self.begin_sql(self.connection()), text))
+        except ActionFailed as error:
+            if not re.search("too many clients|connection slots are reserved", str(error)):
+                raise
+        # Walsenders have connection slots of their own, which clients cannot use up.
+        return rows_of(output_of(self.begin_sql(f"{self.connection()} replication=database"), text))
 
     def run_single_user(self, statements: Sequence[str]) -> None:
         """Run *statements* as the superuser while the server is stopped."""
@@ -209,7 +215,12 @@ class LocalServer:
         write(f"{self.own}/password", f"*:*:*:{ROLE}:{password}\n")
 
     def configure(
-        self, *, source: str = NO_SOURCE, has_slot: bool = False, replicas: Nodes = NOBODY
+        self,
+        *,
+        source: str = NO_SOURCE,
+        has_slot: bool = False,
+        replicas: Nodes = NOBODY,
+        quorum: int = 1,
     ) -> None:
         """Write the server's settings; have it read them if they have changed."""
         given, beside = self.parameters, os.path.dirname(self.parameters.config)
@@ -223,7 +234,8 @@ class LocalServer:
             "hba": f"{beside}/pg_hba.conf", "ident": f"{beside}/pg_ident.conf",
             "log": f"{self.own}/log", "config": self.configuration.file, "data": self.data,
             "port": given.port, "log_max": given.log_max, "source": source,
-            "slot": slot_of(given.node) if has_slot else "", "replicas": setting_text(replicas),
+            "slot": slot_of(given.node) if has_slot else "",
+            "replicas": setting_text(replicas, quorum),
         }  # fmt: skip
         text = _SETTINGS.format_map({name: quoted(value) for name, value in values.items()})
         text += format_file(dict.fromkeys(RECOVERY_TARGETS, ""))

@@ -1,0 +1,301 @@
+"""Keep the WAL archive whole across failovers.
+
+With `archive_mode = on`, PostgreSQL archives only what it writes as a primary. So each replica
+retains the WAL that the primary has not archived yet, and archives it after its promotion. A former
+primary archives what it had left. Both use a queue of the agent, not PostgreSQL's archiver: a file
+may be in the archive already, and a command that refuses to overwrite it would block the archiver.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import filecmp
+import os
+import re
+import shutil
+import subprocess
+from collections.abc import Callable
+from typing import Final
+
+from .background import BackgroundJob
+from .health import RECHECK_S, age_of
+from .parameters import ActionFailed, read, remove, write
+from .peers import PeerServers
+from .rules import forks_of, lsn_of
+from .server import LocalServer, sync, wait
+from .wal import format_lsn, parse_segment, select_inherited_files
+
+ARCHIVE_SLOT: Final = "pcsx__archive"
+"""The slot that retains the WAL which may not be archived yet."""
+OVERDUE_S: Final = 60
+"""Status warns of a file that has waited so long for the archive."""
+_DONE_FILE: Final = "pcsx.archived"
+"""The files that the agent of this server has archived, for the former primary to read."""
+_DONE_MAX: Final = 10_000
+
+_SEGMENT_BYTES: Final = "pg_size_bytes(current_setting('wal_segment_size'))"
+_UNARCHIVED: Final = (
+    # The position comes first: a segment gets its status file before the position passes its end.
+    f"SELECT pg_current_wal_flush_lsn(), {_SEGMENT_BYTES}",
+    "SELECT min(substr(name, 9, 16)), "
+    f"(SELECT restart_lsn FROM pg_replication_slots WHERE slot_name = '{ARCHIVE_SLOT}') "
+    "FROM pg_ls_archive_statusdir() WHERE name ~ '^[0-9A-F]{24}[.]ready$'",
+)
+_DROP_SLOT: Final = (
+    "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots "
+    f"WHERE slot_name = '{ARCHIVE_SLOT}'"
+)
+_RETAIN: Final = f"""
+{_DROP_SLOT} AND wal_status = 'lost';
+SELECT pg_create_physical_replication_slot('{ARCHIVE_SLOT}', true)
+WHERE NOT EXISTS (SELECT FROM pg_replication_slots WHERE slot_name = '{ARCHIVE_SLOT}');
+SELECT pg_replication_slot_advance(slot_name, '{{lsn}}') FROM pg_replication_slots
+WHERE slot_name = '{ARCHIVE_SLOT}' AND restart_lsn < least('{{lsn}}', pg_last_wal_replay_lsn())"""
+_ARCHIVER: Final = """
+SELECT archived_count, last_failed_time > coalesce(last_archived_time, '-infinity'), last_failed_wal
+FROM pg_stat_archiver"""
+
+
+class WalArchive:
+    """This node's share in archiving."""
+
+    def __init__(self, server: LocalServer, peers: PeerServers) -> None:
+        self._server, self._peers = server, peers
+        self._wal = f"{server.data}/pg_wal"
+        self._status = f"{self._wal}/archive_status"
+        self._queue = f"{server.own}/archive-queue"
+        """Has a copy of each file that waits, or a link into `pg_wal` while the slot retains it."""
+        self._archived_to = f"{server.own}/archived-to"
+        """On a replica, the LSN up to which the primary was last seen to have archived."""
+        self._error = f"{server.own}/archive-error"
+        self._job = BackgroundJob(f"{server.own}/archive.lock")
+
+    def _ready_files(self) -> list[str]:
+        """Return the files that PostgreSQL's archiver has yet to archive."""
+        names = os.listdir(self._status) if os.path.isdir(self._status) else []
+        return sorted(name.removesuffix(".ready") for name in names if name.endswith(".ready"))
+
+    def _queued_files(self) -> list[str]:
+        names = os.listdir(self._queue) if os.path.isdir(self._queue) else []
+        return sorted(name for name in names if not name.endswith(".new"))
+
+    # --- the roles --------------------------------------------------------------------------------
+
+    def tend_replica(self, mode: str, primary: str) -> list[str]:
+        """Retain the WAL that *primary* has not archived; return warnings."""
+        return _as_warning(lambda: self._tend_replica(mode, primary))
+
+    def _tend_replica(self, mode: str, primary: str) -> list[str]:
+        if mode != "on":  # with `always`, PostgreSQL archives on every node
+            self._release_wal()
+            return []
+        if age_of(self._archived_to) > RECHECK_S:
+            with contextlib.suppress(ActionFailed):  # until it works, more WAL is retained
+                lsn = format_lsn(self._ask_archived_to(primary))
+                self._server.sql(_RETAIN.format(lsn=lsn))
+                write(self._archived_to, lsn)
+        return self._work_off(primary) if self._ready_files() or self._queued_files() else []
+
+    def _ask_archived_to(self, primary: str) -> int:
+        (flushed, segment_bytes), (oldest, retained) = self._peers.ask(primary, *_UNARCHIVED)
+        limits = [lsn_of(flushed), *([lsn_of(retained)] if retained else [])]
+        limits += [parse_segment(f"00000000{oldest}", int(segment_bytes)).lsn] if oldest else []
+        return min(limits) - min(limits) % int(segment_bytes)
+
+    def prepare_promotion(self, end: int, *, was_primary: bool) -> None:
+        """Note from where the new primary must archive, if it has not heard of the old one."""
+        if not was_primary and self._ready_files():  # left from an earlier time as the primary
+            mode = self._server.sql("SHOW archive_mode")
+            if mode == [["on"]] and not self._job.is_running():
+                self.adopt_unarchived()
+        if not os.path.exists(self._archived_to):
+            write(self._archived_to, format_lsn(end if was_primary else 0))
+
+    def tend_primary(self, mode: str, timeline: int) -> list[str]:
+        """Archive what this server has inherited with its promotion; return warnings."""
+        return _as_warning(lambda: self._tend_primary(mode, timeline))
+
+    def _tend_primary(self, mode: str, timeline: int) -> list[str]:
+        if mode == "off":
+            self._release_wal()
+            return []
+        if os.path.exists(self._archived_to):
+            self._enqueue_inherited(mode, timeline)
+        if self._queued_files():
+            return self._check_archiver() or self._work_off(None)
+        self._release_wal()
+        return self._check_archiver()
+
+    def _release_wal(self) -> None:
+        if os.path.exists(f"{self._server.data}/pg_replslot/{ARCHIVE_SLOT}"):
+            self._server.sql(_DROP_SLOT)
+        remove(self._archived_to)
+
+    def _enqueue_inherited(self, mode: str, timeline: int) -> None:
+        ((segment_bytes,),) = self._server.sql(f"SELECT {_SEGMENT_BYTES}")
+        forks = forks_of(read(f"{self._wal}/{timeline:08X}.history"))
+        archived_to = lsn_of(read(self._archived_to))
+        names = select_inherited_files(
+            os.listdir(self._wal), archived_to, timeline, forks, int(segment_bytes)
+        )
+        os.makedirs(self._queue, 0o700, exist_ok=True)
+        for name in set(names) - set(self._ready_files()) - set(self._queued_files()):
+            # With `always`, this server has archived all but the histories of skipped timelines.
+            if mode == "on" or not os.path.exists(f"{self._status}/{name}.done"):
+                os.symlink(f"{self._wal}/{name}", f"{self._queue}/{name}")
+        sync(self._queue, self._server.own)
+        remove(self._archived_to)
+
+    def _check_archiver(self) -> list[str]:
+        if not (ready := self._ready_files()):
+            return []
+        ((_, is_failing, failed_file),) = self._server.sql(_ARCHIVER)
+        backlog = f"{len(ready)} WAL file{'s wait' if len(ready) > 1 else ' waits'}"
+        if is_failing == "t":
+            return [f"archiving fails for {failed_file}, and {backlog}"]
+        waited_s = age_of(f"{self._status}/{ready[0]}.ready")
+        if OVERDUE_S < waited_s < float("inf"):
+            return [f"archiving is {waited_s // 60:.0f} min behind, and {backlog}"]
+        return []
+
+    # --- the queue --------------------------------------------------------------------------------
+
+    def adopt_unarchived(self) -> None:
+        """Copy what this former primary has not archived to the queue.
+
+        A standby would recycle these files, and a rewind would remove them.
+        """
+        ready = self._ready_files()
+        linked = [name for name in self._queued_files() if os.path.islink(f"{self._queue}/{name}")]
+        for name in (*linked, *ready):
+            os.makedirs(self._queue, 0o700, exist_ok=True)
+            queued = f"{self._queue}/{name}"
+            try:
+                sync(shutil.copy(f"{self._wal}/{name}", f"{queued}.new"))
+                # PostgreSQL renames a segment before it reuses it, so this copy is intact.
+                os.stat(f"{self._wal}/{name}")
+            except FileNotFoundError:
+                remove(f"{queued}.new")
+                continue
+            os.replace(f"{queued}.new", queued)
+            sync(self._queue, self._server.own)
+        self._mark_done(ready)
+
+    def disown_copied_status(self) -> None:
+        """Leave the files that a rewind has brought from the primary to the primary's archiver."""
+        self._mark_done(self._ready_files())
+
+    def _mark_done(self, names: list[str]) -> None:
+        for name in names:
+            with contextlib.suppress(FileNotFoundError):
+                os.replace(f"{self._status}/{name}.ready", f"{self._status}/{name}.done")
+
+    def _work_off(self, primary: str | None) -> list[str]:
+        """Have the queue archived in the background; *primary* is None on the primary."""
+        if not self._job.is_running() and age_of(self._error) > RECHECK_S:
+            self._job.start(lambda: self._archive_queue(primary))
+        queued = self._queued_files()
+        if not queued or age_of(f"{self._queue}/{queued[0]}") < OVERDUE_S:
+            return []
+        reason = read(self._error) or "archive_command is slow"
+        return [f"{len(queued)} files in {self._queue} are not archived ({reason})"]
+
+    def _archive_queue(self, primary: str | None) -> None:
+        try:
+            if primary is not None:
+                self.adopt_unarchived()
+                done = self._peers.read_file(primary, _DONE_FILE).decode(errors="replace").split()
+                for name in set(done) & set(self._queued_files()):
+                    remove(f"{self._queue}/{name}")
+            refused = self._archive_all(self._queued_files(), is_primary=primary is None)
+            # A command that fails for a file before and after it has accepted another one, refuses
+            # to overwrite it: the former primary has archived it in its last seconds.
+            if refused and primary is None and self._can_infer_presence():
+                for name in self._archive_all(refused, is_primary=True):
+                    self._dequeue(name, is_primary=True)
+            if not self._queued_files():
+                remove(self._error)
+        except (ActionFailed, OSError) as error:
+            write(self._error, str(error))
+
+    def _read_command(self, name: str) -> str:
+        query = f"SELECT encode(convert_to(current_setting('{name}'), 'UTF8'), 'hex')"
+        return os.fsdecode(bytes.fromhex(self._server.sql(query)[0][0]))
+
+    def _archive_all(self, names: list[str], *, is_primary: bool) -> list[str]:
+        """Archive the queued files *names*; return those for which the command has failed."""
+        command, restore = map(self._read_command, ("archive_command", "restore_command"))
+        refused = []
+        for name in names:
+            if not self._server.postmaster():
+                raise ActionFailed("PostgreSQL is not running")
+            queued = f"{self._queue}/{name}"
+            path = f"pg_wal/{name}" if os.path.islink(queued) else queued
+            if not os.path.exists(queued):
+                if is_primary:
+                    raise ActionFailed(f"{name} is lost; take a base backup, and remove its link")
+                remove(queued)  # the primary retains it
+            elif not command:
+                self._hand_to_archiver(name, is_primary=is_primary)
+            elif self._run(command, name, path) or (restore and self._is_restorable(restore, name)):
+                self._dequeue(name, is_primary=is_primary)
+            else:
+                write(self._error, f"archive_command fails for {name}")
+                refused.append(name)
+        return refused
+
+    def _hand_to_archiver(self, name: str, *, is_primary: bool) -> None:
+        """Leave a file to an `archive_library`, which only the primary's archiver can call."""
+        if not is_primary or not os.path.exists(f"{self._wal}/{name}"):
+            raise ActionFailed("there is no archive_command")
+        write(f"{self._status}/{name}.ready", "")
+        remove(f"{self._status}/{name}.done")
+        sync(self._status)
+        self._dequeue(name, is_primary=True)
+
+    def _run(self, command: str, name: str, path: str) -> bool:
+        """Run an archive or restore command as PostgreSQL does; return whether it succeeded."""
+        values = {"%p": path, "%f": name, "%r": "0" * 24, "%%": "%"}
+        line = re.sub("%[pfr%]", lambda match: values[match[0]], command)
+        environment = {
+            key: value for key, value in self._server.environment.items() if key[:2] != "PG"
+        }
+        done = subprocess.run(line, shell=True, cwd=self._server.data, env=environment, check=False)
+        return done.returncode == 0
+
+    def _is_restorable(self, restore: str, name: str) -> bool:
+        """Return whether `restore_command` finds the queued file *name* in the archive."""
+        restored = f"{self._queue}/restored.new"
+        try:
+            if not self._run(restore, name, restored):
+                return False
+            # The real history of a skipped timeline serves as well as the placeholder.
+            is_history = name.endswith(".history")
+            return is_history or filecmp.cmp(restored, f"{self._queue}/{name}", shallow=False)
+        finally:
+            remove(restored)
+
+    def _can_infer_presence(self) -> bool:
+        """Return whether the archive accepts a new file now, and cannot be asked for old ones."""
+        if self._read_command("restore_command"):
+            return False
+        before = self._server.sql(_ARCHIVER)[0][0]
+        if not self._ready_files():
+            self._server.sql(
+                "SET synchronous_commit = off; SELECT pg_current_xact_id(); SELECT pg_switch_wal()"
+            )
+        return wait(lambda: self._server.sql(_ARCHIVER)[0][0] != before, 30)
+
+    def _dequeue(self, name: str, *, is_primary: bool) -> None:
+        if is_primary:
+            file = f"{self._server.data}/{_DONE_FILE}"
+            write(file, "\n".join([*read(file).split()[-_DONE_MAX:], name]))
+        remove(f"{self._queue}/{name}")
+
+
+def _as_warning(tend: Callable[[], list[str]]) -> list[str]:
+    """Return the warnings of *tend*, or its error: the archive is no reason for a failover."""
+    try:
+        return tend()
+    except (ActionFailed, OSError) as error:
+        return [f"cannot look after the WAL archive: {error}"]

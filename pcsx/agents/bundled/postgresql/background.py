@@ -1,0 +1,60 @@
+"""Work that outlives a call of the agent, so that no timeout limits it."""
+
+from __future__ import annotations
+
+import contextlib
+import fcntl
+import os
+import signal
+from collections.abc import Callable
+
+from .parameters import read
+from .server import wait
+
+
+class BackgroundJob:
+    """At most one process, which holds a lock on the file *lock* while it works."""
+
+    def __init__(self, lock: str) -> None:
+        self._lock = lock
+
+    def is_running(self) -> bool:
+        """Return whether the process is running."""
+        try:
+            with open(self._lock) as file:
+                fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
+        except BlockingIOError:
+            return True
+        except FileNotFoundError:
+            pass
+        return False
+
+    def start(self, work: Callable[[], object]) -> None:
+        """Run *work* in a new session, without the caller's rights. Check `is_running` first."""
+        lock = os.open(self._lock, os.O_RDWR | os.O_CREAT | os.O_TRUNC, 0o600)
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if os.fork():
+            wait(lambda: read(self._lock), 5)
+            os.close(lock)
+            return
+        try:
+            os.setsid()
+            os.setresuid(*[os.geteuid()] * 3)
+            for stream in range(3):
+                os.dup2(os.open(os.devnull, os.O_RDWR), stream)
+            os.write(lock, b"%d" % os.getpid())
+            work()
+        finally:
+            os._exit(0)
+
+    def kill(self) -> bool:
+        """Kill the process and its programs; return whether they are gone."""
+
+        def is_gone() -> bool:
+            if not self.is_running():
+                return True
+            with contextlib.suppress(ValueError, ProcessLookupError):
+                os.killpg(max(int(read(self._lock)), 2), signal.SIGKILL)
+            return False
+
+        return wait(is_gone, 10)

@@ -1,0 +1,198 @@
+"""A new copy of the primary by `pg_basebackup`, with its tablespaces and its WAL directory.
+
+Each part is copied beside its place and swapped in at the end, so a part of a copy is never taken
+for a database, and the old data stays whole.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import shutil
+import time
+from collections import Counter
+from typing import Final
+
+from .evidence import STATE_FILE, parse_state
+from .parameters import ActionFailed, read, write
+from .peers import PeerServers
+from .rules import slot_of
+from .server import LocalServer, reason_in, sync
+
+_STAGE: Final = "pcsx.copy"
+"""Where a tablespace or the WAL is copied first, inside its directory, which may be a mount."""
+_TABLESPACES: Final = (
+    "SELECT oid, encode(convert_to(pg_tablespace_location(oid), 'UTF8'), 'hex'), "
+    "pg_tablespace_size(oid) FROM pg_tablespace"
+)
+
+
+def dated(prefix: str) -> str:
+    """Return a path that begins with *prefix*, has the present time, and does not exist."""
+    while os.path.lexists(path := f"{prefix}-{time.strftime('%Y%m%d-%H%M%S')}"):
+        time.sleep(0.2)
+    return path
+
+
+class BaseBackup:
+    """One copy, which writes its progress to the file *progress*."""
+
+    def __init__(self, server: LocalServer, peers: PeerServers, progress: str) -> None:
+        self._server, self._peers, self._progress = server, peers, progress
+        self._copy = f"{server.data}.copy"
+        self._tablespaces: dict[str, str] = {}
+        """The location of each tablespace that is outside of the data directory, by OID."""
+        self._waldir = ""
+
+    def prepare(self, primary: str) -> None:
+        """Find the directories for the copy; raise `ActionFailed` if one is missing or full."""
+        rows = self._peers.ask(primary, _TABLESPACES)
+        locations = {oid: os.fsdecode(bytes.fromhex(location)) for oid, location, _ in rows}
+        self._tablespaces = {oid: path for oid, path in locations.items() if os.path.isabs(path)}
+        self._waldir = self._choose_waldir(primary)
+        for path in self._tablespaces.values():
+            self._prepare_tablespace(path)
+        self._remove_stages()
+        beside = os.path.dirname(self._server.data)
+        self._require_room([(self._tablespaces.get(oid, beside), int(n)) for oid, _, n in rows])
+
+    def _remove_stages(self) -> None:
+        shutil.rmtree(self._copy, ignore_errors=True)
+        for directory in filter(None, (*self._tablespaces.values(), self._waldir)):
+            shutil.rmtree(f"{directory}/{_STAGE}", ignore_errors=True)
+
+    def take(self, primary: str, connection: str) -> None:
+        """Replace the data directory of the stopped server. It stays marked as `rewinding`."""
+        tablespaces, waldir = self._tablespaces, self._waldir
+        options = [f"--waldir={waldir}/{_STAGE}"] if waldir else []
+        for path in tablespaces.values():
+            escaped = path.replace("=", "\\=")
+            options.append(f"--tablespace-mapping={escaped}={escaped}/{_STAGE}")
+        try:
+            self._run(primary, connection, options)
+        except ActionFailed:
+            self._remove_stages()
+            raise
+        self._swap_in(tablespaces, waldir)
+
+    def _prepare_tablespace(self, path: str) -> None:
+        if (path + "/").startswith(self._server.data + "/"):
+            raise ActionFailed(f"the tablespace {path} must be outside of the data directory")
+        if not _make_writable(path):
+            user = self._server.parameters.account.pw_name
+            raise ActionFailed(
+                f"a tablespace needs its directory. Run: install -d -o {user} {path}"
+            )
+
+    def _choose_waldir(self, primary: str) -> str:
+        """Return where the WAL was on this node, or else is on the primary; empty for `pg_wal`."""
+        server, link = self._server, f"{self._server.data}/pg_wal"
+        if os.path.islink(link):
+            server.mark("waldir", os.path.realpath(link))
+        state = self._peers.read_file(primary, STATE_FILE).decode(errors="replace")
+        waldir = read(f"{server.own}/waldir") or parse_state(primary, state).get("waldir", "")
+        server.unmark("waldir-missing")
+        if not waldir or (waldir + "/").startswith(server.data + "/"):
+            return ""
+        if not _make_writable(waldir):
+            server.mark("waldir-missing", waldir)
+            return ""
+        return waldir
+
+    def _require_room(self, parts: list[tuple[str, int]]) -> None:
+        needed: Counter[int] = Counter()
+        for path, size in parts:
+            needed[os.stat(path).st_dev] += size
+        for path, _ in parts:
+            size, free = needed[os.stat(path).st_dev], shutil.disk_usage(path).free
+            if free < size * 1.1:
+                raise ActionFailed(
+                    f"it needs {size >> 20:,} MB, and {path} has {free >> 20:,} MB free. "
+                    f"Old data is never deleted; remove {self._server.data} yourself if it may go"
+                )
+
+    def _run(self, primary: str, connection: str, options: list[str]) -> None:
+        process = self._server.begin(
+            "pg_basebackup", f"--pgdata={self._copy}", f"--dbname={connection}",
+            f"--slot={slot_of(self._server.parameters.node)}", "--checkpoint=fast", "--progress",
+            "--no-password", *options,
+        )  # fmt: skip
+        assert process.stderr is not None
+        errors = ""
+        for line in process.stderr:
+            if done := re.search(r"kB \((\d+)%\)", line):
+                write(self._progress, f"copying from {primary}, {done[1]} %")
+            else:
+                errors += line
+        if process.wait():
+            raise ActionFailed(reason_in(errors))
+
+    def _swap_in(self, tablespaces: dict[str, str], waldir: str) -> None:
+        data = self._server.data
+        # After a crash from here on, neither directory is started, and the copy is repeated.
+        self._server.mark("rewinding")
+        old = dated(f"{data}.old")
+        if not self._server.is_blank():
+            os.rename(data, old)
+        for oid, path in tablespaces.items():
+            aside = f"{path}/{os.path.basename(old)}"
+            for name in os.listdir(f"{path}/{_STAGE}"):
+                if os.path.lexists(f"{path}/{name}"):
+                    os.makedirs(aside, 0o700, exist_ok=True)
+                    os.rename(f"{path}/{name}", f"{aside}/{name}")
+                    if os.path.islink(f"{old}/pg_tblspc/{oid}"):
+                        _relink(f"{old}/pg_tblspc/{oid}", aside)
+            _unstage(path, f"{self._copy}/pg_tblspc/{oid}")
+        if waldir:
+            _retire_wal(waldir, f"{old}/pg_wal")
+            _unstage(waldir, f"{self._copy}/pg_wal")
+        os.rename(self._copy, data)
+        sync(os.path.dirname(data))
+
+
+def _make_writable(path: str) -> bool:
+    """Create the directory *path* if it is missing; return whether the server can use it."""
+    try:
+        os.makedirs(path, 0o700, exist_ok=True)
+    except OSError:
+        return False
+    return os.access(path, os.W_OK)
+
+
+def _relink(link: str, target: str) -> None:
+    os.unlink(link)
+    os.symlink(target, link)
+    sync(os.path.dirname(link))
+
+
+def _unstage(directory: str, link: str) -> None:
+    """Move what was staged in *directory* to its place, and point *link* there."""
+    stage = f"{directory}/{_STAGE}"
+    for name in os.listdir(stage):
+        os.rename(f"{stage}/{name}", f"{directory}/{name}")
+    os.rmdir(stage)
+    sync(directory)
+    _relink(link, directory)
+
+
+def _retire_wal(waldir: str, target: str) -> None:
+    """Move the old content of *waldir* into the old data directory, which needs it to start."""
+    # The directory may be a mount point with other files, which stay.
+    names = [
+        name
+        for name in os.listdir(waldir)
+        if re.match(r"[0-9A-F]{8}([0-9A-F]{16}|\.history)|archive_status$|summaries$", name)
+    ]
+    if not names:
+        return
+    if os.path.islink(target):
+        os.unlink(target)
+    elif os.path.exists(target):  # the old data has WAL of its own, so this is of an earlier one
+        target += ".earlier"
+    os.makedirs(target, 0o700)
+    for name in names:
+        if os.path.isdir(f"{waldir}/{name}"):
+            shutil.move(f"{waldir}/{name}", target)
+        else:  # on disk first, because the old directory is usually on another device
+            sync(shutil.copy(f"{waldir}/{name}", target), target)
+            os.unlink(f"{waldir}/{name}")

@@ -1,0 +1,190 @@
+"""A standby as a candidate for promotion: it asks the other servers, and fetches their WAL."""
+
+from __future__ import annotations
+
+import re
+import time
+from collections.abc import Mapping
+from typing import Final, NamedTuple
+
+from . import election, rules
+from .cluster import FORCE, Cluster
+from .election import ForcePreview, PromotionVerdict, ServerSurvey
+from .parameters import ActionFailed
+from .peers import PeerServers
+from .rules import NOBODY, DatabaseRecord, Nodes, Standing
+from .server import LocalServer, wait
+
+CERTAIN_S: Final = 10
+"""Longest wait of a promotion for the servers that it must see."""
+PATIENCE_S: Final = 15
+"""Longest wait of a promotion for running servers that it can do without."""
+_STARTING: Final = re.compile("system is (starting up|not yet accepting|in recovery mode)")
+
+
+class Candidacy(NamedTuple):
+    """Whether this node may be promoted now."""
+
+    survey: ServerSurvey
+    assessment: PromotionVerdict
+    preview: ForcePreview | None = None
+    """What force would do, if there is an obstacle that force can override."""
+    is_forced: bool = False
+    advice: str = ""
+
+    @property
+    def basis(self) -> str:
+        """Why the promotion may go ahead; empty if it must not."""
+        return election.FORCED if self.is_forced else self.assessment.basis
+
+    @property
+    def reason(self) -> str:
+        """The obstacle, and what an administrator can do about it."""
+        return ". ".join(filter(None, (self.assessment.obstacle, self.advice)))
+
+
+class PromotionCandidate:
+    """The steps of this node before it may become the primary."""
+
+    def __init__(self, server: LocalServer, cluster: Cluster, peers: PeerServers) -> None:
+        self._server, self._cluster, self._peers = server, cluster, peers
+        self._me = server.parameters.node
+
+    def evaluate(self, record: DatabaseRecord | None) -> Candidacy:
+        """Ask all servers, and return whether this one could get every acknowledged commit."""
+        survey = self._survey(record)
+        assessment = election.assess(record, survey, self._me)
+        if assessment.basis or not assessment.source:
+            return Candidacy(survey, assessment)
+        target = survey.seen[assessment.source].position
+        # A replica that this node cannot reach still tells the cluster how far its WAL goes.
+        unreachable = {
+            node
+            for node, text in self._cluster.previews().items()
+            if node not in survey.seen
+            and (other := election.parse_preview(text)) is not None
+            and other.position > target
+        }
+        preview = ForcePreview(
+            record.digest() if record else "none",
+            survey.seen[self._me].position,
+            assessment.source,
+            target,
+            assessment.abandoned | unreachable,
+        )
+        forces = {
+            node: value
+            for (node, request), value in self._cluster.requests().items()
+            if request == FORCE and election.is_force_set(value)
+        }
+        is_forced = election.is_force_valid(forces.get(self._me, ""), preview)
+        return Candidacy(survey, assessment, preview, is_forced, self._advise(forces, preview))
+
+    def _advise(self, forces: Mapping[str, str], preview: ForcePreview) -> str:
+        command = self._cluster.command("promote")
+        if self._me in forces:
+            return f"The force is on hold, because more would be lost than was accepted: {command}"
+        if forces:
+            return f"A forced promotion of {min(forces)} is pending"
+        attribute = "" if preview.abandoned else f" (or set {self._cluster.force}=yes)"
+        return f"To accept the loss: {command}{attribute}"
+
+    def _survey(self, record: DatabaseRecord | None) -> ServerSurvey:
+        running = self._cluster.running_nodes()
+
+        def is_enough(answers: Mapping[str, Standing], pending: Nodes) -> bool:
+            # Even the former primary hears every running replica: its data may be an older copy.
+            if pending & running:
+                return False
+            basis = election.assess(record, self._sort(record, answers), self._me).basis
+            if basis == election.FROM_PRIMARY and not running:
+                return False  # a monitor would offer a node that the promotion then refuses
+            # Without synchronous replicas, each further answer may save commits.
+            is_complete = record is not None and pending <= {record.primary}
+            return bool(basis) and (basis != election.ASYNC or is_complete)
+
+        answers = self._peers.survey([self._me, *self._cluster.addresses], is_enough)
+        survey = self._with_histories(self._sort(record, answers))
+        if record is not None and len(record.replicas) > 1:
+            is_certain = election.assess(record, survey, self._me).basis
+            return survey if is_certain else survey._replace(quorum=self._cluster.quorum(record))
+        return survey
+
+    def _sort(self, record: DatabaseRecord | None, answers: Mapping[str, Standing]) -> ServerSurvey:
+        """Return the survey of the servers that have this database."""
+        own = answers.get(self._me)
+        system = record.system if record else own.system if own else ""
+        answers = {node: answer for node, answer in answers.items() if answer.system == system}
+        replaying: dict[str, Standing | None] = {
+            node: None for node, fault in self._peers.faults.items() if _STARTING.search(fault)
+        }
+        replaying |= {node: answer for node, answer in answers.items() if not answer.is_settled}
+        seen = {node: answer for node, answer in answers.items() if answer.is_settled}
+        return ServerSurvey(seen, replaying)
+
+    def _with_histories(self, survey: ServerSurvey) -> ServerSurvey:
+        """Add timeline histories and conflicts. An ordinary failover needs neither."""
+        unordered = [node for node, standing in survey.seen.items() if standing.is_unordered]
+        if not unordered and len({standing.timeline for standing in survey.seen.values()}) < 2:
+            return survey
+        seen, replaying, conflicting = {}, dict(survey.replaying), NOBODY
+        for node, standing in survey.seen.items():
+            try:
+                seen[node] = self._peers.with_forks(node, standing)
+            except ActionFailed:
+                continue  # it has gone away, and counts as absent
+        for node in set(unordered) & set(seen):
+            for other in set(seen) - set(unordered):
+                pair = {node: seen[node], other: seen[other]}
+                try:
+                    is_same = self._peers.compare_wal(pair, seen[other].replayed)
+                except ActionFailed:
+                    is_same = False
+                if is_same is False or not rules.can_follow(seen[other], seen[node]):
+                    conflicting |= {node}
+        return ServerSurvey(seen, replaying, conflicting)
+
+    def await_clearance(self, record: DatabaseRecord | None) -> Candidacy:
+        """Return a candidacy that allows the promotion, or raise `ActionFailed`."""
+        began_s = time.monotonic()
+        while True:
+            candidacy = self.evaluate(record)
+            waited_s = time.monotonic() - began_s
+            if candidacy.basis and (waited_s > PATIENCE_S or not self._awaits(record, candidacy)):
+                return candidacy
+            if not candidacy.basis and waited_s > CERTAIN_S:
+                self._cluster.report(None, f"warning: {candidacy.reason}")
+                raise ActionFailed(candidacy.reason)
+            time.sleep(0.05)
+
+    def _awaits(self, record: DatabaseRecord | None, candidacy: Candidacy) -> bool:
+        """Return whether a running server that has not answered yet could save commits."""
+        replicas = set(candidacy.survey.seen) - {record.primary if record else ""}
+        if candidacy.basis == election.SYNCHRONOUS or (
+            candidacy.basis == election.FROM_PRIMARY
+            and record is not None
+            and rules.is_certain(record, replicas)
+        ):
+            return False
+        slow = self._peers.silent | set(candidacy.survey.replaying)
+        return bool(slow & self._cluster.running_nodes())
+
+    def catch_up(self, candidacy: Candidacy) -> None:
+        """Fetch the WAL that the newest server has and this one lacks."""
+        source = candidacy.assessment.source
+        if source == self._me:
+            return
+        target = candidacy.survey.seen[source].position
+        self._server.configure(source=self._peers.source(source))
+        self._server.sql("SELECT pg_wal_replay_resume()")  # a paused standby connects to nobody
+
+        def has_all() -> bool:
+            if not self._server.postmaster():
+                raise ActionFailed(f"PostgreSQL has exited: {self._server.last_error()}")
+            own = self._peers.survey([self._me]).get(self._me)
+            return own is not None and own.position >= target
+
+        if not wait(has_all, self._server.parameters.timeout_s / 2):
+            reason = f"cannot fetch the newest commits from {source}: {self._server.last_error()}"
+            self._cluster.report(None, f"warning: {reason}")
+            raise ActionFailed(reason)

@@ -1,0 +1,84 @@
+"""Whether WAL that the primary lacks may be discarded, as pure functions.
+
+The cluster keeps its last promotions. Each says what is known about the WAL that it left behind.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Sequence
+from typing import Final, NamedTuple
+
+from .election import ASYNC, FORCED, SYNCHRONOUS
+from .wal import ORIGIN, WalPoint, parse_point
+
+PROMOTIONS_MAX: Final = 20
+
+DISCARD: Final = "discard"
+"""The extra WAL is proven to have no acknowledged commit."""
+SAVE: Final = "save"
+"""Its loss was accepted. It is saved before the rewind."""
+KEEP: Final = "keep"
+"""It may have the only copy of acknowledged commits. The data directory stays as it is."""
+
+
+class Promotion(NamedTuple):
+    """A promotion that did not see the former primary's data."""
+
+    timeline: int
+    """The timeline that it began."""
+    start: WalPoint
+    """A point that the new timeline is certain to include."""
+    basis: str
+
+
+def format_promotions(system: str, promotions: Sequence[Promotion]) -> str:
+    """Return the last of *promotions* as the value of a property."""
+    words = (
+        f"{timeline}@{start.text()}={basis}"
+        for timeline, start, basis in promotions[-PROMOTIONS_MAX:]
+    )
+    return " ".join((f"system={system}", *words))
+
+
+def parse_promotions(system: str, text: str) -> list[Promotion]:
+    """Return the promotions in *text*, unless they are those of another database."""
+    if text.split()[:1] != [f"system={system}"]:
+        return []
+    entries = re.findall(r" ([0-9]{1,10})@(\S+)=(\w+)", text)
+    promotions = [Promotion(int(new), parse_point(start), basis) for new, start, basis in entries]
+    return [promotion for promotion in promotions if promotion.start != ORIGIN]
+
+
+class Divergence(NamedTuple):
+    """The WAL of a standby that is not in the primary's history."""
+
+    common: WalPoint | None
+    """The last point that both share; None if their WAL differs within one timeline."""
+    end: WalPoint
+    is_unordered: bool = False
+    """Whether this server has run as a primary that the cluster did not promote."""
+    acknowledged: WalPoint = ORIGIN
+    """The furthest point that it is known to have acknowledged as the primary."""
+    promoted_to: int = 0
+    """The timeline to which the cluster has promoted it, unless it has been a replica since."""
+
+
+def judge_divergence(divergence: Divergence, promotions: Iterable[Promotion]) -> str:
+    """Return what may happen to the diverged WAL: `DISCARD`, `SAVE` or `KEEP`."""
+    common, end = divergence.common, divergence.end
+    if common is None or divergence.is_unordered:
+        return KEEP  # such a primary acknowledges commits without any standby
+    # A promotion explains the WAL only if it came later, and the primary has all that it had.
+    later = [
+        entry for entry in promotions if entry.timeline > end.timeline and entry.start <= common
+    ]
+    if any(entry.basis in (FORCED, ASYNC) for entry in later):
+        return SAVE
+    if divergence.acknowledged > common:
+        return KEEP  # the standbys that vouched for the promotion had lost data themselves
+    if any(entry.basis == SYNCHRONOUS and entry.start.timeline == end.timeline for entry in later):
+        return DISCARD
+    # Release 0.3 records no promotions, and a node may fail before it has. A former primary is
+    # expected to have extra WAL. A replica is not: its primary has come back with older data.
+    return SAVE if divergence.promoted_to == end.timeline == common.timeline else KEEP

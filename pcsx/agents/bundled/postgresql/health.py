@@ -1,0 +1,91 @@
+"""The line of health, and checks that both roles share."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import re
+import time
+from collections.abc import Iterable, Sequence
+from typing import Final
+
+from .parameters import read, write
+from .peers import PeerServers
+from .server import LocalServer
+
+Report = tuple[int | None, str]
+"""A promotion score, or None if the server must not be promoted, and a line of health."""
+
+RECHECK_S: Final = 10
+"""Peers that have answered are asked again after this time."""
+STALL_S: Final = 60
+"""A crash recovery that does nothing for this long counts as a failure."""
+
+
+def compose_health(summary: str, warnings: Sequence[str], notes: Sequence[str] = ()) -> str:
+    """Return a line of health. With *warnings*, status does not show the database as ready."""
+    line = "; ".join((summary, *warnings, *notes))
+    return f"warning: {line}" if warnings else line
+
+
+def age_of(path: str) -> float:
+    """Return the seconds since *path* was written; infinite if it is missing."""
+    try:
+        return abs(time.time() - os.lstat(path).st_mtime)  # the clock may have been set back
+    except FileNotFoundError:
+        return float("inf")
+
+
+def check_peers(server: LocalServer, peers: PeerServers, nodes: Iterable[str]) -> list[str]:
+    """Return a warning for each of *nodes* whose server does not answer this node.
+
+    Replicas only connect to each other in a failover, when it is too late to learn that they can't.
+    """
+    file = f"{server.own}/reachable"
+    is_fresh = age_of(file) < RECHECK_S
+    answered = set(read(file).split()) if is_fresh else set()
+    unknown = sorted(set(nodes) - answered)
+    if not unknown:
+        return []
+    answers = peers.survey(unknown)
+    if not is_fresh or answers:
+        with contextlib.suppress(OSError):  # a full disk only makes it ask more often
+            write(file, " ".join(sorted(answered | set(answers))))
+    return [
+        f"cannot connect to {node}, which a failover needs ({_explain(peers.faults.get(node, ''))})"
+        for node in unknown
+        if node not in answers
+    ]
+
+
+def _explain(fault: str) -> str:
+    if "Connection refused" in fault:
+        return "connection refused; check listen_addresses"
+    return fault.rpartition("FATAL:")[2].strip()[:120] or "no answer"
+
+
+def explain_busy(server: LocalServer, error: str) -> str:
+    """Return why a server that has refused the monitor with *error* is alive; else nothing."""
+    if re.search("too many clients|connection slots are reserved|exceeds max_wal_senders", error):
+        return "all connections are in use"
+    is_recovering = re.search("system is (in recovery mode|starting up|not yet accepting)", error)
+    return "is in crash recovery" if is_recovering and _is_working(server) else ""
+
+
+def _is_working(server: LocalServer) -> bool:
+    """Return whether the processes of the recovery have done anything within `STALL_S`."""
+    work = []
+    for pid in server.processes():
+        with contextlib.suppress(OSError):
+            title = read(f"/proc/{pid}/cmdline")
+            if "startup" in title or "checkpointer" in title:
+                cpu_ticks = read(f"/proc/{pid}/stat").rpartition(")")[2].split()[11:13]
+                work += [str(pid), *cpu_ticks]
+            if "startup" in title:  # on a slow disk, it uses hardly any CPU time
+                work += re.findall(
+                    r"\nvoluntary_ctxt_switches:\s+(\d+)", read(f"/proc/{pid}/status")
+                )
+    file, text = f"{server.own}/recovery-work", " ".join(work)
+    if text != read(file) or age_of(file) > 2 * STALL_S:  # which is from an earlier recovery
+        write(file, text)
+    return age_of(file) < STALL_S

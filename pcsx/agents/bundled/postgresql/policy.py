@@ -1,0 +1,36 @@
+"""The parameters that say which nodes may be synchronous standbys, and which may be promoted."""
+
+from __future__ import annotations
+
+import re
+from typing import NamedTuple
+
+from .parameters import NOT_CONFIGURED, ActionFailed, given
+from .rules import NOBODY, Nodes
+
+
+class StandbyPolicy(NamedTuple):
+    """The parameters `synchronous_count`, `nosync` and `nofailover`."""
+
+    synchronous_count: int = 1
+    nosync: Nodes = NOBODY
+    nofailover: Nodes = NOBODY
+
+
+def read_policy() -> StandbyPolicy:
+    """Return the policy of this call. An invalid count is 1 here, so that no monitor fails."""
+    nosync, nofailover = (
+        frozenset(given(name).replace(",", " ").split()) for name in ("nosync", "nofailover")
+    )
+    return StandbyPolicy(_read_count() or 1, nosync, nofailover)
+
+
+def check_policy() -> None:
+    """Raise `ActionFailed` if a parameter of the policy is invalid."""
+    if _read_count() is None:
+        raise ActionFailed("synchronous_count is not a number from 1 to 99", NOT_CONFIGURED)
+
+
+def _read_count() -> int | None:
+    text = given("synchronous_count", "1")
+    return int(text) if re.fullmatch("[1-9][0-9]?", text) else None

@@ -1,0 +1,141 @@
+"""The synchronous standbys: `synchronous_standby_names`, and what the record says about them."""
+
+from __future__ import annotations
+
+import fcntl
+import subprocess
+from collections.abc import Iterable
+from typing import Final
+
+from . import rules
+from .background import BackgroundJob
+from .cluster import Cluster
+from .parameters import ActionFailed, read, remove
+from .rules import DatabaseRecord, SyncSetting
+from .server import LocalServer, wait
+from .wal import PAGE_BYTES
+
+PROOF_S: Final = 2
+"""Longest wait of one monitor for each part of a proof."""
+
+_LOADED: Final = "extract(epoch FROM pg_conf_load_time())"
+_STATE: Final = f"""
+SELECT current_setting('synchronous_standby_names'), pg_walfile_name(pg_current_wal_lsn()),
+    pg_current_wal_flush_lsn(), current_setting('synchronous_commit'),
+    current_setting('archive_mode'), {_LOADED}, system_identifier FROM pg_control_system();
+SELECT application_name, sync_state, flush_lsn, replay_lsn FROM pg_stat_replication
+WHERE state = 'streaming' AND flush_lsn IS NOT NULL OR sync_state <> 'async'"""
+
+
+class Senders:
+    """The primary's state at one moment, and that of the replicas among *nodes*."""
+
+    def __init__(self, server: LocalServer, nodes: Iterable[str]) -> None:
+        state, *rows = server.sql(_STATE)
+        self.text, file, flushed, self.commit, self.archive_mode, self.loaded_at, system = state
+        self.system = str(int(system) % (1 << 64))  # SQL shows it as a signed number
+        self.setting = rules.setting_of(self.text)
+        self.timeline, self.flushed = int(file[:8], 16), rules.lsn_of(flushed)
+        self.counted = frozenset(name for name, state, *_ in rows if state != "async")
+        """The standbys that can acknowledge a commit."""
+        known = frozenset(nodes)
+        self.ends = {name: rules.lsn_of(end) for name, _, end, _ in rows if end and name in known}
+        self._replayed = [rules.lsn_of(lsn) for name, _, _, lsn in rows if name in self.counted]
+
+    @property
+    def record_end(self) -> int:
+        """The end of the flushed WAL, or 0 if a crash could take that position back.
+
+        Only a flush that stops at a page boundary can leave a record incomplete.
+        """
+        return self.flushed if self.flushed % PAGE_BYTES else 0
+
+    @property
+    def acknowledged(self) -> int:
+        """A position up to which all commits are acknowledged; 0 if none is known."""
+        if not self.setting.nodes:
+            return self.record_end
+        return _nth_highest(self._replayed, self.setting.quorum)
+
+
+def _nth_highest(positions: Iterable[int], rank: int) -> int:
+    return [*sorted(positions, reverse=True), *[0] * rank][rank - 1]
+
+
+class SynchronousStandbys:
+    """Changes the setting and the record, in an order that keeps the record true."""
+
+    def __init__(self, server: LocalServer, cluster: Cluster) -> None:
+        self._server, self._cluster = server, cluster
+        self._checkpoint = f"{server.own}/checkpoint"
+
+    def adjust(
+        self, record: DatabaseRecord, setting: SyncSetting, wanted: SyncSetting
+    ) -> DatabaseRecord:
+        """Take the steps towards *wanted* that are possible now; return the record."""
+        may_have_quorum = setting != wanted or wanted.quorum > 1
+        quorum = self._cluster.quorum(record) if may_have_quorum else 1
+        while step := rules.next_step(SyncSetting(record.replicas, quorum), setting, wanted):
+            if step.what == rules.SETTING:
+                self._set(setting := step.value)
+                continue
+            if step.what == rules.PROVE and not self._prove(wanted, was_alone=not record.replicas):
+                break
+            if quorum > 1:  # else it would hold again whenever the record has this text again
+                self._cluster.store_quorum(record, 1)
+            if record.replicas != step.value.nodes:
+                self._cluster.store(record := record._replace(replicas=step.value.nodes))
+            if (quorum := step.value.quorum) > 1:
+                self._cluster.store_quorum(record, quorum)
+        return record
+
+    def _set(self, setting: SyncSetting) -> None:
+        self._server.configure(replicas=setting.nodes, quorum=setting.quorum)
+        if not wait(
+            lambda: Senders(self._server, ()).text == rules.setting_text(*setting), PROOF_S
+        ):
+            raise ActionFailed(
+                "run ALTER SYSTEM RESET synchronous_standby_names, which pcsx must set"
+            )
+
+    def _prove(self, setting: SyncSetting, *, was_alone: bool) -> bool:
+        """Return whether only *setting* acknowledges commits, and has all earlier ones."""
+
+        def senders() -> Senders:
+            return Senders(self._server, setting.nodes)
+
+        now = senders()
+        if len(now.ends) < setting.quorum:
+            return False
+        # A walsender that has not read the setting still releases commits for another standby.
+        if not wait(lambda: senders().counted <= setting.nodes, PROOF_S):
+            return False
+        if was_alone and not self._has_checkpointer_reloaded(now.loaded_at):
+            return False
+        end = senders().flushed
+        return wait(lambda: _nth_highest(senders().ends.values(), setting.quorum) >= end, PROOF_S)
+
+    def _has_checkpointer_reloaded(self, loaded_at: str) -> bool:
+        """Return whether a checkpoint has been completed that was requested after the last reload.
+
+        Commits begin to wait only when the checkpointer has read the setting, and only a checkpoint
+        shows that. It may take minutes, so it is requested once, and later monitors see its end.
+        """
+        job = BackgroundJob(self._checkpoint)
+
+        def is_done() -> bool:
+            return read(self._checkpoint).split() == [loaded_at, "done"]
+
+        if not job.is_running() and not is_done():
+            remove(self._checkpoint)
+            commands = (f"SELECT {_LOADED}", "CHECKPOINT", "SELECT 'done'")
+            with open(self._checkpoint, "w") as output:
+                fcntl.flock(output, fcntl.LOCK_EX)
+                subprocess.Popen(
+                    [self._server.parameters.program("psql"), "-XAtqw", "--set=ON_ERROR_STOP=1",
+                     *(f"--command={command}" for command in commands), self._server.connection()],
+                    env=self._server.environment, cwd="/", start_new_session=True,
+                    stdin=subprocess.DEVNULL, stdout=output, stderr=subprocess.DEVNULL,
+                )  # fmt: skip
+            wait(lambda: not job.is_running(), PROOF_S)
+        return is_done()

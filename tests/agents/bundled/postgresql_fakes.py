@@ -1,0 +1,380 @@
+"""The PostgreSQL agent's real roles, on fake servers whose WAL is a list of numbered records."""
+
+from __future__ import annotations
+
+from itertools import count
+from pathlib import Path
+from types import SimpleNamespace
+from typing import NamedTuple
+
+import pytest
+
+from pcsx.agents.bundled.postgresql import candidate, primary, replica, rules, synchronous
+from pcsx.agents.bundled.postgresql.divergence import DISCARD, KEEP
+from pcsx.agents.bundled.postgresql.evidence import STATE_FILE, DataEvidence, parse_state
+from pcsx.agents.bundled.postgresql.parameters import ActionFailed, read
+from pcsx.agents.bundled.postgresql.rules import NOBODY, DatabaseRecord, Standing, SyncSetting
+from pcsx.agents.bundled.postgresql.wal import format_lsn, parse_point
+
+SYSTEM = "7"
+RECORD_BYTES = 9
+"""Odd, so that hardly a record ends at a page boundary."""
+
+
+class WalRecord(NamedTuple):
+    timeline: int
+    id: int
+    is_commit: bool = False
+
+
+class FakeServer:
+    """One node's server. Its marks are real files."""
+
+    def __init__(self, world: World, node: str) -> None:
+        self.world, self.node = world, node
+        self.data, self.own = f"{world.place}/{node}", f"{world.place}/{node}.pcsx"
+        self.settings = f"{self.own}/postgresql.conf"
+        self.parameters = SimpleNamespace(node=node, mode=world.mode, timeout_s=1)
+        Path(self.data, "pg_wal").mkdir(parents=True)
+        Path(self.own).mkdir()
+        self.wal = [WalRecord(1, 0)]
+        self.unreplayed = 0
+        self.is_running = self.is_standby = self.is_settled = True
+        self.is_paused = self.is_cut_off = False
+        self.source, self.setting, self.next_timeline = "", SyncSetting(), 0
+        self.saved: list[WalRecord] = []
+        """The WAL that a rewind has saved, or that is in an old directory."""
+        self.kept = ""
+        self.score, self.health = None, ""
+        self.note_start(by_agent=True)
+
+    @property
+    def timeline(self) -> int:
+        return self.wal[-1].timeline
+
+    @property
+    def is_primary(self) -> bool:
+        return self.is_running and not self.is_standby
+
+    def note_start(self, *, by_agent: bool) -> None:
+        Path(self.data, "postmaster.opts").write_text(f'"--config-file={self.settings}"' * by_agent)
+
+    def begin_timeline(self, timeline: int) -> None:
+        self.wal.append(WalRecord(timeline, next(self.world.ids)))
+        self.is_standby, self.unreplayed, self.source = False, 0, ""
+        Path(self.data, "pg_wal", f"{timeline:08X}{0:016X}").touch()
+
+    def is_streaming(self) -> bool:
+        source = self.world.servers.get(self.source)
+        if source is None or not (source.is_running and self.is_running and self.is_standby):
+            return False
+        return not self.is_cut_off and source.wal[: len(self.wal)] == self.wal
+
+    def stream(self) -> None:
+        if self.is_streaming():
+            self.wal = list(self.world.servers[self.source].wal)
+
+    def standing(self) -> Standing:
+        state = parse_state(self.node, read(f"{self.data}/{STATE_FILE}"))
+        end = len(self.wal) * RECORD_BYTES
+        return Standing(
+            SYSTEM, self.is_primary, self.timeline, end, end - self.unreplayed * RECORD_BYTES,
+            self.is_settled, reached=parse_point(state.get("reached", "")),
+            is_unordered=state.get("unordered") == "yes",
+        )  # fmt: skip
+
+    # --- what the roles call
+
+    def postmaster(self) -> int:
+        return int(self.is_running)
+
+    is_open = postmaster
+
+    def is_replica(self) -> bool:
+        return self.is_standby
+
+    def has_own_options(self) -> bool:
+        return bool(read(f"{self.data}/postmaster.opts"))
+
+    def has_data(self) -> bool:
+        return True
+
+    def free_for_log(self) -> int:
+        return 1 << 40
+
+    def last_error(self) -> str:
+        return "no error"
+
+    def is_marked(self, name: str) -> bool:
+        return name == "password-set" or Path(self.own, name).exists()
+
+    def mark(self, name: str, text: str = "") -> None:
+        Path(self.own, name).write_text(text)
+
+    def unmark(self, *names: str) -> None:
+        for name in names:
+            Path(self.own, name).unlink(missing_ok=True)
+
+    def skip_timelines(self, timelines: range) -> None:
+        self.next_timeline = timelines.stop
+
+    def configure(self, *, source="", has_slot=False, replicas=NOBODY, quorum=1) -> None:
+        self.source, self.setting = source, SyncSetting(replicas, quorum if replicas else 1)
+        self.stream()
+
+    def sql(self, text: str) -> list[list[str]]:
+        end, file = format_lsn(len(self.wal) * RECORD_BYTES), f"{self.timeline:08X}"
+        if "pg_promote" in text:
+            self.begin_timeline(self.next_timeline)
+        elif "pg_control_system" in text:
+            senders = [
+                [node, "quorum" if node in self.setting.nodes else "async"]
+                + [format_lsn(len(server.wal) * RECORD_BYTES)] * 2
+                for node, server in self.world.servers.items()
+                if server.source == self.node and server.is_streaming()
+            ]
+            return [
+                [rules.setting_text(*self.setting), file, end, "on", "off", "0", SYSTEM],
+                *senders,
+            ]
+        elif "pg_walfile_name" in text:
+            return [[file]]
+        elif "pg_stat_wal_receiver" in text and self.is_streaming():
+            replayed = format_lsn(self.standing().replayed)
+            lag = [str(self.unreplayed * RECORD_BYTES), "40", "ft"[self.is_paused], "off"]
+            return [[self.source, str(self.timeline), replayed, *lag]]
+        return []
+
+
+class FakePeers:
+    def __init__(self, world: World, me: str) -> None:
+        self._world, self._me = world, me
+        self.faults, self.silent = {}, NOBODY
+
+    def source(self, node: str) -> str:
+        return node
+
+    def ask(self, node: str, *commands: str) -> list[list[str]]:
+        return []
+
+    def survey(self, nodes, is_enough=lambda *_: False) -> dict[str, Standing]:
+        """Answer in the worst order: the own server first, and then the one with the least WAL."""
+        servers, answers, self.faults = self._world.servers, {}, {}
+        for index, node in enumerate(
+            order := sorted(nodes, key=lambda node: (node != self._me, len(servers[node].wal)))
+        ):
+            if servers[node].is_running and (self._me, node) not in self._world.refused:
+                answers[node] = servers[node].standing()
+            else:
+                self.faults[node] = "Connection refused"
+            if is_enough(answers, frozenset(order[index + 1 :])):
+                break
+        return answers
+
+    def with_forks(self, node: str, standing: Standing) -> Standing:
+        wal = self._world.servers[node].wal
+        ends = {record.timeline: (at + 1) * RECORD_BYTES for at, record in enumerate(wal)}
+        return standing._replace(forks={t: end for t, end in ends.items() if t < standing.timeline})
+
+    def compare_wal(self, standings, lsn: int) -> bool:
+        at = lsn // RECORD_BYTES
+        return len({tuple(self._world.servers[node].wal[at - 1 : at]) for node in standings}) == 1
+
+
+class FakeCluster:
+    force, forget = "db-force", "pcsx property unset db-record"
+
+    def __init__(self, world: World, me: str, *, is_promotion: bool = False) -> None:
+        self._world, self._me, self._is_promotion = world, me, is_promotion
+        self.addresses = {node: node for node in world.servers if node != me}
+
+    def record(self):
+        return self._world.record
+
+    newest_record = record
+
+    def store(self, record) -> None:
+        self._world.record = record
+
+    def quorum(self, record) -> int:
+        stored_for, quorum = self._world.quorum
+        return quorum if stored_for == record else 1
+
+    def store_quorum(self, record, quorum) -> None:
+        self._world.quorum = (record, quorum)
+
+    def stray_timeline(self, system) -> int:
+        return self._world.stray_timeline
+
+    def note_stray_timeline(self, system, timeline) -> None:
+        self._world.stray_timeline = max(timeline, self._world.stray_timeline)
+
+    def promotions(self, system):
+        return self._world.promotions
+
+    def add_promotion(self, system, promotion) -> None:
+        self._world.promotions.append(promotion)
+
+    def running_nodes(self):
+        running = frozenset(node for node in self.addresses if self._world[node].is_running)
+        return running if self._is_promotion else NOBODY
+
+    def requests(self):
+        return dict(self._world.requests)
+
+    def clear_request(self, node, request) -> None:
+        del self._world.requests[node, request]
+
+    def command(self, verb: str) -> str:
+        return f"pcsx postgresql {verb} {self._me}"
+
+    def previews(self):
+        previews = self._world.previews.items()
+        return {node: text for node, text in previews if text and self._world[node].is_running}
+
+    def publish_preview(self, text: str) -> None:
+        self._world.previews[self._me] = text
+
+    def report(self, score, health) -> None:
+        self._world[self._me].score, self._world[self._me].health = score, health
+
+
+class FakeRebuild:
+    """Carries a verdict out at once."""
+
+    def __init__(self, server: FakeServer) -> None:
+        self._server = server
+
+    def is_running(self) -> bool:
+        return False
+
+    def progress(self) -> str:
+        return ""
+
+    refusal = progress
+
+    def notes(self) -> list[str]:
+        return []
+
+    def is_kept(self) -> bool:
+        return bool(self._server.kept)
+
+    def kept_reason(self, rewind, source) -> str:
+        return "commits" if self._server.kept == rewind.key(source) else ""
+
+    def release(self) -> None:
+        self._server.kept = ""
+
+    def begin(self, primary: str, source, rewind=None, *, is_requested=False) -> None:
+        server = self._server
+        is_rewind = rewind is not None and rewind.common is not None
+        extra = server.wal[rewind.common.lsn // RECORD_BYTES :] if is_rewind else server.wal
+        if rewind and rewind.verdict == KEEP and (not is_rewind or any(r.is_commit for r in extra)):
+            server.kept, server.source = rewind.key(source), ""
+            return
+        if not is_rewind or rewind.verdict not in (DISCARD, KEEP):
+            server.saved += extra
+        server.wal, server.kept, server.unreplayed = list(server.world[primary].wal), "", 0
+        server.source = primary
+        DataEvidence(server).forget()
+        DataEvidence(server).publish(SYSTEM)
+
+
+class World:
+    """A cluster whose primary is `n1`, with all other nodes as its synchronous standbys."""
+
+    def __init__(self, place: Path, size: int = 3, mode: str = "sync") -> None:
+        self.place, self.mode, self.ids = place, mode, count(1)
+        self.record = DatabaseRecord(SYSTEM, "n1", NOBODY, mode == "async")
+        self.quorum, self.promotions, self.requests, self.previews = (None, 1), [], {}, {}
+        self.stray_timeline = 0
+        self.refused: set[tuple[str, str]] = set()
+        """The pairs of nodes of which the first cannot connect to the second."""
+        self.servers = {f"n{n}": FakeServer(self, f"n{n}") for n in range(1, size + 1)}
+        assert self.promote("n1")
+        self.settle()
+
+    def __getitem__(self, node: str) -> FakeServer:
+        return self.servers[node]
+
+    def _primary_role(self, node: str, **options) -> primary.PrimaryRole:
+        cluster = FakeCluster(self, node, **options)
+        return primary.PrimaryRole(self[node], cluster, FakePeers(self, node))
+
+    def promote(self, node: str) -> bool:
+        try:
+            self[node].score, self[node].health = self._primary_role(
+                node, is_promotion=True
+            ).promote()
+        except ActionFailed as error:
+            self[node].health = str(error)
+            return False
+        return True
+
+    def monitor(self, node: str) -> str:
+        """Run a monitor, and restart a primary that it rejects; return the line of health."""
+        server = self[node]
+        if server.is_standby:
+            cluster, peers = FakeCluster(self, node), FakePeers(self, node)
+            role = replica.ReplicaRole(server, cluster, peers, FakeRebuild(server))
+        else:
+            role = self._primary_role(node)
+        try:
+            server.score, server.health = role.look()
+        except primary.UnorderedPrimary:
+            self.start(node)
+        return server.health
+
+    def settle(self) -> None:
+        for _ in range(2):
+            for node in sorted(self.servers, key=lambda node: self[node].is_primary):
+                if self[node].is_running:
+                    self[node].stream()
+                    self.monitor(node)
+
+    def stop(self, *nodes: str) -> None:
+        for node in nodes:
+            self[node].is_running = False
+
+    def start(self, *nodes: str) -> None:
+        """Start servers as the agent does."""
+        for server in map(self.servers.get, nodes):
+            DataEvidence(server).inspect(self.record)
+            server.note_start(by_agent=True)
+            server.is_running = server.is_standby = True
+            server.source, server.setting, server.unreplayed = "", SyncSetting(), 0
+
+    def start_by_hand(self, node: str) -> None:
+        """Start a server with pg_ctl, as the primary that it was."""
+        self[node].note_start(by_agent=False)
+        self[node].is_running, self[node].is_standby = True, False
+        self[node].source, self[node].setting = "", SyncSetting()
+        self[node].wal.append(WalRecord(self[node].timeline, next(self.ids)))
+
+    def commit(self, node: str, *receivers: str) -> WalRecord:
+        """Write a commit on *node*, and stream it to *receivers*."""
+        self[node].wal.append(record := WalRecord(self[node].timeline, next(self.ids), True))
+        for receiver in receivers:
+            self[receiver].stream()
+        return record
+
+    def go_alone(self, node: str) -> None:
+        """Cut the replicas off from the primary *node*, which then goes on without them."""
+        for server in self.servers.values():
+            server.source = ""
+        self.monitor(node)
+        assert not self.record.replicas
+
+
+@pytest.fixture(autouse=True)
+def without_waits(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Have the roles look once where they would wait: nothing happens here in the meantime."""
+    for module in (candidate, primary, replica, synchronous):
+        monkeypatch.setattr(module, "wait", lambda holds, seconds: bool(holds()))
+    monkeypatch.setattr(candidate, "CERTAIN_S", -1)
+    monkeypatch.setattr(candidate, "PATIENCE_S", -1)
+    monkeypatch.setattr(primary, "FOLLOW_S", 0)
+    monkeypatch.setattr("pcsx.agents.bundled.postgresql.health.RECHECK_S", 0)
+    monkeypatch.setattr(
+        synchronous.SynchronousStandbys, "_has_checkpointer_reloaded", lambda *_: True
+    )

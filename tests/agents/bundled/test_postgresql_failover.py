@@ -1,0 +1,371 @@
+"""Promotions, forced promotions and rejoins of the PostgreSQL agent, on fake servers."""
+
+from __future__ import annotations
+
+import os
+import shutil
+
+import pytest
+
+from pcsx.agents.bundled.postgresql.cluster import FORCE, REBUILD
+from tests.agents.bundled.postgresql_fakes import World, without_waits  # noqa: F401
+
+
+@pytest.fixture
+def world(tmp_path) -> World:
+    return World(tmp_path)
+
+
+@pytest.fixture
+def pair(tmp_path) -> World:
+    return World(tmp_path, 2)
+
+
+def restore_snapshot(world: World, node: str, wal: list) -> None:
+    """Put older data back together with the agent's files, as a snapshot of the machine does."""
+    world[node].wal = list(wal)
+    world[node].unmark("reached", "acknowledged")
+
+
+# --- promotions
+
+
+def test_candidate_fetches_commits_that_only_another_replica_has(world):
+    commit = world.commit("n1", "n3")
+    world.stop("n1")
+    assert world.promote("n2")
+    assert commit in world["n2"].wal
+
+
+def test_flushed_but_unreplayed_commits_are_fetched(world):
+    world.commit("n1", "n2", "n3")
+    commit = world.commit("n1", "n3")
+    world["n3"].unreplayed = 2
+    world.stop("n1")
+    assert world.promote("n2")
+    assert commit in world["n2"].wal
+
+
+def test_promotion_is_refused_while_a_synchronous_standby_is_absent(world):
+    world.commit("n1", "n3")
+    world.stop("n1", "n3")
+    assert not world.promote("n2")
+    assert "waits for n1 or n3" in world.monitor("n2") and world["n2"].score is None
+
+
+def test_promotion_is_refused_beside_a_running_primary(world):
+    assert not world.promote("n2")
+    assert world.record.primary == "n1"
+
+
+@pytest.mark.parametrize("is_snapshot", [False, True])
+def test_former_primary_with_older_data_fetches_from_its_replicas(world, is_snapshot):
+    backup = list(world["n1"].wal)
+    commit = world.commit("n1", "n2", "n3")
+    world.settle()
+    world.stop("n1")
+    world["n1"].wal = backup
+    if is_snapshot:
+        restore_snapshot(world, "n1", backup)
+    world.start("n1")
+    assert world.promote("n1")
+    assert commit in world["n1"].wal
+
+
+@pytest.mark.parametrize(("restored", "absent"), [("n1", "n2"), ("n2", "n1")])
+def test_server_with_older_data_cannot_vouch_for_a_promotion(pair, restored, absent):
+    backup = list(pair[restored].wal)
+    pair.commit("n1", "n2")
+    pair.settle()
+    pair.stop("n1", "n2")
+    pair[restored].wal = backup
+    pair.start(restored)
+    assert not pair.promote(restored)
+    assert f"{restored} has older data" in pair[restored].health and absent in pair[restored].health
+
+
+def test_server_on_an_older_timeline_cannot_vouch_for_a_promotion(pair):
+    backup = pair["n2"].wal[:1]
+    pair.stop("n1")
+    restore_snapshot(pair, "n2", backup)
+    pair.start("n2")
+    assert not pair.promote("n2")
+
+
+def test_promotion_waits_for_a_replica_that_is_still_replaying_more_wal(world):
+    backup = list(world["n1"].wal)
+    world.commit("n1", "n2")
+    restore_snapshot(world, "n1", backup)
+    world.start("n1")
+    world["n2"].is_settled = False
+    assert not world.promote("n1")
+    assert "waits for n2 to replay" in world["n1"].health
+
+
+# --- primaries that the cluster did not order
+
+
+def test_replica_promoted_by_hand_neither_changes_the_record_nor_wins(world):
+    record = world.record
+    world["n2"].begin_timeline(record.timeline + 1)
+    stray, commit = world.commit("n2"), world.commit("n1", "n3")
+    world.monitor("n2")
+    assert world.record == record and not world["n2"].is_primary
+    world.stop("n1")
+    assert not world.promote("n2")
+    assert world.promote("n3")
+    world.settle()
+    assert commit in world["n3"].wal
+    assert stray in world["n2"].wal and "its data is kept" in world["n2"].health
+
+
+def test_hand_promotion_without_commits_rejoins_and_its_timeline_is_not_reused(world):
+    world["n2"].begin_timeline(stray := world.record.timeline + 1)
+    world.settle()
+    world.settle()
+    assert world["n2"].wal == world["n1"].wal and world.record.replicas == {"n2", "n3"}
+    world.stop("n1")
+    assert world.promote("n3") and world["n3"].timeline > stray
+
+
+def test_stale_primary_started_by_hand_is_stopped_and_its_commits_are_kept(pair):
+    pair.stop("n1")
+    assert pair.promote("n2")
+    pair.start_by_hand("n1")
+    stray = pair.commit("n1")
+    pair.settle()
+    pair.settle()
+    assert pair.record.primary == "n2" and not pair["n1"].is_primary
+    assert stray in pair["n1"].wal and "pcsx postgresql rejoin n1" in pair["n1"].health
+
+
+def test_recorded_primary_restarted_by_hand_keeps_its_new_commits(pair):
+    pair.start_by_hand("n1")
+    commit = pair.commit("n1")
+    pair.monitor("n1")
+    assert not pair["n1"].is_primary
+    assert pair.promote("n2")
+    assert commit in pair["n2"].wal
+
+
+def test_older_data_started_by_hand_does_not_win_by_its_longer_wal(pair):
+    backup = list(pair["n1"].wal)
+    commit = pair.commit("n1", "n2")
+    restore_snapshot(pair, "n1", backup)
+    pair.start_by_hand("n1")
+    pair.commit("n1")
+    pair.monitor("n1")
+    assert not pair.promote("n1")
+    assert pair.promote("n2")
+    assert commit in pair["n2"].wal
+
+
+def test_replica_does_not_follow_a_primary_on_an_unrecorded_timeline(pair):
+    backup = list(pair["n1"].wal)
+    pair.commit("n1", "n2")
+    pair["n1"].wal = backup
+    pair["n1"].begin_timeline(pair.record.timeline + 1)
+    assert "does not follow n1" in pair.monitor("n2")
+
+
+def test_promoted_primary_repairs_a_record_from_an_older_configuration(pair):
+    older = pair.record
+    pair.stop("n1")
+    assert pair.promote("n2")
+    timeline = pair.record.timeline
+    for restored in (older, None):
+        pair.record = restored
+        pair.monitor("n2")
+        assert (pair.record.primary, pair.record.timeline) == ("n2", timeline)
+
+
+def test_primary_promoted_by_release_0_3_is_accepted(world):
+    shutil.rmtree(world["n1"].own)
+    os.mkdir(world["n1"].own)
+    world["n1"].mark("promoted")
+    assert "synchronous to n2, n3" in world.monitor("n1")
+
+
+# --- rejoining
+
+
+def test_former_primary_discards_commits_that_were_never_acknowledged(world):
+    world.commit("n1")
+    world.stop("n1")
+    assert world.promote("n2")
+    world.start("n1")
+    world.settle()
+    assert world["n1"].wal == world["n2"].wal and not world["n1"].saved
+
+
+def test_former_primary_saves_its_wal_after_a_promotion_by_release_0_3(world):
+    commit = world.commit("n1")
+    world.stop("n1")
+    assert world.promote("n2")
+    world.promotions.clear()
+    world.start("n1")
+    world.settle()
+    assert world["n1"].wal == world["n2"].wal and commit in world["n1"].saved
+
+
+@pytest.mark.parametrize(("restored", "absent"), [("n1", "n2"), ("n2", "n1")])
+def test_only_copy_is_kept_after_a_snapshot_was_promoted(pair, restored, absent):
+    backup = list(pair[restored].wal)
+    commit = pair.commit("n1", "n2")
+    pair.settle()
+    pair.stop("n1", "n2")
+    restore_snapshot(pair, restored, backup)
+    pair.start(restored)
+    assert pair.promote(restored)
+    pair.start(absent)
+    pair.settle()
+    assert commit in pair[absent].wal and "its data is kept" in pair[absent].health
+
+    pair.requests[absent, REBUILD] = f"rewind {pair.record.timeline - 1}"
+    pair.settle()
+    assert commit in pair[absent].wal and not pair.requests
+
+    pair.requests[absent, REBUILD] = f"rewind {pair.record.timeline}"
+    pair.settle()
+    assert pair[absent].wal == pair[restored].wal and commit in pair[absent].saved
+
+
+def test_async_failover_saves_the_diverged_wal(tmp_path):
+    world = World(tmp_path, mode="async")
+    fetched, lost = world.commit("n1", "n3"), world.commit("n1")
+    world.stop("n1")
+    assert world.promote("n2")
+    world.start("n1")
+    world.settle()
+    assert fetched in world["n2"].wal and lost in world["n1"].saved
+
+
+def test_requested_copy_replaces_a_streaming_replica(world):
+    world.requests["n2", REBUILD] = f"copy {world.record.timeline}"
+    world.monitor("n2")
+    assert world["n2"].saved and not world.requests
+
+
+# --- force
+
+
+@pytest.fixture
+def outage(world) -> World:
+    """`n1` is lost with the only copy of a commit, and `n3` has one more than `n2`."""
+    world.on_n3 = world.commit("n1", "n3")
+    world.go_alone("n1")
+    world.only_on_n1 = world.commit("n1")
+    world.stop("n1")
+    world.settle()
+    return world
+
+
+@pytest.mark.parametrize("is_command", [False, True])
+def test_forced_promotion_fetches_from_running_replicas_and_saves_the_rest(outage, is_command):
+    outage.requests["n2", FORCE] = outage.previews["n2"] if is_command else "yes"
+    outage.requests["n1", FORCE] = "yes"
+    assert "promoted by force" in outage.monitor("n2")
+    assert "is pending" in outage.monitor("n3")
+    assert outage.promote("n2")
+    assert outage.on_n3 in outage["n2"].wal and not outage.requests
+    outage.start("n1")
+    outage.settle()
+    assert outage["n1"].wal == outage["n2"].wal and outage.only_on_n1 in outage["n1"].saved
+
+
+def test_force_is_on_hold_when_its_source_has_gone(outage):
+    outage.requests["n2", FORCE] = outage.previews["n2"]
+    outage.stop("n3")
+    assert not outage.promote("n2")
+    assert "on hold" in outage["n2"].health
+
+
+def test_only_the_command_gives_up_an_unreachable_running_replica(outage):
+    outage.refused.add(("n2", "n3"))
+    for force in ("yes", outage.previews["n2"]):
+        outage.requests["n2", FORCE] = force
+        assert not outage.promote("n2")
+    outage.monitor("n2")
+    outage.requests["n2", FORCE] = outage.previews["n2"]
+    assert outage.promote("n2")
+
+
+def test_force_does_not_apply_to_a_later_record(outage):
+    preview = outage.previews["n2"]
+    outage.start("n1")
+    assert outage.promote("n1")
+    outage.stop("n1")
+    outage.requests["n2", FORCE] = preview
+    assert not outage.promote("n2")
+
+
+@pytest.mark.parametrize("monitored", ["n1", "n2"])
+def test_force_expires_while_a_primary_is_running(world, monitored):
+    world.requests["n2", FORCE] = "yes"
+    world.monitor(monitored)
+    assert not world.requests
+
+
+def test_unused_force_expires_with_an_ordinary_promotion(outage):
+    outage.requests["n2", FORCE] = "yes"
+    outage.start("n1")
+    assert outage.promote("n1")
+    assert not outage.requests
+
+
+# --- status and policy
+
+
+def test_paused_replay_is_a_warning_with_its_lag(world):
+    world.commit("n1", "n2")
+    world["n2"].is_paused, world["n2"].unreplayed = True, 1
+    assert world.monitor("n2") == (
+        "warning: replica, timeline 2, 9 bytes and 40 s behind; WAL replay is paused"
+    )
+    assert world["n2"].score < world["n3"].score
+
+
+def test_replicas_that_cannot_reach_each_other_are_a_warning(world):
+    assert world.monitor("n2") == "replica, timeline 2, up to date"
+    world.refused.add(("n2", "n3"))
+    assert world.monitor("n2").startswith("warning: ") and "connect to n3" in world["n2"].health
+
+
+def test_async_primary_without_a_replica_is_a_warning(tmp_path):
+    world = World(tmp_path, 2, "async")
+    world.stop("n2")
+    assert world.monitor("n1").startswith("warning: ")
+
+
+def test_nofailover_node_is_not_promoted_but_gives_its_wal(world, monkeypatch):
+    monkeypatch.setenv("OCF_RESKEY_nofailover", "n3")
+    commit = world.commit("n1", "n3")
+    world.stop("n1")
+    world.monitor("n3")
+    assert world["n3"].score is None and not world.promote("n3")
+    assert world.promote("n2") and commit in world["n2"].wal
+
+
+def test_nosync_node_acknowledges_nothing_and_is_not_awaited(world, monkeypatch):
+    monkeypatch.setenv("OCF_RESKEY_nosync", "n3")
+    assert world.monitor("n1") == "primary, timeline 2, synchronous to n2; not waiting for n3"
+    world.stop("n1", "n3")
+    assert world.promote("n2")
+
+
+def test_strict_mode_blocks_writes_even_if_every_replica_is_nosync(tmp_path, monkeypatch):
+    world = World(tmp_path, 2, "strict")
+    monkeypatch.setenv("OCF_RESKEY_nosync", "n2")
+    assert "writes wait" in world.monitor("n1")
+    assert world["n1"].setting.nodes and "n2" not in world["n1"].setting.nodes
+
+
+def test_two_synchronous_standbys_tolerate_the_loss_of_one_with_the_primary(tmp_path, monkeypatch):
+    monkeypatch.setenv("OCF_RESKEY_synchronous_count", "2")
+    world = World(tmp_path, 4)
+    assert world["n1"].setting.quorum == 2
+    commit = world.commit("n1", "n3", "n4")
+    world.stop("n1", "n3", "n4")
+    assert not world.promote("n2")
+    world.start("n3")
+    assert world.promote("n2") and commit in world["n2"].wal

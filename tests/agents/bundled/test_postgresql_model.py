@@ -1,0 +1,154 @@
+"""Random failures and administrators' mistakes never make the agent lose an acknowledged commit."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from random import Random
+
+import pytest
+
+from pcsx.agents.bundled.postgresql import candidate, election, rules
+from pcsx.agents.bundled.postgresql.cluster import FORCE, REBUILD
+from tests.agents.bundled.postgresql_fakes import WalRecord, World, without_waits  # noqa: F401
+
+STEPS = 120
+
+
+class Scenario:
+    """One seeded run. The agent's real roles act on fake servers."""
+
+    def __init__(self, place: Path, seed: int, monkeypatch: pytest.MonkeyPatch) -> None:
+        self.chance, self.monkeypatch = Random(seed), monkeypatch
+        monkeypatch.delenv("OCF_RESKEY_synchronous_count", raising=False)
+        mode = self.chance.choice(("sync", "sync", "strict", "async"))
+        self.world = World(place / str(seed), self.chance.randint(2, 4), mode)
+        self.acknowledged: set[WalRecord] = set()
+        """Each commit that any primary has acknowledged. The agent destroys no last copy."""
+        self.promised: set[WalRecord] = set()
+        """Those that every later primary must have, unless an administrator forces it."""
+        self.backups = {node: list(server.wal) for node, server in self.world.servers.items()}
+
+    def run(self) -> None:
+        weights = {
+            self.write: 8, self.monitor: 8, self.fail_over: 8, self.crash: 2, self.start: 4,
+            self.world_settles: 2, self.force: 1, self.decide: 1, self.act_by_hand: 1,
+            self.restore: 1, self.set_count: 1, self.lag: 2,
+        }  # fmt: skip
+        for step in self.chance.choices(list(weights), list(weights.values()), k=STEPS):
+            step(self.chance.choice(sorted(self.world.servers)))
+            assert self.acknowledged <= self.surviving(), "the last copy of a commit is lost"
+
+    def surviving(self) -> set[WalRecord]:
+        servers = self.world.servers.values()
+        return {record for server in servers for record in (*server.wal, *server.saved)}
+
+    def write(self, _: str) -> None:
+        world = self.world
+        for node in [node for node, server in world.servers.items() if server.is_primary]:
+            receivers = [other for other in world.servers if self.chance.random() < 0.6]
+            commit, setting = world.commit(node, *receivers), world[node].setting
+            holders = [n for n in setting.nodes & set(world.servers) if commit in world[n].wal]
+            if not setting.nodes or len(holders) >= setting.quorum:
+                self.acknowledged.add(commit)
+                if not getattr(world[node], "is_by_hand", False) and world.mode != "async":
+                    self.promised.add(commit)
+
+    def monitor(self, node: str) -> None:
+        if self.world[node].is_running:
+            self.world.monitor(node)
+
+    def world_settles(self, _: str) -> None:
+        self.world.settle()
+
+    def lag(self, node: str) -> None:
+        self.world[node].is_cut_off = self.chance.random() < 0.3
+
+    def crash(self, node: str) -> None:
+        self.world.stop(self.chance.choice((node, self.world.record.primary)))
+
+    def start(self, node: str) -> None:
+        if not self.world[node].is_running:
+            self.world.start(node)
+
+    def fail_over(self, node: str) -> None:
+        server = self.world[node]
+        if server.is_running and server.is_standby and self.world.promote(node):
+            server.is_by_hand = False
+            last = self.world.promotions[-1:]
+            if [(entry.timeline, entry.basis) for entry in last] == [(server.timeline, "forced")]:
+                self.promised &= set(server.wal)
+            assert self.promised <= set(server.wal), "a commit is lost by a promotion"
+
+    def force(self, node: str) -> None:
+        self.monitor(node)
+        self.world.requests[node, FORCE] = self.world.previews.get(node) or "yes"
+
+    def decide(self, node: str) -> None:
+        if self.world[node].kept:
+            self.world.requests[node, REBUILD] = f"rewind {self.world.record.timeline}"
+
+    def act_by_hand(self, node: str) -> None:
+        server = self.world[node]
+        if server.is_primary:
+            return
+        server.is_by_hand = True
+        if server.is_running:
+            server.begin_timeline(server.timeline + 1)
+        else:
+            self.world.start_by_hand(node)
+
+    def restore(self, node: str) -> None:
+        """Put an older data directory back, or take a backup."""
+        server = self.world[node]
+        if server.is_primary or self.chance.random() < 0.3:
+            self.backups[node] = list(server.wal)
+            return
+        # The agent can only notice the loss of what its monitors have seen.
+        seen = election.WalPoint(server.timeline, server.standing().end)
+        if server.standing().reached != seen and not self.monitor_sees_all(node):
+            return
+        if server.wal[: len(self.backups[node])] == self.backups[node]:
+            server.wal, server.is_running, server.is_standby = list(self.backups[node]), False, True
+            self.acknowledged &= self.surviving()
+
+    def monitor_sees_all(self, node: str) -> bool:
+        server = self.world[node]
+        return server.is_streaming() and self.world.monitor(node).find("replica, timeline") >= 0
+
+    def set_count(self, _: str) -> None:
+        self.monkeypatch.setenv("OCF_RESKEY_synchronous_count", self.chance.choice("12"))
+
+
+def search(place: Path, monkeypatch: pytest.MonkeyPatch, seeds: range) -> None:
+    for seed in seeds:
+        try:
+            Scenario(place, seed, monkeypatch).run()
+        except AssertionError as error:
+            error.add_note(f"seed {seed}")
+            raise
+
+
+def test_no_acknowledged_commit_is_lost(tmp_path, monkeypatch):
+    search(tmp_path, monkeypatch, range(25))
+
+
+@pytest.mark.slow
+def test_no_acknowledged_commit_is_lost_with_many_seeds(tmp_path, monkeypatch):
+    search(tmp_path, monkeypatch, range(25, 1500))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("owner", "name", "fault"),
+    [
+        (rules, "is_certain", lambda *_: True),
+        (candidate.PromotionCandidate, "catch_up", lambda *_: None),
+        (election, "judge_primary", lambda *_: election.REPAIR),
+        (election, "is_rolled_back", lambda *_: False),
+        (election, "_is_trusted", lambda *_: True),
+    ],
+)
+def test_model_catches_a_weaker_rule(tmp_path, monkeypatch, owner, name, fault):
+    monkeypatch.setattr(owner, name, fault)
+    with pytest.raises(AssertionError, match="is lost"):
+        search(tmp_path, monkeypatch, range(1500))
