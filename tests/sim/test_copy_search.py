@@ -6,6 +6,7 @@ import pytest
 
 from pcsx.daemon.member import copy_search
 from pcsx.protocol import Cleanup, GetState, SearchCopies
+from tests.sim.remotes.test_bundles import bundled, promoted
 from tests.sim.remotes.test_remotes import served
 from tests.sim.roles import RoleCluster
 from tests.sim.test_left_running import set_meta
@@ -117,3 +118,17 @@ def test_remote_node_is_searched_and_probed_after_maintenance():
     remote.services["db"] = "started"
     copies = answer(cluster, SearchCopies())["extra_copies"]
     assert copies == [{"resource": "db", "node": "n4", "role": "Started"}]
+
+
+@pytest.mark.slow
+def test_bundle_is_neither_reported_nor_disturbed_by_probes():
+    cluster = bundled()
+    before, since = (cluster.inside(), promoted(cluster)), len(cluster.story)
+    for value in ("false", "true"):
+        cluster.edit(lambda tree, value=value: set_meta(tree, "bundle", "box", "is-managed", value))
+        cluster.run(2000)
+    cluster.until(cluster.at_rest, 20_000)
+    assert answer(cluster, SearchCopies()) == {"incomplete": "", "extra_copies": []}
+    assert (cluster.inside(), promoted(cluster)) == before
+    story = "\n".join(cluster.story[since:])
+    assert "probed first" in story and " stop " not in story and " demote " not in story

@@ -10,11 +10,12 @@ from lxml import etree
 from pcsx.agents.types import Exit
 from pcsx.cib.transient import Update
 from pcsx.pe.reprobe_scopes import UNVERIFIED
+from pcsx.protocol import Cleanup
 from tests.sim.chaos import RESOURCES
 from tests.sim.cluster import PREVIOUS, Cluster, set_property
 from tests.sim.machine import Machine
 from tests.sim.roles import RoleCluster
-from tests.sim.test_left_running import set_meta
+from tests.sim.test_left_running import prefer, set_meta
 
 STICKY = """<meta_attributes id="defaults">
 <nvpair id="sticky" name="resource-stickiness" value="100"/></meta_attributes>"""
@@ -130,6 +131,17 @@ def test_service_moved_by_hand_is_found_without_restart_or_failure(monkeypatch, 
     site.cluster.until(lambda: site.cluster.active("vip") == [target], 10_000)
 
 
+def test_start_waits_for_the_probes(monkeypatch):
+    site = Site(monkeypatch)
+    site.edit(lambda tree: set_meta(tree, "primitive", "db", "target-role", "Stopped"))
+    site.edit(leave_alone("cluster", 0, on=True))
+    site.cluster.machines[3].services["db"] = "started"
+    site.edit(lambda tree: set_meta(tree, "primitive", "db", "target-role", "Started"))
+    site.calls.clear()
+    site.edit(leave_alone("cluster", 0, on=False))
+    assert site.changes == [] and site.cluster.active("db") == ["n3"]
+
+
 def test_maintenance_between_two_plans_is_noticed(monkeypatch):
     site = Site(monkeypatch)
     site.edit(lambda tree: set_property(tree, "transition-delay", "3s"))
@@ -142,13 +154,16 @@ def test_maintenance_between_two_plans_is_noticed(monkeypatch):
 
 def test_expired_rule_ends_maintenance_with_probes(monkeypatch):
     site = Site(monkeypatch)
-    end = site.cluster.machines[site.dc].clock.now(site.cluster.now_ms).wall + timedelta(seconds=10)
-    block = f"""<meta_attributes id="window"><rule id="until" score="1">
-      <date_expression id="end" operation="lt" end="{end:%Y-%m-%d %H:%M:%S}Z"/></rule>
+    start = site.cluster.machines[site.dc].clock.now(site.cluster.now_ms).wall
+    start, end = (f"{start + timedelta(seconds=s):%Y-%m-%d %H:%M:%S}Z" for s in (4, 10))
+    block = f"""<meta_attributes id="window"><rule id="during" score="1">
+      <date_expression id="hours" operation="in_range" start="{start}" end="{end}"/></rule>
       <nvpair id="window-off" name="maintenance" value="true"/></meta_attributes>"""
     site.edit(lambda tree: tree.find(".//group").insert(0, etree.fromstring(block)))
+    site.cluster.run(6000)
+    site.calls.clear()
     site.move_by_hand("vip", "web")
-    site.cluster.run(20_000)
+    site.cluster.run(8000)
     assert ("monitor", "web", site.host("web").name) in site.calls
     assert site.changes == [] and not site.has_failures()
 
@@ -216,6 +231,19 @@ def test_passive_node_without_the_files_changes_nothing(monkeypatch, code):
     site.edit(leave_alone("cluster", 0, on=False))
     assert ("monitor", "db", passive) in site.calls
     assert site.changes == [] and not site.has_failures()
+
+
+def test_probe_that_always_fails_on_a_passive_node_restarts_nothing(monkeypatch):
+    site = Site(monkeypatch)
+    passive = next(m.name for m in site.cluster.members() if m is not site.host("db"))
+    site.edit(lambda tree: prefer(tree, "db", site.host("db").name))
+    site.exits["monitor", "db", passive] = 1
+    site.cluster.ask(1, Cleanup("db", passive, refresh=True))
+    site.settle()
+    site.calls.clear()
+    site.edit(leave_alone("cluster", 0, on=True))
+    site.edit(leave_alone("cluster", 0, on=False))
+    assert ("monitor", "db", passive) in site.calls and site.changes == []
 
 
 def test_service_stopped_by_hand_on_a_node_in_maintenance_stays_stopped(monkeypatch):

@@ -41,7 +41,19 @@ def is_confirmed(history: NodeHistory, probe: OpRecord) -> bool:
         # The files of a passive node may be on a file system that is mounted elsewhere. A record
         # would ban the resource from this node, or even stop it everywhere.
         return True
+    if state == NOT_RUNNING and _has_failed_before(history, probe):
+        # The agent always fails here while the resource is stopped. A record would make it active
+        # on two nodes, and restart the healthy copy at the end of every maintenance.
+        return True
     return probe.status == DONE and plain(probe.rc) == state
+
+
+def _has_failed_before(history: NodeHistory, probe: OpRecord) -> bool:
+    """Return whether the last failure here is an earlier probe with the same exit code."""
+    failure = history.slots(probe.resource).get(f"{probe.resource}_last_failure_0")
+    if failure is None or probe.status != DONE:
+        return False
+    return (failure.key, failure.rc, failure.status) == (probe.key, probe.rc, probe.status)
 
 
 def is_conclusive(probe: OpRecord) -> bool:
