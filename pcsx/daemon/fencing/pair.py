@@ -14,7 +14,7 @@ from pcsx.cib.fencing import priorities_of
 from pcsx.daemon.executor.running import running_on
 from pcsx.daemon.fencing.fence_race import MARGIN_MS, Racer, Turns, timing_of, turns_of
 from pcsx.daemon.fencing.fencer import FenceDone, Fencer, FenceTarget
-from pcsx.daemon.fencing.pair_duel import Attempt, Look, Proven, Solo
+from pcsx.daemon.fencing.pair_duel import Look, Proven, Solo, SoloAttempt
 from pcsx.daemon.fencing.power_watch import Power
 from pcsx.daemon.fencing.switch_on import SwitchOn
 from pcsx.daemon.state.cluster_state import ClusterState
@@ -303,7 +303,7 @@ class Pair:
         attempts = [*filter(None, [self.solo.running]), *reversed(self.solo.failed)]
         return [self._case_of(attempt) for attempt in attempts]
 
-    def _case_of(self, attempt: Attempt) -> Fencing:
+    def _case_of(self, attempt: SoloAttempt) -> Fencing:
         state = self._cluster_state
         return Fencing(
             attempt.case, *attempt.target, attempt.action, 0, True,

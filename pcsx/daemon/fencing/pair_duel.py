@@ -69,7 +69,7 @@ class Proven:
 
 
 @dataclass(frozen=True, slots=True)
-class Attempt:
+class SoloAttempt:
     """A fencing that is under way, or has failed for *reason*. Without quorum no log records it."""
 
     case: int
@@ -109,15 +109,15 @@ class Solo:
     """The survivor's side of a pair that lost contact: wait, store the intent, fence, prove."""
 
     def __init__(self) -> None:
-        self._state: _Idle | _Waiting | _Intending | Attempt = _Idle()
+        self._state: _Idle | _Waiting | _Intending | SoloAttempt = _Idle()
         self._look = Look(None)
         self._first_turn_ms: int | None = None
         """When this node's first turn began or begins, since the other node was last lost."""
         self._tickets = 0
         self.failures = 0
         """How many attempts have failed since the other node was last lost."""
-        self.last_failure: Attempt | None = None
-        self.failed: deque[Attempt] = deque(maxlen=ATTEMPTS_MAX)
+        self.last_failure: SoloAttempt | None = None
+        self.failed: deque[SoloAttempt] = deque(maxlen=ATTEMPTS_MAX)
         """The last failed attempts of this boot, for the fencing history."""
         self.proven: Proven | None = None
         """The proof of the last successful fencing, until the log has taken it."""
@@ -135,9 +135,9 @@ class Solo:
         return isinstance(self._state, _Waiting)
 
     @property
-    def running(self) -> Attempt | None:
+    def running(self) -> SoloAttempt | None:
         """Return the attempt that is under way."""
-        return self._state if isinstance(self._state, Attempt) else None
+        return self._state if isinstance(self._state, SoloAttempt) else None
 
     @property
     def busy(self) -> bool:
@@ -167,7 +167,7 @@ class Solo:
                 return f"{why} {name} in {max(0, until_ms - now.ms) / 1000:.1f} s"
             case _Intending():
                 return f"recording that {name} is to be fenced"
-            case Attempt():
+            case SoloAttempt():
                 return f"fencing {name}"
         if self._look.target is not None:
             return self._look.why_not
@@ -195,9 +195,9 @@ class Solo:
         state = self._state
         wanted = look.target if look.ready and look.able else None
         match state:
-            case Attempt(case, target) if look.target != target:
+            case SoloAttempt(case, target) if look.target != target:
                 return [Withdraw(case)]  # of no effect once an agent was told to switch
-            case Attempt() | _Intending():
+            case SoloAttempt() | _Intending():
                 return []
             case _ if wanted is None:
                 self._state = _Idle()
@@ -243,7 +243,7 @@ class Solo:
             return []
         case = -self._tickets
         look = self._look
-        self._state = Attempt(case, state.target, look.action, int(now.wall.timestamp()))
+        self._state = SoloAttempt(case, state.target, look.action, int(now.wall.timestamp()))
         _, boot = state.target
         note = (
             f"fence {look.name} ({look.action}) without quorum: this pair has lost it in its boot "
@@ -255,7 +255,7 @@ class Solo:
 
     def _done(self, done: FenceDone, now: Now) -> list[SoloEffect]:
         state = self._state
-        if not isinstance(state, Attempt) or state.case != done.case:
+        if not isinstance(state, SoloAttempt) or state.case != done.case:
             return []
         self._state = _Idle()
         ended_s = int(now.wall.timestamp())

@@ -124,6 +124,10 @@ class PowerPoll:
         """Store a device's answer, and plan the next call."""
         poll = next(poll for poll in self._polls.values() if poll.child == child)
         power = power_in(exit)
+        if power is Power.UNKNOWN and not exit.stdout.strip() and not exit.stderr.strip():
+            # Some agents answer by their exit status alone. An interpreter that fails with the
+            # same status prints an error.
+            power = Power.OFF
         poll.repeats = poll.repeats + 1 if power is poll.power else 1
         poll.child, poll.power = 0, power
         interval_ms = min((now.ms - poll.began_ms) // 4, INTERVAL_MAX_MS)

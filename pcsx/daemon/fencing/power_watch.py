@@ -200,7 +200,9 @@ class PowerWatch:
     def has_wrong_plug(self, device: Device, target: str) -> bool:
         """Return whether *device* last reported *target* as off while it was running."""
         known = self._known.get((device.id, target))
-        return known is not None and known.device == device and known.power is Power.OFF
+        if known is None or known.device != device:
+            return False
+        return known.power in (Power.OFF, Power.UNKNOWN)  # both have the exit status of *off*
 
     def knows(self, target: str) -> bool:
         """Return whether a device has reported the power of the lost node *target*."""
