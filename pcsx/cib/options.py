@@ -451,7 +451,7 @@ META: Final = _table((
     ),
     Option(
         "pcsx-skip-checks", Kind.STRING, "",
-        "Checks to skip for the resource, separated by commas: agent, unit, files, copies",
+        "Checks to skip, separated by commas: agent, unit, config, ports, machine, files, copies",
         own=True,
     ),
     _number("clone-max", "", "Maximum number of instances in the cluster", 0),

@@ -14,7 +14,7 @@ from pcsx.daemon.state.ledger import LedgerSnapshot
 from pcsx.daemon.state.messages import Errand, Forward
 from pcsx.group_wire import Arrived, Placed
 from pcsx.lean import dataclass
-from pcsx.pe.reserve.start_checks import Passed
+from pcsx.pe.reserve.start_checks import Activity, Passed
 from pcsx.ring.port import (
     DiskReturned,
     FetchSnapshot,
@@ -127,6 +127,8 @@ class Forecast:
     read: Callable[[], Cib]
     wall: datetime
     unfit: tuple[tuple[str, str], ...]
+    kept: dict[str, Any] | None
+    """The last result, of which the child keeps what has not changed."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -143,6 +145,7 @@ class CheckStarts:
     passed: Passed
     is_awaited: bool
     """Whether a client waits, so that the child has normal priority."""
+    activity: Activity
 
 
 @dataclass(frozen=True, slots=True)

@@ -22,13 +22,15 @@ _REPORT_S: Final = 0.5
 """Time for the nodes to ask a device for its list of nodes, and to report the result."""
 
 
-def could_run(cib: Cib | None = None, resources: Collection[str] | None = None) -> list[Finding]:
+def could_run(
+    cib: Cib | None = None, resources: Collection[str] | None = None, reported: Collection[str] = ()
+) -> list[Finding]:
     """Return whether each node could start the services that it may take over. Nothing is started.
 
     A start that would fail is an error, a risk is a warning, and what cannot be checked is a note.
     *cib* is a configuration that is not committed yet; `--force` overrides its errors. Without it
     the committed one is checked, and the results enter the status. *resources* limits the findings
-    to these primitives.
+    to these primitives. A reason that is part of a text in *reported* is not repeated.
     """
     text = cib.to_bytes().decode() if cib is not None else ""
     reports: dict[str, dict[str, Any]] = {}
@@ -42,7 +44,7 @@ def could_run(cib: Cib | None = None, resources: Collection[str] | None = None) 
                 findings.append(Finding.warning("not-checked", request.node, why))
             else:
                 reports[request.node] = answer
-    found = _findings(reports, is_new=cib is not None)
+    found = _findings(reports, reported, is_new=cib is not None)
     findings.sort(key=lambda finding: finding.subject)
     return findings + [each for each in found if resources is None or each.subject in resources]
 
@@ -79,8 +81,12 @@ def reserve_findings(client: Client, known: Collection[Finding]) -> list[Finding
     ]
 
 
-def _findings(reports: dict[str, dict[str, Any]], *, is_new: bool) -> Iterator[Finding]:
+def _findings(
+    reports: dict[str, dict[str, Any]], reported: Collection[str], *, is_new: bool
+) -> Iterator[Finding]:
     for remark in remarks_of(reports):
+        if any(remark.why.partition(". Run there")[0] in text for text in reported):
+            continue
         if remark.kind == FAULTS:
             force = "cannot-start" if is_new else ""
             yield Finding.error("cannot-start", remark.resource, remark.text, force=force)

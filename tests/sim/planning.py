@@ -6,10 +6,10 @@ from random import Random
 
 from pcsx.daemon import effects, events
 from pcsx.daemon.witness.witness import Hub, KeepSeat, SeatKept
-from pcsx.pe.reserve.forecast import forecast
+from pcsx.pe.reserve.partial_forecast import update_forecast
 from pcsx.pe.reserve.start_checks import start_checks
 from pcsx.pe.reserve.verdict import reserve_of
-from pcsx.protocol import GetStatus, ProbeDevices, WitnessAdd
+from pcsx.protocol import CheckReadiness, GetStatus, ProbeDevices, WitnessAdd
 from pcsx.ring.transport.first_trust import Token, digest_of, public_of
 from tests.sim.cluster import Cluster, identity_of
 
@@ -26,7 +26,7 @@ class Planning(Cluster):
 
     def _perform_one(self, machine, effect) -> None:
         if isinstance(effect, effects.Forecast):
-            result = forecast(effect.read(), effect.wall, effect.unfit)
+            result = update_forecast(effect.read(), effect.wall, effect.unfit, effect.kept)
         elif isinstance(effect, effects.CheckStarts):
             result = self.check_starts(machine, effect)
         elif self.witness is not None and self.witness.serve(machine, effect):
@@ -68,6 +68,11 @@ class Planning(Cluster):
         for id in ids or [machine.id for machine in self.members()]:
             call = self.ask(id, ProbeDevices("", ""))
             self.until(lambda call=call: call.done, 10_000)
+
+    def check_readiness(self) -> None:
+        """Have all nodes repeat their checks, as `pcsx cluster check` does."""
+        for machine in self.members():
+            self.ask(machine.id, CheckReadiness(machine.name))
 
     def add_witness(self) -> None:
         self.witness = SimulatedWitness(self)

@@ -127,3 +127,15 @@ def test_device_is_in_doubt_after_its_node_has_moved():
     assert answers(made)[2] == "unverified" and not made.reserve()["problems"]
     fence(made, "n3")
     assert answers(made)[2] == "tested"
+
+
+@pytest.mark.slow
+def test_background_queries_count_and_a_passed_test_ends_their_fault():
+    made = started(2, WEB + ALL)
+    made.switch.habits[""] = "off"
+    made.run(60_000)
+    assert answers(made) == ["will-fail"] * 2
+    made.switch.habits.clear()
+    made.test_fencing()
+    made.run(3000)
+    assert answers(made) == ["checked"] * 2

@@ -14,6 +14,7 @@ One member asks for each node: the one that would fence it.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
+from dataclasses import replace
 from enum import Enum
 from typing import Final
 
@@ -316,6 +317,13 @@ class PowerWatch:
     def look_soon(self, now: Now) -> None:
         """Have `check` called again soon."""
         self.look_ms = now.ms + min(self.every_ms, NEXT_MS)
+
+    def ask_again(self, device: str, target: str, now: Now) -> None:
+        """Repeat soon the question about *target* that *device* last answered wrongly or not."""
+        known = self._known.get((device, target))
+        if known is not None and known.power is not Power.ON:
+            self._known[device, target] = replace(known, at_ms=now.ms - ASK_MS)
+            self.look_soon(now)
 
     def tick(self, now: Now) -> None:
         """Note whether it is time for `check`."""

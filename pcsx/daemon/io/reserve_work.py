@@ -1,4 +1,4 @@
-"""Does the slow work for the reserve in forks of the brain, at low priority."""
+"""Does the slow work for failover readiness in forks of the brain, at low priority."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from pcsx.daemon.io.loss_planning import end_with
 from pcsx.daemon.io.start_checks import check_all
 from pcsx.daemon.io.threads import in_a_thread
 from pcsx.errors import Failed, PcsxError
-from pcsx.pe.reserve.forecast import forecast
+from pcsx.pe.reserve.partial_forecast import update_forecast
 from pcsx.pe.reserve.start_checks import start_checks
 from pcsx.tools.local.limits import result_of, start_child, wait_for_child
 
@@ -56,7 +56,9 @@ class ReserveWork:
         for pid in self._forecasts:
             with contextlib.suppress(ProcessLookupError):
                 os.kill(pid, signal.SIGKILL)
-        child = _start(lambda: forecast(order.read(), order.wall, order.unfit), _NICE)
+        child = _start(
+            lambda: update_forecast(order.read(), order.wall, order.unfit, order.kept), _NICE
+        )
         self._forecasts.add(child[0])
         try:
             return await _result(child)
@@ -65,7 +67,7 @@ class ReserveWork:
 
     def _check(self, order: CheckStarts) -> Any:
         checks = start_checks(order.read(), order.wall, order.host.node)
-        return check_all(checks, order.host, self._ready_dir, order.passed)
+        return check_all(checks, order.host, self._ready_dir, order.passed, order.activity)
 
 
 async def _result(child: tuple[int, int]) -> Any:

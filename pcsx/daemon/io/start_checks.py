@@ -1,7 +1,7 @@
 """Finds out whether this machine could start resources, and starts none of them.
 
-This runs in a process of its own. A result is a fault only if it is certain: whatever may come with
-another resource, such as a file system or an address, is called not checkable.
+This runs in a process of its own. A result is a fault only if it is certain. Whatever may come with
+another resource, such as a file system or an address, leaves the resource unverified.
 """
 
 from __future__ import annotations
@@ -10,10 +10,9 @@ import hashlib
 import os
 import re
 import shlex
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import replace
 from functools import cache
-from itertools import pairwise
 from typing import Any, Final
 
 from pcsx.agents import (
@@ -30,60 +29,101 @@ from pcsx.agents import (
     parse_metadata,
 )
 from pcsx.agents.invoke import hidden_values
-from pcsx.agents.outcome import INSTALLED, last_words
+from pcsx.agents.outcome import CONFIGURED, INSTALLED, last_words
 from pcsx.checksums import checksum_of
 from pcsx.daemon.io.children import with_secrets
-from pcsx.errors import Refused
-from pcsx.pe.reserve.readiness import FAULTS, INVALID, KINDS, RISKS, UNCHECKED
-from pcsx.pe.reserve.start_checks import Passed, StartCheck
+from pcsx.daemon.io.local_facts import TIMEOUT_MS, facts_of_host
+from pcsx.errors import PcsxError, Refused, TimedOut
+from pcsx.pe.reserve.machine import agents, needs
+from pcsx.pe.reserve.machine.agents import StartCommand
+from pcsx.pe.reserve.machine.excuses import PATH_PATTERN, Excuse, Excuses
+from pcsx.pe.reserve.machine.facts import MachineFacts
+from pcsx.pe.reserve.machine.needs import Unmet
+from pcsx.pe.reserve.machine.servers import server_of
+from pcsx.pe.reserve.machine.units import UnitNeeds
+from pcsx.pe.reserve.readiness import (
+    EXCUSED,
+    FAILED,
+    FATAL,
+    FAULTS,
+    INVALID,
+    KINDS,
+    LATE,
+    RISKS,
+    UNCHECKED,
+)
+from pcsx.pe.reserve.start_checks import (
+    ADDRESS_AGENTS,
+    Activity,
+    CheckResult,
+    Examination,
+    Passed,
+    StartCheck,
+)
+from pcsx.pe.reserve.trials import tested_at, update_trial
 from pcsx.plain_text import one_line
 from pcsx.redact import without_values
 from pcsx.tools.local.run_here import run_here
 
-TIMEOUT_MS: Final = 20_000
 RESULTS_MAX: Final = 200
 """Most resources in each part of a report, which must fit into a node's status."""
 _TEXT_MAX: Final = 240
 _FILE_BYTES: Final = 1 << 20
 """Only this many bytes of a file are compared."""
 _UNIMPLEMENTED: Final = 3
+_SEVERITIES: Final = ("", EXCUSED, LATE, FAILED, FATAL)
 
-_PATH: Final = re.compile(r"(?<![\w./-])/[\w.@+-]+(?:/[\w.@+-]+)*")
 _NAMES_PROGRAM: Final = re.compile(r"bin|exec|prog|script|daemon|httpd|cmd|command")
 _NAMES_CONTENT: Final = re.compile(r"conf|cfg|cnf|cert|xml|yaml")
 _NAMES_STATE: Final = re.compile(r"pid|log|state|lock|sock|tmp|dir$")
 """Parameters for files that a service makes when it runs."""
 _LOG_PREFIX: Final = re.compile(r"^.*?\b(?:ERROR|WARNING): *|^\d[\d/]+ [\d:]+ (?=\[)|\d+#\d+: ")
 """Times and process ids, which would make the same fault differ between nodes and rounds."""
-_UNIT_PROPERTIES: Final = "LoadState,UnitFileState,ExecStart"
-
-_Result = tuple[str, str]
-"""One of `KINDS`, and the reason."""
 
 
 def check_all(
-    checks: Sequence[StartCheck], host: Host, ready_dir: str, passed: Passed
+    checks: Sequence[StartCheck],
+    host: Host,
+    ready_dir: str,
+    passed: Passed,
+    activity: Activity | None = None,
 ) -> tuple[dict[str, Any], Passed]:
     """Return this node's report (`pe.reserve.readiness`), and the checks that have *passed* now.
 
-    The programs of checks that have passed lately are not run again.
+    The programs of checks that have passed lately are run again only if a file has changed.
     """
+    activity, node, stamp = activity or Activity(), facts_of_host(host), cache(_stamp)
     parts: dict[str, dict[str, Any]] = {kind: {} for kind in (*KINDS, "files")}
-    sound, ever, validated = set(), set(), []
+    severities, tested, validated = {}, {}, []
+    lately, ever, trials = {}, set(), {}
     for check in checks:
-        checker, name = _Checker(check, host, ready_dir), checksum_of([repr(check).encode()])
-        results = [] if name in passed.lately else [*checker.results()]
-        if not results:
-            sound.add(name)
-        if not results or name in passed.ever:
+        id, name = check.resource, checksum_of([repr(check).encode()])
+        checker = _Checker(check, host, ready_dir, node)
+        key = f"{name}+" if check.has_prerequisites and id in activity.active else name
+        examined = passed.lately.get(key)
+        if examined is None or examined.stamp != stamp(examined.files):
+            examined = checker.examine()
+        if all(result.kind == UNCHECKED and not result.severity for result in examined.results):
+            lately[key] = examined
+        is_sound = all(result.kind == RISKS for result in examined.results)
+        if is_sound or examined.is_validated or name in passed.ever:
             ever.add(name)
-            validated.append(check.resource)
-        for kind, text in reversed(results):
-            parts[kind][check.resource] = checker.shown(text)
-        if files := dict(checker.files()):
-            parts["files"][check.resource] = files
+            validated.append(id)
+        results = [*checker.check_network(examined, activity), *examined.results]
+        results.sort(key=lambda result: -_SEVERITIES.index(result.severity))
+        for result in reversed(results):
+            parts[result.kind][id] = result.text
+        if results:
+            severities[id] = results[0].severity or UNCHECKED
+        if examined.checksums:
+            parts["files"][id] = dict(examined.checksums)
+        if trial := update_trial(check, activity, passed.trials.get(id), examined.files, stamp):
+            trials[id] = trial
+        if tested_s := tested_at(check, activity, trial):
+            tested[id] = tested_s
     report = {kind: dict(sorted(part.items())[:RESULTS_MAX]) for kind, part in parts.items()}
-    return report | {"validated": validated}, Passed(frozenset(sound), frozenset(ever))
+    others = {"validated": validated, "severities": severities, "tested": tested}
+    return report | others, Passed(lately, frozenset(ever), trials)
 
 
 @cache
@@ -98,13 +138,48 @@ def _metadata(agent: tuple[str, str, str], host: Host) -> AgentDescription | Non
 class _Checker:
     """Checks one resource."""
 
-    def __init__(self, check: StartCheck, host: Host, ready_dir: str) -> None:
-        self._check, self._host = check, host
+    def __init__(self, check: StartCheck, host: Host, ready_dir: str, node: MachineFacts) -> None:
+        self._check, self._host, self._node = check, host, node
         self._own_check = os.path.join(ready_dir, check.resource)
         self._described: AgentDescription | None = None
+        self._excuses = Excuses(check, node)
+        self._files = [self._own_check]
+        self._checksums: dict[str, str] = {}
+        self._listeners: list[tuple[str, int]] = []
+        self._is_validated = False
 
-    def results(self) -> Iterator[_Result]:
-        """Yield all results but the good ones."""
+    def examine(self) -> Examination:
+        """Run the checks that take time."""
+        results = tuple(self._collect(self._results))
+        files = tuple(dict.fromkeys(path for path in self._files if not self._moves(path)))
+        checksums, listeners = tuple(self._checksums.items()), tuple(self._listeners)
+        return Examination(results, files, _stamp(files), checksums, listeners, self._is_validated)
+
+    def check_network(self, examined: Examination, activity: Activity) -> Iterator[CheckResult]:
+        """Check the interface and the ports, which is cheap enough for every round."""
+        check = self._check
+        if check.agent[2] in ADDRESS_AGENTS and "machine" not in check.skipped:
+            yield from self._collect(lambda: self._judge(agents.unmet_by(check, self._node)))
+        # The resource's own process, or that of a rival, rightly holds the port.
+        is_free = activity.is_stopped(check.resource) and activity.active.isdisjoint(check.rivals)
+        if is_free and "ports" not in check.skipped:
+            yield from self._collect(lambda: self._check_ports(examined.listeners))
+
+    def _collect(self, results: Callable[[], Iterable[CheckResult]]) -> Iterator[CheckResult]:
+        """Yield *results*, each as one short line without secrets, up to a question that fails."""
+        try:
+            for result in results():
+                yield result._replace(text=self._redact(result.text))
+        except PcsxError as error:
+            severity = LATE if isinstance(error, TimedOut) else EXCUSED
+            yield CheckResult(UNCHECKED, self._redact(str(error)), severity)
+
+    def _redact(self, text: str) -> str:
+        hidden = hidden_values(dict(self._check.params), self._host, self._described)
+        bare = without_values(text.encode(errors="replace"), hidden).decode(errors="replace")
+        return one_line(bare)[:_TEXT_MAX].removesuffix(".")
+
+    def _results(self) -> Iterator[CheckResult]:
         check = self._check
         name = AgentName(*check.agent)
         if name.standard == "ocf":
@@ -113,141 +188,190 @@ class _Checker:
         call = Call(check.agent, "validate-all", check.resource, check.params, meta, 0, TIMEOUT_MS)
         made = invocation_of(call, self._host, self._described)
         if isinstance(made, Outcome):
-            yield FAULTS, made.reason
+            yield CheckResult(FAULTS, made.reason, FAILED)
             return
         made, missing = with_secrets(made)
         if missing:
-            yield FAULTS, f"the secret in {missing} cannot be read"
+            yield CheckResult(FAULTS, f"the secret in {missing} cannot be read", FAILED)
             return
-        if made.unit is not None:
-            if "unit" not in check.skipped and not os.access(made.unit.script, os.X_OK):
-                yield from self._unit(made.unit.unit, made)
-        elif not os.access(made.argv[0], os.X_OK):
-            yield FAULTS, f"its agent {name} is not installed"
-        elif name.standard == "ocf" and "agent" not in check.skipped:
-            yield from self._validation(made)
+        if made.unit is None or os.access(made.unit.script, os.X_OK):
+            yield from self._check_agent(made, made.unit.script if made.unit else made.argv[0])
+        elif "unit" not in check.skipped:
+            yield from self._check_unit(made, made.unit.unit)
+        if "files" not in check.skipped:
+            yield from self._check_parameter_files()
         if os.path.lexists(self._own_check):
-            yield from self._program(replace(made, argv=(self._own_check,)), is_own=True)
+            yield from self._run_own_check(replace(made, argv=(self._own_check,)))
+        if check.skipped:
+            yield CheckResult(UNCHECKED, f"pcsx-skip-checks leaves out {', '.join(check.skipped)}")
 
-    def shown(self, text: str) -> str:
-        """Return *text* as one short line without secrets."""
-        hidden = hidden_values(dict(self._check.params), self._host, self._described)
-        bare = without_values(text.encode(errors="replace"), hidden).decode(errors="replace")
-        return one_line(bare)[:_TEXT_MAX].removesuffix(".")
+    def _check_agent(self, made: Invocation, program: str) -> Iterator[CheckResult]:
+        check = self._check
+        self._files.append(program)
+        if not os.access(program, os.X_OK):
+            text = f"its agent {AgentName(*check.agent)} is not installed"
+            yield CheckResult(FAULTS, text, FAILED)
+            return
+        unmet = (
+            [] if "machine" in check.skipped else [*self._judge(agents.unmet_by(check, self._node))]
+        )
+        if check.agent[2] not in ADDRESS_AGENTS:  # `check_network` reports these
+            yield from unmet
+        elif any(result.kind == UNCHECKED and not result.severity for result in unmet):
+            return  # the validation would only miss the same interface
+        # The agent of nginx rejects the status URL that it makes itself, before it asks nginx.
+        has_validation = check.agent[0] == "ocf" and check.agent[1:] != ("heartbeat", "nginx")
+        if "agent" not in check.skipped:
+            yield from self._validate(made) if has_validation else ()
+            yield from self._test_config(made, agents.start_command(check, self._node))
 
-    def files(self) -> Iterator[tuple[str, str]]:
-        """Yield the checksum of each configuration file and program that a parameter names.
+    def _validate(self, made: Invocation) -> Iterator[CheckResult]:
+        if self._described is None:
+            yield CheckResult(UNCHECKED, "its agent returns no metadata", EXCUSED)
+        elif self._described.has_action("validate-all"):
+            exit = run_here(made)
+            self._is_validated = exit.code in (0, _UNIMPLEMENTED)
+            if not self._is_validated:
+                excuse = self._excuses.for_output(_output(exit))
+                result = _judge_failure(exit, "validate-all", excuse, _reason(exit))
+                if result.kind == FAULTS and exit.code not in (INSTALLED, None):
+                    result = CheckResult(
+                        INVALID, result.text, FATAL if exit.code == CONFIGURED else FAILED
+                    )
+                yield result
+
+    def _check_unit(self, made: Invocation, name: str) -> Iterator[CheckResult]:
+        if not os.path.isdir(dict(made.env).get("PCSX_UNIT_RUN_DIR", "/run/systemd/system")):
+            yield CheckResult(FAULTS, f"systemd does not run, so there is no unit {name}", FAILED)
+            return
+        unit = UnitNeeds(self._node, name)
+        self._excuses = Excuses(self._check, self._node, unit.own_directories)
+        self._files += unit.files
+        results = [*self._judge(unit.unmet(is_clone=self._check.is_clone))]
+        yield from results
+        for path in unit.inputs if "files" not in self._check.skipped else ():
+            yield from self._compare_file("ExecStart", path, is_content=False)
+        if all(result.kind != FAULTS for result in results):
+            yield from self._test_config(made, unit.start_command())
+
+    def _test_config(self, made: Invocation, command: StartCommand | None) -> Iterator[CheckResult]:
+        """Have the server of *command* test its configuration, and note its files and ports."""
+        server = server_of(command.argv[0]) if command else None
+        if command is None or server is None or "config" in self._check.skipped:
+            return
+        argv = server.test_command(command.argv)
+        env = tuple((dict(made.env) | dict(command.env)).items())
+        exit = run_here(replace(made, argv=(*command.wrapper, *argv), env=env))
+        if exit.code != 0:
+            excuse = self._excuses.for_output(server.errors_in(_output(exit)))
+            if command.is_prepared and excuse is None:
+                excuse = Excuse(f"{shlex.join(argv)} fails outside of its unit", is_certain=False)
+            reason = _LOG_PREFIX.sub("", server.first_error(_output(exit))) or _reason(exit)
+            result = _judge_failure(exit, shlex.join(argv), excuse, reason)
+            is_fatal = command.is_fatal and result.kind == FAULTS
+            yield result._replace(severity=FATAL) if is_fatal else result
+        config = server.read(self._node, command.argv)
+        self._files += (self._node.program(argv[0]), *config.files)
+        self._listeners += config.listeners
+        for directory in config.directories:
+            yield from self._judge(needs.path(self._node, directory, "directory"))
+        if config.unreadable:
+            yield CheckResult(UNCHECKED, f"its port {config.unreadable[0]} is not checked")
+
+    def _check_ports(self, listeners: Sequence[tuple[str, int]]) -> Iterator[CheckResult]:
+        for address, port in dict.fromkeys(listeners):
+            for unmet in needs.free_port(self._node, address, port):
+                excuse = self._excuses.for_lack(*unmet.lacks) if unmet.lacks else None
+                # For an address that moves, `free_port` has checked all that can be in the way.
+                if excuse is None or not excuse.is_certain:
+                    yield from self._judge([unmet])
+        for port in self._check.probable_ports if not listeners else ():
+            if any(self._node.port(address, port) == "taken" for address in ("127.0.0.1", "::")):
+                yield CheckResult(UNCHECKED, f"port {port}, which it may need, is in use", EXCUSED)
+
+    def _run_own_check(self, made: Invocation) -> Iterator[CheckResult]:
+        exit = run_here(made)
+        if exit.code != 0:
+            excuse = self._excuses.for_output(_output(exit), is_own=True)
+            yield _judge_failure(exit, self._own_check, excuse, _reason(exit))
+
+    def _check_parameter_files(self) -> Iterator[CheckResult]:
+        """Compare each configuration file and program that a parameter names.
 
         Programs differ during upgrades, and a clone's files by node, so they only have to exist.
         """
         check = self._check
-        for name, path in check.params if "files" not in check.skipped else ():
+        for name, path in check.params:
             is_content = bool(_NAMES_CONTENT.search(name.lower()))
             is_named = is_content or _NAMES_PROGRAM.search(name.lower())
-            if not is_named or _NAMES_STATE.search(name.lower()) or not _PATH.fullmatch(path):
-                continue
-            if self._moves(path) or (check.providers and not os.path.exists(path)):
-                continue
-            yield f"{name}={path}", _checksum(path, is_content=is_content and not check.is_clone)
+            if is_named and not _NAMES_STATE.search(name.lower()) and PATH_PATTERN.fullmatch(path):
+                is_compared = is_content and not check.is_clone
+                yield from self._compare_file(name, path, is_content=is_compared)
 
-    def _validation(self, made: Invocation) -> Iterator[_Result]:
-        if self._check.agent == ("ocf", "heartbeat", "nginx"):
-            # Its validation rejects the status URL that it makes itself, before it asks nginx.
-            params = dict(self._check.params)
-            program = params["httpd"] if os.access(params.get("httpd", ""), os.X_OK) else "nginx"
-            config = ("-c", params["configfile"]) if params.get("configfile") else ()
-            yield from self._nginx(made, [program, *params.get("options", "").split(), *config])
-        elif self._described is None:
-            yield UNCHECKED, "its agent returns no metadata"
-        elif self._described.has_action("validate-all"):
-            exit = run_here(made)
-            for kind, why in (
-                self._judged(exit, "validate-all") if exit.code != _UNIMPLEMENTED else ()
-            ):
-                yield INVALID if kind == FAULTS and exit.code != INSTALLED else kind, why
+    def _compare_file(self, name: str, path: str, *, is_content: bool) -> Iterator[CheckResult]:
+        """Add *path* to the report, in which the nodes' files are compared."""
+        self._files.append(path)
+        exists = os.path.exists(path)
+        if not exists and (excuse := self._excuses.for_lack(needs.PATH, path)):
+            yield _excused(excuse, f"the file {path} does not exist")
+        elif not self._moves(path):
+            self._checksums[f"{name}={path}"] = _checksum(path, is_content=is_content)
 
-    def _unit(self, unit: str, made: Invocation) -> Iterator[_Result]:
-        if not os.path.isdir(dict(made.env).get("PCSX_UNIT_RUN_DIR", "/run/systemd/system")):
-            yield FAULTS, f"systemd does not run, so there is no unit {unit}"
-            return
-        argv = ("systemctl", "show", f"--property={_UNIT_PROPERTIES}", "--", unit)
-        lines = run_here(replace(made, argv=argv)).stdout.decode(errors="replace").splitlines()
-        found = dict(line.partition("=")[::2] for line in lines)
-        state = found.get("LoadState", "")
-        if state != "loaded":
-            if not state:
-                yield UNCHECKED, "systemd does not answer"
+    def _judge(self, unmet_needs: Iterable[Unmet]) -> Iterator[CheckResult]:
+        for unmet in unmet_needs:
+            if unmet.is_unknown:
+                yield CheckResult(UNCHECKED, unmet.text)
+            elif unmet.lacks and (excuse := self._excuses.for_lack(*unmet.lacks)):
+                yield _excused(excuse, unmet.text)
+            elif unmet.is_risk:
+                fix = f". Run there: {unmet.cure}" if unmet.cure else ""
+                yield CheckResult(RISKS, f"{unmet.text}{fix}")
             else:
-                yield FAULTS, f"the unit {unit} is {state.replace('not-found', 'not installed')}"
-            return
-        if found.get("UnitFileState") == "enabled" and not self._check.is_clone:
-            text = f"systemd also starts {unit} at boot, so it may run twice"
-            yield RISKS, f"{text}. Run there: systemctl disable {unit}"
-        command = re.search(r"argv\[\]=(.*?) ; ignore_errors", found.get("ExecStart", ""))
-        words = command[1].split() if command else [""]
-        if os.path.basename(words[0]) == "true":
-            text = f"{unit} has no process of its own, so a failure is not noticed"
-            yield RISKS, f"{text}. Use the unit that runs the service"
-        elif os.path.basename(words[0]) == "nginx" and not any("$" in word for word in words):
-            yield from self._nginx(made, words)
-
-    def _nginx(self, made: Invocation, words: list[str]) -> Iterator[_Result]:
-        """Have nginx test the configuration with which the command *words* starts it."""
-        places = [word for pair in pairwise(words) if pair[0] in ("-c", "-p") for word in pair]
-        yield from self._program(replace(made, argv=(words[0], "-t", "-q", *places)))
-
-    def _program(self, made: Invocation, *, is_own: bool = False) -> Iterator[_Result]:
-        yield from self._judged(run_here(made), shlex.join(made.argv), is_own=is_own)
-
-    def _judged(self, exit: Exit, what: str, *, is_own: bool = False) -> Iterator[_Result]:
-        """Yield the result of the program *what*. *is_own*: the administrator wrote it."""
-        if exit.code == 0:
-            return
-        if exit.errno is not None:
-            yield FAULTS, f"{what} cannot be run: {os.strerror(exit.errno)}"
-        elif exit.code is None:
-            yield UNCHECKED, f"{what} did not end within {TIMEOUT_MS // 1000} s"
-        elif excuse := self._excuse((exit.stderr + exit.stdout).decode(errors="replace"), is_own):
-            yield UNCHECKED, excuse
-        else:
-            yield FAULTS, _reason(exit) or f"{what} ends with status {exit.code}"
-
-    def _excuse(self, output: str, is_own: bool) -> str:
-        """Return what a failed program with *output* may have missed because it moves, or ""."""
-        check = self._check
-        named = " ".join((output, *(value for _, value in check.params)))
-        for address in check.addresses:
-            if re.search(rf"(?<![\w.]){re.escape(address)}(?!\w)", named, re.IGNORECASE):
-                return f"the address {address} moves with it"
-        paths = [path.rstrip(".") for path in _PATH.findall(output)]
-        given = [path for _, value in check.params for path in _PATH.findall(value)]
-        if path := next(filter(self._moves, paths or given), ""):
-            return f"{path} is on a file system that moves with it"
-        if is_own:
-            return ""
-        for path in paths:
-            if path.startswith(("/run/", "/var/run/")) and not os.path.exists(path):
-                return f"{path} may be made at its start"
-        is_local = paths and all(os.path.exists(p) and not p.startswith("/dev/") for p in paths)
-        if check.providers and not is_local:
-            return f"it needs {check.providers[0]}, which starts before it"
-        return "it needs a file system that moves with it" if check.mounts and not paths else ""
+                yield CheckResult(FAULTS, unmet.text, FAILED)
 
     def _moves(self, path: str) -> bool:
-        """Return whether *path* is, or links to, a place on a file system that moves."""
-        mounts = {
-            form(m) for m in self._check.mounts for form in (os.path.normpath, os.path.realpath)
-        }
-        places = (os.path.normpath(path), os.path.realpath(path))
-        return any(f"{place}/".startswith(f"{mount}/") for place in places for mount in mounts)
+        """Return whether *path* comes and goes with the service."""
+        is_linked = any(needs.is_within(path, link) for link, _ in self._check.links)
+        return is_linked or self._excuses.for_path(path) is not None
+
+
+def _judge_failure(exit: Exit, what: str, excuse: Excuse | None, reason: str) -> CheckResult:
+    """Return the result of the program *what*, which did not succeed."""
+    if exit.errno is not None:
+        return CheckResult(FAULTS, f"{what} cannot be run: {os.strerror(exit.errno)}", FAILED)
+    if exit.code is None:
+        how = f"did not finish within {TIMEOUT_MS // 1000} s" if exit.timed_out else "was killed"
+        return CheckResult(UNCHECKED, f"{what} {how}", LATE)
+    reason = reason or f"{what} ends with status {exit.code}"
+    return _excused(excuse, reason) if excuse else CheckResult(FAULTS, reason, FAILED)
+
+
+def _excused(excuse: Excuse, reason: str) -> CheckResult:
+    if excuse.is_certain:
+        return CheckResult(UNCHECKED, excuse.why)
+    return CheckResult(UNCHECKED, f"{reason.removesuffix('.')}, but {excuse.why}", EXCUSED)
+
+
+def _output(exit: Exit) -> str:
+    return (exit.stderr + exit.stdout).decode(errors="replace")
 
 
 def _reason(exit: Exit) -> str:
-    """Return the first error that a program has logged, or else its own reason or last line."""
-    lines = exit.stderr.decode(errors="replace").splitlines()
-    logged = next((line for line in lines if "[emerg]" in line), "")
-    reason = logged or outcome_of("ocf", "validate-all", exit).reason or last_words(exit)
+    """Return the reason that a program has given, or else its last line."""
+    reason = outcome_of("ocf", "validate-all", exit).reason or last_words(exit)
     return _LOG_PREFIX.sub("", reason).strip()
+
+
+def _stamp(paths: Sequence[str]) -> str:
+    """Return a text that changes when one of *paths* is changed, created or deleted."""
+    states = []
+    for path in paths:
+        try:
+            status = os.stat(path)
+            states.append(f"{status.st_size} {status.st_mtime_ns} {status.st_mode};".encode())
+        except (OSError, ValueError):
+            states.append(b";")
+    return checksum_of(states)
 
 
 def _checksum(path: str, *, is_content: bool) -> str:

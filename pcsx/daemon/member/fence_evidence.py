@@ -112,6 +112,8 @@ class FenceEvidence(Part):
         target = self._target(name, now)
         reason = one_line(result["reason"])[:_REASON_MAX].removesuffix(".")
         target.tests[device.id] = (outcome, _wall_s(now), reason)
+        if outcome == PASSED:  # or an earlier fault would stay in the status for many minutes
+            self._fencer.power.ask_again(device.id, name, now)
         # A device can report a node that its own list lacks, and the fencer then refuses to use it.
         return [*self._step_fencer(AskDevices(name), now), *self._report(now)]
 

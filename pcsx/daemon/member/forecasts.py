@@ -22,6 +22,7 @@ from pcsx.daemon.state.reserve_reports import (
     readiness_of,
 )
 from pcsx.errors import PcsxError
+from pcsx.pe.reserve.partial_forecast import INPUTS
 from pcsx.pe.reserve.readiness import unfit_of
 from pcsx.values import Now
 
@@ -49,6 +50,7 @@ class Forecasts(Part):
         self._is_outdated = False
         """Whether the state has changed since the job under way began."""
         self._pause_until_ms = 0
+        self._kept: dict[str, Any] | None = None
 
     @property
     def deadline_ms(self) -> int | None:
@@ -64,7 +66,9 @@ class Forecasts(Part):
         return {AttributesChanged: self._attributes}
 
     def _attributes(self, _sender: int, changed: AttributesChanged, now: Now) -> list[Effect]:
-        return self._want(now) if READINESS in dict(changed.attributes) else []
+        state = self._cluster_state
+        is_report = state.leading and READINESS in dict(changed.attributes)
+        return self._want(now) if is_report and forecast_basis(state) != self._basis else []
 
     def _want(self, now: Now) -> list[Effect]:
         if self._cluster_state.leading:
@@ -82,7 +86,8 @@ class Forecasts(Part):
             self._due_ms = None if self._job else self._pause_until_ms
             return []
         self._job, self._basis, self._began_ms = next(self._jobs), basis, now.ms
-        return [Forecast(self._job, state.document, now.wall, (*unfit_of(readiness_of(state)),))]
+        unfit = tuple(unfit_of(readiness_of(state)))
+        return [Forecast(self._job, state.document, now.wall, unfit, self._kept)]
 
     def _evaluated(self, event: Evaluated, now: Now) -> list[Effect]:
         if event.job != self._job:
@@ -101,4 +106,6 @@ class Forecasts(Part):
         }
         result = event.result
         report |= {"fault": str(result)} if isinstance(result, PcsxError) else result
+        self._kept = None if isinstance(result, PcsxError) else result
+        report.pop(INPUTS, None)
         return self._own_report.send({FORECAST: encoded(report)}, now)

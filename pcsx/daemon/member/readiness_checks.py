@@ -3,16 +3,20 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping
+from dataclasses import replace
 from typing import Any, Final
 
+from pcsx.cib import Cib
 from pcsx.daemon.effects import CheckStarts, Effect
 from pcsx.daemon.events import Evaluated
 from pcsx.daemon.executor.local_node import LocalNode
 from pcsx.daemon.member.own_report import OwnReport
+from pcsx.daemon.member.service_runs import ServiceRuns
 from pcsx.daemon.owners import Take
 from pcsx.daemon.ports.member import Answerer
-from pcsx.daemon.ports.part import CibApplied, NewsHandler, Part, StatusStored
+from pcsx.daemon.ports.part import CibApplied, MessageHandler, NewsHandler, Part, StatusStored
 from pcsx.daemon.state.cluster_state import ClusterState
+from pcsx.daemon.state.messages import AttributesChanged, Ran
 from pcsx.daemon.state.reserve_reports import (
     EDITION,
     READINESS,
@@ -21,17 +25,19 @@ from pcsx.daemon.state.reserve_reports import (
     readiness_of,
 )
 from pcsx.errors import PcsxError
-from pcsx.pe.reserve.readiness import remarks_of
+from pcsx.pe.reserve.readiness import FAULTS, KINDS, remarks_of
 from pcsx.pe.reserve.start_checks import Passed
 from pcsx.ring.port import Note, Priority
 from pcsx.values import Now
 
 DELAY_MS: Final = 500
 """Time in ms from the last change to the checks of the services that it has changed."""
+SETTLE_MS: Final = 1000
+"""Time in ms from the last start or stop on this node to the next round."""
 RETRY_MS: Final = 60_000
 """Interval in ms at which checks that have failed are repeated."""
 LOOK_MS: Final = 600_000
-"""Interval in ms at which a node looks for services that a rule has allowed there meanwhile."""
+"""Interval in ms at which a node checks ports and interfaces, and looks for changed files."""
 AGAIN_MS: Final = 3_600_000
 """Interval in ms at which all checks are repeated."""
 
@@ -51,7 +57,13 @@ class ReadinessChecks(Part):
         self._due_ms: int | None = None
         self._all_ms = 0
         """When all checks are due again."""
+        self._is_changed = False
+        """Whether the next round is due because of the configuration, so that status waits."""
         self._passed = Passed()
+        self.runs = ServiceRuns(local)
+        self._touched: set[str] = set()
+        """The resources that were started, stopped or probed since the last round began."""
+        self._is_repeated = False
         self._basis: str | None = None
         """The basis of the round under way; None: there is none."""
         self._waiting: list[Answerer] = []
@@ -68,6 +80,30 @@ class ReadinessChecks(Part):
         """Return the handlers of a new configuration, and of this node's first view."""
         return {CibApplied: self._changed, StatusStored: self._joined}
 
+    def message_handlers(self) -> Mapping[type, MessageHandler]:
+        """Return the handlers of this node's operations and health checks."""
+        return {Ran: self._ran, AttributesChanged: self._attributes_changed}
+
+    def _ran(self, sender: int, ran: Ran, now: Now) -> list[Effect]:
+        is_mine, wall_s = sender == self._cluster_state.me, int(now.wall.timestamp())
+        if is_mine and (id := self.runs.record_operation(ran.record, wall_s)):
+            self._touched.add(id)
+            self._check_after_settling(now)
+        return []
+
+    def _attributes_changed(
+        self, _sender: int, change: AttributesChanged, now: Now
+    ) -> list[Effect]:
+        is_mine, wall_s = change.node == self._cluster_state.me, int(now.wall.timestamp())
+        if is_mine and self.runs.record_health(change.attributes, wall_s):
+            self._check_after_settling(now)
+        return []
+
+    def _check_after_settling(self, now: Now) -> None:
+        if not (self._waiting or self._is_changed):
+            # A resource that restarts all the time must not put off the hourly round.
+            self._due_ms = min(now.ms + SETTLE_MS, max(self._all_ms, now.ms))
+
     def ask(self, answer: Answerer, now: Now) -> list[Effect]:
         """Repeat all checks, and give the report to *answer*."""
         self._waiting.append(answer)
@@ -80,36 +116,52 @@ class ReadinessChecks(Part):
 
     def _changed(self, _news: object, now: Now) -> list[Effect]:
         if not self._waiting:
-            self._due_ms = now.ms + DELAY_MS
+            self._due_ms, self._is_changed = now.ms + DELAY_MS, True
         return []
 
     def tick(self, now: Now) -> list[Effect]:
         """Begin a round."""
         state, self._due_ms = self._cluster_state, None
         if now.ms >= self._all_ms:
-            self._all_ms, self._passed = now.ms + AGAIN_MS, Passed(ever=self._passed.ever)
+            self._all_ms, self._passed = now.ms + AGAIN_MS, replace(self._passed, lately={})
         self._basis = readiness_basis(state.ledger.replica.cib)
         self._served, self._waiting = self._waiting, []
-        host = self._local.executor.host
+        self._is_changed, self._touched = False, set()
+        host, activity = self._local.executor.host, self.runs.activity()
         job, is_awaited = next(self._jobs), bool(self._served)
-        return [CheckStarts(job, state.document, now.wall, host, self._passed, is_awaited)]
+        return [CheckStarts(job, self._read, now.wall, host, self._passed, is_awaited, activity)]
+
+    def _read(self) -> Cib:
+        """Return the CIB without the history of operations, which is most of it."""
+        situation = self._cluster_state.situation()
+        states = tuple(replace(state, resources=()) for state in situation.states)
+        return replace(situation, states=states).document()
 
     def _evaluated(self, event: Evaluated, now: Now) -> list[Effect]:
         result: Any = event.result
+        effects: list[Effect] = []
         if isinstance(result, PcsxError):
             text = f"the services cannot be checked on this node: {result}"
-            effects: list[Effect] = [Note("node", text, Priority.WARNING)]
-            is_sound = False
+            effects.append(Note("node", text, Priority.WARNING))
+            # The last report must not stay in force, or a hung check would leave the status green.
+            report: dict[str, Any] = {kind: {} for kind in (*KINDS, "files")}
+            report |= {"validated": [], "fault": str(result)}
         else:
             result, self._passed = result
-            effects = self._own_report.send(
-                {READINESS: encoded(result | {"basis": self._basis, "edition": EDITION})}, now
-            )
-            name = str(self._cluster_state.name)
-            reports = readiness_of(self._cluster_state) | {name: result}
-            is_sound = not any(
-                each.is_problem for each in remarks_of(reports) if name in each.nodes
-            )
+            report = result
+        # A service that has just started has taken its own port, or has just lost its files.
+        self._is_repeated = not self._is_repeated and not self._touched.isdisjoint(report[FAULTS])
+        if self._is_repeated:
+            self._waiting, self._served = self._served + self._waiting, []
+            self._due_ms, self._basis = now.ms, None
+            return effects
+        text = encoded(report | {"basis": self._basis, "edition": EDITION})
+        effects += self._own_report.send({READINESS: text}, now)
+        name = str(self._cluster_state.name)
+        remarks = remarks_of(readiness_of(self._cluster_state) | {name: report})
+        is_sound = "fault" not in report and not any(
+            remark.is_problem for remark in remarks if name in remark.nodes
+        )
         if self._due_ms is None:
             self._due_ms = min(self._all_ms, now.ms + (LOOK_MS if is_sound else RETRY_MS))
         served, self._served, self._basis = self._served, [], None

@@ -36,6 +36,8 @@ class ReserveEvents(Part):
         self._facts, self._at_rest = facts, at_rest
         self._look_ms = 0
         self._seen = ""
+        self._verdict: tuple[dict[str, Any], dict[str, Any]] | None = None
+        """The last facts and their verdict. An idle cluster has the same facts at each look."""
 
     @property
     def deadline_ms(self) -> int | None:
@@ -53,7 +55,10 @@ class ReserveEvents(Part):
         """Return task and reason of the event that the story lacks; empty if it lacks none."""
         try:
             with reading_input():
-                reserve = reserve_of(self._facts())
+                facts = self._facts()
+                if self._verdict is None or self._verdict[0] != facts:
+                    self._verdict = facts, reserve_of(facts)
+                reserve = self._verdict[1]
         except PcsxError:  # status reports this bug; it must not end the leader
             return "", ""
         task = _TASKS.get(reserve["state"], "")

@@ -10,7 +10,7 @@ from pcsx.daemon.events import Evaluated
 from pcsx.daemon.member.member import Member
 from pcsx.daemon.requests.context import RequestContext
 from pcsx.errors import PcsxError
-from pcsx.pe.reserve.start_checks import Passed
+from pcsx.pe.reserve.start_checks import Activity, Passed
 from pcsx.protocol import CheckReadiness
 from pcsx.values import Now
 
@@ -27,8 +27,7 @@ def check(context: RequestContext, request: CheckReadiness, now: Now) -> list[Ef
             return member.readiness_checks.ask(context.answer, now)
         read = partial(Cib.from_bytes, request.cib.encode())
         job = context.life_cycle.owners.number(evaluated)
-        return [
-            CheckStarts(job, read, now.wall, member.local.executor.host, Passed(), is_awaited=True)
-        ]
+        host, active = member.local.executor.host, member.readiness_checks.runs.activity().active
+        return [CheckStarts(job, read, now.wall, host, Passed(), True, Activity(active))]
 
     return context.on_node(request.node, here, now)

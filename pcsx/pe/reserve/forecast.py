@@ -95,7 +95,13 @@ class _LossPlanner:
         """The nodes of each part that runs now."""
         for part, instance in _parts(work):
             if node := _planned_node(part, instance):
-                self._running.setdefault(part, []).append(node)
+                # A plan for a part of the cluster may balance the load in another way.
+                has_role = instance.active and (
+                    instance.role == Role.PROMOTED or not part.is_promoted
+                )
+                self._running.setdefault(part, []).append(
+                    instance.active[0].name if has_role else node
+                )
         self.failing_starts: dict[str, list[list[Any]]] = {}
         self.successors: dict[str, dict[str, str]] = {}
 

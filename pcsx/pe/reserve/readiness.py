@@ -4,8 +4,8 @@ A node's report has a mapping by resource for each of `KINDS`, with texts. `vali
 resources whose agent's validation has passed. `files` has the checksum of each file that a
 parameter names, by resource and `PARAMETER=PATH`; empty if it does not exist.
 
-Reports of release 0.3 lack the other keys. `severities` grades the results that are worse than
-their kind says, and `tested` has the time at which each resource passed a real run there.
+Reports of release 0.3 lack the other keys. `severities` has the severity of each resource with a
+result, or else `UNCHECKED`, and `tested` the time at which each passed a real run there.
 """
 
 from __future__ import annotations

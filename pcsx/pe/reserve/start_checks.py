@@ -5,19 +5,41 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+from dataclasses import field
 from datetime import datetime
 from typing import Final, NamedTuple
+from urllib.parse import urlsplit
 
+from pcsx.cib.checks import ConfiguredCheck, configured
 from pcsx.cib.document import Cib
 from pcsx.lean import dataclass
 from pcsx.pe.describe import inherited_meta
-from pcsx.pe.model import Node, Primitive, Role, WorkingSet
+from pcsx.pe.model import Node, Primitive, Role
 from pcsx.pe.read.parameters import params_of
 from pcsx.pe.reserve.candidates import Candidates
 from pcsx.pe.reserve.forecast import needs_reserve
+from pcsx.pe.scores import NEVER
 
 SKIP: Final = "pcsx-skip-checks"
-"""The meta attribute with the checks to leave out: agent, unit, files."""
+"""The meta attribute with the checks to leave out."""
+_SKIPPABLE: Final = ("agent", "unit", "config", "ports", "machine", "files")
+
+ADDRESS_AGENTS: Final = ("IPaddr", "IPaddr2", "IPv6addr")
+_STORAGE_AGENTS: Final = (
+    "LVM", "LVM-activate", "lvmlockd", "clvm", "drbd", "iscsi", "rbd", "crypt", "mdraid", "Raid1",
+    "vdo-vol", "sg_persist", "mpathpersist", "gcp-pd-move", "openstack-cinder-volume",
+)  # fmt: skip
+_NETWORK_AGENTS: Final = ("iface-bridge", "iface-vlan", "iface-macvlan", "ipsec", "Route")
+_INERT_AGENTS: Final = (
+    "Dummy", "dummy", "Stateful", "Delay", "MailTo", "SendArp", "IPsrcaddr", "portblock", "ping",
+    "ethmonitor", "apache", "nginx", "checker", "controld",
+)  # fmt: skip
+"""Agents that provide no file, device or interface, and so excuse no failed check."""
+_SERVER_AGENTS: Final = (
+    "postgresql", "pgsql", "mysql", "mariadb", "galera", "redis", "nfsserver", "exportfs",
+)  # fmt: skip
+"""Agents that provide no network."""
 
 Pairs = tuple[tuple[str, str], ...]
 
@@ -36,15 +58,94 @@ class StartCheck:
     """The addresses that move with the resource."""
     mounts: tuple[str, ...] = ()
     """The mount points of the file systems that move with it."""
+    links: Pairs = ()
+    """The symbolic links that move with it, each with its target."""
+    storage: tuple[str, ...] = ()
+    networks: tuple[str, ...] = ()
+    """The resources before it that provide block devices, and interfaces or routes."""
     providers: tuple[str, ...] = ()
     """The other resources that start before it. They may provide anything."""
+    rivals: tuple[str, ...] = ()
+    """The resources that never run on one node with it, and so may use the same ports."""
+    is_promotable: bool = False
+    health_checks: Pairs = ()
+    """The result attribute and the text of each health check that it must pass."""
+    probable_ports: tuple[int, ...] = ()
+    """The ports that its parameters and health checks name. They may be another program's."""
+
+    @property
+    def has_prerequisites(self) -> bool:
+        """Return whether its checks can have other results on the node where it runs."""
+        moving = (self.addresses, self.mounts, self.links, self.storage, self.networks)
+        return any((*moving, self.providers))
 
 
-class Passed(NamedTuple):
-    """The names of the checks that have passed on this node: *lately*, and *ever* in this boot."""
+class ServiceRun(NamedTuple):
+    """The last start of a resource on this node, as the operation *call*. It has not failed."""
 
-    lately: frozenset[str] = frozenset()
+    call: int
+    params: Pairs
+    started_s: int
+    promoted_s: int = 0
+
+
+@dataclass(frozen=True, slots=True)
+class Activity:
+    """What runs and has run on this node, by configured id."""
+
+    active: frozenset[str] = frozenset()
+    probed: frozenset[str] | None = None
+    """The resources whose state is known. None: all, as for a configuration that is only tried."""
+    runs: Mapping[str, ServiceRun] = field(default_factory=dict)
+    passed_s: Mapping[str, int] = field(default_factory=dict)
+    """When each health check last began to pass, by its result attribute."""
+
+    def is_stopped(self, resource: str) -> bool:
+        """Return whether *resource* is known not to run here."""
+        return resource not in self.active and (self.probed is None or resource in self.probed)
+
+
+class Trial(NamedTuple):
+    """The *definition* of a resource and the *stamp* of its *files* at the start *call*."""
+
+    call: int
+    definition: str
+    files: tuple[str, ...]
+    stamp: str
+    is_current: bool
+    """Whether neither has changed since."""
+
+
+class CheckResult(NamedTuple):
+    """A result that is not good: one of `readiness.KINDS`, the reason, and its severity."""
+
+    kind: str
+    text: str
+    severity: str = ""
+
+
+class Examination(NamedTuple):
+    """The *results* of the slower checks of a resource. They hold while *files* have *stamp*."""
+
+    results: tuple[CheckResult, ...]
+    files: tuple[str, ...]
+    stamp: str
+    checksums: Pairs
+    """The `files` of the report."""
+    listeners: tuple[tuple[str, int], ...]
+    is_validated: bool
+    """Whether the agent's validation ran and passed."""
+
+
+@dataclass(frozen=True, slots=True)
+class Passed:
+    """What the last round of checks on this node leaves for the next."""
+
+    lately: Mapping[str, Examination] = field(default_factory=dict)
+    """The examinations that need no repetition yet, by the checksum of their check."""
     ever: frozenset[str] = frozenset()
+    """The checksums of the checks whose validation has passed in this boot."""
+    trials: Mapping[str, Trial] = field(default_factory=dict)
 
 
 def start_checks(cib: Cib, wall: datetime, name: str) -> list[StartCheck]:
@@ -53,40 +154,92 @@ def start_checks(cib: Cib, wall: datetime, name: str) -> list[StartCheck]:
     Standby and failures do not count, because they pass. In maintenance, no agent is called.
     """
     candidates = Candidates(cib, wall)
-    work = candidates.work
-    if (node := work.nodes_by_name.get(name.lower())) is None or node.in_maintenance:
+    if (node := candidates.work.nodes_by_name.get(name.lower())) is None or node.in_maintenance:
         return []
+    health_checks: dict[str, list[ConfiguredCheck]] = {}
+    for entry in configured(cib):
+        if not (entry.check.is_of_network or entry.check.is_warning_only):
+            health_checks.setdefault(entry.resource, []).append(entry)
+    rivals: dict[str, set[str]] = {}
+    for colocation in candidates.work.colocations:
+        sides = (colocation.dependent.top, colocation.primary.top)
+        for own, other in (sides, sides[::-1]) if colocation.score <= NEVER else ():
+            rivals.setdefault(own.id, set()).update(rsc.base_id for rsc in other.primitives())
     return [
-        _check(work, primitive, node, candidates.prerequisites(primitive))
-        for primitive in candidates.primitives.values()
-        if _is_wanted(primitive) and node in candidates.allowed_nodes(primitive)
+        _build_check(
+            candidates, rsc, node, health_checks.get(id, []), rivals.get(rsc.top.id, set())
+        )
+        for id, rsc in candidates.primitives.items()
+        if _is_wanted(rsc) and node in candidates.allowed_nodes(rsc)
     ]
 
 
-def _is_wanted(one: Primitive) -> bool:
-    is_plain = not (one.internal or one.in_bundle or one.is_connection or one.is_fence_device)
-    should_run = one.managed and not one.removed and one.target_role != Role.STOPPED
-    return is_plain and should_run and needs_reserve(one) and needs_reserve(one.top)
+def _is_wanted(rsc: Primitive) -> bool:
+    is_plain = not (rsc.internal or rsc.in_bundle or rsc.is_connection or rsc.is_fence_device)
+    should_run = rsc.managed and not rsc.removed and rsc.target_role != Role.STOPPED
+    return is_plain and should_run and needs_reserve(rsc) and needs_reserve(rsc.top)
 
 
-def _check(work: WorkingSet, one: Primitive, node: Node, needed: list[Primitive]) -> StartCheck:
-    addresses, mounts, providers = [], [], []
-    for each in needed:
-        params, kind = params_of(work, each, node), each.agent[2]
-        if kind in ("IPaddr", "IPaddr2", "IPv6addr"):
-            addresses.append(params.get("ip") or params.get("ipv6addr", ""))
-        elif kind == "Filesystem":
-            mounts.append(params.get("directory", ""))
+def _build_check(
+    candidates: Candidates,
+    rsc: Primitive,
+    node: Node,
+    health_checks: list[ConfiguredCheck],
+    rivals: set[str],
+) -> StartCheck:
+    addresses, mounts, links, storage, networks, providers = [], [], [], [], [], []
+    for earlier in candidates.prerequisites(rsc):
+        values, agent = params_of(candidates.work, earlier, node), earlier.agent[2]
+        if agent in ADDRESS_AGENTS:
+            addresses.append(values.get("ip") or values.get("ipv6addr", ""))
+        elif agent in _NETWORK_AGENTS:
+            networks.append(earlier.base_id)
+        elif agent in _INERT_AGENTS and earlier.agent[0] == "ocf":
+            continue
+        elif agent not in ("Filesystem", "symlink", *_STORAGE_AGENTS, *_SERVER_AGENTS):
+            providers.append(earlier.base_id)
+        elif rsc.agent[2] in ADDRESS_AGENTS:
+            continue  # an address needs neither files nor a database
+        elif agent == "Filesystem":
+            mounts.append(values.get("directory", ""))
+        elif agent == "symlink":
+            links.append((values.get("link", ""), values.get("target", "")))
+        elif agent in _STORAGE_AGENTS:
+            storage.append(earlier.base_id)
         else:
-            providers.append(each.base_id)
+            providers.append(earlier.base_id)
+    params = params_of(candidates.work, rsc, node)
+    skipped = rsc.meta.get(SKIP, "").replace(",", " ").split()
     return StartCheck(
-        one.base_id,
-        one.agent,
-        tuple(sorted(params_of(work, one, node).items())),
-        tuple(sorted((one.meta | inherited_meta(one)).items())),
-        is_clone=one.instance is not None,
-        skipped=tuple(one.meta.get(SKIP, "").replace(",", " ").split()),
+        rsc.base_id,
+        rsc.agent,
+        tuple(sorted(params.items())),
+        tuple(sorted((rsc.meta | inherited_meta(rsc)).items())),
+        is_clone=rsc.instance is not None,
+        skipped=tuple(name for name in _SKIPPABLE if name in skipped),
         addresses=tuple(sorted(filter(None, addresses))),
         mounts=tuple(sorted(filter(None, mounts))),
+        links=tuple(sorted(filter(all, links))),
+        storage=tuple(sorted(storage)),
+        networks=tuple(sorted(networks)),
         providers=tuple(sorted(providers)),
+        rivals=tuple(sorted(rivals)),
+        is_promotable=rsc.promotable,
+        health_checks=tuple((entry.attribute, entry.check.text) for entry in health_checks),
+        probable_ports=_probable_ports(params, health_checks, addresses),
     )
+
+
+def _probable_ports(
+    params: Mapping[str, str], health_checks: list[ConfiguredCheck], addresses: list[str]
+) -> tuple[int, ...]:
+    ports = {int(text) for name in ("port", "pgport") if _is_port(text := params.get(name, ""))}
+    for entry in health_checks:
+        url = urlsplit(entry.check.target)
+        if url.hostname in ("localhost", "127.0.0.1", "::1", *addresses):
+            ports.add(url.port or (443 if entry.check.kind == "https" else 80))
+    return tuple(sorted(ports))
+
+
+def _is_port(text: str) -> bool:
+    return text.isascii() and text.isdigit() and len(text) < 6 and 0 < int(text) < 1 << 16

@@ -102,7 +102,7 @@ class TakeoverTable:
         if reasons or severity:
             assessment = _assess_remarks(id, node, reasons, severity)
             # A real run answers what could not be checked, but it never cancels a failed check.
-            is_open = assessment.grade is Grade.UNCHECKABLE and RISKS not in reasons
+            is_open = assessment.grade is Grade.UNCHECKABLE and reasons.keys() == {UNCHECKED}
             if not is_open and reasons.keys() != {INVALID}:
                 return assessment
         elif id not in self._validated[node]:

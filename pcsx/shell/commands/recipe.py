@@ -142,7 +142,8 @@ def run_recipe(run: Run, words: list[str]) -> None:
         findings += survey.findings(values, serving)
     if is_live_service and session.changed:
         findings += survey.unanswered()
-        findings += map(_refuse_unchecked, could_run(session.document(), names))
+        reported = [finding.text for finding in findings]
+        findings += map(_refuse_unchecked, could_run(session.document(), names, reported))
     if findings and run.flag("idempotent"):  # the same recipe on another node may have started it
         run.was_overtaken = run.source.cib().version.epoch != session.base.version.epoch
     run.judge(findings)

@@ -374,7 +374,7 @@ extra-copy: A service is running, or is promoted, on a node where the cluster di
 that. Stop it there, or have the cluster recover it with pcsx resource refresh.
 not-checked: A node cannot find out whether a resource would start there, or did not answer. \
 As an error it refuses the change, because a check was left out; --force overrides that.
-reserve: The loss of one node, or the next fault of a link, would end a service.
+reserve: A service would stay down, or might, after the failure of one node, a link or the witness.
 mtu: Large packets are lost on this link.
 name: The name of this machine does not resolve to an address that others can use.
 no-nodes: A cluster needs at least one node.

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import socket
 from pathlib import Path
 
 import pytest
@@ -9,7 +10,7 @@ import pytest
 from pcsx.agents import Host
 from pcsx.daemon.io.start_checks import check_all
 from pcsx.pe.reserve.readiness import absent_files, remarks_of
-from pcsx.pe.reserve.start_checks import Passed, StartCheck
+from pcsx.pe.reserve.start_checks import Activity, Passed, ServiceRun, StartCheck
 
 AGENT = """#!/bin/sh
 case $1 in
@@ -38,9 +39,10 @@ class Machine:
     def agent(self, validation: str, actions: str = VALIDATES) -> None:
         self.program("resource.d/test/a", AGENT % (actions, validation))
 
-    def report(self, agent: tuple[str, str, str] = ("ocf", "test", "a"), **more) -> dict:
+    def report(self, agent=("ocf", "test", "a"), activity=None, **more) -> dict:
         check = StartCheck("web", agent, **more)
-        report, self.passed = check_all([check], self.host, str(self.place / "ready"), self.passed)
+        ready_dir = str(self.place / "ready")
+        report, self.passed = check_all([check], self.host, ready_dir, self.passed, activity)
         assert not (self.place / "resource.d/test/a.started").exists()
         return report
 
@@ -70,7 +72,7 @@ def test_a_failed_validation_has_the_agents_reason_without_secrets(machine: Mach
     machine.agent('echo "ocf-exit-reason:$OCF_RESKEY_password is refused" >&2; exit 6')
     why = machine.results(params=(("password", "hunter2-x"),))["invalid"]
     assert why.endswith("is refused") and "hunter2" not in why
-    assert machine.results(skipped=("agent",)) == {}
+    assert [*machine.results(skipped=("agent",))] == ["unchecked"]
 
 
 def test_a_validation_counts_only_if_it_has_passed_somewhere(machine: Machine):
@@ -85,13 +87,17 @@ def test_a_validation_counts_only_if_it_has_passed_somewhere(machine: Machine):
     assert [*machine.results()] == ["faults"]
 
 
-def test_only_checks_that_have_not_passed_are_repeated(machine: Machine):
-    machine.agent("exit 1")
+def test_check_that_passed_is_repeated_only_after_a_change(machine: Machine):
+    machine.agent(f"test -e {machine.place}/good")
     assert machine.results()
+    (machine.place / "good").touch()
+    assert not machine.results()
+    (machine.place / "good").unlink()
+    assert not machine.results() and machine.results(params=(("port", "81"),))
     machine.agent("exit 0")
     assert not machine.results()
-    machine.agent("exit 1")
-    assert not machine.results() and machine.results(params=(("port", "81"),))
+    machine.agent("exit 10")
+    assert machine.results()
 
 
 @pytest.mark.parametrize(
@@ -102,6 +108,9 @@ def test_only_checks_that_have_not_passed_are_repeated(machine: Machine):
         ("no data", {"mounts": ("/srv/data",)}, "unchecked"),
         ("/srv/database.conf is missing", {"mounts": ("/srv/data",)}, "faults"),
         ("cannot bind 192.0.2.9:80", {"addresses": ("192.0.2.9",)}, "unchecked"),
+        ("cannot bind [2001:db8::9]:80", {"addresses": ("2001:0db8:0::09",)}, "unchecked"),
+        ("cannot read /srv/x/cert", {"links": (("/srv/x", "/no/such"),)}, "faults"),
+        ("cannot read /srv/x/passwd", {"links": (("/srv/x", "/etc"),)}, "unchecked"),
         ("cannot bind 192.0.2.99:80", {"addresses": ("192.0.2.9",)}, "faults"),
         ("cannot open /run/no-such/web.pid", {}, "unchecked"),
         ("no device /dev/vg/lv", {"providers": ("volumes",)}, "unchecked"),
@@ -141,13 +150,13 @@ def test_a_unit_is_loaded_not_enabled_and_has_a_process(machine: Machine, proper
 def test_files_are_compared_but_not_those_that_the_service_makes(machine: Machine):
     machine.agent("exit 0")
     config, state = machine.place / "web.conf", machine.place / "web.pid"
-    params = (("config", str(config)), ("pidfile", str(state)), ("conf2", "/srv/data/x"))
+    params = (("config", str(config)), ("pidfile", str(state)))
 
     def report(text: str) -> dict:
         if text:
             config.write_text(text)
             state.write_text(text)
-        return machine.report(params=params, mounts=("/srv/data",))
+        return machine.report(params=params)
 
     none, one, two = report(""), report("one"), report("two")
     assert remarks_of({"a": one, "b": one}) == remarks_of({"a": none, "b": none}) == []
@@ -156,3 +165,68 @@ def test_files_are_compared_but_not_those_that_the_service_makes(machine: Machin
         f"web cannot start on c: the file config={config} does not exist",
         f"web on a and b: the file config={config} is not the same on all of them",
     ]
+
+
+def test_guessed_excuse_and_hung_program_do_not_pass(machine: Machine):
+    machine.agent("echo no luck >&2; exit 1")
+    assert machine.report(providers=("db",))["severities"] == {"web": "excused"}
+    machine.agent("exit 6")
+    assert machine.report()["severities"] == {"web": "fatal"}
+    machine.agent("exit 0")
+    machine.program("ready/web", "#!/bin/sh\nkill -9 $$")
+    assert [*machine.results()] == ["late"]
+
+
+def test_server_of_a_unit_tests_its_configuration_and_needs_its_port(machine: Machine):
+    config, program = machine.place / "haproxy.cfg", machine.place / "haproxy"
+    machine.program("haproxy", f'#!/bin/sh\n[ "$*" = "-c -f {config}" ] && ! grep ALERT "$3"')
+    start = f"path={program} ; argv[]={program} -Ws -f $CONFIG -p /run/x ; ignore_errors=no"
+    properties = f"LoadState=loaded\nEnvironment=CONFIG={config}\nExecStart={{ {start} }}"
+    machine.program("systemctl", f"#!/bin/sh\necho '{properties}'")
+    unit = ("systemd", "", "haproxy")
+    with socket.create_server(("127.0.0.1", 0)) as other:
+        config.write_text(f"frontend a\n bind 127.0.0.1:{other.getsockname()[1]}")
+        assert "is in use" in machine.results(unit)["faults"]
+        assert machine.results(unit, Activity(frozenset(["web"]))) == {}
+        assert machine.results(unit, Activity(frozenset(["old"])), rivals=("old",)) == {}
+    assert machine.results(unit) == {}
+    config.write_text("[ALERT] (7) : config : unknown keyword")
+    assert machine.results(unit) == {"faults": "unknown keyword"}
+
+
+@pytest.mark.parametrize(
+    ("agent", "params", "needs", "kind"),
+    [
+        ("IPaddr2", "ip=192.0.2.9 nic=nosuch0", {}, "faults"),
+        ("IPaddr2", "ip=192.0.2.9 nic=nosuch0", {"networks": ("vlan",)}, "unchecked"),
+        ("Filesystem", "device=/dev/no-such fstype=proc", {}, "faults"),
+        ("Filesystem", "device=/dev/no-such fstype=proc", {"storage": ("lvm",)}, "unchecked"),
+        ("Filesystem", "device=/no/such fstype=none options=bind", {}, "faults"),
+        ("Filesystem", "device=/etc fstype=nosuchfs", {}, "faults"),
+        ("Filesystem", "device=//192.0.2.1/share", {"providers": ("vpn",)}, "unchecked"),
+    ],
+)
+def test_interface_and_source_are_checked(machine: Machine, agent, params, needs, kind):
+    machine.program(f"resource.d/heartbeat/{agent}", AGENT % (VALIDATES, "exit 0"))
+    machine.program("ip", """#!/bin/sh\necho '[{"ifname": "eth0"}]'""")
+    pairs = tuple(tuple(word.split("=")) for word in params.split())
+    assert [*machine.results(("ocf", "heartbeat", agent), params=pairs, **needs)] == [kind]
+
+
+def test_service_is_tested_after_its_health_checks_until_something_changes(machine: Machine):
+    machine.agent("exit 0")
+    config = machine.place / "web.conf"
+    config.write_text("one")
+    params, checks = (("config", str(config)),), (("#check-of-web.1", "tcp://a:1"),)
+
+    def tested(call: int, passed_s: int = 105, started_with=params, **more) -> int | None:
+        runs = {"web": ServiceRun(call, started_with, 100)}
+        activity = Activity(runs=runs, passed_s={checks[0][0]: passed_s})
+        more = {"params": params, "health_checks": checks} | more
+        return machine.report(activity=activity, **more)["tested"].get("web")
+
+    assert (tested(1, passed_s=99), tested(1), tested(1, is_promotable=True)) == (None, 105, None)
+    config.write_text("other")
+    assert (tested(1), tested(2)) == (None, 105)
+    assert tested(2, params=(*params, ("port", "81"))) is None
+    assert tested(3, started_with=()) is None

@@ -43,7 +43,10 @@ def test_a_check_knows_the_addresses_mounts_and_other_resources_before_it():
     disk = primitive("fs", params="directory=/srv").replace("Dummy", "Filesystem")
     vip = primitive("vip", params="ip=192.0.2.9").replace("Dummy", "IPaddr2")
     order = '<rsc_order id="o" first="lvm" then="g"/>'
-    cib = cluster(primitive("lvm") + group("g", disk, vip, primitive("web")), constraints=order)
+    cib = cluster(
+        primitive("lvm").replace("Dummy", "Other") + group("g", disk, vip, primitive("web")),
+        constraints=order,
+    )
     lvm, *_, web = start_checks(cib, NOON, "b")
     assert (web.addresses, web.mounts, web.providers) == (("192.0.2.9",), ("/srv",), ("lvm",))
     assert not (lvm.addresses or lvm.mounts or lvm.providers)

@@ -1,4 +1,4 @@
-"""Facts about one node's machine, as the agent `ocf:pcsx:facts` reports them."""
+"""Facts about one node's machine, from the agent `ocf:pcsx:facts` or the daemon itself."""
 
 from __future__ import annotations
 
@@ -126,6 +126,15 @@ class MachineFacts:
             }
         except (ValueError, KeyError) as error:
             raise Failed("the list of its interfaces is unreadable") from error
+
+    def interface_flags(self, name: str) -> list[str]:
+        """Return flags such as `UP` and `NO-CARRIER`, of an interface in `interfaces`."""
+        links = json.loads(self.output("addresses") or "[]")
+        return next((link.get("flags", []) for link in links if link.get("ifname") == name), [])
+
+    def port(self, address: str, port: int) -> str:
+        """Return `free`, `taken` or `no-address` for a TCP port. Only a daemon answers this."""
+        return str(self._ask("port", f"{address} {port}"))
 
     def unit(self, name: str) -> UnitFacts:
         """Return the state of the unit *name*. Without systemd, no unit exists."""

@@ -1,16 +1,21 @@
-"""Checks that several recipes make on a node. Each yields what is unmet, with its cure."""
+"""Checks that recipes and readiness make on a node. Each yields what is unmet, with its fix."""
 
 from __future__ import annotations
 
-import ipaddress
 import re
 from collections.abc import Iterable, Iterator
+from contextlib import suppress
+from ipaddress import IPv4Address, IPv6Address, ip_address, ip_network
 from pathlib import PurePosixPath
 from typing import Final, NamedTuple
 
-from pcsx.pe.reserve.machine.facts import DEBIAN, RED_HAT, SUSE, MachineFacts
+from pcsx.pe.reserve.machine.facts import DEBIAN, RED_HAT, SUSE, InterfaceAddress, MachineFacts
 
 _INSTALL: Final = {DEBIAN: "apt install", RED_HAT: "dnf install", SUSE: "zypper install"}
+
+PATH: Final = "path"
+INTERFACE: Final = "interface"
+ADDRESS: Final = "address"
 
 
 class Unmet(NamedTuple):
@@ -22,6 +27,17 @@ class Unmet(NamedTuple):
     text: str
     cure: str = ""
     is_risk: bool = False
+    lacks: tuple[str, str] | None = None
+    """The `PATH`, `INTERFACE` or `ADDRESS` that is missing, which another resource may provide."""
+    is_policy: bool = False
+    """Whether the service would start anyway. A recipe refuses, and the status only warns."""
+    is_unknown: bool = False
+    """Whether the need cannot be checked. Only the needs of agents and units can be unknown."""
+
+
+def as_risks(unmet_needs: Iterable[Unmet]) -> Iterator[Unmet]:
+    """Yield *unmet_needs* for a service that exists already: a broken policy is only a risk."""
+    return (unmet._replace(is_risk=True) if unmet.is_policy else unmet for unmet in unmet_needs)
 
 
 def install(node: MachineFacts, package: str, *, red_hat: str = "", suse: str = "") -> str:
@@ -44,19 +60,29 @@ def program(node: MachineFacts, name: str, cure: str) -> Iterator[Unmet]:
 def path(node: MachineFacts, name: str, kind: str, cure: str = "") -> Iterator[Unmet]:
     """Need *name* to be a `file`, a `directory` or a `device`."""
     if not node.kind(name):
-        yield Unmet(f"the {kind} {name} does not exist", cure)
+        yield Unmet(f"the {kind} {name} does not exist", cure, lacks=(PATH, name))
     elif node.kind(name) != kind:
         yield Unmet(f"{name} is not a {kind}")
+
+
+def not_enabled(node: MachineFacts, *units: str) -> Iterator[Unmet]:
+    """Need that systemd does not start *units* at boot."""
+    return (
+        _not_left_to_cluster(name, "starts at boot") for name in units if node.unit(name).is_enabled
+    )
 
 
 def left_to_cluster(node: MachineFacts, *units: str) -> Iterator[Unmet]:
     """Need that systemd neither runs *units* now nor starts them at boot."""
     for name in units:
-        unit = node.unit(name)
-        if unit.is_enabled or unit.is_active:
-            state = "starts at boot" if unit.is_enabled else "is running"
-            text = f"the unit {name} {state}, but only the cluster may start the service"
-            yield Unmet(text, f"systemctl disable --now {name}")
+        yield from not_enabled(node, name)
+        if node.unit(name).is_active and not node.unit(name).is_enabled:
+            yield _not_left_to_cluster(name, "is running")
+
+
+def _not_left_to_cluster(unit: str, state: str) -> Unmet:
+    text = f"the unit {unit} {state}, but only the cluster may start the service"
+    return Unmet(text, f"systemctl disable --now {unit}", is_policy=True)
 
 
 def is_loopback(host: str) -> bool:
@@ -77,25 +103,58 @@ def names_resolve(node: MachineFacts, names: Iterable[str]) -> Iterator[Unmet]:
 def address(node: MachineFacts, ip: str, nic: str = "") -> Iterator[Unmet]:
     """Need an interface that can take the address *ip*, which is not the node's own."""
     try:
-        wanted = ipaddress.ip_address(ip)
+        wanted = ip_address(ip)
     except ValueError:
         yield Unmet(f"{ip} is not an IP address")
         return
     if not (links := node.interfaces()):
         yield from program(node, "ip", install(node, "iproute2", red_hat="iproute"))
         return
-    near = [
-        own.ip
-        for addresses in links.values()
-        for own in addresses
-        if wanted in ipaddress.ip_network((own.ip, own.prefix), strict=False)
-    ]
+    near = [own.ip for own in _neighbours(node, wanted)]
     if nic and nic not in links:
-        yield Unmet(f"the interface {nic} does not exist; there are {', '.join(links)}")
+        yield from interface(node, ip, nic)
     elif not nic and not near:
         yield Unmet(f"no interface is in the network of {ip}")
     elif near == [wanted] and not nic:
         yield Unmet(f"{ip} is the node's own address; the service needs a free one")
+
+
+def _neighbours(node: MachineFacts, ip: IPv4Address | IPv6Address) -> list[InterfaceAddress]:
+    """Return the node's addresses in whose network *ip* is."""
+    addresses = (own for addresses in node.interfaces().values() for own in addresses)
+    return [own for own in addresses if ip in ip_network((own.ip, own.prefix), strict=False)]
+
+
+def interface(node: MachineFacts, ip: str, nic: str = "") -> Iterator[Unmet]:
+    """Need that the interface *nic*, or else the one in the network of *ip*, is connected."""
+    links, nic = node.interfaces(), nic.partition(":")[0]
+    if not links:
+        yield Unmet("its interface is not checked, because ip is not installed", is_unknown=True)
+        return
+    with suppress(ValueError):  # the agent reports an invalid address, and a missing route
+        nic = nic or next((own.interface for own in _neighbours(node, ip_address(ip))), "")
+    if nic and nic not in links:
+        text = f"the interface {nic} does not exist; there are {', '.join(links)}"
+        yield Unmet(text, lacks=(INTERFACE, nic))
+    elif nic and "NO-CARRIER" in node.interface_flags(nic):
+        # The agent would add the address, and no client would reach it.
+        yield Unmet(f"the interface {nic} has no carrier", lacks=(INTERFACE, nic))
+    elif nic and "UP" not in node.interface_flags(nic):
+        yield Unmet(f"the interface {nic} is down, so its link is not known", is_unknown=True)
+    elif nic and ":" in ip and node.lines(f"/proc/sys/net/ipv6/conf/{nic}/disable_ipv6") == ["1"]:
+        yield Unmet(f"IPv6 is disabled on {nic}")
+
+
+def free_port(node: MachineFacts, address: str, port: int) -> Iterator[Unmet]:
+    """Need that a server can listen on the TCP *port* of *address*."""
+    state = node.port(address, port)
+    if state == "no-address":
+        yield Unmet(f"it listens on {address}, which this node lacks", lacks=(ADDRESS, address))
+        # A server on all addresses will be in the way once the address is here. It also holds the
+        # port of a loopback address on which nothing else is likely to listen.
+        state = node.port("::1" if ":" in address else "127.83.0.1", port)
+    if state == "taken":
+        yield Unmet(f"port {port} is in use by another program (ss -ltnp shows which)")
 
 
 def port_at(ip: str, listener: str) -> str:
@@ -110,15 +169,60 @@ def file_system(node: MachineFacts, device: str, directory: str, fstype: str) ->
 
     Only a *device* below /dev is examined, as others may be remote or a label.
     """
-    if device.startswith("/dev/"):
-        yield from path(node, device, "device")
-    if node.kind(device) == "device" and (output := node.query("file-system", device)).status < 127:
-        found = dict(line.partition("=")[::2] for line in output.out.splitlines())
-        if found.get("TYPE", fstype) != fstype:
-            yield Unmet(f"{device} has the type {found['TYPE']}, not {fstype}")
-        elif "TYPE" not in found and not output.err:  # a passive mirror cannot be read
-            yield Unmet(f"{device} has no file system; make it once, on one node (mkfs.{fstype})")
+    if device.startswith("/dev/") or node.kind(device) == "device":
+        yield from block_device(node, device, fstype)
     yield from not_mounted(node, directory)
+
+
+def block_device(
+    node: MachineFacts, device: str, fstype: str, *, may_open: bool = True
+) -> Iterator[Unmet]:
+    """Need the *device*, with a file system of *fstype* if that is not empty."""
+    yield from path(node, device, "device")
+    if node.kind(device) != "device" or not may_open:
+        return
+    if (output := node.query("file-system", device)).status < 127:
+        properties = dict(line.partition("=")[::2] for line in output.out.splitlines())
+        actual, lacks = properties.get("TYPE", fstype), (PATH, device)
+        # The driver of ext4 also mounts its predecessors.
+        if fstype not in ("", "auto", actual) and (fstype, actual[:3]) != ("ext4", "ext"):
+            yield Unmet(f"{device} has the type {actual}, not {fstype}", lacks=lacks)
+        elif "TYPE" not in properties and not output.err:  # a passive mirror cannot be read
+            text = f"{device} has no file system; make it once, on one node (mkfs.{fstype})"
+            yield Unmet(text, lacks=lacks)
+
+
+def tagged_device(node: MachineFacts, tag: str, fstype: str) -> Iterator[Unmet]:
+    """Need the device with *tag*, such as `LABEL=data`."""
+    output = node.query("tagged-device", tag)
+    if output.status == 127:
+        yield Unmet(f"{tag} is not looked up, because findfs is not installed", is_unknown=True)
+    elif output.status:
+        name = tag.partition("=")
+        link = f"/dev/disk/by-{name[0].lower()}/{name[2]}"
+        yield Unmet(f"no device has {tag}", lacks=(PATH, link))
+    else:
+        yield from block_device(node, output.out.strip(), fstype)
+
+
+def network_source(node: MachineFacts, source: str, fstype: str) -> Iterator[Unmet]:
+    """Need the client for a network file system, and an address for the server of *source*."""
+    if fstype in ("nfs", "nfs4"):
+        yield from program(node, "mount.nfs", install(node, "nfs-common", red_hat="nfs-utils"))
+    server = re.match(r"(?://)?([A-Za-z][\w.-]*)[:/]", source)
+    if server and fstype != "efs" and node.query("host", server[1]).status == 2:
+        yield Unmet(f"the name of its server {server[1]} does not resolve")
+    yield Unmet(f"its source {source} is not mounted for a test", is_unknown=True)
+
+
+def file_system_support(node: MachineFacts, fstype: str) -> Iterator[Unmet]:
+    """Need a driver for *fstype* in the running kernel. An upgrade may have removed its module."""
+    if not re.fullmatch(r"\w+", fstype) or fstype in ("none", "auto", "glusterfs", "efs", "rozofs"):
+        return
+    if all(line.split()[-1] != fstype for line in node.lines("/proc/filesystems")) and all(
+        node.query("module", name).status for name in (f"fs-{fstype}", fstype)
+    ):
+        yield Unmet(f"the running kernel has no driver for {fstype}")
 
 
 def not_mounted(node: MachineFacts, directory: str) -> Iterator[Unmet]:
@@ -126,7 +230,13 @@ def not_mounted(node: MachineFacts, directory: str) -> Iterator[Unmet]:
     real = node.real_path(directory)
     if node.mount_of(directory) == real:
         yield Unmet(f"{directory} is mounted, but only the cluster may mount it", f"umount {real}")
+    yield from not_in_fstab(node, directory)
+
+
+def not_in_fstab(node: MachineFacts, directory: str) -> Iterator[Unmet]:
+    """Need that nothing is mounted at *directory* at boot."""
+    real = node.real_path(directory)
     for words in map(str.split, node.lines("/etc/fstab")):
         is_there = len(words) > 1 and words[1].rstrip("/") in (directory.rstrip("/"), real)
         if is_there and "noauto" not in ",".join(words[3:4]).split(","):
-            yield Unmet(f"/etc/fstab mounts {directory} at boot; remove that line")
+            yield Unmet(f"/etc/fstab mounts {directory} at boot; remove that line", is_policy=True)

@@ -9,6 +9,7 @@ from typing import Final
 from pcsx.pe.reserve.machine import needs
 from pcsx.pe.reserve.machine.facts import MachineFacts
 from pcsx.pe.reserve.machine.needs import Unmet
+from pcsx.pe.reserve.machine.servers import HAPROXY
 from pcsx.shell.crm.recipes.recipe import Recipe, Values, service_values
 
 _CONFIG: Final = "/etc/haproxy/haproxy.cfg"
@@ -62,10 +63,8 @@ def _needs(values: Values, node: MachineFacts) -> Iterator[Unmet]:
         return
     yield from needs.left_to_cluster(node, "haproxy")
     output = node.query("haproxy")
-    if alert := re.search(
-        r"\[ALERT\][^:]*: (?:config : )?(.*)", output.err if output.status else ""
-    ):
-        yield Unmet(f"HAProxy rejects its configuration: {alert[1].rstrip('. ')}")
+    if alert := HAPROXY.first_error(output.err if output.status else ""):
+        yield Unmet(f"HAProxy rejects its configuration: {alert}")
     elif not any(_frontends(node, values["ip"])):
         # Further files or variables may have the address.
         has_others = bool(node.settings(_CONFIG, "bind") or node.paths("/etc/haproxy/conf.d/*"))

@@ -9,7 +9,7 @@ from typing import Final
 
 from pcsx.cib.document import Cib
 from pcsx.errors import Finding, Refused
-from pcsx.pe.reserve.machine import needs
+from pcsx.pe.reserve.machine import agents, needs
 from pcsx.pe.reserve.machine.facts import MachineFacts
 from pcsx.pe.reserve.machine.needs import Unmet
 from pcsx.shell.crm.recipes.recipe import Recipe, Values, service_values
@@ -68,8 +68,7 @@ def _derived(values: Values) -> Values:
 
 
 def _needs(values: Values, node: MachineFacts) -> Iterator[Unmet]:
-    server = needs.install(node, "nfs-kernel-server", red_hat="nfs-utils")
-    yield from needs.program(node, "exportfs", server)
+    yield from agents.nfs_server(node)
     yield from needs.program(node, "killall", needs.install(node, "psmisc"))
     if not values["apart"]:  # else the unit may run for the other server
         yield from needs.left_to_cluster(node, "nfs-server")

@@ -2,13 +2,10 @@
 
 from __future__ import annotations
 
-import html
-import re
-import shlex
 from collections.abc import Iterator
 from typing import Final
 
-from pcsx.pe.reserve.machine import needs
+from pcsx.pe.reserve.machine import agents, needs
 from pcsx.pe.reserve.machine.facts import MachineFacts
 from pcsx.pe.reserve.machine.needs import Unmet
 from pcsx.shell.crm.recipes.recipe import Recipe, Values, service_values
@@ -29,7 +26,7 @@ def _needs(values: Values, node: MachineFacts) -> Iterator[Unmet]:
     servers = needs.install(node, "libvirt-daemon-system", red_hat="libvirt", suse="libvirt")
     yield from needs.program(node, "virsh", servers)
     yield from needs.path(node, values["config"], "file")
-    yield from _of_guest(node, " ".join(node.lines(values["config"])))
+    yield from agents.guest(node, values["config"])
     if not node.program("virsh"):
         return
     units = {name: node.unit(name) for name in _DAEMONS}
@@ -43,23 +40,6 @@ def _needs(values: Values, node: MachineFacts) -> Iterator[Unmet]:
     if not node.paths("/root/.ssh/id_*") and not node.kind("/root/.ssh/config"):
         text = "root has no key for ssh, so the guest is restarted instead of moved"
         yield Unmet(text, "ssh-keygen; ssh-copy-id root@EACH-OTHER-NODE", is_risk=True)
-
-
-def _of_guest(node: MachineFacts, xml: str) -> Iterator[Unmet]:
-    """Need the disks of the guest that *xml* defines, and that libvirt does not start it."""
-    xml = re.sub("<!--.*?-->", "", xml)
-    name = re.search(r"<name>([^</]+)</name>", xml)
-    if name and node.kind(f"/etc/libvirt/qemu/autostart/{name[1]}.xml"):
-        text = f"libvirt starts {name[1]} at boot, but only the cluster may start it"
-        yield Unmet(text, f"virsh autostart --disable {shlex.quote(name[1])}")
-    for disk in re.findall(r"<disk\b.*?</disk>", xml):
-        source = re.search(r"""<source\b[^>]*\b(?:file|dev)=(["'])(/.*?)\1""", disk)
-        if source is None or "startupPolicy" in disk:
-            continue
-        if not node.kind(path := html.unescape(source[2])):
-            yield Unmet(f"the guest's disk {path} does not exist")
-        elif node.kind(path) == "file" and node.mount_of(path) == "/" and "<readonly" not in disk:
-            yield Unmet(f"the guest's disk {path} is on the node's own disk, and is not shared")
 
 
 def _advice(values: Values) -> str:

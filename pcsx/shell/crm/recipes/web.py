@@ -6,7 +6,7 @@ import os
 from collections.abc import Iterator
 from typing import Final
 
-from pcsx.pe.reserve.machine import needs
+from pcsx.pe.reserve.machine import agents, needs
 from pcsx.pe.reserve.machine.facts import DEBIAN, RED_HAT, SUSE, MachineFacts
 from pcsx.pe.reserve.machine.needs import Unmet
 from pcsx.shell.crm.recipes.recipe import Recipe, Values, service_values
@@ -50,15 +50,8 @@ def _defaults(values: Values, node: MachineFacts) -> Values:
 
 
 def _needs(values: Values, node: MachineFacts) -> Iterator[Unmet]:
-    if not any(map(node.program, ("apache2", "httpd", "httpd2"))):
-        yield Unmet("Apache is not installed", needs.install(node, "apache2", red_hat="httpd"))
-    else:
-        yield from needs.path(node, values["configfile"], "file")
-    if not node.program("wget"):
-        yield from needs.program(node, "curl", needs.install(node, "curl"))
-    if values["configfile"] in _CONFIGS.values():
-        unit = "httpd" if node.distribution == RED_HAT else "apache2"
-        yield from needs.left_to_cluster(node, unit)
+    yield from agents.apache(node, values["configfile"])
+    yield from needs.left_to_cluster(node, *agents.apache_units(node, values["configfile"]))
 
 
 def _advice(values: Values) -> str:

@@ -1,0 +1,77 @@
+"""Answers the questions of `MachineFacts` about this machine, in the process of the checks."""
+
+from __future__ import annotations
+
+import errno
+import shutil
+import socket
+from functools import partial
+from typing import Any, Final
+
+from pcsx.agents import Host, Invocation
+from pcsx.agents.bundled.facts import QUERIES, QUESTIONS
+from pcsx.errors import Failed, TimedOut
+from pcsx.pe.reserve.machine.facts import MachineFacts
+from pcsx.tools.local.run_here import run_here
+
+TIMEOUT_MS: Final = 20_000
+_UNIT_PROPERTIES: Final = (
+    "LoadState,UnitFileState,ExecStart,ExecStartPre,Environment,EnvironmentFiles,User,DynamicUser,"
+    "WorkingDirectory,RootDirectory,RootImage,FragmentPath,DropInPaths,Requires,BindsTo,"
+    "RuntimeDirectory,StateDirectory,LogsDirectory,CacheDirectory"
+)
+_QUERIES: Final = QUERIES | {
+    "unit-start": ("systemctl", "show", f"--property={_UNIT_PROPERTIES}", "--", "{}"),
+    "tagged-device": ("findfs", "{}"),
+    "module": ("modprobe", "--dry-run", "--quiet", "{}"),
+}
+
+
+def facts_of_host(host: Host) -> MachineFacts:
+    """Return the facts of this machine. Programs are those that an agent on *host* finds."""
+    return MachineFacts(host.node, partial(_answer, host.path))
+
+
+def _answer(path: str, question: str, about: str) -> Any:
+    if question == "program":
+        return shutil.which(about, path=path) or ""
+    if question == "query":
+        return _query(path, about)
+    if question == "port":
+        return _try_port(about)
+    try:
+        return QUESTIONS[question](about)
+    except SystemExit as exit:  # the agent's way to report an error
+        raise Failed(str(exit).removeprefix("ocf-exit-reason:")) from None
+
+
+def _query(path: str, text: str) -> dict[str, Any]:
+    name, _, argument = text.partition(" ")
+    if argument.startswith("-"):
+        raise Failed(f"{argument} is not a valid name")
+    argv = tuple(word.replace("{}", argument) for word in _QUERIES[name])
+    exit = run_here(Invocation(argv, (("PATH", path), ("LC_ALL", "C")), b"", TIMEOUT_MS))
+    if exit.timed_out:
+        raise TimedOut(argv[0], TIMEOUT_MS / 1000)
+    if exit.code is None and exit.errno != errno.ENOENT:
+        raise Failed(f"{argv[0]} cannot be run")
+    out, err = (output.decode(errors="replace") for output in (exit.stdout, exit.stderr))
+    return {"status": 127 if exit.code is None else exit.code, "out": out, "err": err}
+
+
+def _try_port(text: str) -> str:
+    """Return `free`, `taken` or `no-address` for the TCP port `ADDRESS PORT`; empty if unknown."""
+    address, port = text.split()
+    family = socket.AF_INET6 if ":" in address else socket.AF_INET
+    try:
+        with socket.socket(family) as probe:
+            # With this option and without listen(), the probe cannot block a server that starts.
+            probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+            if family == socket.AF_INET6:
+                probe.setsockopt(socket.IPPROTO_IPV6, socket.IPV6_V6ONLY, 1)
+            probe.bind((address, int(port)))
+    except OSError as error:
+        return {errno.EADDRINUSE: "taken", errno.EADDRNOTAVAIL: "no-address"}.get(
+            error.errno or 0, ""
+        )
+    return "free"

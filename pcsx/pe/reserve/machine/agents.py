@@ -1,0 +1,201 @@
+"""What resource agents need of a machine, beyond what their `validate-all` checks.
+
+To check another agent, write a function and add it to `_NEEDS`. If the agent starts a server of
+`servers`, add its command to `_COMMANDS`.
+"""
+
+from __future__ import annotations
+
+import html
+import re
+import shlex
+from collections.abc import Callable, Iterator, Mapping
+from typing import Final, NamedTuple
+
+from pcsx.pe.reserve.machine import needs
+from pcsx.pe.reserve.machine.facts import DEBIAN, RED_HAT, MachineFacts
+from pcsx.pe.reserve.machine.needs import Unmet
+from pcsx.pe.reserve.machine.servers import APACHE_CONFIGS, apache_default_config
+from pcsx.pe.reserve.start_checks import StartCheck
+
+_Params = Mapping[str, str]
+
+_APACHE_PROGRAMS: Final = ("httpd2", "apache2", "httpd")
+_WITH_ENVFILES: Final = 'for file in $1; do [ ! -r "$file" ] || . "$file"; done; shift; exec "$@"'
+_NETWORK_FILE_SYSTEMS: Final = ("nfs", "nfs4", "cifs", "glusterfs", "ceph", "lustre", "efs")
+_WITHOUT_SOURCE: Final = ("tmpfs", "overlay", "overlayfs")
+_INIT_SCRIPTS: Final = {
+    "nginx": ("nginx",),
+    "apache2": ("apache2ctl",),
+    "haproxy": ("haproxy", "-f", "/etc/haproxy/haproxy.cfg"),
+}
+
+
+class StartCommand(NamedTuple):
+    """How a resource starts its server: *argv*, behind *wrapper*, with the variables *env*."""
+
+    argv: tuple[str, ...]
+    wrapper: tuple[str, ...] = ()
+    env: tuple[tuple[str, str], ...] = ()
+    is_fatal: bool = False
+    """Whether the agent reports a bad configuration as "not configured"."""
+    is_prepared: bool = False
+    """Whether another command runs first, which may create what the test misses."""
+
+
+def unmet_by(check: StartCheck, node: MachineFacts) -> Iterator[Unmet]:
+    """Yield what *node* lacks to start the resource of *check*."""
+    need = _NEEDS.get(check.agent[2]) if check.agent[:2] == ("ocf", "heartbeat") else None
+    return need(check, dict(check.params), node) if need else iter(())
+
+
+def start_command(check: StartCheck, node: MachineFacts) -> StartCommand | None:
+    """Return how the agent of *check* starts its server; None if that is not known."""
+    standard, _, name = check.agent
+    if standard == "ocf":
+        build = _COMMANDS.get(name) if check.agent[1] == "heartbeat" else None
+        return build(dict(check.params), node) if build else None
+    argv = _INIT_SCRIPTS.get(name)
+    return StartCommand(argv) if argv else None
+
+
+def _virtual_ip(_check: StartCheck, params: _Params, node: MachineFacts) -> Iterator[Unmet]:
+    if params.get("network_namespace"):
+        yield Unmet("its network namespace is not examined", is_unknown=True)
+    else:
+        ip = params.get("ip") or params.get("ipv6addr", "")
+        yield from needs.interface(node, ip, params.get("nic", ""))
+
+
+def _file_system(check: StartCheck, params: _Params, node: MachineFacts) -> Iterator[Unmet]:
+    source, fstype = params.get("device", ""), params.get("fstype", "")
+    directory, options = params.get("directory", ""), params.get("options", "").split(",")
+    tag = re.fullmatch(r"(?:-([UL])|--(uuid|label)[= ]|(UUID|LABEL)=)\s*(.+)", source)
+    if fstype in _NETWORK_FILE_SYSTEMS:
+        yield from needs.network_source(node, source, fstype)
+    elif tag:
+        kind = "UUID" if (tag[1] or tag[2] or tag[3])[0] in "Uu" else "LABEL"
+        yield from needs.tagged_device(node, f"{kind}={tag[4]}", fstype)
+    elif source.startswith("/dev/"):
+        # A passive mirror or volume must not be opened.
+        yield from needs.block_device(node, source, fstype, may_open=not check.storage)
+    elif source.startswith("/") and fstype not in _WITHOUT_SOURCE:
+        if not node.kind(source):
+            yield Unmet(f"its source {source} does not exist", lacks=(needs.PATH, source))
+    elif fstype not in _WITHOUT_SOURCE:
+        yield Unmet(f"its source {source} is not mounted for a test", is_unknown=True)
+    yield from needs.file_system_support(node, fstype)
+    if node.kind(directory) and "bind" not in options:
+        yield from needs.path(node, directory, "directory")
+    if directory and not check.is_clone:
+        yield from needs.as_risks(needs.not_in_fstab(node, directory))
+
+
+def apache(node: MachineFacts, config: str, program: str = "") -> Iterator[Unmet]:
+    """Need Apache, its file *config*, and a client with which its agent can monitor it."""
+    if not any(map(node.program, filter(None, (program, *_APACHE_PROGRAMS)))):
+        yield Unmet("Apache is not installed", needs.install(node, "apache2", red_hat="httpd"))
+    else:
+        yield from needs.path(node, config, "file")
+    if not node.program("wget"):
+        yield from needs.program(node, "curl", needs.install(node, "curl"))
+
+
+def apache_units(node: MachineFacts, config: str) -> list[str]:
+    """Return the distribution's unit, if that would start Apache with *config* too."""
+    return ["httpd" if node.distribution == RED_HAT else "apache2"] * (config in APACHE_CONFIGS)
+
+
+def _apache(check: StartCheck, params: _Params, node: MachineFacts) -> Iterator[Unmet]:
+    config = params.get("configfile") or apache_default_config(node)
+    yield from apache(node, config, params.get("httpd", ""))
+    yield from _not_started_at_boot(check, node, *apache_units(node, config))
+    if config == APACHE_CONFIGS[0]:
+        yield Unmet("SUSE's Apache completes its configuration at the start", is_unknown=True)
+
+
+def _apache_command(params: _Params, node: MachineFacts) -> StartCommand | None:
+    programs = filter(None, (params.get("httpd"), *_APACHE_PROGRAMS))
+    program = next(filter(None, map(node.program, programs)), "")
+    config = params.get("configfile") or apache_default_config(node)
+    if not program or config == APACHE_CONFIGS[0]:
+        return None
+    argv = (program, "-DSTATUS", *params.get("options", "").split(), "-f", config)
+    envfiles = params.get("envfiles", "/etc/apache2/envvars")
+    wrapper = ("/bin/sh", "-c", _WITH_ENVFILES, "sh", envfiles)
+    return StartCommand(argv, wrapper, is_fatal=config == APACHE_CONFIGS[1])
+
+
+def _nginx(check: StartCheck, params: _Params, node: MachineFacts) -> Iterator[Unmet]:
+    if params.get("configfile", "/etc/nginx/nginx.conf") == "/etc/nginx/nginx.conf":
+        yield from _not_started_at_boot(check, node, "nginx")
+
+
+def _nginx_command(params: _Params, node: MachineFacts) -> StartCommand:
+    program = (params.get("httpd") and node.program(params["httpd"])) or "nginx"
+    path = params.get("configfile", "")
+    argv = (program, *params.get("options", "").split(), *(("-c", path) if path else ()))
+    return StartCommand(argv, is_fatal=bool(path) and not node.kind(path))
+
+
+def _redis(check: StartCheck, params: _Params, node: MachineFacts) -> Iterator[Unmet]:
+    if params.get("config", "") in ("", "/etc/redis/redis.conf", "/etc/redis.conf"):
+        unit = "redis-server" if node.distribution == DEBIAN else "redis"
+        yield from needs.as_risks(needs.not_enabled(node, unit))
+
+
+def _galera(_check: StartCheck, _params: _Params, node: MachineFacts) -> Iterator[Unmet]:
+    return needs.as_risks(needs.not_enabled(node, "mariadb"))
+
+
+def nfs_server(node: MachineFacts) -> Iterator[Unmet]:
+    """Need the programs of an NFS server."""
+    server = needs.install(node, "nfs-kernel-server", red_hat="nfs-utils")
+    return needs.program(node, "exportfs", server)
+
+
+def guest(node: MachineFacts, config: str) -> Iterator[Unmet]:
+    """Need the disks of the guest in the file *config*, and that libvirt does not start it."""
+    xml = re.sub("<!--.*?-->", "", " ".join(node.lines(config)))
+    name = re.search(r"<name>([^</]+)</name>", xml)
+    if name and node.kind(f"/etc/libvirt/qemu/autostart/{name[1]}.xml"):
+        text = f"libvirt starts {name[1]} at boot, but only the cluster may start it"
+        yield Unmet(text, f"virsh autostart --disable {shlex.quote(name[1])}", is_policy=True)
+    for disk in re.findall(r"<disk\b.*?</disk>", xml):
+        source = re.search(r"""<source\b[^>]*\b(?:file|dev)=(["'])(/.*?)\1""", disk)
+        if source is None or "startupPolicy" in disk:
+            continue
+        lacks = (needs.PATH, path := html.unescape(source[2]))
+        if not node.kind(path):
+            yield Unmet(f"the guest's disk {path} does not exist", lacks=lacks)
+        elif node.kind(path) == "file" and node.mount_of(path) == "/" and "<readonly" not in disk:
+            text = f"the guest's disk {path} is on the node's own disk, and is not shared"
+            yield Unmet(text, lacks=lacks, is_policy=True)
+
+
+def _virtual_domain(_check: StartCheck, params: _Params, node: MachineFacts) -> Iterator[Unmet]:
+    config = params.get("config", "")
+    yield from needs.path(node, config, "file")
+    yield from needs.as_risks(guest(node, config))
+
+
+def _not_started_at_boot(check: StartCheck, node: MachineFacts, *units: str) -> Iterator[Unmet]:
+    return iter(()) if check.is_clone else needs.as_risks(needs.not_enabled(node, *units))
+
+
+_NEEDS: Final[dict[str, Callable[[StartCheck, _Params, MachineFacts], Iterator[Unmet]]]] = {
+    "IPaddr": _virtual_ip,
+    "IPaddr2": _virtual_ip,
+    "IPv6addr": _virtual_ip,
+    "Filesystem": _file_system,
+    "apache": _apache,
+    "nginx": _nginx,
+    "redis": _redis,
+    "galera": _galera,
+    "nfsserver": lambda _check, _params, node: nfs_server(node),
+    "VirtualDomain": _virtual_domain,
+}
+_COMMANDS: Final[dict[str, Callable[[_Params, MachineFacts], StartCommand | None]]] = {
+    "apache": _apache_command,
+    "nginx": _nginx_command,
+}

@@ -1,0 +1,197 @@
+"""Servers that can test their own configuration. To add one, add a row to `SERVERS`."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import field
+from itertools import pairwise
+from posixpath import basename, dirname, join
+from typing import Final, NamedTuple
+
+from pcsx.lean import dataclass
+from pcsx.pe.reserve.machine.facts import MachineFacts
+
+APACHE_CONFIGS: Final = (
+    "/etc/apache2/httpd.conf",
+    "/etc/apache2/apache2.conf",
+    "/etc/httpd/conf/httpd.conf",
+)
+"""The files of SUSE, Debian and Red Hat, in the order in which Apache's agent looks for them."""
+_FILES_MAX: Final = 2000
+_ANY_ADDRESS: Final = ("", "*")
+
+
+@dataclass(slots=True)
+class ServerConfig:
+    """What a configuration needs at the start, and its own test does not check."""
+
+    files: list[str] = field(default_factory=list)
+    """The files that were read, and the directories in which further ones could appear."""
+    listeners: list[tuple[str, int]] = field(default_factory=list)
+    """The address and the number of each TCP port."""
+    directories: list[str] = field(default_factory=list)
+    unreadable: list[str] = field(default_factory=list)
+    """Ports that are not literal, such as those with a variable or a host name."""
+
+    def add_listener(self, text: str, *, any_hosts: Sequence[str] = ("0.0.0.0",)) -> None:
+        """Add `[ADDRESS:]PORT`. Without an address, the server listens on *any_hosts*."""
+        match = re.fullmatch(r"(?:\[?([0-9a-fA-F.:]*|\*)\]?:)?(\d{1,5})", text, re.ASCII)
+        if match is None or not 0 < int(match[2]) < 1 << 16:
+            self.unreadable.append(text)
+            return
+        hosts = any_hosts if (match[1] or "") in _ANY_ADDRESS else (match[1],)
+        self.listeners += ((host, int(match[2])) for host in hosts)
+
+    def read(self, node: MachineFacts, pattern: str) -> Iterator[str]:
+        """Yield the lines of the files that match *pattern*; each file is read only once."""
+        if re.search(r"[*?\[]", pattern):
+            self.files.append(dirname(pattern))
+        for path in node.paths(pattern):
+            if path not in self.files and len(self.files) < _FILES_MAX:
+                self.files.append(path)
+                if node.kind(path) == "directory":
+                    yield from self.read(node, join(path, "*"))
+                else:
+                    yield from (re.sub(r"\s#.*", "", line) for line in node.lines(_literal(path)))
+
+
+def _literal(path: str) -> str:
+    return re.sub(r"[*?\[]", r"[\g<0>]", path)
+
+
+def _values(argv: Sequence[str], option: str) -> list[str]:
+    return [value for name, value in pairwise(argv) if name == option]
+
+
+def _read_nginx(node: MachineFacts, argv: Sequence[str]) -> ServerConfig:
+    config, main = ServerConfig(), ["/etc/nginx/nginx.conf", *_values(argv, "-c")][-1]
+
+    def read(pattern: str) -> None:
+        text = " ".join(config.read(node, pattern))
+        for words in map(str.split, re.split(r"[;{}]", text.replace('"', ""))):
+            if len(words) < 2:
+                continue
+            if words[0] == "include":
+                read(join(dirname(main), words[1]))
+            elif words[0] == "listen" and not words[1].startswith("unix:"):
+                has_port = re.search(r"(^|:)\d+$", words[1])
+                if not {"udp", "quic"} & {*words}:
+                    config.add_listener(words[1] if has_port else f"{words[1]}:80")
+            elif words[0] in ("ssl_certificate", "ssl_certificate_key"):
+                config.files.append(join(dirname(main), words[1]))
+
+    read(main)
+    return config
+
+
+def _read_apache(node: MachineFacts, argv: Sequence[str]) -> ServerConfig:
+    config = ServerConfig(files=["/etc/apache2/envvars"])
+    main = next(reversed(_values(argv, "-f")), "") or apache_default_config(node)
+    roots = [dirname(main).removesuffix("/conf"), *_values(argv, "-d")]
+    modules: set[str] = set()
+    conditions: list[bool] = []
+
+    def read(pattern: str) -> None:
+        for line in config.read(node, join(roots[-1], pattern)):
+            name, value, *_ = (*line.replace('"', "").removesuffix(">").split(), "", "")
+            name = name.lower()
+            if name.startswith("<if"):
+                # Only Apache can evaluate the other conditions, so their ports are not checked.
+                module = re.sub(r"^mod_(.*)\.c$", r"\1_module", value)
+                conditions.append(name == "<ifmodule" and module in modules)
+            elif name.startswith("</if") and conditions:
+                conditions.pop()
+            elif name == "serverroot":
+                roots.append(value)
+            elif name == "loadmodule":
+                modules.add(value)
+            elif name in ("include", "includeoptional"):
+                read(value)
+            elif name == "listen" and all(conditions):
+                config.add_listener(value, any_hosts=("0.0.0.0", "::"))
+            elif name in ("sslcertificatefile", "sslcertificatekeyfile"):
+                config.files.append(join(roots[-1], value))
+
+    read(main)
+    return config
+
+
+def apache_default_config(node: MachineFacts) -> str:
+    """Return the configuration file that Apache uses if it is given none."""
+    return next((path for path in APACHE_CONFIGS if node.kind(path) == "file"), APACHE_CONFIGS[-1])
+
+
+def _read_haproxy(node: MachineFacts, argv: Sequence[str]) -> ServerConfig:
+    config = ServerConfig()
+    for path in _values(argv, "-f"):
+        pattern = join(path, "*.cfg") if node.kind(path) == "directory" else _literal(path)
+        for name, value, *options in ((*line.split(), "") for line in config.read(node, pattern)):
+            if name == "chroot" and value.startswith("/"):
+                config.directories.append(value)
+            for place in (
+                value.split(",") if name == "bind" and "transparent" not in options else ()
+            ):
+                kind, _, address = place.rpartition("@")
+                if kind in ("", "ipv4", "ipv6", "tcp4", "tcp6") and not address.startswith("/"):
+                    config.add_listener(address)
+    return config
+
+
+def _read_sshd(node: MachineFacts, argv: Sequence[str]) -> ServerConfig:
+    return ServerConfig(files=_values(argv, "-f") or ["/etc/ssh/sshd_config"])
+
+
+class ServerTest(NamedTuple):
+    """How a server tests its configuration, without starting."""
+
+    programs: tuple[str, ...]
+    """The names under which it is started."""
+    test_options: tuple[str, ...]
+    kept_options: tuple[str, ...]
+    """The options of the start command, each with a value, that the test needs too."""
+    error: str
+    """A pattern for the error in the test's output, as its first group."""
+    noise: str
+    """A pattern for the lines that do not make the test fail."""
+    read: Callable[[MachineFacts, Sequence[str]], ServerConfig]
+
+    def test_command(self, argv: Sequence[str]) -> list[str]:
+        """Return the command that tests the configuration of the start command *argv*."""
+        kept = [word for pair in pairwise(argv) if pair[0] in self.kept_options for word in pair]
+        defines = [word for word in argv if "-D" in self.kept_options and re.match(r"-D.", word)]
+        return [argv[0], *self.test_options, *kept, *defines]
+
+    def errors_in(self, output: str) -> str:
+        """Return *output* without warnings, which may mention anything that moves."""
+        return "\n".join(line for line in output.splitlines() if not re.search(self.noise, line))
+
+    def first_error(self, output: str) -> str:
+        """Return the first error in *output* as one line, or an empty string."""
+        match = re.search(self.error, self.errors_in(output))
+        return " ".join(match[1].split()).rstrip(". ") if match else ""
+
+
+HAPROXY: Final = ServerTest(
+    ("haproxy",), ("-c",), ("-f", "-C", "-L"),
+    r"\[ALERT\][^:]*: (?:config : )?(.*)", r"\[(WARNING|NOTICE)\]", _read_haproxy,
+)  # fmt: skip
+SERVERS: Final = (
+    ServerTest(
+        ("nginx", "openresty"), ("-t", "-q"), ("-c", "-p"),
+        r"(\[emerg\].*)", r"\[(warn|notice)\]|test failed$", _read_nginx,
+    ),
+    ServerTest(
+        ("apache2", "apachectl", "apache2ctl", "httpd", "httpd2"), ("-t",),
+        ("-f", "-d", "-C", "-c", "-D"),
+        r"(?:AH\d+: )?(.*:\n.*|.+)",
+        r"AH00558|AH00557|[Ww]arning|:warn\]|^Action '|^The Apache error log", _read_apache,
+    ),
+    HAPROXY,
+    ServerTest(("sshd",), ("-t",), ("-f", "-o", "-h"), r"(.+)", r"[Dd]eprecated", _read_sshd),
+)  # fmt: skip
+
+
+def server_of(program: str) -> ServerTest | None:
+    """Return the test of the server *program*, or None."""
+    return next((server for server in SERVERS if basename(program) in server.programs), None)
