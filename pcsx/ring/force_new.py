@@ -4,9 +4,6 @@ from __future__ import annotations
 
 from pcsx.ring.config import RingConfig
 from pcsx.ring.log.reconfiguration import MUST_REJOIN, numbers_of
-from pcsx.split_brain import SPLIT_BRAIN_WARNING, force_new_advice
-
-__all__ = ["SPLIT_BRAIN_WARNING", "force_new_advice", "must_rejoin"]
 
 
 def must_rejoin(config: RingConfig, node: int) -> bool:

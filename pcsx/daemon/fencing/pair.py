@@ -23,11 +23,11 @@ from pcsx.daemon.state.node_states import NodeHistory
 from pcsx.daemon.state.solo_status import SoloStatus
 from pcsx.lean import dataclass
 from pcsx.ring.feature_levels import FENCE_TURNS, speaks
-from pcsx.ring.force_new import force_new_advice
 from pcsx.ring.port import Note, SoloIntent
 from pcsx.ring.quorum import has_quorum
 from pcsx.ring.ring import Ring
 from pcsx.ring.transport.frames import Reach, ReachReason
+from pcsx.split_brain import force_new_advice
 from pcsx.values import Now
 
 

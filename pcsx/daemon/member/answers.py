@@ -25,8 +25,9 @@ from pcsx.daemon.state.node_states import ALERT_FAULTS, FENCE_FAULTS, LOG
 from pcsx.daemon.state.reserve_reports import WAITS_FOR
 from pcsx.daemon.state.takeover_wait import watchdog_of
 from pcsx.pe.agent_health import lines_in
-from pcsx.ring.force_new import SPLIT_BRAIN_WARNING, must_rejoin
+from pcsx.ring.force_new import must_rejoin
 from pcsx.ring.transport.frames import Reach
+from pcsx.split_brain import SPLIT_BRAIN_WARNING
 
 SCHEMA = "pcsx-cluster/1"
 

@@ -754,6 +754,9 @@ class Member:
 
     def _stats(self, stats: dict[str, Any]) -> list[Effect]:
         """Send the heart's counters to the clients that asked, and to the store."""
+        state = self.cluster_state
+        if not self.stats_waits and len(state.config.node(self.me).addresses) == 1:
+            return []  # only the link was sampled; a reader of the store asks for fresh counters
         stats["ring"] = {"not_taken": self.ring.dropped}
         effects: list[Effect] = []
         for entry in entries_of(stats):

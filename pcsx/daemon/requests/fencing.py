@@ -20,8 +20,8 @@ from pcsx.daemon.state.sbd_readers import SbdReaders
 from pcsx.errors import Failed, NoQuorum, Refused
 from pcsx.errors import Finding as Remark
 from pcsx.protocol import ConfirmFence, Fence, FenceHistory, ForgetFences, ProbeDevices
-from pcsx.ring.force_new import force_new_advice
 from pcsx.ring.port import Proposed
+from pcsx.split_brain import force_new_advice
 from pcsx.values import Now
 
 
