@@ -55,6 +55,7 @@ LAYERS = {
     "pcsx.cli": 6,
     "pcsx.tools.main": 6,
     "pcsx.offline": 6,
+    "pcsx.own_address": 5,
     "pcsx": 0,
 }
 """The longest name that fits decides."""
