@@ -99,7 +99,8 @@ _pcsx_words() {
         'maintenance') printf '%s\n' 'off' 'on' 'status' ;;
         'node') printf '%s\n' 'attribute' 'drain' 'maintenance' 'rolling' 'rolling-release' 'rolling-resume' 'standby' 'unmaintenance' 'unstandby' 'utilization' ;;
         'pcsd') printf '%s\n' 'status' ;;
-        'postgresql') printf '%s\n' 'status' ;;
+        'postgresql') printf '%s\n' 'hba' 'restart' 'set' 'show' 'status' ;;
+        'postgresql hba') printf '%s\n' 'add' 'delete' 'set' ;;
         'property') printf '%s\n' 'config' 'defaults' 'describe' 'set' 'unset' ;;
         'quorum') printf '%s\n' 'config' 'device' 'expected-votes' 'explain' 'simulate' 'status' 'unblock' 'update' 'witness' ;;
         'quorum device') printf '%s\n' 'add' 'remove' 'status' ;;
@@ -274,6 +275,8 @@ _pcsx_options() {
         'node unstandby') printf '%s\n' '--all' ;;
         'node utilization') printf '%s\n' '--name=' '--output-format=' ;;
         'panic') printf '%s\n' '--file=' '--config=' '--force' ;;
+        'postgresql restart') printf '%s\n' '--node=' ;;
+        'postgresql show') printf '%s\n' '--show-secrets' ;;
         'property') printf '%s\n' '--all' '--defaults' '--output-format=' '--show-secrets' '--full' ;;
         'property config') printf '%s\n' '--all' '--defaults' '--output-format=' '--show-secrets' '--full' ;;
         'property defaults') printf '%s\n' '--full' ;;
@@ -843,6 +846,13 @@ _pcsx_is() {
         'pcsd') printf '%s\n' closed ;;
         'pcsd status') printf '%s\n' open ;;
         'postgresql') printf '%s\n' open ;;
+        'postgresql hba') printf '%s\n' closed ;;
+        'postgresql hba add') printf '%s\n' open ;;
+        'postgresql hba delete') printf '%s\n' open ;;
+        'postgresql hba set') printf '%s\n' open ;;
+        'postgresql restart') printf '%s\n' open ;;
+        'postgresql set') printf '%s\n' open ;;
+        'postgresql show') printf '%s\n' open ;;
         'postgresql status') printf '%s\n' open ;;
         'property') printf '%s\n' open ;;
         'property config') printf '%s\n' open ;;

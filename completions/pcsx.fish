@@ -198,7 +198,9 @@ function __pcsx_words
         case 'pcsd'
             printf '%s\n' 'status	Show which nodes are online; the exit status is 2 if any of them is not.'
         case 'postgresql'
-            printf '%s\n' 'status	Show the role and health of each server.'
+            printf '%s\n' 'hba	Change the pg_hba rules of all nodes.' 'restart	Restart the servers one at a time, without a switchover.' 'set	Set server parameters for all nodes.' 'show	Show the cluster\'s server parameters and pg_hba rules, and the state of each server.' 'status	Show the role and health of each server.'
+        case 'postgresql hba'
+            printf '%s\n' 'add	Append rules to those of the cluster.' 'delete	Delete rules of the cluster.' 'set	Replace all rules of the cluster, in the given order.'
         case 'property'
             printf '%s\n' 'config	Show the options that are set; with --all also the others, with their defaults.' 'defaults	Show the default values of cluster options; with --full also of rare options.' 'describe	Describe the options of the cluster: purpose, possible values and defaults.' 'set	Set options of the whole cluster; an empty value removes one.' 'unset	Remove options of the whole cluster, so that their defaults apply.'
         case 'quorum'
@@ -542,6 +544,10 @@ function __pcsx_options
             printf '%s\n' '--name=	Show only this attribute.' '--output-format=	Print as text, cmd or json.'
         case 'panic'
             printf '%s\n' '--file=	The daemon\'s file; by default, see panic_file in its settings.' '--config=	The daemon\'s settings: /etc/pcsx/pcsx.toml.' '--force	Send the message although this is not a crash kernel.'
+        case 'postgresql restart'
+            printf '%s\n' '--node=	Restart only the server on this node.'
+        case 'postgresql show'
+            printf '%s\n' '--show-secrets	Show passwords in values and rules.'
         case 'property'
             printf '%s\n' '--all	Include the default values.' '--defaults	Show only the default values.' '--output-format=	Print as text, cmd or json.' '--show-secrets	Show passwords in clear text.' '--full	Accepted for older scripts; has no effect.'
         case 'property config'
@@ -1669,6 +1675,20 @@ function __pcsx_is
         case 'pcsd status'
             printf '%s\n' open
         case 'postgresql'
+            printf '%s\n' open
+        case 'postgresql hba'
+            printf '%s\n' closed
+        case 'postgresql hba add'
+            printf '%s\n' open
+        case 'postgresql hba delete'
+            printf '%s\n' open
+        case 'postgresql hba set'
+            printf '%s\n' open
+        case 'postgresql restart'
+            printf '%s\n' open
+        case 'postgresql set'
+            printf '%s\n' open
+        case 'postgresql show'
             printf '%s\n' open
         case 'postgresql status'
             printf '%s\n' open

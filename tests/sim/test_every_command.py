@@ -33,6 +33,7 @@ NOT_RUN = {
     "in loopback/test_upkeep": (
         "drill", "node rolling", "node rolling-release", "node rolling-resume",
     ),
+    "need a database; in machines/test_postgresql*": ("postgresql",),
     "in test_compat": ("compat",),
     "in test_dry_run": ("booth", "cib", "dr", "config restore", "configure save", "report"),
     "need other machines or programs": (

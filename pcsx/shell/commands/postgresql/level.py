@@ -21,6 +21,10 @@ command = CommandGroup(
 
 ROOMS: Final = {
     "status": "status",
+    "show": "show",
+    "set": "set",
+    "hba": "hba",
+    "restart": "restart",
 }
 """Files with their subcommands. A file is imported when one of them is called."""
 

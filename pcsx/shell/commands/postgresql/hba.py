@@ -1,0 +1,84 @@
+"""`postgresql hba`: change the pg_hba rules of all nodes."""
+
+from __future__ import annotations
+
+from pcsx.agents.bundled.postgresql.hba import encode_rules, normalise_rule, rule_error
+from pcsx.errors import Failed, Finding
+from pcsx.shell.commands.postgresql.database import Database, find_database
+from pcsx.shell.commands.postgresql.shared_config import store, stored_rules
+from pcsx.shell.core import args
+from pcsx.shell.core.run import Run
+from pcsx.shell.core.words import CommandGroup
+
+
+def register(level: CommandGroup) -> None:
+    """Add the commands of this file to *level*."""
+    hba = CommandGroup(
+        "hba",
+        """Change the pg_hba rules of all nodes. They come before each node's own pg_hba.conf.
+
+        A RULE is one line of pg_hba.conf, in quotes. PostgreSQL validates the rules on every node
+        before they are stored. `pcsx postgresql show` lists them.
+
+        \b
+        Example:
+            pcsx postgresql hba add 'host app app 198.51.100.0/24 scram-sha-256'
+        """,
+    )
+    hba.verb("add", usage="[ID] RULE...")(add)
+    hba.verb("delete", "remove", usage="[ID] RULE...")(delete)
+    hba.verb("set", usage="[ID] RULE...")(replace)
+    level.add_command(hba)
+
+
+def add(run: Run, words: list[str]) -> None:
+    """Append rules to those of the cluster. The first rule that matches a connection applies.
+
+    \b
+    Example:
+        pcsx postgresql hba add 'host app app 198.51.100.0/24 scram-sha-256'
+    """
+    database, rules = _parse(run, words)
+    _store(run, database, [*stored_rules(run.cib(), database), *rules])
+
+
+def delete(run: Run, words: list[str]) -> None:
+    """Delete rules of the cluster. Open connections are not affected.
+
+    \b
+    Example:
+        pcsx postgresql hba delete 'host app app 198.51.100.0/24 scram-sha-256'
+    """
+    database, rules = _parse(run, words)
+    stored = [*map(normalise_rule, stored_rules(run.cib(), database))]
+    text = f"{database.id} has no such pg_hba rule"
+    if not set(rules) <= set(stored) and not run.is_settled(text):
+        raise Failed(text, f"To list its rules: pcsx postgresql show {database.id}")
+    _store(run, database, [rule for rule in stored if rule not in rules])
+
+
+def replace(run: Run, words: list[str]) -> None:
+    """Replace all rules of the cluster, in the given order.
+
+    \b
+    Example:
+        pcsx postgresql hba set 'hostssl app app all scram-sha-256' 'host all all all reject'
+    """
+    _store(run, *_parse(run, words))
+
+
+def _parse(run: Run, words: list[str]) -> tuple[Database, list[str]]:
+    """Return the database and the normalised rules. Unlike a rule, an id has no blank."""
+    has_id = len(words[0].split()) == 1
+    rules = words[has_id:]
+    if not rules or any(len(rule.split()) < 2 for rule in rules):
+        raise args.wrong_words("put each rule in quotes", hint=f"Usage: {run.usage}")
+    database = find_database(run.cib(), words[0] if has_id else "")
+    errors = dict.fromkeys(filter(None, map(rule_error, rules)))
+    run.judge(Finding.error("invalid-value", database.id, error) for error in errors)
+    return database, [*map(normalise_rule, rules)]
+
+
+def _store(run: Run, database: Database, rules: list[str]) -> None:
+    # A repeated rule could never match, so adding one twice changes nothing.
+    store(run, database, "hba", encode_rules([*dict.fromkeys(map(normalise_rule, rules))]))

@@ -1,0 +1,152 @@
+"""`postgresql restart`: restart the servers one at a time, each in its present role."""
+
+from __future__ import annotations
+
+import secrets
+from typing import Final
+
+from pcsx.agents.bundled.postgresql.server_report import FELL_BACK
+from pcsx.cib.document import Cib
+from pcsx.cib.edit import operations, read, resources
+from pcsx.errors import Failed, Finding
+from pcsx.shell.commands.postgresql.database import Database, find_database, read_servers
+from pcsx.shell.commands.postgresql.shared_config import (
+    APPLY_S,
+    Reports,
+    await_reports,
+    read_reports,
+)
+from pcsx.shell.core.run import Run
+from pcsx.shell.core.words import CommandGroup
+from pcsx.shell.temporary import changed_meanwhile
+
+TIMEOUT_S: Final = 600
+"""The timeout of the agent's action that restarts one server, unless the resource has its own."""
+_ACTION: Final = "reload-agent"
+
+
+def register(level: CommandGroup) -> None:
+    """Add the commands of this file to *level*."""
+    options = {"node": "Restart only the server on this node."}
+    level.verb("restart", usage="[ID]", options=options)(restart)
+
+
+def restart(run: Run, words: list[str]) -> None:
+    """Restart the servers one at a time, without a switchover.
+
+    The replicas go first, then the primary, which keeps its role and its virtual IP. If a limit
+    such as max_connections was lowered, the replicas are restarted again afterwards, because they
+    cannot lower it before the primary. The command stops at the first server that reports an error.
+
+    \b
+    Example:
+        pcsx postgresql restart
+    """
+    database = find_database(run.cib(), *words)
+    if run.is_live and not run.flag("dry-run"):
+        run.settle()  # the order depends on the roles, which a running transition may change
+    servers = read_servers(run, database)
+    order = [server.node for server in sorted(servers, key=lambda server: server.is_primary)]
+    if only := run.option("node"):
+        order = [node for node in order if node == only]
+    if not order:
+        raise Failed(f"{database.id} is not running" + (f" on {only}" if only else ""))
+    _require_ready(run, database, order)
+    if not run.acts(f"restart PostgreSQL on {', then '.join(order)}"):
+        return
+    restarter = Restarter(run, database)
+    with changed_meanwhile(run, restarter.prepare, restarter.clean_up):
+        for node in order:
+            restarter.restart(node)
+        for node in restarter.still_pending(order[:-1]):
+            restarter.restart(node)
+    run.settle()
+    run.give({"id": database.id, "restarted": restarter.restarted})
+
+
+def _require_ready(run: Run, database: Database, nodes: list[str]) -> None:
+    from pcsx.shell.output.running import primitives_of, read_now
+
+    for instance in primitives_of(read_now(run.cib()), database.server):
+        if not instance.managed and any(node.name in nodes for node in instance.active):
+            raise Failed(f"{database.id} is unmanaged or in maintenance, so it cannot be restarted")
+    if other := read.parameters(run.cib(), database.server).get("restart"):
+        text = f"another restart of {database.id} is running on {other.rpartition(':')[0]}"
+        run.judge([Finding.error("refused", database.id, text, force="refused")])
+    reports = await_reports(run, database, lambda reports: set(nodes) <= set(reports), APPLY_S)
+    if silent := [node for node in nodes if node not in reports]:
+        raise Failed(
+            f"the server on {', '.join(silent)} cannot be restarted now",
+            "It is being copied, is in recovery, or runs pcsx 0.3.0. See: pcsx postgresql status",
+        )
+    # A server that runs with its previous parameters is exempt: only a restart clears that error.
+    run.judge(
+        Finding.error("cannot-start", database.id, f"{node} {error}", force="cannot-start")
+        for node in nodes
+        for error in reports[node].errors
+        if not error.startswith(FELL_BACK)
+    )
+
+
+class Restarter:
+    """Orders one restart after another through the agent's reloadable parameter `restart`."""
+
+    def __init__(self, run: Run, database: Database) -> None:
+        self._run, self._database = run, database
+        names = dict(read.operations_of(run.cib(), database.server))
+        self._adds_timeout = _ACTION not in names
+        self.restarted: list[str] = []
+
+    def prepare(self, base: Cib) -> Cib:
+        """Return *base* with time for a restart; the default of 20 s is too short for many."""
+        operation = {"name": _ACTION, "timeout": f"{TIMEOUT_S}s"}
+        return (
+            operations.add(base, self._database.server, operation) if self._adds_timeout else base
+        )
+
+    def clean_up(self, base: Cib) -> Cib:
+        """Return *base* without the traces of this command."""
+        server = self._database.server
+        if self._adds_timeout and _ACTION in dict(read.operations_of(base, server)):
+            base = operations.delete(base, server, {"name": _ACTION})
+        return self._with_order(base, "")
+
+    def restart(self, node: str) -> None:
+        """Restart the server on *node*; raise if it does not come back as it should."""
+        run, database = self._run, self._database
+        roles = self._roles()
+        order = f"{node}:{secrets.token_hex(4)}"
+        run.change(lambda base: self._with_order(base, order))
+        run.settle(run.wait_s or 2 * TIMEOUT_S)
+        if self._roles() != roles:
+            text = f"the servers changed their roles while that on {node} was restarted"
+            raise Failed(text, f"pcsx why {database.id}")
+
+        def is_done(reports: Reports) -> bool:
+            return node in reports and reports[node].restarted == order
+
+        reports = await_reports(run, database, is_done, APPLY_S)
+        if not is_done(reports):
+            raise Failed(f"the server on {node} has not come back", "pcsx postgresql status")
+        for error in reports[node].errors:
+            if error.startswith(FELL_BACK):  # the primary would fail the same way
+                raise Failed(f"{node} {error}", "Correct the parameters, and restart again.")
+        self.restarted.append(node)
+        run.print(f"Restarted the {'primary' if roles.get(node) else 'replica'} on {node}.")
+
+    def still_pending(self, replicas: list[str]) -> list[str]:
+        """Return the *replicas* that can lower a limit now that the primary has."""
+        if not replicas:
+            return []
+        self._run.change(lambda base: self._with_order(base, ""))  # every agent reports anew
+        self._run.settle(self._run.wait_s or TIMEOUT_S)
+        reports = read_reports(self._run, self._database)
+        return [node for node in replicas if node in reports and reports[node].pending]
+
+    def _roles(self) -> dict[str, bool]:
+        return {
+            server.node: server.is_primary for server in read_servers(self._run, self._database)
+        }
+
+    def _with_order(self, base: Cib, order: str) -> Cib:
+        return resources.update(base, self._database.server, instance={"restart": order}, meta={})

@@ -1,0 +1,78 @@
+"""`postgresql show`: the configuration of all nodes, and where the servers deviate from it."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Any
+
+from pcsx.agents.bundled.postgresql.server_report import differences
+from pcsx.agents.bundled.postgresql.settings import quoted
+from pcsx.redact import masked
+from pcsx.shell.commands.postgresql.database import Database, find_database, read_servers
+from pcsx.shell.commands.postgresql.shared_config import (
+    read_reports,
+    stored_rules,
+    stored_settings,
+)
+from pcsx.shell.core.run import Run
+from pcsx.shell.core.words import CommandGroup
+
+
+def register(level: CommandGroup) -> None:
+    """Add the commands of this file to *level*."""
+    options = {"show-secrets": "Show passwords in values and rules."}
+    level.verb("show", usage="[ID]", options=options)(show)
+
+
+def show(run: Run, words: list[str]) -> None:
+    """Show the cluster's server parameters and pg_hba rules, and the state of each server.
+
+    That is its pending restart, any configuration error, and the parameters in which its own files
+    differ from the primary's.
+
+    \b
+    Example:
+        pcsx postgresql show
+    """
+    database = find_database(run.cib(), *words)
+    settings, rules = stored_settings(run.cib(), database), stored_rules(run.cib(), database)
+    if not run.flag("show-secrets"):
+        # PostgreSQL's own names, such as password_encryption, only look like those of secrets.
+        settings = {n: masked(n if "." in n else "", value) for n, value in settings.items()}
+        rules = [masked("", rule) for rule in rules]
+    servers = list(_servers(run, database)) if run.is_live else []
+    run.give({"id": database.id, "settings": settings, "hba": rules, "servers": servers})
+    sections = {
+        "Parameters": [f"{name} = {quoted(value)}" for name, value in sorted(settings.items())],
+        "pg_hba rules": rules,
+    }
+    if run.is_live:
+        sections["Servers"] = [f"{server['node']}: {_summary(server)}" for server in servers]
+    for title, lines in sections.items():
+        run.print("\n  ".join([f"{title}:", *(lines or ["none"])]))
+
+
+def _servers(run: Run, database: Database) -> Iterator[dict[str, Any]]:
+    servers, reports = read_servers(run, database), read_reports(run, database)
+    primary = next((reports.get(server.node) for server in servers if server.is_primary), None)
+    for server in servers:
+        report = reports.get(server.node)
+        yield {
+            "node": server.node,
+            "role": "primary" if server.is_primary else "replica",
+            "reported": report is not None,
+            "pending_restart": report.pending if report else [],
+            "errors": report.errors if report else [],
+            "differences": differences(primary, report) if primary and report else [],
+        }
+
+
+def _summary(server: dict[str, Any]) -> str:
+    parts = [server["role"], *server["errors"]]
+    if not server["reported"]:
+        parts.append("has not reported its configuration")
+    if server["pending_restart"]:
+        parts.append(f"pending restart for {', '.join(server['pending_restart'])}")
+    if server["differences"]:
+        parts.append(f"its files differ from the primary's in {', '.join(server['differences'])}")
+    return "; ".join(parts)
