@@ -49,7 +49,7 @@ class Database:
             lines = sorted(self.health().values())
             is_primary = len(lines) == nodes and "synchronous to" in lines[0]
             streaming = all(line.startswith("replica, timeline") for line in lines[1:])
-            return is_primary and streaming and lines[0].count(",") == nodes
+            return is_primary and streaming and lines[0].partition(";")[0].count(",") == nodes
 
         try:
             until(lambda: is_whole() and self.cluster.place("db-ip"), PATIENCE_S, "all replicate")

@@ -121,6 +121,10 @@ class Agent:
         if not is_probe and not self.rebuild.is_running():
             with contextlib.suppress(OSError):  # first, because pg_hba.conf may lock the agent out
                 server.refresh_configuration()
+                if server.is_replica() and server.postmaster():
+                    # The scheduler orders no reload for an instance whose last action was a demote.
+                    server.prepare()
+                    self._restart_if_ordered()
         if self.rebuild.is_running() or not self._is_primary():
             report = self._patiently(lambda: self.replica.look(may_act=not is_probe), FAILED)
             self._report(*report, is_probe=is_probe)
@@ -241,10 +245,13 @@ class Agent:
             self.primary.set_password()
         if self.server.postmaster() and not self.rebuild.is_running():
             self.server.refresh_configuration()
-            if self.restart.take_order():
-                self.restart.run()
+            self._restart_if_ordered()
             self.inspection.warnings(now=True)
         return OK
+
+    def _restart_if_ordered(self) -> None:
+        if self.restart.take_order():
+            self.restart.run()
 
 
 def _is_stopping_everywhere() -> bool:

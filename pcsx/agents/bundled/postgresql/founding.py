@@ -7,6 +7,7 @@ import os
 import re
 import shutil
 import signal
+import subprocess
 from typing import Final
 
 from .adoption import RECOVERY_LEFTOVERS, adoption_error
@@ -138,12 +139,14 @@ def _initialise(server: LocalServer) -> None:
     shutil.rmtree(new, ignore_errors=True)
     server.run(
         "initdb", f"--pgdata={new}", "--data-checksums", "--encoding=UTF8", "--locale=C.UTF-8",
-        "--auth-local=peer", "--auth-host=scram-sha-256",
+        "--auth-local=peer", "--auth-host=scram-sha-256", "--no-sync",
     )  # fmt: skip
     with open(f"{new}/pg_hba.conf", "a") as file:
         file.write(
             "\n".join(["", "# Added by pcsx when it made the database.", *ACCESS, _CLIENTS, ""])
         )
-    sync(f"{new}/pg_hba.conf")
+    # One flush of the file system takes a fraction of the time of initdb's thousand fsyncs.
+    if subprocess.run(["sync", "--file-system", new], cwd="/", check=False).returncode:
+        server.run("initdb", "--sync-only", new)
     os.rename(new, server.data)
     sync(os.path.dirname(server.data))

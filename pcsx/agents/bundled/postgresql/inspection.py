@@ -12,7 +12,7 @@ from . import hba
 from .cluster import Cluster
 from .config_files import read_exactly
 from .configuration import CLUSTER
-from .parameters import ActionFailed, read, remove, write
+from .parameters import ActionFailed, given, read, remove, write
 from .restart import InPlaceRestart
 from .server import FALLBACK, LocalServer
 from .server_report import (
@@ -31,6 +31,7 @@ from .startup import recorded_limits
 INTERVAL_S: Final = 10
 """The time between two inspections, unless the server or its files change."""
 _NAMES_MAX: Final = 4
+_PENDING: Final = "pending restart"
 
 # Reading pg_file_settings updates pending_restart, also for files that were not reloaded. The flag
 # outlives a setting that was added and removed again, which the second condition corrects.
@@ -42,8 +43,11 @@ FROM pg_settings WHERE context = 'postmaster' OR (context = 'sighup' AND name LI
 
 
 def with_warnings(health: str, warnings: list[str]) -> str:
-    """Return a health line with *warnings* appended, and with at least their severity."""
-    prefix = "" if not warnings or health.startswith(("warning: ", "critical: ")) else "warning: "
+    """Return a health line with *warnings* appended. A pending restart alone is no problem."""
+    is_problem = any(not warning.startswith(_PENDING) for warning in warnings)
+    prefix = (
+        "warning: " if is_problem and not health.startswith(("warning: ", "critical: ")) else ""
+    )
     return prefix + "; ".join([health, *warnings])
 
 
@@ -94,7 +98,7 @@ class Inspection:
         return checksum(
             f"{server.postmaster()} {server.is_replica()}", configuration.given_checksum,
             *configuration.errors, *(line.text for line in configuration.accepted_lines()),
-            configuration.accepted("pg_hba.conf"),
+            configuration.accepted("pg_hba.conf"), given("restart"),
         )  # fmt: skip
 
     def _is_due(self) -> bool:
@@ -141,7 +145,7 @@ class Inspection:
         server, warnings = self._server, list(report.errors)
         if report.pending and not report.errors:
             names = _listed(report.pending)
-            warnings.append(f"pending restart for {names} (run `pcsx postgresql restart`)")
+            warnings.append(f"{_PENDING} for {names} (run `pcsx postgresql restart`)")
         if not server.is_replica():
             others = decode_reports(self._cluster.published(self._attribute))
             for node, other in sorted(others.items()):

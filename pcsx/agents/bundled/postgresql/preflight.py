@@ -60,7 +60,7 @@ class Preflight:
         if not re.search("FATAL: +could not load", errors):
             return ""
         # Without the real server's TLS settings, each hostssl rule causes a harmless remark.
-        located = r"LOG: +(?!hostssl record cannot match)(.+)\n(?:HINT.*\n)?CONTEXT: +(line \d+)"
+        located = r"LOG: ++(?!hostssl record cannot match)(.+)\n(?:HINT.*\n)?CONTEXT: +(line \d+)"
         if match := re.search(located, errors):
             return f"{match[1]} in {path} {match[2]}".replace(f"{scratch}/hba", directory)
         messages = re.findall(_MESSAGE, errors.partition("FATAL:")[0]) or ["it cannot be loaded"]

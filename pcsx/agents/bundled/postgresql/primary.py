@@ -111,6 +111,12 @@ class PrimaryRole:
     def _await_promotion(self) -> int:
         """Wait until the server accepts writes; return its timeline."""
         server, files = self._server, [""]
+        # A request that arrives just after a reload finds the startup process about to sleep for
+        # `wal_retrieve_retry_interval`, a second of downtime. Another reload wakes it.
+        for delay_s in (0.03, 0.07, 0.15, 0.3):
+            if wait(lambda: not server.is_replica(), delay_s):
+                break
+            server.reload()
 
         def is_done() -> bool:
             if not server.postmaster():

@@ -9,6 +9,7 @@ from .parameters import ActionFailed, given, read
 from .server import OPEN_S, LocalServer, wait
 from .settings import STANDBY_LIMITS
 from .startup import recorded_limits
+from .switchover import shut_down_for_switchover
 
 RECONNECT_S: Final = 15
 """Longest wait for replication to resume after a restart."""
@@ -41,7 +42,7 @@ class InPlaceRestart:
     def run(self) -> None:
         """Restart the server, and wait until it replicates again."""
         server = self._server
-        share_s = server.parameters.timeout_s / 4
+        share_s = server.parameters.timeout_s / 6  # four steps, and a reserve for the caller
         if not server.has_own_options():
             raise ActionFailed("the server was not started by the cluster")
         is_primary = not server.is_replica()
@@ -49,6 +50,8 @@ class InPlaceRestart:
         before = server.sql(resumed)
         with contextlib.suppress(ActionFailed):  # leaves little to write while clients are away
             server.sql(f"SET statement_timeout = {share_s * 1000:.0f}; CHECKPOINT")
+        if is_primary:
+            shut_down_for_switchover(server, share_s / 2)  # a slow archiver prolongs no downtime
         server.stop(share_s)
         # The role and the synchronous standbys stay in the files, so the record remains true.
         server.start(share_s, as_primary=is_primary)
@@ -56,7 +59,8 @@ class InPlaceRestart:
             # Replicas can lower their limits only after they have replayed the primary's new ones.
             resumed = _CAUGHT_UP.format(server.sql("SELECT pg_current_wal_flush_lsn()")[0][0])
         if before:
-            wait(lambda: server.is_open() and server.sql(resumed) == before, RECONNECT_S)
+            seconds = min(share_s, RECONNECT_S)
+            wait(lambda: server.is_open() and server.sql(resumed) == before, seconds)
 
     def repair_paused_replica(self) -> None:
         """Restart a replica whose replay is paused because the primary has raised a limit.

@@ -212,7 +212,8 @@ class LocalServer:
         """Make the agent's directory, and write the password of the replication there."""
         os.makedirs(self.own, mode=0o700, exist_ok=True)
         password = re.sub(r"([\\:])", r"\\\1", self.parameters.password)
-        write(f"{self.own}/password", f"*:*:*:{ROLE}:{password}\n")
+        if read(f"{self.own}/password") != (line := f"*:*:*:{ROLE}:{password}\n"):
+            write(f"{self.own}/password", line)
 
     def configure(
         self,
@@ -244,7 +245,7 @@ class LocalServer:
             write(self.settings, text)
             is_changed = True
         if is_changed:
-            self._reload()
+            self.reload()
 
     def refresh_configuration(self) -> None:
         """Apply changed files and settings to a running server, and leave its role as it is."""
@@ -257,7 +258,7 @@ class LocalServer:
             write(self.settings, text.replace(direct, include))
             is_changed = True
         if is_changed:
-            self._reload()
+            self.reload()
 
     def _apply_configuration(self, keep: Sequence[str] = ()) -> bool:
         if not self.has_data():
@@ -271,7 +272,8 @@ class LocalServer:
             self.configuration.errors.append(str(error))
             return True
 
-    def _reload(self) -> None:
+    def reload(self) -> None:
+        """Have a running server read its configuration again."""
         if pid := self.postmaster():
             os.kill(pid, signal.SIGHUP)
 

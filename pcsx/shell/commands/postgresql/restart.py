@@ -22,6 +22,8 @@ from pcsx.shell.temporary import changed_meanwhile
 
 TIMEOUT_S: Final = 600
 """The timeout of the agent's action that restarts one server, unless the resource has its own."""
+RECOVERY_S: Final = 120
+"""Longest wait for a restarted server to accept connections."""
 _ACTION: Final = "reload-agent"
 
 
@@ -125,7 +127,7 @@ class Restarter:
         def is_done(reports: Reports) -> bool:
             return node in reports and reports[node].restarted == order
 
-        reports = await_reports(run, database, is_done, APPLY_S)
+        reports = await_reports(run, database, is_done, run.wait_s or RECOVERY_S)
         if not is_done(reports):
             raise Failed(f"the server on {node} has not come back", "pcsx postgresql status")
         for error in reports[node].errors:
