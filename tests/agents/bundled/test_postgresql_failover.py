@@ -119,6 +119,23 @@ def test_replica_promoted_by_hand_neither_changes_the_record_nor_wins(world):
     assert stray in world["n2"].wal and "its data is kept" in world["n2"].health
 
 
+def test_diverged_server_with_the_recorded_timeline_number_never_wins(world):
+    # No agent has seen this promotion: the standby has replayed its WAL from the archive.
+    world["n3"].begin_timeline(world.record.timeline + 1)
+    world["n3"].is_standby = True
+    for _ in range(5):
+        world.commit("n3")
+    world.monitor("n1")
+    world.commit("n1", "n2")
+    world.stop("n1", "n3")
+    assert world.promote("n2") and world["n2"].timeline == world["n3"].timeline
+    world.start("n1", "n3")
+    world.settle()
+    world.stop("n2")
+    assert not world.promote("n3")
+    assert world.promote("n1")
+
+
 def test_hand_promotion_without_commits_rejoins_and_its_timeline_is_not_reused(world):
     world["n2"].begin_timeline(stray := world.record.timeline + 1)
     world.settle()
@@ -238,6 +255,15 @@ def test_async_failover_saves_the_diverged_wal(tmp_path):
     world.start("n1")
     world.settle()
     assert fetched in world["n2"].wal and lost in world["n1"].saved
+
+
+def test_standby_that_advances_during_the_survey_has_not_diverged(world, monkeypatch):
+    earlier = [world["n1"].standing()]
+    world.commit("n1", "n2")
+    present = world["n1"].standing
+    monkeypatch.setattr(world["n1"], "standing", lambda: earlier.pop() if earlier else present())
+    world["n2"].source = ""
+    assert world.monitor("n2") == "replica, timeline 2, up to date"
 
 
 def test_requested_copy_replaces_a_streaming_replica(world):

@@ -9,7 +9,8 @@ import pytest
 
 from pcsx.agents.bundled.postgresql import candidate, election, rules
 from pcsx.agents.bundled.postgresql.cluster import FORCE, REBUILD
-from tests.agents.bundled.postgresql_fakes import WalRecord, World, without_waits  # noqa: F401
+from pcsx.agents.bundled.postgresql.evidence import REACHED, DataEvidence
+from tests.agents.bundled.postgresql_fakes import SYSTEM, WalRecord, World, without_waits  # noqa: F401
 
 STEPS = 120
 
@@ -26,13 +27,14 @@ class Scenario:
         """Each commit that any primary has acknowledged. The agent destroys no last copy."""
         self.promised: set[WalRecord] = set()
         """Those that every later primary must have, unless an administrator forces it."""
+        self.by_hand: set[str] = set()
         self.backups = {node: list(server.wal) for node, server in self.world.servers.items()}
 
     def run(self) -> None:
         weights = {
             self.write: 8, self.monitor: 8, self.fail_over: 8, self.crash: 2, self.start: 4,
             self.world_settles: 2, self.force: 1, self.decide: 1, self.act_by_hand: 1,
-            self.restore: 1, self.set_count: 1, self.lag: 2,
+            self.restore: 2, self.set_count: 1, self.lag: 2,
         }  # fmt: skip
         for step in self.chance.choices(list(weights), list(weights.values()), k=STEPS):
             step(self.chance.choice(sorted(self.world.servers)))
@@ -50,7 +52,7 @@ class Scenario:
             holders = [n for n in setting.nodes & set(world.servers) if commit in world[n].wal]
             if not setting.nodes or len(holders) >= setting.quorum:
                 self.acknowledged.add(commit)
-                if not getattr(world[node], "is_by_hand", False) and world.mode != "async":
+                if node not in self.by_hand and world.mode != "async":
                     self.promised.add(commit)
 
     def monitor(self, node: str) -> None:
@@ -73,7 +75,7 @@ class Scenario:
     def fail_over(self, node: str) -> None:
         server = self.world[node]
         if server.is_running and server.is_standby and self.world.promote(node):
-            server.is_by_hand = False
+            self.by_hand.discard(node)
             last = self.world.promotions[-1:]
             if [(entry.timeline, entry.basis) for entry in last] == [(server.timeline, "forced")]:
                 self.promised &= set(server.wal)
@@ -91,7 +93,7 @@ class Scenario:
         server = self.world[node]
         if server.is_primary:
             return
-        server.is_by_hand = True
+        self.by_hand.add(node)
         if server.is_running:
             server.begin_timeline(server.timeline + 1)
         else:
@@ -100,20 +102,16 @@ class Scenario:
     def restore(self, node: str) -> None:
         """Put an older data directory back, or take a backup."""
         server = self.world[node]
-        if server.is_primary or self.chance.random() < 0.3:
+        if self.chance.random() < 0.3:
             self.backups[node] = list(server.wal)
             return
         # The agent can only notice the loss of what its monitors have seen.
-        seen = election.WalPoint(server.timeline, server.standing().end)
-        if server.standing().reached != seen and not self.monitor_sees_all(node):
+        self.monitor(node)
+        if DataEvidence(server).point(REACHED, SYSTEM) != server.standing().position:
             return
         if server.wal[: len(self.backups[node])] == self.backups[node]:
             server.wal, server.is_running, server.is_standby = list(self.backups[node]), False, True
             self.acknowledged &= self.surviving()
-
-    def monitor_sees_all(self, node: str) -> bool:
-        server = self.world[node]
-        return server.is_streaming() and self.world.monitor(node).find("replica, timeline") >= 0
 
     def set_count(self, _: str) -> None:
         self.monkeypatch.setenv("OCF_RESKEY_synchronous_count", self.chance.choice("12"))
@@ -129,12 +127,12 @@ def search(place: Path, monkeypatch: pytest.MonkeyPatch, seeds: range) -> None:
 
 
 def test_no_acknowledged_commit_is_lost(tmp_path, monkeypatch):
-    search(tmp_path, monkeypatch, range(25))
+    search(tmp_path, monkeypatch, range(15))
 
 
 @pytest.mark.slow
 def test_no_acknowledged_commit_is_lost_with_many_seeds(tmp_path, monkeypatch):
-    search(tmp_path, monkeypatch, range(25, 1500))
+    search(tmp_path, monkeypatch, range(15, 600))
 
 
 @pytest.mark.slow

@@ -89,12 +89,17 @@ class WalArchive:
         if mode != "on":  # with `always`, PostgreSQL archives on every node
             self._release_wal()
             return []
-        if age_of(self._archived_to) > RECHECK_S:
-            with contextlib.suppress(ActionFailed):  # until it works, more WAL is retained
-                lsn = format_lsn(self._ask_archived_to(primary))
-                self._server.sql(_RETAIN.format(lsn=lsn))
-                write(self._archived_to, lsn)
+        # In the background: a monitor that waits for a lost primary would delay the failover.
+        job = BackgroundJob(f"{self._server.own}/archive-slot.lock")
+        if age_of(self._archived_to) > RECHECK_S and not job.is_running():
+            job.start(lambda: self._retain_unarchived(primary))
         return self._work_off(primary) if self._ready_files() or self._queued_files() else []
+
+    def _retain_unarchived(self, primary: str) -> None:
+        with contextlib.suppress(ActionFailed, OSError):  # until it works, more WAL is retained
+            lsn = format_lsn(self._ask_archived_to(primary))
+            self._server.sql(_RETAIN.format(lsn=lsn))
+            write(self._archived_to, lsn)
 
     def _ask_archived_to(self, primary: str) -> int:
         (flushed, segment_bytes), (oldest, retained) = self._peers.ask(primary, *_UNARCHIVED)

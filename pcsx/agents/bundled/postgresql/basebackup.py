@@ -6,6 +6,7 @@ for a database, and the old data stays whole.
 
 from __future__ import annotations
 
+import contextlib
 import os
 import re
 import shutil
@@ -54,7 +55,11 @@ class BaseBackup:
             self._prepare_tablespace(path)
         self._remove_stages()
         beside = os.path.dirname(self._server.data)
-        self._require_room([(self._tablespaces.get(oid, beside), int(n)) for oid, _, n in rows])
+        parts = [(self._tablespaces.get(oid, beside), int(size)) for oid, _, size in rows]
+        for path in self._tablespaces.values():
+            if not _can_have_sibling(path) and os.stat(path).st_dev != os.stat(beside).st_dev:
+                parts.append((beside, _size_of(path)))  # the old content moves to that disk
+        self._require_room(parts)
 
     def _remove_stages(self) -> None:
         shutil.rmtree(self._copy, ignore_errors=True)
@@ -135,11 +140,13 @@ class BaseBackup:
         if not self._server.is_blank():
             os.rename(data, old)
         for oid, path in tablespaces.items():
-            aside = f"{path}/{os.path.basename(old)}"
+            # It must leave the location, where the next pg_rewind would remove it.
+            is_beside = _can_have_sibling(path)
+            aside = path + old.removeprefix(data) if is_beside else f"{old}/tablespace-{oid}"
             for name in os.listdir(f"{path}/{_STAGE}"):
                 if os.path.lexists(f"{path}/{name}"):
                     os.makedirs(aside, 0o700, exist_ok=True)
-                    os.rename(f"{path}/{name}", f"{aside}/{name}")
+                    _move(f"{path}/{name}", aside)
                     if os.path.islink(f"{old}/pg_tblspc/{oid}"):
                         _relink(f"{old}/pg_tblspc/{oid}", aside)
             _unstage(path, f"{self._copy}/pg_tblspc/{oid}")
@@ -157,6 +164,30 @@ def _make_writable(path: str) -> bool:
     except OSError:
         return False
     return os.access(path, os.W_OK)
+
+
+def _can_have_sibling(path: str) -> bool:
+    """Return whether content of *path* can be renamed into a new directory beside it."""
+    return not os.path.ismount(path) and os.access(os.path.dirname(path), os.W_OK)
+
+
+def _size_of(directory: str) -> int:
+    files = (f"{parent}/{name}" for parent, _, names in os.walk(directory) for name in names)
+    size = 0
+    for file in files:
+        with contextlib.suppress(FileNotFoundError):  # the server may still be running
+            size += os.lstat(file).st_size
+    return size
+
+
+def _move(path: str, directory: str) -> None:
+    """Move *path* into *directory*. Between disks, the copy is synced before the original goes."""
+
+    def copy_durably(source: str, target: str) -> None:
+        sync(shutil.copy2(source, target), os.path.dirname(target))
+
+    shutil.move(path, directory, copy_function=copy_durably)
+    sync(directory)
 
 
 def _relink(link: str, target: str) -> None:
@@ -191,8 +222,4 @@ def _retire_wal(waldir: str, target: str) -> None:
         target += ".earlier"
     os.makedirs(target, 0o700)
     for name in names:
-        if os.path.isdir(f"{waldir}/{name}"):
-            shutil.move(f"{waldir}/{name}", target)
-        else:  # on disk first, because the old directory is usually on another device
-            sync(shutil.copy(f"{waldir}/{name}", target), target)
-            os.unlink(f"{waldir}/{name}")
+        _move(f"{waldir}/{name}", target)

@@ -76,7 +76,7 @@ class ReplicaRole:
         self._preview = ""
         score, health = self._look(may_act=may_act)
         self._cluster.publish_preview(self._preview)
-        if score is not None and self._me in read_policy().nofailover:
+        if (score is not None or self._preview) and self._me in read_policy().nofailover:
             return None, f"{health}; excluded from failover"
         if score is not None and (free := self._server.free_for_log()) < ROOM_TO_PROMOTE:
             return None, f"warning: has only {free >> 20} MB free for its WAL, so is not promoted"
@@ -191,6 +191,9 @@ class ReplicaRole:
         server, primary, is_open = self._server, record.primary, self._server.is_open()
         seen = self._peers.survey([primary, *([self._me] if is_open else [])])
         source, own = seen.get(primary), seen.get(self._me)
+        if source is not None and own is not None and own.replayed > source.end:
+            # A standby that has just connected may have replayed more since the primary answered.
+            source = self._peers.survey([primary]).get(primary)
         if source is None or not source.is_primary:
             return None
         if own is not None and own.system != source.system:
@@ -274,6 +277,10 @@ class ReplicaRole:
         """Rewind a diverged server if that loses nothing unasked, or else keep it as it is."""
         if not own.is_settled and not is_accepted:
             return None, "replays its WAL"  # the rest of it may have commits
+        if own.timeline >= source.timeline and not self._evidence.is_unordered():
+            # A promotion compares positions, by which this WAL could pass for the newest.
+            self._evidence.note_unordered()
+            self._evidence.publish(own.system)
         if own.timeline > source.timeline:
             self._cluster.note_stray_timeline(own.system, own.timeline)
         promotions = self._cluster.promotions(own.system)

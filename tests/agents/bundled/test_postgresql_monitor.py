@@ -1,0 +1,104 @@
+"""The agent's monitor on a real server: busy servers, unordered primaries, and the archive."""
+
+from __future__ import annotations
+
+import os
+import signal
+import subprocess
+from pathlib import Path
+
+import pytest
+
+from tests.agents.bundled.postgresql_node import BINDIR, PostgresqlNode, node  # noqa: F401
+from tests.waiting import until
+
+pytestmark = pytest.mark.slow
+
+FAILED_PROMOTED = 9
+
+
+def postmaster(node: PostgresqlNode) -> int:
+    return int((node.data / "postmaster.pid").read_text().split()[0])
+
+
+def children(node: PostgresqlNode, title: str) -> list[int]:
+    pid = postmaster(node)
+    titles = {}
+    for child in Path(f"/proc/{pid}/task/{pid}/children").read_text().split():
+        try:
+            titles[int(child)] = Path(f"/proc/{child}/cmdline").read_text()
+        except OSError:
+            continue
+    return [child for child, text in titles.items() if title in text]
+
+
+def test_primary_whose_connections_are_all_in_use_is_healthy(node: PostgresqlNode):
+    node.create_database("max_connections = 4")
+    node.bring_up()
+    server = f"host={node.place} port={node.port} dbname=postgres"
+    user = node.account.pw_uid if os.getuid() == 0 else None
+    sessions = [
+        subprocess.Popen(
+            [f"{BINDIR}/psql", "-X", server], stdin=subprocess.PIPE, user=user, cwd="/"
+        )
+        for _ in range(4)
+    ]
+    try:
+        until(lambda: len(children(node, "idle")) == 4, 60, "all sessions are open")
+        with pytest.raises(AssertionError, match="too many clients"):
+            node.sql("SELECT 1")
+        assert "primary, timeline 2" in node.health()
+    finally:
+        for session in sessions:
+            session.communicate()
+
+
+def test_primary_in_crash_recovery_fails_only_when_the_recovery_stalls(node: PostgresqlNode):
+    node.create_database()
+    node.bring_up()
+    os.mkfifo(blocker := node.data / "backup_label", 0o666)  # the startup process waits to read it
+    blocker.chmod(0o666)
+    os.kill(children(node, "walwriter")[0], signal.SIGKILL)
+    until(lambda: children(node, "startup"), 60, "the recovery begins")
+    assert node.health() == "warning: primary; is in crash recovery"
+    node.health()
+    stalled_since = os.stat(work := node.own / "recovery-work").st_mtime - 70
+    os.utime(work, (stalled_since, stalled_since))
+    assert node.call("monitor", CRM_meta_timeout="1000").returncode == FAILED_PROMOTED
+    os.kill(children(node, "startup")[0], signal.SIGKILL)
+
+
+def test_primary_started_by_hand_fails_its_monitor_and_is_promoted_anew(node: PostgresqlNode):
+    node.create_database()
+    node.bring_up()
+    record = node.attribute("db-record")
+    node.pg_ctl("stop")
+    node.pg_ctl("start")
+    node.sql("CREATE TABLE kept AS SELECT 1")
+    assert node.call("monitor").returncode == FAILED_PROMOTED
+    assert node.attribute("db-record") == record
+    node.restart()
+    assert node.sql("TABLE kept") == "1"
+
+
+@pytest.mark.parametrize("can_restore", [False, True])
+def test_queued_file_that_the_archive_already_has_blocks_nothing(node: PostgresqlNode, can_restore):
+    (archive := node.place / "archive").mkdir()
+    archive.chmod(0o777)
+    command = f"test ! -e {archive}/down && test ! -e {archive}/%f && cp %p {archive}/%f"
+    node.create_database("archive_mode = on", f"archive_command = '{command}'")
+    node.bring_up()
+    if can_restore:
+        node.append("postgresql.conf", f"restore_command = 'cp {archive}/%f %p'")
+    (archive / "down").touch()
+    node.sql("CREATE TABLE t ()", "SELECT pg_switch_wal()")
+    until(lambda: "archiving fails" in node.health(), 60, "status warns")
+    (archive / "down").unlink()
+
+    queue, present, missing = node.own / "archive-queue", "0" * 23 + "A", "0" * 23 + "B"
+    for file in (archive / present, queue / present, queue / missing):
+        file.write_text(file.name)
+        file.chmod(0o644)
+    node.sql("SELECT pg_reload_conf()", "CREATE TABLE u ()", "SELECT pg_switch_wal()")
+    until(lambda: "archiv" not in node.health() and not list(queue.iterdir()), 90, "it is archived")
+    assert (archive / missing).read_text() == missing
