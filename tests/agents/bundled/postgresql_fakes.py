@@ -38,7 +38,7 @@ class FakeServer:
         Path(self.data, "pg_wal").mkdir(parents=True)
         Path(self.own).mkdir()
         self.wal = [WalRecord(1, 0)]
-        self.unreplayed = 0
+        self.unreplayed = self.silent_surveys = 0
         self.is_running = self.is_standby = self.is_settled = True
         self.is_paused = self.is_cut_off = False
         self.source, self.setting, self.next_timeline = "", SyncSetting(), 0
@@ -160,10 +160,14 @@ class FakePeers:
     def survey(self, nodes, is_enough=lambda *_: False) -> dict[str, Standing]:
         """Answer in the worst order: the own server first, and then the one with the least WAL."""
         servers, answers, self.faults = self._world.servers, {}, {}
+        self.silent = NOBODY
         for index, node in enumerate(
             order := sorted(nodes, key=lambda node: (node != self._me, len(servers[node].wal)))
         ):
-            if servers[node].is_running and (self._me, node) not in self._world.refused:
+            if servers[node].silent_surveys:
+                servers[node].silent_surveys -= 1
+                self.silent |= {node}
+            elif servers[node].is_running and (self._me, node) not in self._world.refused:
                 answers[node] = servers[node].standing()
             else:
                 self.faults[node] = "Connection refused"

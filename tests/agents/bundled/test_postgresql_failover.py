@@ -7,8 +7,9 @@ import shutil
 
 import pytest
 
+from pcsx.agents.bundled.postgresql import candidate
 from pcsx.agents.bundled.postgresql.cluster import FORCE, REBUILD
-from tests.agents.bundled.postgresql_fakes import World, without_waits  # noqa: F401
+from tests.agents.bundled.postgresql_fakes import WalRecord, World, without_waits  # noqa: F401
 
 
 @pytest.fixture
@@ -102,6 +103,27 @@ def test_promotion_waits_for_a_replica_that_is_still_replaying_more_wal(world):
     assert "waits for n2 to replay" in world["n1"].health
 
 
+def test_promotion_waits_for_a_running_replica_that_answers_late(pair, monkeypatch):
+    backup = list(pair["n1"].wal)
+    commit = pair.commit("n1", "n2")
+    restore_snapshot(pair, "n1", backup)
+    pair.start("n1")
+    monkeypatch.setattr(candidate, "PATIENCE_S", 60)
+    pair["n2"].silent_surveys = 1
+    assert pair.promote("n1") and commit in pair["n1"].wal
+
+
+def test_former_primary_that_cannot_fetch_the_newest_wal_gets_no_score(pair):
+    backup = list(pair["n1"].wal)
+    pair.commit("n1", "n2")
+    pair.commit("n1", "n2")
+    restore_snapshot(pair, "n1", [*backup, WalRecord(pair.record.timeline, -1)])
+    pair.start_by_hand("n1")
+    pair.start("n1")
+    pair.monitor("n1")
+    assert pair["n1"].score is None
+
+
 # --- primaries that the cluster did not order
 
 
@@ -117,6 +139,41 @@ def test_replica_promoted_by_hand_neither_changes_the_record_nor_wins(world):
     world.settle()
     assert commit in world["n3"].wal
     assert stray in world["n2"].wal and "its data is kept" in world["n2"].health
+
+
+def test_promotion_waits_if_only_a_hand_promoted_standby_has_a_commit(world):
+    world.commit("n1", "n2")
+    world["n2"].begin_timeline(world.record.timeline + 1)
+    world.monitor("n2")
+    world.stop("n1")
+    assert not world.promote("n3")
+
+
+def test_standby_on_an_unrecorded_timeline_does_not_win(world):
+    world["n2"].begin_timeline(world.record.timeline + 1)
+    world["n2"].is_standby = True  # as on a node of release 0.3, which leaves no mark
+    world.commit("n1", "n3")
+    world.stop("n1")
+    assert not world.promote("n2")
+
+
+@pytest.mark.parametrize("how", ["started", "promoted"])
+def test_unordered_primary_is_recognised_after_it_has_lost_power(world, how):
+    if how == "started":
+        world.start_by_hand("n1")
+    else:
+        world["n2"].begin_timeline(world.record.timeline + 1)
+    world.start(node := "n1" if how == "started" else "n2")
+    assert world[node].standing().is_unordered
+
+
+def test_primary_restarted_with_older_data_and_the_agents_options_is_stopped(pair):
+    backup = list(pair["n1"].wal)
+    pair.commit("n1", "n2")
+    pair.settle()
+    pair["n1"].wal = backup
+    pair.monitor("n1")
+    assert not pair["n1"].is_primary
 
 
 def test_diverged_server_with_the_recorded_timeline_number_never_wins(world):
@@ -255,6 +312,22 @@ def test_async_failover_saves_the_diverged_wal(tmp_path):
     world.start("n1")
     world.settle()
     assert fetched in world["n2"].wal and lost in world["n1"].saved
+
+
+def test_diverged_server_is_not_judged_before_it_has_replayed_its_wal(pair):
+    commit = pair.commit("n1")
+    pair.stop("n1")
+    assert pair.promote("n2")
+    pair.start("n1")
+    pair["n1"].is_settled = False
+    assert pair.monitor("n1") == "replays its WAL" and commit in pair["n1"].wal
+
+
+def test_other_wal_at_the_same_position_is_kept(pair):
+    commit = pair.commit("n1", "n2")
+    pair["n1"].wal[-1:] = [WalRecord(commit.timeline, -1), WalRecord(commit.timeline, -2)]
+    pair.settle()
+    assert "its data is kept" in pair["n2"].health and commit in pair["n2"].wal
 
 
 def test_standby_that_advances_during_the_survey_has_not_diverged(world, monkeypatch):
