@@ -99,7 +99,7 @@ _pcsx_words() {
         'maintenance') printf '%s\n' 'off' 'on' 'status' ;;
         'node') printf '%s\n' 'attribute' 'drain' 'maintenance' 'rolling' 'rolling-release' 'rolling-resume' 'standby' 'unmaintenance' 'unstandby' 'utilization' ;;
         'pcsd') printf '%s\n' 'status' ;;
-        'postgresql') printf '%s\n' 'hba' 'restart' 'set' 'show' 'status' ;;
+        'postgresql') printf '%s\n' 'hba' 'promote' 'reinit' 'rejoin' 'restart' 'set' 'show' 'status' ;;
         'postgresql hba') printf '%s\n' 'add' 'delete' 'set' ;;
         'property') printf '%s\n' 'config' 'defaults' 'describe' 'set' 'unset' ;;
         'quorum') printf '%s\n' 'config' 'device' 'expected-votes' 'explain' 'simulate' 'status' 'unblock' 'update' 'witness' ;;
@@ -275,6 +275,7 @@ _pcsx_options() {
         'node unstandby') printf '%s\n' '--all' ;;
         'node utilization') printf '%s\n' '--name=' '--output-format=' ;;
         'panic') printf '%s\n' '--file=' '--config=' '--force' ;;
+        'postgresql promote') printf '%s\n' '--force' ;;
         'postgresql restart') printf '%s\n' '--node=' ;;
         'postgresql show') printf '%s\n' '--show-secrets' ;;
         'property') printf '%s\n' '--all' '--defaults' '--output-format=' '--show-secrets' '--full' ;;
@@ -465,6 +466,9 @@ _pcsx_kinds() {
         'node unstandby') printf '%s\n' 'node' ;;
         'node utilization') printf '%s\n' 'node' ;;
         'pcsd status') printf '%s\n' 'node' ;;
+        'postgresql promote') printf '%s\n' 'node' ;;
+        'postgresql reinit') printf '%s\n' 'node' ;;
+        'postgresql rejoin') printf '%s\n' 'node' ;;
         'property set') printf '%s\n' 'reply' ;;
         'quorum device add') printf '%s\n' 'reply' ;;
         'quorum simulate') printf '%s\n' 'node' ;;
@@ -850,6 +854,9 @@ _pcsx_is() {
         'postgresql hba add') printf '%s\n' open ;;
         'postgresql hba delete') printf '%s\n' open ;;
         'postgresql hba set') printf '%s\n' open ;;
+        'postgresql promote') printf '%s\n' open ;;
+        'postgresql reinit') printf '%s\n' open ;;
+        'postgresql rejoin') printf '%s\n' open ;;
         'postgresql restart') printf '%s\n' open ;;
         'postgresql set') printf '%s\n' open ;;
         'postgresql show') printf '%s\n' open ;;

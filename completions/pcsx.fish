@@ -198,7 +198,7 @@ function __pcsx_words
         case 'pcsd'
             printf '%s\n' 'status	Show which nodes are online; the exit status is 2 if any of them is not.'
         case 'postgresql'
-            printf '%s\n' 'hba	Change the pg_hba rules of all nodes.' 'restart	Restart the servers one at a time, without a switchover.' 'set	Set server parameters for all nodes.' 'show	Show the cluster\'s server parameters and pg_hba rules, and the state of each server.' 'status	Show the role and health of each server.'
+            printf '%s\n' 'hba	Change the pg_hba rules of all nodes.' 'promote	Promote a replica although acknowledged commits may be lost.' 'reinit	Copy a replica anew from the primary, with pg_basebackup.' 'rejoin	Rewind a replica whose data is kept because it has commits that the primary lacks.' 'restart	Restart the servers one at a time, without a switchover.' 'set	Set server parameters for all nodes.' 'show	Show the cluster\'s server parameters and pg_hba rules, and the state of each server.' 'status	Show the role and health of each server.'
         case 'postgresql hba'
             printf '%s\n' 'add	Append rules to those of the cluster.' 'delete	Delete rules of the cluster.' 'set	Replace all rules of the cluster, in the given order.'
         case 'property'
@@ -544,6 +544,8 @@ function __pcsx_options
             printf '%s\n' '--name=	Show only this attribute.' '--output-format=	Print as text, cmd or json.'
         case 'panic'
             printf '%s\n' '--file=	The daemon\'s file; by default, see panic_file in its settings.' '--config=	The daemon\'s settings: /etc/pcsx/pcsx.toml.' '--force	Send the message although this is not a crash kernel.'
+        case 'postgresql promote'
+            printf '%s\n' '--force	Promote the node, and accept the loss that is shown.'
         case 'postgresql restart'
             printf '%s\n' '--node=	Restart only the server on this node.'
         case 'postgresql show'
@@ -918,6 +920,12 @@ function __pcsx_kinds
         case 'node utilization'
             printf '%s\n' 'node'
         case 'pcsd status'
+            printf '%s\n' 'node'
+        case 'postgresql promote'
+            printf '%s\n' 'node'
+        case 'postgresql reinit'
+            printf '%s\n' 'node'
+        case 'postgresql rejoin'
             printf '%s\n' 'node'
         case 'property set'
             printf '%s\n' 'reply'
@@ -1683,6 +1691,12 @@ function __pcsx_is
         case 'postgresql hba delete'
             printf '%s\n' open
         case 'postgresql hba set'
+            printf '%s\n' open
+        case 'postgresql promote'
+            printf '%s\n' open
+        case 'postgresql reinit'
+            printf '%s\n' open
+        case 'postgresql rejoin'
             printf '%s\n' open
         case 'postgresql restart'
             printf '%s\n' open

@@ -9,9 +9,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.agents.bundled.postgresql_node import BINDIR, PostgresqlNode, node  # noqa: F401
+from tests.agents.bundled.postgresql_node import BINDIR, PostgresqlNode, node
 from tests.waiting import until
 
+__all__ = ["node"]
 pytestmark = pytest.mark.slow
 
 FAILED_PROMOTED = 9

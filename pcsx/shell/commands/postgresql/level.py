@@ -25,6 +25,7 @@ ROOMS: Final = {
     "set": "set",
     "hba": "hba",
     "restart": "restart",
+    "recovery": "promote rejoin reinit",
 }
 """Files with their subcommands. A file is imported when one of them is called."""
 

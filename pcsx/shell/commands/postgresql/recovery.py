@@ -1,0 +1,239 @@
+"""`postgresql promote`, `rejoin` and `reinit`: the decisions that the agent leaves to a person.
+
+Each command sets a node attribute that names the present situation. The agent acts on it only while
+that situation lasts, and then removes it.
+"""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable, Iterator, Mapping
+from typing import Final
+
+from pcsx.agents.bundled.postgresql.election import ForcePreview, parse_preview
+from pcsx.agents.bundled.postgresql.rules import DatabaseRecord, record_of
+from pcsx.agents.bundled.postgresql.wal import WalPoint, format_lsn, format_size
+from pcsx.cib.attributes import lasting_attributes, property_of, transient_attributes
+from pcsx.cib.document import Cib
+from pcsx.cib.edit import nodes, read
+from pcsx.errors import Failed, TimedOut, unknown
+from pcsx.shell.commands.postgresql.database import (
+    Database,
+    ServerStatus,
+    find_database,
+    read_servers,
+)
+from pcsx.shell.core.run import Run
+from pcsx.shell.core.words import CommandGroup
+
+POLL_S: Final = 0.5
+_KEPT: Final = "its data is kept"
+"""A part of the health line of a server that waits for `rejoin` or `reinit`."""
+
+
+def register(level: CommandGroup) -> None:
+    """Add the commands of this file to *level*."""
+    force = {"force": "Promote the node, and accept the loss that is shown."}
+    level.verb("promote", usage="NODE [ID]", options=force)(promote)
+    level.verb("rejoin", usage="NODE [ID]")(rejoin)
+    level.verb("reinit", usage="NODE [ID]")(reinit)
+
+
+def promote(run: Run, words: list[str]) -> None:
+    """Promote a replica although acknowledged commits may be lost.
+
+    This is for a database without a primary, whose replicas wait for a node that will not return.
+    Without --force it only shows each node's WAL position, and what would be lost.
+
+    \b
+    Example:
+        pcsx postgresql promote n2 --force --wait
+    """
+    node, database, servers = _find_server(run, words)
+    if servers[node].is_primary and run.is_settled(f"{node} is the primary"):
+        return
+    if primary := _primary_of(servers):
+        raise Failed(
+            f"{primary} is the primary of {database.id}, so there is nothing to force",
+            f"For a switchover: pcsx resource move {database.id} {node} --promoted",
+        )
+    if "excluded from failover" in servers[node].health:
+        raise Failed(
+            f"{node} is excluded from failover",
+            f"To allow it: pcsx resource update {database.server} nofailover=",
+        )
+    attribute = f"{database.server}-force"
+    previews = {
+        name: parse_preview(transient_attributes(run.cib(), name).get(f"{attribute}-preview", ""))
+        for name in servers
+    }
+    record = _read_record(run, database)
+    if (preview := previews[node]) is None or preview.record != (
+        record.digest() if record else "none"
+    ):
+        raise Failed(
+            f"{node} is not waiting for a forced promotion",
+            f"Its agent reports: {servers[node].health or 'nothing yet'}",
+        )
+    positions = {name: other.position for name, other in previews.items() if other is not None}
+    losses = list(describe_losses(node, preview, record, positions))
+    run.give({
+        "id": database.id, "node": node, "source": preview.source, "losses": losses,
+        "positions": {
+            name: {"timeline": point.timeline, "lsn": format_lsn(point.lsn)}
+            for name, point in positions.items()
+        },
+    })  # fmt: skip
+    for line in (*describe_positions(servers, record, positions), "", *losses):
+        run.print(line)
+    if not run.flag("force"):
+        raise Failed(f"{node} was not promoted", "To accept this, run the command with --force")
+    others = [
+        name
+        for name in read.node_names(run.cib())
+        if name != node and attribute in lasting_attributes(run.cib(), name, "instance_attributes")
+    ]
+
+    def edit(cib: Cib) -> Cib:
+        for name in others:  # or the cluster would choose between two forced nodes
+            cib = nodes.set_attributes(cib, name, {attribute: ""})
+        return nodes.set_attributes(cib, node, {attribute: preview.text()})
+
+    run.change(edit)
+    _wait_for(run, database, node, "promoted", lambda server: server.is_primary)
+
+
+def describe_positions(
+    servers: Mapping[str, ServerStatus],
+    record: DatabaseRecord | None,
+    positions: Mapping[str, WalPoint],
+) -> Iterator[str]:
+    """Yield a line for each node that runs the database, or may have its commits."""
+    roles = dict.fromkeys(servers, "replica")
+    if record is not None:
+        roles |= dict.fromkeys(record.replicas, "synchronous standby")
+        roles[record.primary] = "last primary"
+    for name, role in sorted(roles.items()):
+        if name in positions:
+            state = f"timeline {positions[name].timeline}, LSN {format_lsn(positions[name].lsn)}"
+        elif name in servers:
+            state = f"position unknown ({servers[name].health.removeprefix('warning: ')})"
+        else:
+            state = "not running"
+        yield f"{name} ({role}): {state}"
+
+
+def describe_losses(
+    node: str,
+    preview: ForcePreview,
+    record: DatabaseRecord | None,
+    positions: Mapping[str, WalPoint],
+) -> Iterator[str]:
+    """Yield what a forced promotion of *node* would keep and lose."""
+    target = preview.target
+    if preview.source != node:
+        yield f"{node} first fetches the WAL that {preview.source} has more."
+    yield f"The database continues from LSN {format_lsn(target.lsn)} of timeline {target.timeline}."
+    recorded = {record.primary, *record.replicas} if record else set()
+    if unknown_nodes := sorted(recorded - set(positions)):
+        yield f"Lost: any later commits on {', '.join(unknown_nodes)}. How many is not known."
+    for name in sorted(preview.abandoned):
+        position = positions.get(name, target)
+        is_ahead = position.timeline == target.timeline and position.lsn > target.lsn
+        amount = f"{format_size(position.lsn - target.lsn)} of WAL" if is_ahead else "the WAL"
+        yield f"Lost: {amount} on {name} that {node} cannot fetch."
+    yield "A node that has more saves its diverged WAL or keeps its data before it rejoins."
+
+
+def rejoin(run: Run, words: list[str]) -> None:
+    """Rewind a replica whose data is kept because it has commits that the primary lacks.
+
+    These commits are removed from the node. Its diverged WAL is saved beside the data directory.
+
+    \b
+    Example:
+        pcsx postgresql rejoin n1 --wait
+    """
+    _request_rebuild(run, words, "rewind")
+
+
+def reinit(run: Run, words: list[str]) -> None:
+    """Copy a replica anew from the primary, with pg_basebackup.
+
+    The old data directory is kept beside the new one, until you remove it.
+
+    \b
+    Example:
+        pcsx postgresql reinit n3 --wait
+    """
+    _request_rebuild(run, words, "copy")
+
+
+def _request_rebuild(run: Run, words: list[str], kind: str) -> None:
+    node, database, servers = _find_server(run, words)
+    record, primary = _read_record(run, database), _primary_of(servers)
+    if not primary or record is None:
+        raise Failed(
+            f"{database.id} has no primary to follow", "To see why: pcsx postgresql status"
+        )
+    if node == primary:
+        raise Failed(
+            f"{node} is the primary of {database.id}",
+            f"First switch over: pcsx resource move {database.id} --promoted",
+        )
+    if kind == "rewind" and _KEPT not in servers[node].health:
+        if run.is_settled(f"{node} has no kept data"):
+            return
+        raise Failed(f"{node} has no kept data", f"Its agent reports: {servers[node].health}")
+    attribute = f"{database.server}-force-rebuild"
+    run.change(
+        lambda cib: nodes.set_attributes(cib, node, {attribute: f"{kind} {record.timeline}"})
+    )
+    run.give({"id": database.id, "node": node, "primary": primary})
+
+    def is_done(server: ServerStatus) -> bool:
+        is_taken = attribute not in lasting_attributes(run.cib(), node, "instance_attributes")
+        return is_taken and server.health.removeprefix("warning: ").startswith("replica, timeline")
+
+    _wait_for(run, database, node, f"streaming from {primary}", is_done)
+
+
+def _find_server(run: Run, words: list[str]) -> tuple[str, Database, dict[str, ServerStatus]]:
+    """Return the node and the database that *words* name, and the running servers by node."""
+    node, database = words[0], find_database(run.cib(), *words[1:])
+    names = read.node_names(run.cib())
+    if node not in names:
+        raise Failed(*unknown("node", node, names, f"Nodes: {', '.join(names)}"))
+    servers = {server.node: server for server in read_servers(run, database)}
+    if node not in servers:
+        raise Failed(
+            f"{database.id} is not running on {node}", f"To see why: pcsx why {database.id}"
+        )
+    return node, database, servers
+
+
+def _primary_of(servers: Mapping[str, ServerStatus]) -> str:
+    return next((name for name, server in servers.items() if server.is_primary), "")
+
+
+def _read_record(run: Run, database: Database) -> DatabaseRecord | None:
+    return record_of(property_of(run.cib(), f"{database.server}-record") or "")
+
+
+def _wait_for(
+    run: Run, database: Database, node: str, state: str, holds: Callable[[ServerStatus], bool]
+) -> None:
+    """With `--wait`, wait until the server on *node* is in *state*."""
+    if run.wait_s is None or run.flag("dry-run"):
+        return
+    deadline_s = time.monotonic() + run.wait_s
+    while True:
+        servers = [server for server in read_servers(run, database) if server.node == node]
+        if any(map(holds, servers)):
+            return
+        if time.monotonic() > deadline_s:
+            health = servers[0].health if servers else "nothing"
+            raise TimedOut(
+                f"waiting until {node} is {state}", run.wait_s, f"Its agent reports: {health}"
+            )
+        time.sleep(POLL_S)
