@@ -6,6 +6,7 @@ The fencer, failover readiness and `stonith level add` all use this rule.
 from __future__ import annotations
 
 import re
+from functools import lru_cache
 from typing import Final
 
 from pcsx.cib.fencing import Device
@@ -34,6 +35,7 @@ def is_configured_for(device: Device, target: str) -> bool | None:
     return False
 
 
+@lru_cache(maxsize=256)
 def static_names(device: Device) -> frozenset[str]:
     """Return the nodes in `pcmk_host_list` and `pcmk_host_map`."""
     listed = SEPARATORS.split(device.param("pcmk_host_list"))

@@ -112,6 +112,7 @@ def test_real_fencing_counts_until_the_device_changes():
     assert answers(made)[2] == "unverified"
 
 
+@pytest.mark.gate
 def test_device_is_in_doubt_after_its_node_has_moved():
     made = started(resources=WEB + ALL)
     made.reserve()

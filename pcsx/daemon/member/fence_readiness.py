@@ -6,8 +6,9 @@ member in turn, so the strongest member and level count.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Mapping
 from datetime import UTC, datetime
+from itertools import product
 from typing import Any, Final
 
 from pcsx.cib.fencing import Device
@@ -28,7 +29,7 @@ NO_DEVICE: Final = Assessment(
 
 
 class FenceReadiness:
-    """The fencing of the node *target* by the other online *members*.
+    """The fencing of the node *target* by the other online *members*, which are named by id.
 
     *failed_devices* could not be started on any node.
     """
@@ -38,12 +39,13 @@ class FenceReadiness:
         cluster_state: ClusterState,
         known: KnownDevices,
         target: int,
-        members: Collection[int],
+        members: Mapping[int, str],
         failed_devices: Collection[str],
     ) -> None:
         self._cluster_state, self._known, self._target = cluster_state, known, target
         self._name = name = cluster_state.name_of(target)
-        self._executors = [id for id in members if id != target]
+        self._executors = {id: name for id, name in members.items() if id != target}
+        self._objections: dict[str, tuple[Assessment | None, Assessment | None]] = {}
         self._failed_devices = failed_devices
         self.faulty_devices = {
             fault["device"]: fault["fault"]
@@ -80,14 +82,7 @@ class FenceReadiness:
 
     def assess(self) -> Assessment:
         """Return the answer for the target."""
-        attempts = [
-            weakest(self._assess_device(id, executor) for id in level)
-            for level in self._levels
-            for executor in self._executors
-        ]
-        # Among attempts that fail, one that was really tried has the more useful reason.
-        attempts.sort(key=lambda attempt: attempt.next == NO_DEVICE.next)
-        checked = CHECKED if self._has_watchdog else strongest(attempts or [NO_DEVICE])
+        checked = CHECKED if self._has_watchdog else self._best_attempt()
         if checked.grade is Grade.FAILS:
             return checked
         if self._known.devices.is_unmatched(self._name):
@@ -102,9 +97,19 @@ class FenceReadiness:
             return Assessment(Grade.TESTED, tested_s=last.ended_s)
         return checked
 
+    def _best_attempt(self) -> Assessment:
+        attempts = []
+        for level, executor in product(self._levels, self._executors):
+            attempts.append(weakest(self._assess_device(id, executor) for id in level))
+            if attempts[-1] == CHECKED:
+                break
+        # Among attempts that fail, one that was really tried has the more useful reason.
+        attempts.sort(key=lambda attempt: attempt.next == NO_DEVICE.next)
+        return strongest(attempts or [NO_DEVICE])
+
     def _misconfiguration(self, id: str, executor: int) -> str:
         """Return why the fencer of *executor* would not call the device *id*, or ""."""
-        known, node = self._known, self._cluster_state.name_of(executor)
+        known, node = self._known, self._executors[executor]
         if (device := known.devices.get(id)) is None:
             return "is disabled or does not exist"
         if known.reaches(device, self._name, None, node="") is False:
@@ -121,20 +126,29 @@ class FenceReadiness:
             return Assessment(Grade.FAILS, f"{subject} {why}", NO_DEVICE.next)
         if why := self._failure(id, executor):
             return Assessment(Grade.FAILS, f"{subject} {why}", test)
-        if id in self._failed_devices or id in self.faulty_devices:
-            return Assessment(Grade.FAILS, f"{subject} does not work", test)
-        answers = {member: self._result(id, member)[0] for member in self._executors}
-        # Only one member asks in the background. The passed tests of the others may be months old.
-        if results.MISSED in answers.values():
-            return Assessment(Grade.EXCUSED, f"{subject} did not answer the last query", test)
-        if answers[executor] in (results.PASSED, results.ON):
-            return CHECKED
-        # A member that has not asked must not hide the failure of one that has.
-        if why := next(filter(None, (self._failure(id, other) for other in self._executors)), ""):
-            return Assessment(Grade.SUSPECT, f"{subject} {why}", test)
-        if self._is_monitor_enough(device, executor, answers[executor]):
+        if id not in self._objections:
+            self._objections[id] = self._find_objections(id)
+        for_all, for_unasked = self._objections[id]
+        result = self._result(id, executor)[0]
+        if for_all or result in (results.PASSED, results.ON):
+            return for_all or CHECKED
+        if for_unasked:
+            return for_unasked
+        if self._is_monitor_enough(device, executor, result):
             return CHECKED
         return Assessment(Grade.UNCHECKABLE, f"{subject} has not reported {self._name} yet", test)
+
+    def _find_objections(self, id: str) -> tuple[Assessment | None, Assessment | None]:
+        """Return the objections to device *id*: on all members, and on those without a result."""
+        subject, test = f"the fence device {id}", f"pcsx stonith test {id}"
+        if id in self._failed_devices or id in self.faulty_devices:
+            return Assessment(Grade.FAILS, f"{subject} does not work", test), None
+        # Only one member asks in the background. The passed tests of the others may be months old.
+        if any(self._result(id, member)[0] == results.MISSED for member in self._reports):
+            return Assessment(Grade.EXCUSED, f"{subject} did not answer the last query", test), None
+        # A member that has not asked must not hide the failure of one that has.
+        why = next(filter(None, (self._failure(id, member) for member in self._reports)), "")
+        return None, Assessment(Grade.SUSPECT, f"{subject} {why}", test) if why else None
 
     def _result(self, id: str, executor: int) -> tuple[str, int, str]:
         result, at_s, reason = (
@@ -145,7 +159,7 @@ class FenceReadiness:
     def _failure(self, id: str, executor: int) -> str:
         """Return how the device *id* failed when *executor* last asked it, or ""."""
         result, _, reason = self._result(id, executor)
-        node = self._cluster_state.name_of(executor)
+        node = self._executors[executor]
         return {
             results.FAILED: f"failed its test from {node} ({reason or 'no answer'})",
             results.OFF: f"reports the running node {self._name} as off",

@@ -194,6 +194,7 @@ class _Losses:
         self._cluster_state, self._known, self._takeover = cluster_state, known, takeover
         self._faults, self._voters = faults, Voters(cluster_state.config)
         self._failed_devices = failed_devices
+        self._names = {id: cluster_state.name_of(id) for id in faults}
         self._bad_paths = _find_bad_paths(cluster_state, faults)
         nodes = cluster_state.node_table.nodes
         self._unable = {
@@ -211,7 +212,7 @@ class _Losses:
     def of(self, id: int) -> dict[str, Any]:
         """Return the facts about the loss of *id*. All devices of one of `fence_ways` must work."""
         state = self._cluster_state
-        readiness = FenceReadiness(state, self._known, id, self._faults, self._failed_devices)
+        readiness = FenceReadiness(state, self._known, id, self._names, self._failed_devices)
         fencing = readiness.assess() if state.fencing else None
         obstacle = self._of_quorum(id) or self._of_recovery(id, fencing)
         return {
