@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping
-from typing import Any, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from pcsx.cib.edit.upkeep import FAILED
 from pcsx.pe.checks import check_problems, is_cut_off
 from pcsx.pe.reserve.turns import turn_problems
 from pcsx.pe.state import leaves
+
+_READINESS: Final = "readiness"
 
 
 class Alarm(NamedTuple):
@@ -26,7 +28,7 @@ class Alarm(NamedTuple):
 def alarms_of(status: Mapping[str, Any]) -> Iterator[Alarm]:
     """Yield each critical problem, each failing health check, and a failed update or drill.
 
-    A loss of failover readiness has an event of its own.
+    A broken standby counts too. A complete loss of failover readiness has an event of its own.
     """
     checks = status.get("checks", ())
     unavailable = {check["resource"] for check in checks if is_cut_off(check)}
@@ -44,6 +46,14 @@ def alarms_of(status: Mapping[str, Any]) -> Iterator[Alarm]:
         yield Alarm(problem["next"], problem["text"], problem["text"])
     if drill := status.get("failed_drill"):
         yield Alarm("drill", f"The failover drill failed: {drill['reason']}", drill["at"])
+    reserve = status["reserve"]
+    if reserve["state"] == "whole" and reserve.get("answer") == "will-fail":
+        yield Alarm(_READINESS, f"{reserve['text']}: {reserve['why']}", reserve["text"])
+
+
+def undecided_subjects(status: Mapping[str, Any]) -> list[str]:
+    """Return the subjects whose alarms may be missing although their problems remain."""
+    return [] if status["reserve"]["state"] == "whole" else [_READINESS]
 
 
 def _alarm(text: str, command: str) -> Alarm:

@@ -6,7 +6,9 @@ from collections.abc import Collection
 from datetime import datetime
 from typing import Final
 
+from pcsx.cib.checks import FAILS, configured
 from pcsx.cib.document import Cib
+from pcsx.pe.checks import has_failed_checks_too_often
 from pcsx.pe.injections import Wishes
 from pcsx.pe.model import Primitive, Role, WorkingSet
 from pcsx.pe.read.working_set import working_set
@@ -32,13 +34,24 @@ class TakeoverFinder:
         """Return the nodes to which the primitive *id* would go from *present*, the best first."""
         nodes = [present]
         while len(nodes) <= NODES_MAX:
-            rsc = self._plan_without(tuple(nodes)).by_id.get(id)
+            plan = self._plan_without(tuple(nodes))
+            rsc = plan.by_id.get(id)
             if not isinstance(rsc, Primitive) or rsc.assigned is None or rsc.assigned.name in nodes:
                 break
-            if rsc.next_role <= Role.STOPPED or is_held(rsc):
+            if rsc.next_role <= Role.STOPPED or is_held(rsc) or self._fails_checks(plan, rsc):
                 break
             nodes.append(rsc.assigned.name)
         return nodes[1:]
+
+    def _fails_checks(self, plan: WorkingSet, rsc: Primitive) -> bool:
+        """Return whether *rsc* got its node only as a last resort, although checks fail there."""
+        node = rsc.assigned
+        assert node is not None
+        checks = (entry.check for entry in configured(self._cib, rsc.top.id))
+        links = (check for check in checks if check.is_of_network and not check.is_warning_only)
+        has_dead_link = any(node.attrs.get(check.attribute) == FAILS for check in links)
+        members = rsc.top.primitives()
+        return has_dead_link or any(has_failed_checks_too_often(plan, m, node) for m in members)
 
     def _plan_without(self, nodes: tuple[str, ...]) -> WorkingSet:
         if nodes not in self._plans:

@@ -520,7 +520,7 @@ class Explainer:
             when = f", last {moment:%H:%M:%S}" if same else f", last {moment:%Y-%m-%d %H:%M:%S}"
         words = operation.get("exit-reason")
         code = f': "{words}"' if words else f": exit code {failure.exit_code}"
-        what = "its health check" if operation.task == REPORTED else f"to {operation.task}"
+        what = "in its health check" if operation.task == REPORTED else f"to {operation.task}"
         return f" {what}{when}{code}"
 
     # --- nodes

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from pcsx.cib.edit import nodes, upkeep
-from pcsx.pe.alarms import alarms_of
+from pcsx.pe.alarms import alarms_of, undecided_subjects
 from pcsx.pe.state import status_object
 from tests.pe.assign.test_network_checks import checked
 from tests.pe.small import NOON, cluster, primitive, started
@@ -30,3 +30,10 @@ def test_dead_link_stays_one_subject_while_it_spreads():
     (standby,), (everywhere,) = (alarms(checked(f"{a} fails holds")) for a in ("holds", "fails"))
     assert standby.subject == everywhere.subject and standby.identity != everywhere.identity
     assert (standby.services, everywhere.services) == ((), ("vip",))
+
+
+def test_broken_standby_raises_an_alarm_that_an_unknown_forecast_does_not_end():
+    status = status_object(HEALTHY, None, NOON)[0]
+    broken = {"state": "whole", "answer": "will-fail", "text": "failover to b will fail"}
+    (alarm,) = alarms_of(status | {"reserve": status["reserve"] | broken})
+    assert alarm.subject in undecided_subjects(status)

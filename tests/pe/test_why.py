@@ -10,7 +10,9 @@ from pathlib import Path
 import pytest
 
 from pcsx import cli
+from pcsx.cib.checks import parse
 from pcsx.cib.document import Cib
+from pcsx.cib.edit import checks
 from pcsx.shell.preview.explain import CibExplanation
 from tests.outside import SCHEDULER_CASES, needs_scheduler_cases
 from tests.pe import grade
@@ -553,3 +555,10 @@ def test_node_without_power_gets_no_advice_of_cluster_start():
     explanation.silent = ["b"]
     text = "\n".join(explanation.of_resource("web"))
     assert "cluster start" not in text and "When b is powered on" in text
+
+
+@pytest.mark.parametrize("fault", ["#check-link-eth1=fails", "fail-count-web#asyncmon_0=3"])
+def test_node_where_checks_fail_could_not_take_over(fault: str):
+    web = primitive("web", meta="migration-threshold=3")
+    cib = cluster(web, histories={"a": started("web")}, attributes={"b": fault})
+    assert "could take over:" not in why(checks.add(cib, "web", parse("link:eth1")), "web")

@@ -111,8 +111,7 @@ def _title(events: Sequence[StoryEvent], away: Sequence[Mapping[str, Any]]) -> s
         resolutions = (event for event in events if (event.task, event.id) == (RESOLVED, first.id))
         first = next(resolutions, first)
     if first.task in (PROBLEM, RESOLVED):
-        text = first.reason.partition(": ")[0].partition(". ")[0].removesuffix(".")
-        text = re.sub(r"\A(The|Node|No) ", lambda match: match[0].lower(), text)
+        text = _summary(first)
         return f"resolved after {duration(first.away_ms)} ({text})" if first.away_ms else text
     if first.ends_outage and away:
         return _outcome(away)
@@ -123,7 +122,17 @@ def _title(events: Sequence[StoryEvent], away: Sequence[Mapping[str, Any]]) -> s
     has_stopped = any(event.away_ms and not event.ends_outage for event in events)
     if has_stopped and any(event.task == "no-quorum" for event in events):
         headline = "quorum was lost and is restored"
+    newest = {event.id: event for event in events if event.task in (PROBLEM, RESOLVED)}
+    remaining = [event for event in newest.values() if event.task == PROBLEM]
+    if remaining and all(entry["runs"] for entry in away):  # that they run is not the main news
+        return f"{headline}; {_summary(remaining[-1])}"
     return f"{headline}; {_outcome(away)}" if away else headline
+
+
+def _summary(problem: StoryEvent) -> str:
+    """Return the first clause of *problem*, to be used inside a title."""
+    text = problem.reason.partition(": ")[0].partition(". ")[0].removesuffix(".")
+    return re.sub(r"\A(The|Node|No) ", lambda match: match[0].lower(), text)
 
 
 def _line(event: StoryEvent) -> str:

@@ -33,7 +33,7 @@ from pcsx.daemon.state import messages
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.story import PROBLEM, RESOLVED, StoryEvent
 from pcsx.errors import PcsxError
-from pcsx.pe.alarms import Alarm, alarms_of
+from pcsx.pe.alarms import Alarm, alarms_of, undecided_subjects
 from pcsx.ring import port
 from pcsx.ring.feature_levels import ALERTS_FROM_STATUS
 from pcsx.values import Now
@@ -160,6 +160,7 @@ class ProblemEvents(Part):
             with reading_input():
                 for alarm in alarms_of(status):
                     alarms.setdefault(_checksum(alarm.subject), []).append(alarm)
+                undecided = [*map(_checksum, undecided_subjects(status))]
         except PcsxError:
             return []
         known, at_ms = self.open_problems(), wall_ms(now)
@@ -169,7 +170,7 @@ class ProblemEvents(Part):
                 began_ms=event.began_ms, away_ms=max(1, at_ms - event.began_ms),
             )
             for id, event in sorted(known.items())
-            if id not in alarms
+            if id not in alarms and id not in undecided
         ]  # fmt: skip
         # An ordinary failover is critical for a moment. Its own message will tell what remains.
         is_busy = bool(self._cluster_state.ledger.incidents.news)

@@ -208,8 +208,8 @@ class RollingUpdate:
                 self._restore_services(self._before)
         return Failed(
             text,
-            f"{error.hint}\n{self._me} keeps the turn. Repair it and repeat this command, or let "
-            f"the others go on: pcsx node rolling-release {self._me}".lstrip(),
+            f"{error.hint}\n{self._me} keeps the turn. Fix the cause and repeat this command, or "
+            f"let the others go on: pcsx node rolling-release {self._me}".lstrip(),
         )
 
     def _restore_services(self, before: Status) -> None:

@@ -205,3 +205,10 @@ def test_password_outside_ascii_works_with_auth_login():
         server.mechanism, server.account = "LOGIN", "me:Grüße"
         send_mail({"server": server.place, "user": "me", "password": "Grüße"}, "a@x", message())
     assert len(server.received) == 1
+
+
+def test_title_names_the_health_check_and_the_problem_that_remains():
+    failure = StoryEvent("", 1, "failure", "asyncmon", "n1", "web", "HTTP 503", result=(1, 0, 0))
+    problem = StoryEvent("", 2, "cluster", "problem", reason="The failover drill failed: HTTP 503")
+    title = incident_message("1", "prod", [failure, problem], {}, [], 3)["title"]
+    assert title == "prod: health check of web failed on n1; the failover drill failed"
