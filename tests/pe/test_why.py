@@ -63,7 +63,8 @@ def test_what_a_lost_node_ran_waits_for_its_fencing_and_tells_what_became_of_tha
     (line,) = [line for line in explanation.of_resource("web") if "It waits" in line]
     assert line == (
         "  It waits until b is fenced. Its fencing failed 2 times: ipmi-b: off: cannot log in. "
-        "It is being retried."
+        "It is being retried. Repair the fence device, or make sure that b is powered off and run "
+        "`pcsx stonith confirm b`."
     )
     assert explanation.data["waits"] == {"b": line.strip()}
     calm = cluster(primitive("web"), fencing=True, histories={"b": started("web")})
