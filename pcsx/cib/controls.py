@@ -28,6 +28,8 @@ ABOUT_ITSELF: Final = (HEALTH, "pcsx-rolling")
 """The beginnings of the `pcsx-` attributes that a remote node may set for itself."""
 HARMLESS_META: Final = frozenset(("pcsx-reserve", "pcsx-skip-checks"))
 """The `pcsx-` meta attributes that run nothing. Any other one, also a future one, is protected."""
+OF_A_DATABASE: Final = frozenset(("settings", "hba"))
+"""PostgreSQL's server parameters and pg_hba rules, with which one can run commands as its user."""
 
 _SCORE_OR_FAILURE: Final = re.compile(r"(?:master|fail-count|last-failure)-([^:#]*)")
 _ATTRIBUTE_USES: Final = ("attribute", "score-attribute", "node-attribute", "target-attribute")
@@ -47,6 +49,9 @@ class Controls:
         if pairs.tag == "cluster_property_set" or holder.tag == "node":
             owner = self.owner_of(name)
             return self.resources[owner] if self.is_database(owner) else None
+        if pairs.tag == "instance_attributes" and name in OF_A_DATABASE:
+            ids = (primitive.get("id", "") for primitive in holder.iter("primitive"))
+            return holder if any(map(self.is_database, ids)) else None
         is_protected = name.startswith(OWN_PREFIX) and name not in HARMLESS_META
         if pairs.tag != "meta_attributes" or not is_protected:
             return None

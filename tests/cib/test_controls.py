@@ -70,6 +70,17 @@ def test_denied_parameter_also_denies_the_health_checks_of_its_resource():
     assert may(Subject("carol"), PROTECTED["force"])
 
 
+@pytest.mark.parametrize("resource", ["db", "db-server"])
+def test_database_settings_need_write_access_to_the_whole_resource(resource):
+    base = CIB.edited(
+        lambda tree: tree.find(".//*[@id='a2']").set("xpath", "//instance_attributes")
+    )
+    for name, is_allowed in (("settings", False), ("hba", False), ("mode", True)):
+        changed = with_attribute(base, resource, name, "x", "instance_attributes", of="resource")
+        assert any(forbidden_places(base, changed, Subject("alice"))) != is_allowed
+        assert not any(forbidden_places(base, changed, Subject("bob")))
+
+
 def test_role_for_attributes_still_changes_ordinary_ones():
     for changed in (
         meta("web", "resource-stickiness"), meta("web", "pcsx-reserve"),
