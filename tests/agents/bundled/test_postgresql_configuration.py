@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import os
+import shutil
 
 import pytest
 
 from tests.agents.bundled.postgresql_node import ACCESS, node
+from tests.released.tree import unpack_released
 
 __all__ = ["node"]
 pytestmark = pytest.mark.slow
@@ -120,9 +122,11 @@ def test_database_with_the_role_is_adopted_again(primary):
     primary.bring_up()
 
 
-def test_lowered_limit_starts_and_takes_effect_by_a_restart_in_place(primary):
-    primary.append("postgresql.conf", "max_connections = 20")
+def test_lowered_limit_takes_effect_by_either_restart(primary):
+    primary.append("postgresql.conf", "max_connections = 30")
     primary.restart()
+    assert primary.sql("SHOW max_connections") == "30"
+    primary.sql("ALTER SYSTEM SET max_connections = 20")
     assert "pending restart for max_connections" in primary.health()
     restart_in_place(primary)
     assert primary.sql("SHOW max_connections", "SELECT pg_is_in_recovery()") == "20\nf"
@@ -187,7 +191,7 @@ def test_broken_file_causes_a_warning_and_no_outage(primary, file, line, warning
     assert primary.sql("SHOW work_mem", "SELECT pg_is_in_recovery()") == "5MB\nf"
     assert warning in primary.health()
     (primary.data / file).write_text(original)
-    (primary.data / "postgresql.auto.conf.rejected").unlink(missing_ok=True)
+    (primary.own / "postgresql.auto.conf.rejected").unlink(missing_ok=True)
     restart_in_place(primary)
     assert primary.health().count(";") <= 1
 
@@ -212,3 +216,18 @@ def test_logical_slot_that_a_failover_would_lose_causes_a_warning(node):
     node.sql("SELECT pg_create_logical_replication_slot('cdc', 'pgoutput')")
     node.must("reload-agent")
     assert "logical slot cdc will not survive a failover" in node.health()
+
+
+def test_server_of_the_last_release_gets_settings_without_a_restart(node, tmp_path):
+    unpack_released(tmp_path, "0.3.0")
+    present, node.package = node.package, node.place / "postgresql"
+    shutil.copytree(tmp_path / "pcsx/agents/bundled/postgresql", node.package)
+    node.create_database()
+    node.bring_up()
+    started = node.sql("SELECT pg_postmaster_start_time()")
+    node.package = present
+    assert node.call("monitor", CRM_meta_interval="0").returncode == 8
+    node.parameters["settings"] = "work_mem=7MB"
+    node.must("reload-agent")
+    assert node.health() == "warning: primary, timeline 2; only this node has all commits"
+    assert node.sql("SHOW work_mem", "SELECT pg_postmaster_start_time()") == f"7MB\n{started}"

@@ -180,7 +180,12 @@ class Agent:
             self.cluster.report(None, self.rebuild.progress() or "replays its WAL")
             raise ActionFailed("this replica is not ready")
         self.restart.repair_paused_replica()
+        former = self.cluster.record() if self.restart.has_raised_limits() else None
         self.cluster.report(*self.primary.promote())
+        # A restart of the primary applies a lowered max_connections, as without a cluster. After a
+        # failover, the clients need the higher limit and no further delay.
+        if former is not None and former.primary == self.parameters.node:
+            self.restart.run()
         return OK
 
     def demote(self) -> int:

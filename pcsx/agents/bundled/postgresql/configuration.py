@@ -153,16 +153,14 @@ class ServerConfiguration:
 
     def _write_auto_file(self, keep: Collection[str], *, is_rejected: bool) -> bool:
         present = text = read_exactly(self._auto_file)
+        kept = f"{self._parameters.own}/{ALTER_SYSTEM}.rejected"
         if is_rejected:
             # PostgreSQL always reads this file, so the only way to avoid it is to replace it.
-            replace_durably(f"{self._auto_file}.rejected", present)
+            replace_durably(kept, present)
             text = self.accepted(ALTER_SYSTEM)
         text = comment_out(text, {*RESERVED, *parse_file(self.accepted(CLUSTER))} - set(keep))
-        if os.path.exists(f"{self._auto_file}.rejected"):
-            self.errors.append(
-                f"postgresql.auto.conf had an error and was replaced; review and remove "
-                f"{self._auto_file}.rejected"
-            )
+        if os.path.exists(kept):
+            self.errors.append(f"{ALTER_SYSTEM} was replaced; review and remove {kept}")
         if text == present:
             return False
         replace_durably(self._auto_file, text)

@@ -93,6 +93,8 @@ class Preflight:
             )  # fmt: skip
         except subprocess.TimeoutExpired:
             raise TimeoutError(f"postgres did not check its files within {TIMEOUT_S} s") from None
+        if not 0 <= done.returncode <= 2:  # it crashed or could not run, which judges no file
+            raise OSError(f"postgres could not check its files, and exited with {done.returncode}")
         return (done.stderr or "postgres exited without a message") if done.returncode else ""
 
     @contextlib.contextmanager

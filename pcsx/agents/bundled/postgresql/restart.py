@@ -6,7 +6,7 @@ import contextlib
 from typing import Final
 
 from .parameters import ActionFailed, given, read
-from .server import OPEN_S, LocalServer, wait
+from .server import FALLBACK, OPEN_S, LocalServer, wait
 from .settings import STANDBY_LIMITS
 from .startup import recorded_limits
 from .switchover import shut_down_for_switchover
@@ -61,6 +61,12 @@ class InPlaceRestart:
         if before:
             seconds = min(share_s, RECONNECT_S)
             wait(lambda: server.is_open() and server.sql(resumed) == before, seconds)
+
+    def has_raised_limits(self) -> bool:
+        """Return whether the server was started with higher limits than its configuration has."""
+        options = read(self._server.parameters.options_file)
+        is_raised = any(f"--{name}=" in options for name in STANDBY_LIMITS)
+        return is_raised and not self._server.is_marked(FALLBACK)
 
     def repair_paused_replica(self) -> None:
         """Restart a replica whose replay is paused because the primary has raised a limit.
