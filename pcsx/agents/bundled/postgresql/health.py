@@ -11,6 +11,7 @@ from typing import Final
 
 from .parameters import read, write
 from .peers import PeerServers
+from .rules import slot_of
 from .server import LocalServer
 
 Report = tuple[int | None, str]
@@ -18,6 +19,8 @@ Report = tuple[int | None, str]
 
 RECHECK_S: Final = 10
 """Peers that have answered are asked again after this time."""
+SILENCE_S: Final = 30
+"""Status warns of a peer that has neither answered nor refused for this long."""
 STALL_S: Final = 60
 """A crash recovery that does nothing for this long counts as a failure."""
 
@@ -41,20 +44,17 @@ def check_peers(server: LocalServer, peers: PeerServers, nodes: Iterable[str]) -
 
     Replicas only connect to each other in a failover, when it is too late to learn that they can't.
     """
-    file = f"{server.own}/reachable"
-    is_fresh = age_of(file) < RECHECK_S
-    answered = set(read(file).split()) if is_fresh else set()
-    unknown = sorted(set(nodes) - answered)
-    if not unknown:
-        return []
-    answers = peers.survey(unknown)
-    if not is_fresh or answers:
+    files = {node: f"{server.own}/answered-{slot_of(node)}" for node in sorted(nodes)}
+    due = [node for node, file in files.items() if age_of(file) >= RECHECK_S]
+    answers = peers.survey(due) if due else {}
+    for node in answers:
         with contextlib.suppress(OSError):  # a full disk only makes it ask more often
-            write(file, " ".join(sorted(answered | set(answers))))
+            write(files[node], "")
     return [
         f"cannot connect to {node}, which a failover needs ({_explain(peers.faults.get(node, ''))})"
-        for node in unknown
-        if node not in answers
+        for node in due
+        # A busy server may miss one survey, and a promotion would ask it again.
+        if node in peers.faults or (node not in answers and age_of(files[node]) > SILENCE_S)
     ]
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import subprocess
+import time
 from collections.abc import Callable, Mapping
 from typing import Final
 
@@ -14,8 +15,9 @@ from .server import LocalServer, literal, output_of, quoted, rows_of, wait
 from .wal import locate_segment, parse_point, parse_segment
 
 ANSWER_S: Final = 1.0
-"""Longest wait for a server. A monitor that waits delays a promotion."""
+"""Usual longest wait for a server. A monitor that waits delays a promotion."""
 
+_OVERLOAD_FACTOR: Final = 4
 _LIMITS: Final = (
     "connect_timeout=2 keepalives_idle=5 keepalives_interval=2 keepalives_count=5 "
     "tcp_user_timeout=15000"
@@ -72,6 +74,7 @@ class PeerServers:
 
         *is_enough* gets the answers and the nodes that are still to answer, and may end the wait.
         """
+        began_s = time.monotonic()
         asked = {node: self._begin(node, *_STANDING) for node in nodes}
         answers: dict[str, Standing] = {}
         self.faults = {}
@@ -84,8 +87,10 @@ class PeerServers:
                     self.faults[node] = str(error)
             return not asked or (self._me not in asked and is_enough(answers, frozenset(asked)))
 
-        wait(collect, ANSWER_S)
         wait(lambda: collect() or self._me not in asked, 10 * ANSWER_S)
+        # If this machine is overloaded, its own server is slow too, and the others get more time.
+        own_s = time.monotonic() - began_s
+        wait(collect, min(max(ANSWER_S - own_s, _OVERLOAD_FACTOR * own_s), 5 * ANSWER_S))
         for process in asked.values():
             process.kill()
             process.communicate()

@@ -302,6 +302,9 @@ class ReplicaRole:
         with contextlib.suppress(OSError):  # the standby may have been started without the agent
             self._evidence.publish(record.system if record else "")
         candidacy = PromotionCandidate(self._server, self._cluster, self._peers).evaluate(record)
+        primary = candidacy.survey.seen.get(record.primary) if record else None
+        if record is not None and primary is not None and primary.is_primary:
+            return None, f"warning: does not replicate from {record.primary} yet"
         self._preview = candidacy.preview.text() if candidacy.preview else ""
         if candidacy.is_forced:
             return SCORE_FORCED, "warning: is to be promoted by force"
