@@ -179,7 +179,8 @@ def test_a_copy_that_does_not_start_is_not_made_again(database: Database, writer
     node = others(database, primary)[0]
     cluster.run(f"pcsx node standby {node} --wait")
     cluster.run(f"echo 'shared_buffers = many' >>{DATA}/postgresql.conf", primary)
-    cluster.run(f"rm -r {DATA} && pcsx node unstandby {node}", node)
+    # Without its own directory, the agent has no valid configuration to fall back on.
+    cluster.run(f"rm -r {DATA} {DATA}.pcsx && pcsx node unstandby {node}", node)
     until(lambda: "did not start" in database.health().get(node, ""), PATIENCE_S, "it fails")
     cluster.machines.everywhere(f"sed -i '/= many/d' {DATA}/postgresql.conf")
     database.wait_until_whole()

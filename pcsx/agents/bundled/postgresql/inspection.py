@@ -24,7 +24,7 @@ from .server_report import (
     differences,
     file_checksums,
 )
-from .settings import STANDBY_LIMITS, limit_in, parse_file
+from .settings import RESERVED, STANDBY_LIMITS, limit_in, parse_file
 from .slots import UserSlots
 from .startup import recorded_limits
 
@@ -117,10 +117,10 @@ class Inspection:
                 errors.append(f"cannot use its new parameters after a restart ({error})")
             elif not pending:
                 server.previous_values.remember(running)
-        shared = parse_file(configuration.accepted(CLUSTER))
+        overridden = {*RESERVED, *parse_file(configuration.accepted(CLUSTER))}
         own_rules = hba.without_block(read_exactly(configuration.hba_path(values)))
         files = file_checksums(
-            {name: value for name, value in values.items() if name not in shared},
+            {name: value for name, value in values.items() if name not in overridden},
             hba.rules_in(own_rules),
         )
         restarted = self._restart.last_order()

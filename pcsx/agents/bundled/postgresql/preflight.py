@@ -57,8 +57,10 @@ class Preflight:
                 f"--unix-socket-directories=@pcsx-preflight-{os.getpid()}", "--shared-buffers=1MB",
                 "--max-connections=10", "--log-line-prefix=",
             )  # fmt: skip
-        if not re.search("FATAL: +could not load", errors):
+        if "startup process" in errors:
             return ""
+        if not re.search("FATAL: +could not load", errors):  # it has not come as far as the file
+            raise OSError(f"postgres could not check {path} ({errors.strip().splitlines()[-1]})")
         # Without the real server's TLS settings, each hostssl rule causes a harmless remark.
         located = r"LOG: ++(?!hostssl record cannot match)(.+)\n(?:HINT.*\n)?CONTEXT: +(line \d+)"
         if match := re.search(located, errors):
