@@ -82,6 +82,14 @@ def test_primary_started_by_hand_fails_its_monitor_and_is_promoted_anew(node: Po
     assert node.sql("TABLE kept") == "1"
 
 
+def test_primary_warns_of_unarchived_wal_that_it_never_had(node: PostgresqlNode):
+    node.create_database("archive_mode = on", "archive_command = 'true'")
+    node.bring_up()
+    (node.own / "archive-predecessor").write_text("n2")
+    (node.own / "archived-to").write_text("0/10")
+    assert "may lack the WAL from 0/10 to 0/1000000 until n2 returns" in node.health()
+
+
 @pytest.mark.parametrize("can_restore", [False, True])
 def test_queued_file_that_the_archive_already_has_blocks_nothing(node: PostgresqlNode, can_restore):
     (archive := node.place / "archive").mkdir()

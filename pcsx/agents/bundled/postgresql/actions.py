@@ -27,7 +27,7 @@ from .parameters import (
     read,
 )
 from .peers import PeerServers
-from .policy import check_policy
+from .policy import check_policy, read_policy
 from .primary import SCORE as PRIMARY_SCORE
 from .primary import PrimaryRole, UnorderedPrimary
 from .rebuild import Rebuild
@@ -210,7 +210,8 @@ class Agent:
                 self.server.mark_as_standby()
                 return OK
             self.server.start(0)  # the successor's promotion need not wait until it is open
-            self.cluster.report(SCORE, "replica, demoted")
+            is_excluded = self.parameters.node in read_policy().nofailover
+            self.cluster.report(None if is_excluded else SCORE, "replica, demoted")
         return OK
 
     def before_demote(self) -> int:

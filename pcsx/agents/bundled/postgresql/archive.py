@@ -21,9 +21,9 @@ from .background import BackgroundJob
 from .health import RECHECK_S, age_of
 from .parameters import ActionFailed, read, remove, write
 from .peers import PeerServers
-from .rules import forks_of, lsn_of
+from .rules import Nodes, forks_of, lsn_of
 from .server import LocalServer, sync, wait
-from .wal import format_lsn, parse_segment, select_inherited_files
+from .wal import format_lsn, is_segment, parse_segment, select_inherited_files
 
 ARCHIVE_SLOT: Final = "pcsx__archive"
 """The slot that retains the WAL which may not be archived yet."""
@@ -67,6 +67,9 @@ class WalArchive:
         """Has a copy of each file that waits, or a link into `pg_wal` while the slot retains it."""
         self._archived_to = f"{server.own}/archived-to"
         """On a replica, the LSN up to which the primary was last seen to have archived."""
+        self._predecessor = f"{server.own}/archive-predecessor"
+        self._gap = f"{server.own}/archive-gap"
+        """The range of WAL that only the former primary can archive."""
         self._error = f"{server.own}/archive-error"
         self._job = BackgroundJob(f"{server.own}/archive.lock")
 
@@ -107,8 +110,11 @@ class WalArchive:
         limits += [parse_segment(f"00000000{oldest}", int(segment_bytes)).lsn] if oldest else []
         return min(limits) - min(limits) % int(segment_bytes)
 
-    def prepare_promotion(self, end: int, *, was_primary: bool) -> None:
+    def prepare_promotion(self, end: int, former_primary: str) -> None:
         """Note from where the new primary must archive, if it has not heard of the old one."""
+        was_primary = former_primary == self._server.parameters.node
+        if not was_primary:
+            write(self._predecessor, former_primary)
         if not was_primary and self._ready_files():  # left from an earlier time as the primary
             mode = self._server.sql("SHOW archive_mode")
             if mode == [["on"]] and not self._job.is_running():
@@ -116,9 +122,20 @@ class WalArchive:
         if not os.path.exists(self._archived_to):
             write(self._archived_to, format_lsn(end if was_primary else 0))
 
-    def tend_primary(self, mode: str, timeline: int) -> list[str]:
+    def tend_primary(self, mode: str, timeline: int, streaming: Nodes) -> list[str]:
         """Archive what this server has inherited with its promotion; return warnings."""
-        return _as_warning(lambda: self._tend_primary(mode, timeline))
+        return _as_warning(lambda: self._tend_primary(mode, timeline) + self._check_gap(streaming))
+
+    def _check_gap(self, streaming: Nodes) -> list[str]:
+        if not (gap := read(self._gap)):
+            return []
+        if (former_primary := read(self._predecessor)) in streaming:
+            remove(self._gap)  # it archives its own backlog, and warns until it has
+            return []
+        return [
+            f"the archive may lack the WAL from {gap} until {former_primary} returns. "
+            f"Otherwise take a base backup, and remove {self._gap}"
+        ]
 
     def _tend_primary(self, mode: str, timeline: int) -> list[str]:
         if mode == "off":
@@ -140,9 +157,11 @@ class WalArchive:
         ((segment_bytes,),) = self._server.sql(f"SELECT {_SEGMENT_BYTES}")
         forks = forks_of(read(f"{self._wal}/{timeline:08X}.history"))
         archived_to = lsn_of(read(self._archived_to))
-        names = select_inherited_files(
-            os.listdir(self._wal), archived_to, timeline, forks, int(segment_bytes)
-        )
+        files, size = os.listdir(self._wal), int(segment_bytes)
+        names = select_inherited_files(files, archived_to, timeline, forks, size)
+        oldest = min(parse_segment(name, size).lsn for name in files if is_segment(name))
+        if 0 < archived_to < oldest:  # this server was copied later, or has exceeded `log_max`
+            self._server.mark("archive-gap", f"{format_lsn(archived_to)} to {format_lsn(oldest)}")
         os.makedirs(self._queue, 0o700, exist_ok=True)
         for name in set(names) - set(self._ready_files()) - set(self._queued_files()):
             # With `always`, this server has archived all but the histories of skipped timelines.

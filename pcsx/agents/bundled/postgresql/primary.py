@@ -95,8 +95,7 @@ class PrimaryRole:
         setting = self._choose_standbys(followers, NOBODY, is_new=False)
         server.configure(replicas=setting.nodes, quorum=setting.quorum)
         server.unmark("password-set")
-        was_primary = former is not None and former.primary == self._me
-        self._archive.prepare_promotion(source.end, was_primary=was_primary)
+        self._archive.prepare_promotion(source.end, former.primary if former else "")
         # Slots keep the WAL for the former primary and replicas, which may be away for long.
         known = {*seen, *((former.primary, *former.replicas) if former else ())} - {self._me}
         slots = ",".join(literal(rules.slot_of(node)) for node in sorted(known))
@@ -259,7 +258,9 @@ class PrimaryRole:
         warnings = list(self._find_risks(record, senders, synchronous))
         warnings += check_peers(self._server, self._peers, streaming)
         if may_act:
-            warnings += self._archive.tend_primary(senders.archive_mode, senders.timeline)
+            warnings += self._archive.tend_primary(
+                senders.archive_mode, senders.timeline, streaming
+            )
         return compose_health(summary, warnings)
 
     def _find_risks(
