@@ -12,6 +12,7 @@ from pcsx.web.keys import TabKeys
 from pcsx.web.live import LiveCluster
 from pcsx.web.overview import overview_of
 from pcsx.web.server import PageServer, serving
+from tests.pe.reserve.test_verdict import TESTED, verdict
 from tests.web.browser import Browser, chromium
 from tests.web.states import FAILOVER, node, service, state
 from tests.web.stories import LOSS, event, loss, records_of
@@ -288,3 +289,16 @@ def test_a_phone_shows_what_is_wrong_first_and_explains_at_a_touch(tmp_path: Pat
         assert page.errors == []
 
     shown(test, tmp_path, PHONE)
+
+
+def test_readiness_table_shows_each_answer_as_text(tmp_path: Path):
+    async def test(cluster: LiveCluster, page: Browser, url: str) -> None:
+        reserve = verdict(TESTED, {"faults": {"web": HOSTILE}})
+        cluster.saw(2000, overview_of(state(NODES, [service("web", "n1")]) | {"reserve": reserve}))
+        await page.until("document.querySelector('#facts').textContent.includes('will fail')")
+        await page.click("#cluster")
+        table = await page.text(".readiness")
+        assert all(text in table for text in ("tested", "will fail", "fencing", HOSTILE))
+        assert await page.run("window.hurt") is None and page.errors == []
+
+    shown(test, tmp_path)

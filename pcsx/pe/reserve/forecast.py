@@ -13,7 +13,7 @@ from typing import Any, Final, NamedTuple
 from pcsx.cib.checks import FAILS, configured
 from pcsx.cib.document import Cib
 from pcsx.cib.objects import LocationConstraint
-from pcsx.pe.checks import has_failed_checks_too_often
+from pcsx.pe.checks import has_failed_checks_too_often, is_checker
 from pcsx.pe.constraints.location import check_attribute
 from pcsx.pe.constraints.names import all_named
 from pcsx.pe.flags import OPTIONAL
@@ -217,7 +217,7 @@ class _LossPlanner:
         members: dict[str, list[str]] = {}
         for service, parts in services.items():
             top = candidates.work.by_id.get(service)
-            if top is None or top.is_connection:
+            if top is None or top.is_connection or is_checker(top):
                 continue
             ids = [*dict.fromkeys(part.primitive for part in parts)]
             if isinstance(top, Bundle):

@@ -63,6 +63,10 @@ def of_reserve(status: Status) -> Hindrance | None:
                 for id in node.get("down", ())[:1]
             ]
             return Hindrance(why, "\n".join(commands))
+    for node in reserve["nodes"] if reserve["state"] == "lost" else ():
+        if node["why"]:
+            why = f"the failover of {node['name']} is in doubt, because {node['why']}"
+            return Hindrance(why, node["next"] or "pcsx status")
     return Hindrance(f"failover readiness is unknown: {'; '.join(reserve['unknown'])}")
 
 

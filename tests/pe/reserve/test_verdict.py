@@ -9,6 +9,7 @@ from pcsx.pe.reserve.assessment import Assessment, Grade
 from pcsx.pe.reserve.forecast import forecast
 from pcsx.pe.reserve.readiness import KINDS, unfit_of
 from pcsx.pe.reserve.verdict import reserve_of
+from pcsx.shell.output.metrics import _of_reserve
 from pcsx.shell.output.readiness import table_lines
 from tests.pe.small import NOON, clone, cluster, history, operation, primitive, started
 
@@ -122,3 +123,10 @@ def test_health_of_the_primary_and_its_successor_counts(node, line, expected):
         attributes={"a": "master-web=10", "b": "master-web=5", "c": "master-web=1"},
     )
     assert summary(reserve) == expected
+
+
+def test_metrics_have_the_table():
+    lines = [*_of_reserve(verdict(TESTED, FAULT))]
+    assert 'pcsx_failover_readiness{answer="will-fail"} 1' in lines
+    assert 'pcsx_takeover_readiness{service="web",node="c",answer="will-fail"} 1' in lines
+    assert f'pcsx_takeover_tested_timestamp_seconds{{service="web",node="b"}} {TESTED_S}' in lines

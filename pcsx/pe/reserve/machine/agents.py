@@ -76,7 +76,7 @@ def _file_system(check: StartCheck, params: _Params, node: MachineFacts) -> Iter
     elif tag:
         kind = "UUID" if (tag[1] or tag[2] or tag[3])[0] in "Uu" else "LABEL"
         yield from needs.tagged_device(node, f"{kind}={tag[4]}", fstype)
-    elif source.startswith("/dev/"):
+    elif source.startswith("/dev/") and fstype != "none" and not {"bind", "loop"} & {*options}:
         # A passive mirror or volume must not be opened.
         yield from needs.block_device(node, source, fstype, may_open=not check.storage)
     elif source.startswith("/") and fstype not in _WITHOUT_SOURCE:

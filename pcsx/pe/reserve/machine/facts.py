@@ -127,10 +127,18 @@ class MachineFacts:
         except (ValueError, KeyError) as error:
             raise Failed("the list of its interfaces is unreadable") from error
 
+    def interface_name(self, name: str) -> str:
+        """Return the name in `interfaces` of the interface that is also called *name*."""
+        return str(self._link(name).get("ifname", name))
+
     def interface_flags(self, name: str) -> list[str]:
-        """Return flags such as `UP` and `NO-CARRIER`, of an interface in `interfaces`."""
+        """Return the flags of an interface, such as `UP` and `NO-CARRIER`."""
+        return list(self._link(name).get("flags", ()))
+
+    def _link(self, name: str) -> dict[str, Any]:
         links = json.loads(self.output("addresses") or "[]")
-        return next((link.get("flags", []) for link in links if link.get("ifname") == name), [])
+        named = (link for link in links if name in (link.get("ifname"), *link.get("altnames", ())))
+        return next(named, {})
 
     def port(self, address: str, port: int) -> str:
         """Return `free`, `taken` or `no-address` for a TCP port. Only a daemon answers this."""

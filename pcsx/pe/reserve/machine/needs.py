@@ -127,7 +127,7 @@ def _neighbours(node: MachineFacts, ip: IPv4Address | IPv6Address) -> list[Inter
 
 def interface(node: MachineFacts, ip: str, nic: str = "") -> Iterator[Unmet]:
     """Need that the interface *nic*, or else the one in the network of *ip*, is connected."""
-    links, nic = node.interfaces(), nic.partition(":")[0]
+    links, nic = node.interfaces(), node.interface_name(nic.partition(":")[0])
     if not links:
         yield Unmet("its interface is not checked, because ip is not installed", is_unknown=True)
         return
@@ -219,6 +219,8 @@ def file_system_support(node: MachineFacts, fstype: str) -> Iterator[Unmet]:
     """Need a driver for *fstype* in the running kernel. An upgrade may have removed its module."""
     if not re.fullmatch(r"\w+", fstype) or fstype in ("none", "auto", "glusterfs", "efs", "rozofs"):
         return
+    if node.program(f"mount.{fstype}") and not fstype.startswith("nfs"):
+        return  # its helper may use FUSE
     if all(line.split()[-1] != fstype for line in node.lines("/proc/filesystems")) and all(
         node.query("module", name).status for name in (f"fs-{fstype}", fstype)
     ):

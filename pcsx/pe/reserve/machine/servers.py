@@ -66,10 +66,12 @@ def _values(argv: Sequence[str], option: str) -> list[str]:
 
 def _read_nginx(node: MachineFacts, argv: Sequence[str]) -> ServerConfig:
     config, main = ServerConfig(), ["/etc/nginx/nginx.conf", *_values(argv, "-c")][-1]
+    names: set[str] = set()
 
     def read(pattern: str) -> None:
         text = " ".join(config.read(node, pattern))
         for words in map(str.split, re.split(r"[;{}]", text.replace('"', ""))):
+            names.update(words[:1])
             if len(words) < 2:
                 continue
             if words[0] == "include":
@@ -82,6 +84,8 @@ def _read_nginx(node: MachineFacts, argv: Sequence[str]) -> ServerConfig:
                 config.files.append(join(dirname(main), words[1]))
 
     read(main)
+    if "listen" not in names and names >= {"http", "server"}:
+        config.add_listener("80")  # the default of a server without `listen`
     return config
 
 
