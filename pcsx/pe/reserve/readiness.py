@@ -67,7 +67,7 @@ def remarks_of(reports: Reports) -> list[Remark]:
     found = {
         (_joined_kind(kind, resource, report, validated), resource, node): why
         for node, report in reports.items()
-        for kind in KINDS
+        for kind in reversed(KINDS)  # a fault has a better reason than a validation
         for resource, why in report[kind].items()
     }
     for key, why in _of_files(reports):

@@ -202,6 +202,7 @@ def test_server_of_a_unit_tests_its_configuration_and_needs_its_port(machine: Ma
         ("Filesystem", "device=/dev/no-such fstype=proc", {}, "faults"),
         ("Filesystem", "device=/dev/no-such fstype=proc", {"storage": ("lvm",)}, "unchecked"),
         ("Filesystem", "device=/no/such fstype=none options=bind", {}, "faults"),
+        ("Filesystem", "device=/etc directory=/etc/passwd options=bind", {}, "faults"),
         ("Filesystem", "device=/etc fstype=nosuchfs", {}, "faults"),
         ("Filesystem", "device=//192.0.2.1/share", {"providers": ("vpn",)}, "unchecked"),
     ],

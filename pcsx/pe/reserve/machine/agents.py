@@ -85,7 +85,8 @@ def _file_system(check: StartCheck, params: _Params, node: MachineFacts) -> Iter
     elif fstype not in _WITHOUT_SOURCE:
         yield Unmet(f"its source {source} is not mounted for a test", is_unknown=True)
     yield from needs.file_system_support(node, fstype)
-    if node.kind(directory) and "bind" not in options:
+    is_file_bind = "bind" in options and node.kind(source) != "directory"
+    if node.kind(directory) and not is_file_bind:
         yield from needs.path(node, directory, "directory")
     if directory and not check.is_clone:
         yield from needs.as_risks(needs.not_in_fstab(node, directory))
