@@ -81,7 +81,9 @@ def test_stonith_test_counts_at_once():
     made.test_fencing()
     assert made.reserve()["text"] == "tolerates 1 node failure (checked)"
     change_device(made)
-    assert answers(made) == ["unverified"] * 2
+    made.run(100)  # before the members have reported again
+    assert [row["answer"] for row in reserve_of(made.facts(1))["fencing"]] == ["unverified"] * 2
+    made.reserve()
     made.switch.habits[""] = "off"
     made.test_fencing()
     assert answers(made) == ["will-fail"] * 2

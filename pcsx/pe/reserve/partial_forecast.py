@@ -89,7 +89,9 @@ class _Inputs:
                 self.owners |= {resource.get("id", ""): id for resource in inner}
         cells, has_strangers = Cells(), False
         for constraint in tree.iterfind("configuration/constraints/*"):
-            named = [self.owners.get(id) for key in _NAMES_RESOURCE if (id := constraint.get(key))]
+            named = [
+                self.owners.get(name) for name in filter(None, map(constraint.get, _NAMES_RESOURCE))
+            ]
             if named and (first := named[0]) and all(named):
                 self._owner_of[constraint] = first
                 for other in filter(None, named):
@@ -121,7 +123,7 @@ class _Inputs:
         def copy(element: etree._Element) -> etree._Element:
             if element.tag not in _CONTAINERS:
                 return deepcopy(element)
-            shell = etree.Element(element.tag, dict(element.attrib))
+            shell = etree.Element(element.tag, dict(element.items()))
             shell.extend(
                 copy(child) for child in element if self._owner_of.get(child) not in services
             )
@@ -138,13 +140,12 @@ def _merge(
     for alike, ids in (*_takeovers(kept, same), *_takeovers(fresh, None)):
         takeovers.setdefault(alike, []).extend(ids)
     idle = {id: why for id, why in kept["idle"].items() if owners.get(id.partition(":")[0]) in same}
+    down = {
+        node: [entry for entry in kept["down"].get(node, ()) if entry["service"] in same] + entries
+        for node, entries in fresh["down"].items()
+    }
     return fresh | {
-        "down": {
-            node: [*(e for e in kept["down"].get(node, ()) if e["service"] in same), *entries][
-                :DOWN_MAX
-            ]
-            for node, entries in fresh["down"].items()
-        },
+        "down": {node: entries[:DOWN_MAX] for node, entries in down.items()},
         "takeovers": [
             {"on": [*on], "standbys": [*standbys], "services": ids}
             for (on, standbys), ids in takeovers.items()
