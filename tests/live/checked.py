@@ -55,7 +55,8 @@ def answers(cluster: Cluster) -> bool:
 def results(cluster: Cluster) -> list[str]:
     """Return the results of all network checks on all nodes."""
     tree = Cib.from_bytes(cluster.raw_status()["cib"].encode()).tree
-    return tree.xpath("status//nvpair[starts-with(@name, '#check-')]/@value")
+    of_network = "starts-with(@name, '#check-link') or starts-with(@name, '#check-ping')"
+    return tree.xpath(f"status//nvpair[{of_network}]/@value")
 
 
 def freeze(cluster: Cluster) -> tuple[float, float]:
