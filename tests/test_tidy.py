@@ -100,6 +100,7 @@ LIBRARIES = {
         "pcsx.pe.emit",
         "pcsx.pe.simulate",
         "pcsx.pe.whatif",
+        "pcsx.pe.reserve.partial_forecast",
     ),
     "cryptography": (
         "pcsx.ring.transport.seal",

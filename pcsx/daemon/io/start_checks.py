@@ -55,7 +55,7 @@ from pcsx.pe.reserve.readiness import (
 from pcsx.pe.reserve.start_checks import (
     ADDRESS_AGENTS,
     Activity,
-    CheckResult,
+    CheckRemark,
     Examination,
     Passed,
     StartCheck,
@@ -155,7 +155,7 @@ class _Checker:
         checksums, listeners = tuple(self._checksums.items()), tuple(self._listeners)
         return Examination(results, files, _stamp(files), checksums, listeners, self._is_validated)
 
-    def check_network(self, examined: Examination, activity: Activity) -> Iterator[CheckResult]:
+    def check_network(self, examined: Examination, activity: Activity) -> Iterator[CheckRemark]:
         """Check the interface and the ports, which is cheap enough for every round."""
         check = self._check
         if check.agent[2] in ADDRESS_AGENTS and "machine" not in check.skipped:
@@ -165,21 +165,21 @@ class _Checker:
         if is_free and "ports" not in check.skipped:
             yield from self._collect(lambda: self._check_ports(examined.listeners))
 
-    def _collect(self, results: Callable[[], Iterable[CheckResult]]) -> Iterator[CheckResult]:
+    def _collect(self, results: Callable[[], Iterable[CheckRemark]]) -> Iterator[CheckRemark]:
         """Yield *results*, each as one short line without secrets, up to a question that fails."""
         try:
             for result in results():
                 yield result._replace(text=self._redact(result.text))
         except PcsxError as error:
             severity = LATE if isinstance(error, TimedOut) else EXCUSED
-            yield CheckResult(UNCHECKED, self._redact(str(error)), severity)
+            yield CheckRemark(UNCHECKED, self._redact(str(error)), severity)
 
     def _redact(self, text: str) -> str:
         hidden = hidden_values(dict(self._check.params), self._host, self._described)
         bare = without_values(text.encode(errors="replace"), hidden).decode(errors="replace")
         return one_line(bare)[:_TEXT_MAX].removesuffix(".")
 
-    def _results(self) -> Iterator[CheckResult]:
+    def _results(self) -> Iterator[CheckRemark]:
         check = self._check
         name = AgentName(*check.agent)
         if name.standard == "ocf":
@@ -188,11 +188,11 @@ class _Checker:
         call = Call(check.agent, "validate-all", check.resource, check.params, meta, 0, TIMEOUT_MS)
         made = invocation_of(call, self._host, self._described)
         if isinstance(made, Outcome):
-            yield CheckResult(FAULTS, made.reason, FAILED)
+            yield CheckRemark(FAULTS, made.reason, FAILED)
             return
         made, missing = with_secrets(made)
         if missing:
-            yield CheckResult(FAULTS, f"the secret in {missing} cannot be read", FAILED)
+            yield CheckRemark(FAULTS, f"the secret in {missing} cannot be read", FAILED)
             return
         if made.unit is None or os.access(made.unit.script, os.X_OK):
             yield from self._check_agent(made, made.unit.script if made.unit else made.argv[0])
@@ -203,14 +203,14 @@ class _Checker:
         if os.path.lexists(self._own_check):
             yield from self._run_own_check(replace(made, argv=(self._own_check,)))
         if check.skipped:
-            yield CheckResult(UNCHECKED, f"pcsx-skip-checks leaves out {', '.join(check.skipped)}")
+            yield CheckRemark(UNCHECKED, f"pcsx-skip-checks leaves out {', '.join(check.skipped)}")
 
-    def _check_agent(self, made: Invocation, program: str) -> Iterator[CheckResult]:
+    def _check_agent(self, made: Invocation, program: str) -> Iterator[CheckRemark]:
         check = self._check
         self._files.append(program)
         if not os.access(program, os.X_OK):
             text = f"its agent {AgentName(*check.agent)} is not installed"
-            yield CheckResult(FAULTS, text, FAILED)
+            yield CheckRemark(FAULTS, text, FAILED)
             return
         unmet = (
             [] if "machine" in check.skipped else [*self._judge(agents.unmet_by(check, self._node))]
@@ -225,9 +225,9 @@ class _Checker:
             yield from self._validate(made) if has_validation else ()
             yield from self._test_config(made, agents.start_command(check, self._node))
 
-    def _validate(self, made: Invocation) -> Iterator[CheckResult]:
+    def _validate(self, made: Invocation) -> Iterator[CheckRemark]:
         if self._described is None:
-            yield CheckResult(UNCHECKED, "its agent returns no metadata", EXCUSED)
+            yield CheckRemark(UNCHECKED, "its agent returns no metadata", EXCUSED)
         elif self._described.has_action("validate-all"):
             exit = run_here(made)
             self._is_validated = exit.code in (0, _UNIMPLEMENTED)
@@ -235,14 +235,14 @@ class _Checker:
                 excuse = self._excuses.for_output(_output(exit))
                 result = _judge_failure(exit, "validate-all", excuse, _reason(exit))
                 if result.kind == FAULTS and exit.code not in (INSTALLED, None):
-                    result = CheckResult(
+                    result = CheckRemark(
                         INVALID, result.text, FATAL if exit.code == CONFIGURED else FAILED
                     )
                 yield result
 
-    def _check_unit(self, made: Invocation, name: str) -> Iterator[CheckResult]:
+    def _check_unit(self, made: Invocation, name: str) -> Iterator[CheckRemark]:
         if not os.path.isdir(dict(made.env).get("PCSX_UNIT_RUN_DIR", "/run/systemd/system")):
-            yield CheckResult(FAULTS, f"systemd does not run, so there is no unit {name}", FAILED)
+            yield CheckRemark(FAULTS, f"systemd does not run, so there is no unit {name}", FAILED)
             return
         unit = UnitNeeds(self._node, name)
         self._excuses = Excuses(self._check, self._node, unit.own_directories)
@@ -254,7 +254,7 @@ class _Checker:
         if all(result.kind != FAULTS for result in results):
             yield from self._test_config(made, unit.start_command())
 
-    def _test_config(self, made: Invocation, command: StartCommand | None) -> Iterator[CheckResult]:
+    def _test_config(self, made: Invocation, command: StartCommand | None) -> Iterator[CheckRemark]:
         """Have the server of *command* test its configuration, and note its files and ports."""
         server = server_of(command.argv[0]) if command else None
         if command is None or server is None or "config" in self._check.skipped:
@@ -276,9 +276,9 @@ class _Checker:
         for directory in config.directories:
             yield from self._judge(needs.path(self._node, directory, "directory"))
         if config.unreadable:
-            yield CheckResult(UNCHECKED, f"its port {config.unreadable[0]} is not checked")
+            yield CheckRemark(UNCHECKED, f"its port {config.unreadable[0]} is not checked")
 
-    def _check_ports(self, listeners: Sequence[tuple[str, int]]) -> Iterator[CheckResult]:
+    def _check_ports(self, listeners: Sequence[tuple[str, int]]) -> Iterator[CheckRemark]:
         for address, port in dict.fromkeys(listeners):
             for unmet in needs.free_port(self._node, address, port):
                 excuse = self._excuses.for_lack(*unmet.lacks) if unmet.lacks else None
@@ -287,15 +287,15 @@ class _Checker:
                     yield from self._judge([unmet])
         for port in self._check.probable_ports if not listeners else ():
             if any(self._node.port(address, port) == "taken" for address in ("127.0.0.1", "::")):
-                yield CheckResult(UNCHECKED, f"port {port}, which it may need, is in use", EXCUSED)
+                yield CheckRemark(UNCHECKED, f"port {port}, which it may need, is in use", EXCUSED)
 
-    def _run_own_check(self, made: Invocation) -> Iterator[CheckResult]:
+    def _run_own_check(self, made: Invocation) -> Iterator[CheckRemark]:
         exit = run_here(made)
         if exit.code != 0:
             excuse = self._excuses.for_output(_output(exit), is_own=True)
             yield _judge_failure(exit, self._own_check, excuse, _reason(exit))
 
-    def _check_parameter_files(self) -> Iterator[CheckResult]:
+    def _check_parameter_files(self) -> Iterator[CheckRemark]:
         """Compare each configuration file and program that a parameter names.
 
         Programs differ during upgrades, and a clone's files by node, so they only have to exist.
@@ -308,7 +308,7 @@ class _Checker:
                 is_compared = is_content and not check.is_clone
                 yield from self._compare_file(name, path, is_content=is_compared)
 
-    def _compare_file(self, name: str, path: str, *, is_content: bool) -> Iterator[CheckResult]:
+    def _compare_file(self, name: str, path: str, *, is_content: bool) -> Iterator[CheckRemark]:
         """Add *path* to the report, in which the nodes' files are compared."""
         self._files.append(path)
         exists = os.path.exists(path)
@@ -317,17 +317,17 @@ class _Checker:
         elif not self._moves(path):
             self._checksums[f"{name}={path}"] = _checksum(path, is_content=is_content)
 
-    def _judge(self, unmet_needs: Iterable[Unmet]) -> Iterator[CheckResult]:
+    def _judge(self, unmet_needs: Iterable[Unmet]) -> Iterator[CheckRemark]:
         for unmet in unmet_needs:
             if unmet.is_unknown:
-                yield CheckResult(UNCHECKED, unmet.text)
+                yield CheckRemark(UNCHECKED, unmet.text)
             elif unmet.lacks and (excuse := self._excuses.for_lack(*unmet.lacks)):
                 yield _excused(excuse, unmet.text)
             elif unmet.is_risk:
                 fix = f". Run there: {unmet.cure}" if unmet.cure else ""
-                yield CheckResult(RISKS, f"{unmet.text}{fix}")
+                yield CheckRemark(RISKS, f"{unmet.text}{fix}")
             else:
-                yield CheckResult(FAULTS, unmet.text, FAILED)
+                yield CheckRemark(FAULTS, unmet.text, FAILED)
 
     def _moves(self, path: str) -> bool:
         """Return whether *path* comes and goes with the service."""
@@ -335,21 +335,21 @@ class _Checker:
         return is_linked or self._excuses.for_path(path) is not None
 
 
-def _judge_failure(exit: Exit, what: str, excuse: Excuse | None, reason: str) -> CheckResult:
+def _judge_failure(exit: Exit, what: str, excuse: Excuse | None, reason: str) -> CheckRemark:
     """Return the result of the program *what*, which did not succeed."""
     if exit.errno is not None:
-        return CheckResult(FAULTS, f"{what} cannot be run: {os.strerror(exit.errno)}", FAILED)
+        return CheckRemark(FAULTS, f"{what} cannot be run: {os.strerror(exit.errno)}", FAILED)
     if exit.code is None:
         how = f"did not finish within {TIMEOUT_MS // 1000} s" if exit.timed_out else "was killed"
-        return CheckResult(UNCHECKED, f"{what} {how}", LATE)
+        return CheckRemark(UNCHECKED, f"{what} {how}", LATE)
     reason = reason or f"{what} ends with status {exit.code}"
-    return _excused(excuse, reason) if excuse else CheckResult(FAULTS, reason, FAILED)
+    return _excused(excuse, reason) if excuse else CheckRemark(FAULTS, reason, FAILED)
 
 
-def _excused(excuse: Excuse, reason: str) -> CheckResult:
+def _excused(excuse: Excuse, reason: str) -> CheckRemark:
     if excuse.is_certain:
-        return CheckResult(UNCHECKED, excuse.why)
-    return CheckResult(UNCHECKED, f"{reason.removesuffix('.')}, but {excuse.why}", EXCUSED)
+        return CheckRemark(UNCHECKED, excuse.why)
+    return CheckRemark(UNCHECKED, f"{reason.removesuffix('.')}, but {excuse.why}", EXCUSED)
 
 
 def _output(exit: Exit) -> str:

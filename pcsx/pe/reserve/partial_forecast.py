@@ -123,7 +123,9 @@ class _Inputs:
         def copy(element: etree._Element) -> etree._Element:
             if element.tag not in _CONTAINERS:
                 return deepcopy(element)
-            shell = etree.Element(element.tag, dict(element.items()))
+            shell = etree.Element(
+                element.tag, {str(name): str(value) for name, value in element.items()}
+            )
             shell.extend(
                 copy(child) for child in element if self._owner_of.get(child) not in services
             )

@@ -116,7 +116,7 @@ class Trial(NamedTuple):
     """Whether neither has changed since."""
 
 
-class CheckResult(NamedTuple):
+class CheckRemark(NamedTuple):
     """A result that is not good: one of `readiness.KINDS`, the reason, and its severity."""
 
     kind: str
@@ -127,7 +127,7 @@ class CheckResult(NamedTuple):
 class Examination(NamedTuple):
     """The *results* of the slower checks of a resource. They hold while *files* have *stamp*."""
 
-    results: tuple[CheckResult, ...]
+    results: tuple[CheckRemark, ...]
     files: tuple[str, ...]
     stamp: str
     checksums: Pairs
