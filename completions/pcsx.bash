@@ -286,7 +286,7 @@ _pcsx_options() {
         'quorum device remove') printf '%s\n' '--corosync_conf=' ;;
         'ra info') printf '%s\n' '--full' ;;
         'recipe run') printf '%s\n' '--plan' ;;
-        'report') printf '%s\n' '--from=' '--to=' ;;
+        'report') printf '%s\n' '--from=' '--to=' '--unpacked' '--redact=' ;;
         'resource') printf '%s\n' '--hide-inactive' '--full' ;;
         'resource ban') printf '%s\n' '--promoted' '--master' ;;
         'resource bundle create') printf '%s\n' '--disabled' ;;
@@ -323,6 +323,7 @@ _pcsx_options() {
         'rule check') printf '%s\n' '--at=' '--node=' ;;
         'rule next') printf '%s\n' '--at=' '--node=' ;;
         'sam') printf '%s\n' '--recovery=' '--quorum' '--store' '--health=' '--warn=' ;;
+        'shell') printf '%s\n' '--level=' ;;
         'simulate') printf '%s\n' '--xml-file=' '--xml-pipe' '--live-check' '--run' '--simulate' '--in-place' '--show-scores' '--show-utilization' '--show-attrs' '--show-failcounts' '--quiet' '--save-graph=' '--save-dotfile=' '--graph=' '--all-actions' '--save-input=' '--save-output=' '--set-datetime=' '--node-up=' '--node-down=' '--node-fail=' '--op-inject=' '--op-fail=' '--quorum=' '--watchdog=' '--ticket-grant=' '--ticket-revoke=' '--ticket-standby=' '--ticket-activate=' '--ticket=' '--attribute=' '--cleanup=' '--json' ;;
         'status') printf '%s\n' '--full' '--hide-inactive' '--by-node' '--check' '--quiet' '--watch' ;;
         'status booth') printf '%s\n' '--full' ;;

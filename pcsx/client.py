@@ -18,6 +18,7 @@ from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any, Final, Self
 
+from pcsx.acting_user import acting_user
 from pcsx.errors import Finding, NoCluster, NotAuthorised, PcsxError, Refused, TimedOut, from_json
 from pcsx.group_wire import is_json, pack_send, read_reply
 from pcsx.protocol import (
@@ -64,6 +65,7 @@ class Client:
         With *only_asks*, requests that would change something are refused.
         """
         self._only_asks = only_asks
+        self._user = acting_user()
         self.path = path or socket_path()
         self._socket = socket.socket(socket.AF_UNIX)
         self._socket.settimeout(timeout_s)
@@ -172,7 +174,8 @@ class Client:
         id, self._next = self._next, self._next + 1
         if isinstance(request, GroupSend):
             return pack_send(id, request)
-        return pack({"id": id, **request.to_json()})
+        message = request.to_json()
+        return pack({"id": id, **(message if self._user is None else self._user.wrap(message))})
 
     def write(self, data: bytes) -> None:
         """Send *data*, one or more packed requests, without waiting for answers."""

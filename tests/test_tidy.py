@@ -40,6 +40,7 @@ LAYERS = {
     "pcsx.group_wire": 3,
     "pcsx.pe": 3,
     "pcsx.client": 4,
+    "pcsx.acting_user": 4,
     "pcsx.tools": 4,
     "pcsx.tools.local": 5,
     "pcsx.daemon": 4,
@@ -133,7 +134,8 @@ def layer_of(module: str) -> int:
 
 
 def is_pure(module: str) -> bool:
-    if module.startswith(("pcsx.agents.bundled", "pcsx.agents.find", "pcsx.client")):
+    of_clients = ("pcsx.client", "pcsx.acting_user")
+    if module.startswith(("pcsx.agents.bundled", "pcsx.agents.find", *of_clients)):
         return False
     return 1 <= layer_of(module) <= 4
 

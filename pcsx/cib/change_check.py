@@ -10,6 +10,7 @@ from collections.abc import Sequence
 
 from pcsx.cib.acl_checks import check_permissions
 from pcsx.cib.check import check, new_findings
+from pcsx.cib.clone_checks import check_promotable_agents
 from pcsx.cib.document import Cib
 from pcsx.cib.pattern_checks import check_patterns
 from pcsx.cib.touched import Touched
@@ -20,7 +21,8 @@ def check_cib(cib: Cib) -> list[Finding]:
     """Return all findings of *cib*, from the schema and from the other checks."""
     from pcsx.cib.schema import check_shape  # the schema is not loaded to show a configuration
 
-    return [*check_shape(cib), *check(cib), *check_permissions(cib), *check_patterns(cib)]
+    checks = (check_shape, check, check_permissions, check_patterns, check_promotable_agents)
+    return [finding for run_check in checks for finding in run_check(cib)]
 
 
 def check_change(

@@ -115,7 +115,8 @@ _MOMENT: Final = re.compile(
     r"\s*(?:(\d{4})-?W(\d{2})-?(\d)"  # week and weekday
     r"|(\d{4})-(\d{3})(?!\d)|(\d{4})(\d{3})(?!\d)"  # day of the year
     r"|(\d{4})-(\d{1,2})-(\d{1,2})|(\d{4})(\d{2})(\d{2}))?"
-    r"[T ]*(?:(\d{2}):?(\d{2})(?::?(\d{2}))?(?:[.,]\d+)?)?"
+    r"[T ]*(?:(\d{2})(?::?(\d{2})(?::?(\d{2}))?(?:[.,]\d+)?"
+    r"|(?<=[T ]\d\d)))?"  # an hour alone needs its separator, or 2024-01-123 would be a time
     r"\s*(Z|[+-]\d{2}:?(?:\d{2})?)?\s*$"
 )
 

@@ -38,6 +38,7 @@ def checked(run: CommandContext, base: Cib, new: Cib, *, shape: bool) -> Cib:
     may not read.
     """
     from pcsx.cib.change_check import check_change
+    from pcsx.cib.clone_checks import check_promotable_agents
 
     new = with_members(run, base, new)
     learn_private_words(run, new)
@@ -57,6 +58,8 @@ def checked(run: CommandContext, base: Cib, new: Cib, *, shape: bool) -> Cib:
         )
     )
     run.judge(_address_findings(run, base, new))
+    judged = {finding.code for finding in run.findings} | run.accepted
+    run.judge(error for error in check_promotable_agents(new, base) if error.code not in judged)
     run.judge(each for each in slips(base, new) if each not in run.findings)
     _warn_of_utilization(run, base, new)
     _warn_of_seconds(run)

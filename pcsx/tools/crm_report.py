@@ -1,26 +1,41 @@
-"""`crm_report`: `pcsx cluster report`, which collects what helps to find a fault."""
+"""`crm_report`: `pcsx report`, which collects what helps to find a fault."""
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Final
 
+from pcsx.cib.evaluate import moment_of
 from pcsx.tools.call import Program, ToolCall
 from pcsx.tools.port import ToolResult
 
+_ONE_NODE: Final = "The report has the log of this node only. Run crm_report on the others too.\n"
+
 
 def crm_report(call: ToolCall) -> ToolResult:
-    """Write the report of pcsx to NAME.tar.gz, where NAME is the argument."""
-    options = call.options
-    name = next(filter(None, options.others), f"pcsx-{call.host.now():%Y-%m-%d}")
-    times = [f"--{option}={options[option]}" for option in ("from", "to") if option in options]
-    return call.host.command("cluster", "report", f"{name}.tar.gz", *times, captured=False)
+    """Write the report of this node to NAME.tar.gz, where NAME is the argument or --dest."""
+    options, now = call.options, call.host.now().astimezone()
+    name = next(filter(None, (*options.others, options.get("dest"))), f"pcsx-{now:%Y-%m-%d}")
+    words = [name, "--unpacked"] if "as-directory" in options else [f"{name}.tar.gz"]
+    for option in ("from", "to"):
+        if option in options:
+            moment = moment_of(options[option], now.tzinfo, now)  # journalctl does not read `Z`
+            text = options[option] if moment is None else f"@{int(moment.timestamp())}"
+            words.append(f"--{option}={text}")
+    if patterns := " ".join(options.all_of("p")).split():
+        words.append(f"--redact={'|'.join(patterns)}")
+    result = call.host.command("report", *words, captured=False)
+    if result.status or options.keys() & {"single-node", "sos-mode"}:
+        return result
+    return replace(result, stderr=_ONE_NODE)
 
 
 PROGRAM: Final = Program(
     crm_report,
-    "from|f= to|t= version|v corosync|C cluster|c=",
+    """from|f= to|t= version|v corosync|C cluster|c= dest+ as-directory|d single-node|S sos-mode
+    p= M""",
     {
-        """cts|T= cts-log= nodes|n= M logfile|l= p= L= single-node|S user|u= max-depth|D= rsh|e=
-        as-directory|d sos-mode features""": "the report is one archive with a fixed content"
+        "nodes|node|n= user|u= rsh|e=": "run crm_report on each node",
+        "cts|T= cts-log= logfile|l= L= max-depth|D= features": "the report has a fixed content",
     },
 )

@@ -6,6 +6,7 @@ from typing import Final
 
 from pcsx.cib.change_check import check_cib
 from pcsx.cib.document import Cib
+from pcsx.cib.ignored_settings import ignored_settings
 from pcsx.errors import Refused, Severity
 from pcsx.pe.model import WorkingSet
 from pcsx.pe.read.working_set import working_set
@@ -24,6 +25,7 @@ def crm_verify(call: ToolCall) -> ToolResult:
     if "save-xml" in options:
         call.host.write(options["save-xml"], cib.to_bytes().decode(), mode=0o600)
     errors = [each.text for each in check_cib(cib) if each.severity is Severity.ERROR]
+    errors += ignored_settings(cib)
     if _lacks_device(working_set(cib, call.host.now())):
         errors.append("fencing is required, and there is no fence device: nothing will start")
     if not errors:

@@ -8,12 +8,11 @@ from typing import Final
 
 from pcsx.protocol import ConfirmFence, Fence, ForgetFences
 from pcsx.tools.call import Program, ToolCall
+from pcsx.tools.device_queries import LIMIT_MS, list_targets, query_device
 from pcsx.tools.exits import NO_OUTPUT, NO_SUCH, OK, ToolError
 from pcsx.tools.fencings import Case, ended_at, event_text, event_xml, events
 from pcsx.tools.markup import counted, element, item_list, joined, time_text
 from pcsx.tools.port import ToolResult, shown
-
-LIMIT_MS: Final = 120_000
 
 
 def stonith_admin(call: ToolCall) -> ToolResult:
@@ -57,9 +56,9 @@ def _confirm(call: ToolCall, name: str) -> ToolResult:
     return ToolResult(then=ConfirmFence(target))
 
 
-def _listed(call: ToolCall, items: Sequence[str], what: str, kind: str = "device") -> ToolResult:
+def _listed(call: ToolCall, items: Sequence[str], what: str) -> ToolResult:
     total = [] if "quiet" in call.options else [f"{counted(len(items), what)} found"]
-    return shown([*items, *total], item_list(f"{what}s", items, kind))
+    return shown([*items, *total], item_list(f"{what}s", items, "device"))
 
 
 def _devices(call: ToolCall, target: str) -> ToolResult:
@@ -74,18 +73,6 @@ def _installed(call: ToolCall, _: str) -> ToolResult:
 def _metadata(call: ToolCall, _: str) -> ToolResult:
     text = call.host.metadata(f"stonith:{call.options.required('agent')}")
     return shown([text], element("metadata", text=text))
-
-
-def _query(call: ToolCall, device: str) -> ToolResult:
-    return ToolResult() if device in call.live.devices("") else ToolResult(NO_SUCH)
-
-
-def _targets(call: ToolCall, device: str) -> ToolResult:
-    facts = call.live
-    if device not in facts.devices(""):
-        raise ToolError("Couldn't list targets: No such device", NO_SUCH)
-    names = [node.name for node in facts.nodes if device in facts.devices(node.name)]
-    return _listed(call, names, "fence target", "host")
 
 
 def _history(call: ToolCall, name: str) -> ToolResult:
@@ -125,9 +112,9 @@ _COMMANDS: Final[dict[str, Callable[[ToolCall, str], ToolResult]]] = {
     "list": _devices,
     "list-registered": _devices,
     "list-installed": _installed,
-    "list-targets": _targets,
+    "list-targets": list_targets,
     "metadata": _metadata,
-    "query": _query,
+    "query": query_device,
 }
 
 PROGRAM: Final = Program(

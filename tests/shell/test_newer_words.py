@@ -165,7 +165,7 @@ resource cleanup a node=n1 = resource cleanup a node=n1
 resource reprobe a n1 = resource refresh a node=n1
 resource failcount a set n1 0 = resource failcount reset a node=n1
 resource failcount a set n1 2 monitor 10 = resource failcount set a n1 2 monitor 10
-maintenance off a = resource meta a maintenance=false
+resource maintenance a off = resource meta a maintenance=false
 cib new x withstatus force = cib new x --force
 """
 

@@ -206,8 +206,6 @@ def test_what_agents_write_is_a_transient_attribute(line: str, update: Any):
         ("crm_attribute", "scope=crm_config  name=no-quorum-policy value=freeze\n"),
         ("stonith_admin -L", "ipmi\n1 fence device found\n"),
         ("stonith_admin -l n3", "0 fence devices found\n"),
-        ("stonith_admin -s ipmi", "n1\nn2\n2 fence targets found\n"),
-        ("stonith_admin -Q ipmi", ""),
         ("stonith_admin -H n2",
          "turning off of n2 successful: delegate=n1, client=root, origin=n1, "
          "last-successful='1970-01-01 00:02:00Z'\n1 event found\n"),

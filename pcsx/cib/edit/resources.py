@@ -259,20 +259,22 @@ def enable(cib: Cib, ids: Sequence[str]) -> Cib:
     return edited(cib, change)
 
 
-def set_state(cib: Cib, ids: Sequence[str], name: str, value: str) -> Cib:
+def set_state(cib: Cib, ids: Sequence[str], name: str, value: str, *, force: bool = False) -> Cib:
     """Return *cib* with the meta attribute *name* set on resources, as crmsh does.
 
     It is set on the outermost resource, or on a member of a group, and removed from resources
-    inside.
+    inside. With *force*, `maintenance` and `is-managed` replace each other.
     """
+    rivals = {"maintenance": "is-managed", "is-managed": "maintenance"}
+    rival = {rivals[name]: ""} if force and name in rivals else {}
 
     def change(conf: Element) -> None:
         for element in _expanded(conf, ids):
-            for inner in element.iter(*RESOURCES):
-                update_set(conf, inner, "meta_attributes", {name: ""})
             outer = parent_resource(element)
             while outer is not None and outer.tag != "group":
                 element, outer = outer, parent_resource(outer)
+            for inner in element.iter(*RESOURCES):
+                update_set(conf, inner, "meta_attributes", {name: "", **rival})
             update_set(conf, element, "meta_attributes", {name: value})
 
     return edited(cib, change)
@@ -293,6 +295,8 @@ def unmanage(cib: Cib, ids: Sequence[str], *, monitors: bool = False) -> Cib:
 
     def change(conf: Element) -> None:
         for element in _expanded(conf, ids):
+            if element.tag == "bundle":  # otherwise its containers and addresses stay managed
+                update_set(conf, element, "meta_attributes", {"is-managed": "false"})
             for primitive in primitives(element):
                 update_set(conf, primitive, "meta_attributes", {"is-managed": "false"}, at=0)
                 if monitors:

@@ -22,6 +22,7 @@ from typing import Any, Final
 from pcsx.daemon.events import Caller, ClientGone, Requested
 from pcsx.daemon.io.file_acl import allow_user
 from pcsx.daemon.io.journal import line
+from pcsx.daemon.requests.as_user import unwrap_request
 from pcsx.errors import Failed
 from pcsx.group_wire import Arrived, Placed, is_json, pack_reply, read_send
 from pcsx.json_input import check_json, memory_of, unchecked_json
@@ -395,6 +396,7 @@ class _Connection(asyncio.BufferedProtocol):
             raise ValueError("no request")
         try:
             check_json(message, depth_max=DEPTH_MAX)
+            message, caller = unwrap_request(message, caller)
         except ValueError as error:
             refusal = Failed(f"the request is invalid: {error}")
             self._listener.send(self._client, pack_reply(id, {"error": refusal.to_json()}))

@@ -355,7 +355,10 @@ class ConfigureLevel:
         """Delete the whole configuration; nodes stay unless they are named."""
         if words not in ([], ["nodes"]):
             raise _usage("erase")
-        self.session.workspace.erase(nodes=bool(words))
+        if words and is_called("crm"):  # crmsh erases nothing but the nodes
+            self.session.workspace.section("nodes").children.clear()
+        else:
+            self.session.workspace.erase(nodes=bool(words))
 
     def default_timeouts(self, words: list[str]) -> None:
         """Give operations the timeouts that their agents recommend."""

@@ -11,8 +11,10 @@ import time
 from collections.abc import Callable, Iterator
 from typing import Any, Final
 
+from pcsx.cib.document import Cib
 from pcsx.cib.secrets import secrets_of, with_stars
 from pcsx.errors import Failed, PcsxError
+from pcsx.patterns import BadPattern, compiled
 from pcsx.protocol import (
     Diary,
     FenceHistory,
@@ -55,7 +57,8 @@ def write(run: Run, words: list[str]) -> None:
         pcsx report fault.tar.gz --from "2 hours ago"
     """
     name = words[0] if words else time.strftime(f"pcsx-{os.uname().nodename}-%Y%m%d-%H%M%S")
-    path = name if name.endswith((ENDING, ".tgz")) else name + ENDING
+    is_directory = run.flag("unpacked")
+    path = name if is_directory or name.endswith((ENDING, ".tgz")) else name + ENDING
     if os.path.exists(path) and not run.force:
         raise Failed(f"{path} already exists", "Name another file, or use --force.")
     secrets, missing, parts = _secrets(run), [], {}
@@ -68,7 +71,7 @@ def write(run: Run, words: list[str]) -> None:
     parts["README.txt"] = _contents(run, parts, missing)
     written = run.acts(f"write {path}")
     if written:
-        _pack(path, parts)
+        (_write_directory if is_directory else _pack)(path, parts)
     run.changed = True
     run.give({"file": path, "parts": sorted(parts), "missing": missing})
     for text in missing:
@@ -82,10 +85,27 @@ def write(run: Run, words: list[str]) -> None:
 def _secrets(run: Run) -> list[str]:
     """Return the secrets of the configuration, also in the form that they have in JSON."""
     try:
-        found = secrets_of(run.cib(), private_in(run, run.cib()))
+        cib = run.cib()
+    except PcsxError:
+        return []
+    run.private.update(_names_to_hide(run, cib))
+    try:
+        found = secrets_of(cib, private_in(run, cib))
     except PcsxError:
         return []
     return [*found, *(json.dumps(text)[1:-1] for text in found)]
+
+
+def _names_to_hide(run: Run, cib: Cib) -> set[str]:
+    """Return the names of the values in *cib* that match the pattern of --redact."""
+    if not (text := run.option("redact")):
+        return set()
+    names = {pair.get("name", "") for pair in cib.tree.iter("nvpair")}
+    try:
+        pattern = compiled(f"^({text})$")
+        return {name for name in names if pattern.search(name) is not None}
+    except BadPattern as error:
+        raise Failed(f"'{text}' is not a regular expression: {error}") from None
 
 
 def _parts(run: Run) -> Iterator[tuple[str, Callable[[], str]]]:
@@ -159,6 +179,15 @@ def _contents(run: Run, parts: dict[str, str], missing: list[str]) -> str:
     return "\n".join(lines) + "\n"
 
 
+def _write_directory(path: str, parts: dict[str, str]) -> None:
+    try:
+        os.makedirs(path, mode=0o700, exist_ok=True)
+    except OSError as error:
+        raise Failed(f"cannot create {path}: {error.strerror}") from error
+    for name, text in parts.items():
+        write_bytes(os.path.join(path, name), text.encode(errors="replace"))
+
+
 def _pack(path: str, parts: dict[str, str]) -> None:
     top = os.path.basename(path).removesuffix(ENDING).removesuffix(".tgz")
     packed = io.BytesIO()
@@ -175,5 +204,10 @@ command = Command(
     "report",
     write,
     usage="[FILE]",
-    options={"from": "Include events since TIME.", "to": "Include events until TIME."},
+    options={
+        "from": "Include events since TIME.",
+        "to": "Include events until TIME.",
+        "unpacked": "Write a directory instead of an archive.",
+        "redact": "Also hide the values whose whole name matches the regular expression PATTERN.",
+    },
 )

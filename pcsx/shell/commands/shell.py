@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 
 import click
 
+from pcsx.errors import Usage
 from pcsx.shell.core.words import Command
 
 if TYPE_CHECKING:
@@ -36,8 +37,11 @@ def shell(run: Run, words: list[str]) -> None:
     assert isinstance(root, click.Group)
     tree = Tree(root)
     if words or not sys.stdin.isatty() or not sys.stdout.isatty():
-        run.exit_status = run_script(tree, options, read_file(words[0] if words else "-"))
+        script = read_file(words[0] if words else "-")
+        run.exit_status = run_script(tree, options, script, level=run.option("level"))
         return
+    if run.option("level"):
+        raise Usage("--level is for scripts; at the prompt, type the name of the level")
     from pcsx.shell.prompt.app import Prompt
 
     run.exit_status = Prompt(tree, options).loop(configures=run.words[:1] == ["configure"])
@@ -47,6 +51,8 @@ def _options(run: Run) -> list[str]:
     """Return the options of this invocation, which apply to every line."""
     options = []
     for name, value in run.given.items():
+        if name == "level":
+            continue
         lead = f"-{name}" if len(name) == 1 else f"--{name}"
         if value is True:
             options.append(lead)
@@ -55,4 +61,6 @@ def _options(run: Run) -> list[str]:
     return options
 
 
-command: click.Command = Command("shell", shell, usage="[SCRIPT]", options={})
+command: click.Command = Command(
+    "shell", shell, usage="[SCRIPT]", options={"level": "Begin the script on the level LEVEL."}
+)

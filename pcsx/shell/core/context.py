@@ -203,9 +203,9 @@ class CommandContext:
         """Return the source of the configuration; it is opened when it is first used."""
         if self._source is None:
             if self.file is not None:
-                from pcsx.shell.sources.file import FileSource
+                from pcsx.shell.sources.file_access import open_file
 
-                self._source = FileSource(self.file)
+                self._source = open_file(self.file)
             else:
                 from pcsx.shell.sources.live import LiveSource
 

@@ -77,7 +77,7 @@ FLAGS: Final = (
     "no-cluster-uuid", "no-default-ops", "no-expire-check", "no-keys-sync", "no-stop",
     "no-strict", "no-test", "no-watchdog-validation", "nodesc", "off", "overwrite", "plan",
     "promoted", "prune", "push", "quiet", "reboot", "replace", "safe", "show-secrets", "simulate",
-    "skip-offline", "start", "strict", "watch", "yes",
+    "skip-offline", "start", "strict", "unpacked", "watch", "yes",
 )  # fmt: skip
 """Options of single commands that take no value. Each command describes its own."""
 
@@ -87,7 +87,7 @@ VALUES: Final = {
     "group": "ID", "limit": "N", "listen": "ADDRESS", "name": "NAME", "node": "NODE",
     "output": "FILE", "output-format": "FORMAT", "owner": "NAME", "p": "PASSWORD",
     "profile": "NAME", "resource": "ID", "revision": "R", "since": "TIME", "to": "TIME",
-    "token": "FILE", "u": "USER",
+    "token": "FILE", "u": "USER", "level": "LEVEL", "redact": "PATTERN",
 }  # fmt: skip
 """Options of single commands that take a value, and the name of the value in the help.
 

@@ -58,14 +58,16 @@ class Pruner:
                 if _renamed(element, old, new):
                     yield f"{element.id} now names {new} instead of {old}"
 
-    def speak_for(self, container: str, members: Sequence[str]) -> Iterator[str]:
+    def speak_for(
+        self, container: str, members: Sequence[str], kept: Sequence[str] = ()
+    ) -> Iterator[str]:
         """Replace *members* in constraints by the *container* that now contains them.
 
         Duplicate references are merged, and a constraint that has only one resource left is
-        deleted.
+        deleted. The constraints *kept* do not change.
         """
         section = self._section("constraints")
-        for constraint in list(section.children):
+        for constraint in [child for child in section.children if child.id not in kept]:
             named = [name for name in members if _renamed(constraint, name, container)]
             if not named:
                 continue

@@ -22,6 +22,7 @@ from pcsx.cib.status import bare
 from pcsx.cib.upgrade import read_document
 from pcsx.errors import Different, Failed, Finding, Refused
 from pcsx.shell.change_check import with_members
+from pcsx.shell.core.called import is_called
 from pcsx.shell.core.files import read_text
 from pcsx.shell.crm import Workspace, read, show
 from pcsx.shell.crm.definition import Definition
@@ -275,9 +276,7 @@ class Session:
                 self.run.changed = bool(self.run.changed)
                 if self.run.flag("idempotent") and self._is_settled(definition):
                     return
-                self.define([definition], replace=False)
-                for text in self.workspace.speak_for_members(definition):
-                    self.run.note(text, code="also-changed")
+                self.add([definition])
         except Refused as error:
             about_line = line.words[0] not in ("verify", "validate-all")
             self.findings += [
@@ -318,6 +317,26 @@ class Session:
         self.run.wanted.names.update(definition.name for definition in definitions)
         self.workspace.define(definitions, replace=replace, merge_nodes=merge_nodes)
 
+    def add(self, definitions: Sequence[Definition]) -> None:
+        """Add new elements. A group or clone takes over the earlier constraints of its members."""
+        self.define(definitions, replace=False)
+        for position, definition in enumerate(definitions):
+            if definition.members:
+                self._move_constraints(definition, kept=definitions[position + 1 :])
+
+    def _redefine(self, definitions: Sequence[Definition], *, merge_nodes: bool) -> None:
+        """Add or replace elements. As `crm`, a new container takes over existing constraints."""
+        containers = [d for d in definitions if d.members and not self.workspace.has(d)]
+        self.define(definitions, replace=True, merge_nodes=merge_nodes)
+        if is_called("crm"):
+            for container in sorted(containers, key=lambda d: d.element.tag != "group"):
+                self._move_constraints(container, kept=definitions)
+
+    def _move_constraints(self, container: Definition, *, kept: Sequence[Definition]) -> None:
+        names = [definition.name for definition in kept]
+        for text in self.workspace.speak_for_members(container, names):
+            self.run.note(text, code="also-changed")
+
     def load(self, way: str, text: str, *, xml: bool = False) -> None:
         """Load a text. `update` keeps elements that it lacks, `replace` and `push` delete them."""
         if xml:
@@ -328,7 +347,7 @@ class Session:
             self.workspace.erase()
             if not definitions and self.changed:
                 refuse_to_empty(self.run)
-        self.define(definitions, replace=True, merge_nodes=way == "update")
+        self._redefine(definitions, merge_nodes=way == "update")
 
     def load_xml(self, way: str, text: str) -> None:
         """Load a configuration written as XML, in the same ways."""
@@ -378,7 +397,8 @@ class Session:
         gone = [name for name in names if name not in defined and self.workspace.find(name)]
         if gone:
             self.workspace.delete(gone)
-        self.define(definitions, replace=True, merge_nodes=False)
+        self.workspace.drop_missing_options(definitions, names)
+        self._redefine(definitions, merge_nodes=False)
 
     # --- agents
 

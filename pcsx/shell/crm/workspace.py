@@ -123,9 +123,28 @@ class Workspace:
         self._whole(work)
         return notes
 
-    def speak_for_members(self, definition: Definition) -> list[str]:
-        """Replace members by the container of *definition* in constraints; return the changes."""
-        return list(Pruner(self.root, self.section).speak_for(definition.name, definition.members))
+    def speak_for_members(self, definition: Definition, kept: Sequence[str] = ()) -> list[str]:
+        """Replace members by their container in all constraints but *kept*; return the changes."""
+        pruner = Pruner(self.root, self.section)
+        return list(pruner.speak_for(definition.name, definition.members, kept))
+
+    def drop_missing_options(self, definitions: Sequence[Definition], names: Sequence[str]) -> None:
+        """Remove the properties and defaults from the sets *names* that *definitions* lack."""
+        for name in names:
+            mine = self.find(name)
+            if mine is None or mine.tag not in _OPTION_SETS:
+                continue
+            section = self.root.parent_of(mine).tag
+            key = key_of if mine.tag == "cluster_property_set" else str
+            kept = {
+                (child.tag, key(child.get("name")))
+                for definition in definitions
+                if definition.way is MergeMode.MERGE
+                and definition.section == section
+                and (definition.name or _DEFAULT_IDS[section]) == name
+                for child in definition.element.children
+            }
+            mine.children = [c for c in mine.children if (c.tag, key(c.get("name"))) in kept]
 
     def rename(self, old: str, new: str) -> None:
         """Rename the element *old* to *new*, also in all references to it."""

@@ -63,7 +63,7 @@ resource reprobe * = resource refresh *
 resource cleanup $r $n = resource cleanup $r node=$n
 resource refresh $r $n = resource refresh $r node=$n
 resource migrate * = resource move *
-resource untrace $r $1 * = resource untrace $r
+resource untrace $r $1 * = resource untrace $r $1
 resource failcount $r set $n 0 = resource failcount reset $r node=$n
 resource failcount $r set $n $1 * = resource failcount set $r $n $1 *
 resource maintenance $1 false = resource meta $1 maintenance=false
@@ -148,6 +148,13 @@ resource status $1 = !crm_resource --locate --resource $1
 resource param $1 show $2 = !crm_resource --resource $1 --get-parameter $2
 resource meta $1 show $2 = !crm_resource --resource $1 --meta --get-parameter $2
 resource utilization $1 show $2 = !crm_resource --resource $1 --utilization --get-parameter $2
+resource param $1 get $2 = resource param $1 show $2
+resource meta $1 get $2 = resource meta $1 show $2
+resource utilization $1 get $2 = resource utilization $1 show $2
+resource meta $1 set $2 $3 = !crm_resource -r $1 --meta --set-parameter $2 --parameter-value $3
+resource meta $1 delete $2 = !crm_resource --resource $1 --meta --delete-parameter $2
+maintenance on $r = resource meta $r set maintenance true
+maintenance off $r = resource meta $r set maintenance false
 resource status = !crm_resource --list
 resource operations = !crm_mon -1 --include=none,operations -t
 resource operations $1 = !crm_mon -1 --include=none,operations -t --resource=$1
@@ -212,6 +219,15 @@ _STATUS: Final = {
     "tickets": "-c", "noheaders": "-D", "detail": "-R", "brief": "-b", "full": "-ncrft",
 }  # fmt: skip
 """The arguments of crm's `status`, and the options of `crm_mon` that they stand for."""
+_FLAGS: Final = {
+    "-w": "--wait", "--wait": "--wait", "-F": "--force", "--force": "--force", "-d": "--debug",
+    "--debug": "--debug", "-R": "", "--regression-tests": "",
+}  # fmt: skip
+"""Options of crm without a value, and those of pcsx."""
+_WITH_VALUE: Final = (
+    "-c", "--cib", "-f", "--file", "-D", "--display", "-H", "--history", "--scriptdir", "-o",
+    "--opt",
+)  # fmt: skip
 _FORCEABLE: Final = ("move", "migrate", "ban", "cleanup", "refresh", "reprobe")
 _LIFETIME: Final = re.compile(r"P(?=T?\d)(\d+[YMWD])*(T(\d+[HMS])+)?")
 
@@ -230,30 +246,40 @@ def one_by_one(words: list[str]) -> list[list[str]]:
     return [[*words[:2], name, *last] for name in names]
 
 
-def as_pcsx(words: Sequence[str]) -> list[str]:
-    """Return the arguments of `crm` translated for pcsx."""
+def split_options(words: Sequence[str]) -> tuple[list[str], list[str]]:
+    """Return the leading options of `crm` as pcsx spells them, and the command after them."""
     taken: list[str] = []
+    script: list[str] = []
     queue = list(words)
     while queue and queue[0].startswith("-") and queue[0] != "-":
         word = queue.pop(0)
-        name, equals, value = word.partition("=")
-        if name in ("-D", "--display", "-H", "--history", "--scriptdir", "-o", "--opt"):
-            if not equals and word == name and queue:
-                queue.pop(0)
-        elif name in ("-w", "--wait"):
-            taken.append("--wait")
-        elif name in ("-F", "--force"):
-            taken.append("--force")
-        elif name in ("-d", "--debug"):
-            taken.append("--debug")
-        elif name in ("-c", "--cib"):
-            taken.append(f"--shadow={value or (queue.pop(0) if queue else '')}")
+        name, attached, value = word.partition("=")
+        if not word.startswith("--") and len(word) > 2:  # -Fw, -fFILE
+            name, attached, value = word[:2], "=", word[2:].removeprefix("=")
+            if name in _FLAGS:
+                queue.insert(0, f"-{value}")
+        if name in _WITH_VALUE and not attached:
+            if not queue:
+                raise Usage(f"crm: {name} needs a value")
+            value = queue.pop(0)
+        if name in ("-c", "--cib"):
+            taken.append(f"--shadow={value}")
         elif name in ("-f", "--file"):
-            return [*taken, "shell", value or (queue.pop(0) if queue else "-")]
-        elif name not in ("-R", "--regression-tests"):
+            script = ["shell", value]
+        elif name in _FLAGS:
+            taken += filter(None, [_FLAGS[name]])
+        elif name not in _WITH_VALUE:
             taken.append(word)
-    if not queue and not taken:
-        return ["shell"]
+    if script and queue:
+        raise Usage("crm: give either -f FILE or a command")
+    return taken, script or queue
+
+
+def as_pcsx(words: Sequence[str]) -> list[str]:
+    """Return the arguments of `crm` translated for pcsx."""
+    taken, queue = split_options(words)
+    if not queue and not {"-h", "--help", "--version"}.intersection(taken):
+        return [*taken, "shell"]
     if queue[:1] in (["status"], ["st"]):
         return ["!crm_mon", "-1", *map(_status_option, queue[1:])]
     if queue[:2] == ["cluster", "remove"]:  # -c stands before the node

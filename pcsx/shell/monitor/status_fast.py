@@ -28,6 +28,8 @@ def main(words: Sequence[str]) -> int | None:
     flags = [word for word in words if word != "status"]
     if len(words) - len(flags) != 1 or not set(flags) <= set(_FLAGS) or _works_on_a_copy():
         return None
+    if os.environ.get("CIB_user"):  # noqa: SIM112 (only the normal command lowers its rights)
+        return None
     try:
         answer = _asked(hide_inactive="--hide-inactive" in flags)
     except (OSError, ValueError):

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import shlex
 import shutil
+import sys
 import tempfile
 import textwrap
 from collections.abc import Callable, Sequence
@@ -164,7 +165,7 @@ class Interpreter:
             raise Refused(findings)
         more = f" (and {len(batch) - 1} more)" if len(batch) > 1 else ""
         with session.one_line(f"{batch[0].raw}{more}"):
-            session.define(definitions, replace=False)
+            session.add(definitions)
         self.path = CONFIGURE
         return 0
 
@@ -204,6 +205,8 @@ class Interpreter:
         if words == ["undo"] and self.path == CONFIGURE and (self._has_work() or was_undoing):
             self._is_undoing = True
             return self.undo_line()
+        if is_called("crm") and (status := self._run_with_tools(words)) is not None:
+            return status
         found = self.tree.find(self.path, words)
         if found.path == self.path and not found.used:
             try:
@@ -227,11 +230,36 @@ class Interpreter:
             self.drop()
         words = [*self._spelt(found), *found.rest]
         if is_called("crm") and found.path[:1] in (("resource",), ("node",), ("maintenance",)):
-            from pcsx.shell.foreign.crm_words import as_pcsx
+            from pcsx.shell.foreign.crm_words import as_pcsx, known_by_crm
 
+            if (status := self._run_with_tools(words, is_absolute=True)) is not None:
+                return status
             meant = as_pcsx([*(word for word in self.options if word == "--force"), *words])
-            words = words if meant[0].startswith("!") else meant
+            words = (known_by_crm(words) or words) if meant[0].startswith("!") else meant
         return self.run_program(words)
+
+    def _run_with_tools(self, words: list[str], *, is_absolute: bool = False) -> int | None:
+        """Run a line for which crmsh calls a Pacemaker tool, as it runs as arguments of `crm`.
+
+        Return None for any other line.
+        """
+        from pcsx.tools.local.crm import run_with_tools
+        from pcsx.tools.local.host import LocalHost
+
+        command = words if is_absolute else [*self.path, *words]
+        if command[0] not in ("resource", "rsc", "node", "maintenance", "status", "st"):
+            return None
+        if self.path == CONFIGURE:  # a tool would change the cluster before the commit
+            return None
+        host = LocalHost(lambda argv: run_words(self.tree.root, argv))
+        result = run_with_tools(host, self.options, command, self._file() or "")
+        if result is None:
+            return None
+        print(result.stdout, end="", flush=True)
+        print(result.stderr, end="", file=sys.stderr)
+        if not self._has_work():
+            self.drop()
+        return result.status
 
     def _has_work(self) -> bool:
         return self._level is not None and (self._level.session.can_undo or bool(self.pending()))
@@ -315,7 +343,7 @@ class Interpreter:
         logical = LogicalLine(words, 1, " ".join(words), line.comments)
         with session.one_line(line.raw):
             if not level.do_command(word, rest):
-                session.define([read_definition(logical, session.find_agent)], replace=False)
+                session.add([read_definition(logical, session.find_agent)])
         if outside and not waiting and self.pending():
             try:
                 self.commit(["-y"])
@@ -420,13 +448,13 @@ def _print_group(title: str, commands: Sequence[tuple[str, str]]) -> None:
         print(textwrap.fill(text, columns, initial_indent=lead, subsequent_indent=" " * len(lead)))
 
 
-def run_script(tree: Tree, options: Sequence[str], text: str) -> int:
-    """Run the lines of *text* until one fails, and return the exit status.
+def run_script(tree: Tree, options: Sequence[str], text: str, *, level: str = "") -> int:
+    """Run the lines of *text*, beginning on *level*, until one fails, and return the exit status.
 
     Uncommitted changes are committed at the end, as crm does.
     """
     interpreter = Interpreter(tree, options)
-    status = interpreter.do(text)
+    status = interpreter.change_level([level]) or interpreter.do(text)
     if status == 0 and not interpreter.ended:
         status = interpreter._guarded(interpreter.quit)
     return status

@@ -19,7 +19,7 @@ from pcsx.cib.document import MAX_BYTES, Cib, Version
 from pcsx.cib.upgrade import in_today_form, read_document
 from pcsx.errors import Conflict, Failed, NoCluster
 from pcsx.shell.core.called import is_called
-from pcsx.shell.core.files import xml_of
+from pcsx.shell.core.files import read_bytes, xml_of
 from pcsx.shell.sources.journal import Journal
 
 if TYPE_CHECKING:
@@ -41,7 +41,8 @@ class FileSource:
     doubt = ""
 
     def __init__(self, path: str) -> None:
-        """Use the file *path*; it is read when it is first needed."""
+        """Use the file *path*, or standard input for `-`; it is read when it is first needed."""
+        self._is_input = path == "-"
         self.path = Path(path)
         self._read: bytes | None = None
         self._journal: Journal | None = None
@@ -59,14 +60,15 @@ class FileSource:
     def written(self) -> Cib:
         """Return the configuration exactly as it is in the file."""
         try:
-            with self.path.open("rb") as file:
-                text = file.read(MAX_BYTES + 1)
+            text = self._read_bytes()
         except FileNotFoundError as error:
             if not is_called("pcs"):  # pcs creates a missing file
                 raise Failed(f"cannot read {self.path}: {error.strerror}") from error
             return Cib.from_bytes(_EMPTY)
         except OSError as error:
             raise Failed(f"cannot read {self.path}: {error.strerror}") from error
+        if not text.strip() and self._is_input:
+            raise Failed("standard input has no configuration")
         if not text.strip():
             raise Failed(
                 f"{self.path} is empty",
@@ -80,6 +82,12 @@ class FileSource:
         self._read = text
         return cib
 
+    def _read_bytes(self) -> bytes:
+        if self._is_input:
+            return self._read or read_bytes("-", MAX_BYTES + 1)
+        with self.path.open("rb") as file:
+            return file.read(MAX_BYTES + 1)
+
     def commit(
         self,
         base: Cib,
@@ -91,6 +99,8 @@ class FileSource:
         exact: bool = False,
     ) -> Version:
         """Replace the file by *new* with the next epoch; return the new version."""
+        if self._is_input:
+            raise Failed("a configuration from standard input cannot be changed", "Use a file.")
         if confirm_s is not None:
             raise Failed(
                 "Cannot use '-f' together with '--confirmed': changes of a file are not undone"

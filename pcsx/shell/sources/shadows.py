@@ -13,8 +13,9 @@ import re
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from pcsx.errors import Failed, Finding, Refused, unknown
+from pcsx.errors import Failed, Finding, NotSupported, Refused, unknown
 from pcsx.shell.core import user_dirs
+from pcsx.shell.core.called import is_called
 
 if TYPE_CHECKING:
     from pcsx.cib.document import Cib
@@ -128,6 +129,11 @@ def file_in_use(name: str = "", *, ignores_copies: bool = False) -> str | None:
     if path := os.environ.get(FILE_VARIABLE):
         return path
     used = "" if ignores_copies or named else in_use()
+    # The caller means another cluster, and its change would reach the local one.
+    if not used and os.environ.get("CIB_port") and not is_called("pcsx"):  # noqa: SIM112
+        raise NotSupported(
+            "CIB_port and CIB_server are not supported; run the command on a node of that cluster"
+        )
     return str(existing(used)) if used else None
 
 

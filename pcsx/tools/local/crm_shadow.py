@@ -28,6 +28,9 @@ def crm_shadow(call: ToolCall) -> ToolResult:
     if command in _OF_ACTIVE:
         return _of_active(call, command)
     name, force = options[command], ["--force"] if "force" in options else []
+    active = call.env.get(shadows.VARIABLES[1]) or name
+    if command in ("commit", "delete") and active != name and not force:
+        raise ToolError(f"{name} is not the active shadow ({active}); use --force to {command} it")
     if command == "switch":
         shadows.existing(name)
     elif command == "create-empty":

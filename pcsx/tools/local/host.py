@@ -17,14 +17,16 @@ from datetime import UTC, datetime
 from functools import cached_property
 from typing import Any
 
+from pcsx.acting_user import acting_user
 from pcsx.cib.document import Cib
-from pcsx.errors import Failed, NoCluster, PcsxError
+from pcsx.errors import Failed, NoCluster, NotAuthorised, PcsxError
 from pcsx.plain_text import command_line
-from pcsx.protocol import FenceHistory, GetStatus, RunAgent
+from pcsx.protocol import FenceHistory, GetStatus, RunAgent, Tool
 from pcsx.redact import redacted_words
 from pcsx.shell.core.files import read_bytes, write_bytes, xml_of
 from pcsx.shell.sources import shadows
 from pcsx.shell.sources.file import FileSource
+from pcsx.shell.sources.file_access import open_file
 from pcsx.tools.call import NeedsChild, NeedsDaemon, ToolCall, answer, finished
 from pcsx.tools.exits import CANNOT_CREATE, DISCONNECTED, ERROR, NO_INPUT, NO_SUCH, ToolError
 from pcsx.tools.local import launcher
@@ -36,6 +38,8 @@ Shell = Callable[[list[str]], int]
 
 _WITHOUT_CLUSTER = {"corosync-cfgtool": ERROR, "corosync-quorumtool": ERROR, "crm_verify": NO_INPUT}
 """The exit status without a running cluster, for tools that do not return `DISCONNECTED`."""
+_FENCING_S = 86_400.0
+"""A fencing has its own time limit."""
 
 
 class LocalHost:
@@ -82,7 +86,7 @@ class LocalHost:
     @cached_property
     def _source(self) -> FileSource:
         assert self.file is not None
-        return FileSource(self.file)
+        return open_file(self.file)
 
     def now(self) -> datetime:
         """Return the present time."""
@@ -97,6 +101,8 @@ class LocalHost:
         if self.file is not None:
             try:
                 return facts_of(self._source.cib(), self.now(), self.file)
+            except NotAuthorised:
+                raise
             except PcsxError as error:
                 raise ToolError(str(error), DISCONNECTED) from None
         from pcsx.client import Client
@@ -202,8 +208,20 @@ class LocalHost:
 
 
 def _from_daemon(call: ToolCall) -> ToolResult:
+    if acting_user() is not None:  # the launcher would ask with the caller's own rights
+        return _from_daemon_as_user(call)
     try:
         status, stdout, stderr, _ = launcher.call_daemon(call.name, list(call.words))
     except OSError as error:
         raise NoCluster(str(error)) from None
     return ToolResult(status, stdout, stderr, request=call.name)
+
+
+def _from_daemon_as_user(call: ToolCall) -> ToolResult:
+    from pcsx.client import Client
+
+    env = tuple((name, call.env[name]) for name in launcher.PASSED_ON if name in call.env)
+    timeout_s = _FENCING_S if call.name == "stonith_admin" else launcher.TIMEOUT_S
+    with Client() as client:
+        reply = client.call(Tool(call.name, call.words, env), timeout_s=timeout_s)
+    return ToolResult(reply["status"], reply["stdout"], reply["stderr"], request=call.name)

@@ -176,7 +176,9 @@ def main(tool: str, words: list[str]) -> int | None:
 
     Standard input can be read only once, so its XML is put into *words*.
     """
-    if environ.get(b"CIB_shadow", b"live") not in (b"", b"live") or environ.get(b"CIB_file"):
+    if environ.get(b"CIB_shadow", b"live") not in (b"", b"live"):
+        return None
+    if any(map(environ.get, (b"CIB_file", b"CIB_user", b"CIB_port"))):
         return None
     try:
         words[:] = with_data(words) if tool == "cibadmin" else words

@@ -92,7 +92,7 @@ def selection(cib: Cib, options: Arguments, *, xml: bool) -> Selection:
     )
     return Selection(
         _sections(options, EVERYTHING if xml else _USUAL),
-        _named(cib, options.get("node")),
+        _node_names(cib, _named(cib, options.get("node"))),
         _named(cib, options.get("resource")),
         bans,
     )
@@ -100,11 +100,19 @@ def selection(cib: Cib, options: Arguments, *, xml: bool) -> Selection:
 
 def _named(cib: Cib, name: str | None) -> frozenset[str] | None:
     """Return *name* and everything tagged with it."""
-    if name is None:
+    if name in (None, "*"):
         return None
     tags = cib.tree.iterfind("configuration/tags/tag")
     tagged = (each.get("id") for tag in tags if tag.get("id") == name for each in tag)
-    return frozenset((name, *map(str, tagged)))
+    return frozenset(map(str, (name, *tagged)))
+
+
+def _node_names(cib: Cib, chosen: frozenset[str] | None) -> frozenset[str] | None:
+    """Return *chosen* with the names of the nodes that it has by id, as a tag does."""
+    if chosen is None:
+        return None
+    nodes = cib.tree.iterfind("configuration/nodes/node")
+    return chosen | {node.get("uname", "") for node in nodes if node.get("id") in chosen}
 
 
 def _sections(options: Arguments, usual: frozenset[str]) -> frozenset[str]:

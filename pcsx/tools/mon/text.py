@@ -16,6 +16,7 @@ from pcsx.tools.arguments import Arguments
 from pcsx.tools.crm_ticket import State, granted_at
 from pcsx.tools.fencings import Case, event_status, event_text
 from pcsx.tools.markup import counted, time_text
+from pcsx.tools.mon.connectivity import connectivity_remark, expected_scores
 from pcsx.tools.mon.records import RecordedResource, task_of
 from pcsx.tools.mon.resources import ResourceLines, node_line
 from pcsx.tools.mon.selection import Ban, Selection, bans, chosen_records
@@ -146,7 +147,11 @@ def _attributes(work: WorkingSet, chosen: Selection, *, hides: bool) -> list[str
         shown = shown_attributes(node)
         if hides:
             shown = {name: one_line(masked(name, value)) for name, value in shown.items()}
-        pairs = [f"    * {name:<32}\t: {value:<10}" for name, value in shown.items()]
+        expected = expected_scores(work, node)
+        pairs = [
+            f"    * {name:<32}\t: {value:<10}{connectivity_remark(value, expected.get(name))}"
+            for name, value in shown.items()
+        ]
         lines += [f"  * Node: {node.name}:", *pairs] if pairs and chosen.has_node(node.name) else []
     return lines if len(lines) > 1 else []
 

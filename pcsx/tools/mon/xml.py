@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from datetime import UTC, datetime
 
-from pcsx.pe.model import Bundle, Clone, FailedOperation, Node, Primitive, Resource
+from pcsx.pe.model import Bundle, Clone, FailedOperation, Node, Primitive, Resource, WorkingSet
 from pcsx.pe.report import (
     PENDING,
     health_of,
@@ -19,6 +19,7 @@ from pcsx.pe.status_details import RESULTS, STATES, shown_attributes
 from pcsx.tools.crm_ticket import ticket_values
 from pcsx.tools.fencings import event_xml
 from pcsx.tools.markup import element, joined, time_text
+from pcsx.tools.mon.connectivity import expected_scores
 from pcsx.tools.mon.records import RecordedResource, task_of
 from pcsx.tools.mon.selection import ALL, Ban, Selection, bans, chosen_records
 from pcsx.tools.mon.view import MonitorView
@@ -40,7 +41,7 @@ def status_xml(view: MonitorView, *, by_node: bool = False) -> list[str]:
     lines += section("nodes", "nodes", (_node(view, node, by_node=by_node) for node in nodes))
     if "resources" in shown:
         lines += element("resources", None, joined(resource_xml(top, chosen) for top in tops))
-    lines += section("attributes", "node_attributes", map(_attributes, nodes))
+    lines += section("attributes", "node_attributes", (_attributes(work, n) for n in nodes))
     lines += section(history, "node_history", _history(view, whole=history == "operations"))
     lines += section("failures", "failures", map(_failure, chosen.failures(work)))
     if view.fencings is not None and any(name.startswith("fencing") for name in shown):
@@ -107,10 +108,10 @@ def resource_xml(rsc: Resource, chosen: Selection = ALL) -> list[str]:
     is_failed = any(one.failed for one in rsc.primitives())
     if isinstance(rsc, Bundle):
         about = {"id": rsc.id, "type": rsc.launcher_type, "image": rsc.image}
-        state = {"unique": rsc.globally_unique, "managed": rsc.managed, "failed": is_failed}
+        state = {"unique": rsc.globally_unique, **_management(rsc), "failed": is_failed}
         return element("bundle", about | state, joined(_replicas(rsc)))
     inner = joined(resource_xml(child, chosen) for child in rsc.children)
-    state = {"managed": rsc.managed, "disabled": is_disabled(rsc)}
+    state = {**_management(rsc), "disabled": is_disabled(rsc)}
     if not isinstance(rsc, Clone):
         return element(
             "group", {"id": rsc.id, "number_resources": len(rsc.children), **state}, inner
@@ -120,6 +121,11 @@ def resource_xml(rsc: Resource, chosen: Selection = ALL) -> list[str]:
         "failed": is_failed, "failure_ignored": False, "target_role": rsc.meta.get("target-role"),
     }  # fmt: skip
     return element("clone", values, inner)
+
+
+def _management(rsc: Resource) -> dict[str, object]:
+    """Return who manages *rsc*. The schema of Pacemaker 2.1.5 has no `maintenance="false"`."""
+    return {"maintenance": rsc.maintenance or None, "managed": rsc.managed}
 
 
 def _replicas(bundle: Bundle) -> Iterator[list[str]]:
@@ -141,7 +147,7 @@ def _primitive(rsc: Primitive) -> list[str]:
         "id": shown_name(rsc), "resource_agent": agent_name(rsc),
         "role": pending or shown_role(rsc).label, "target_role": rsc.meta.get("target-role"),
         "active": is_active(rsc, partly=True), "orphaned": rsc.removed, "blocked": rsc.blocked,
-        "managed": rsc.managed, "failed": rsc.failed, "failure_ignored": rsc.failure_ignored,
+        **_management(rsc), "failed": rsc.failed, "failure_ignored": rsc.failure_ignored,
         "nodes_running_on": len(rsc.active),
         "pending": pending or ("Monitoring" if rsc.pending_task == "monitor" else None),
         "locked_to": rsc.lock_node and rsc.lock_node.name,
@@ -150,9 +156,12 @@ def _primitive(rsc: Primitive) -> list[str]:
     return element("resource", values, joined(element("node", node) for node in nodes))
 
 
-def _attributes(node: Node) -> list[str]:
-    pairs = shown_attributes(node).items()
-    inner = joined(element("attribute", {"name": name, "value": value}) for name, value in pairs)
+def _attributes(work: WorkingSet, node: Node) -> list[str]:
+    expected = expected_scores(work, node)
+    inner = joined(
+        element("attribute", {"name": name, "value": value, "expected": expected.get(name)})
+        for name, value in shown_attributes(node).items()
+    )
     return element("node", {"name": node.name}, inner) if inner else []
 
 

@@ -101,6 +101,9 @@ def _request(call: ToolCall, command: str) -> RunAgent:
     if command == "validate" and "resource" not in options:
         parts = (options.required("class"), options.get("provider"), options.required("agent"))
         agent, id = ":".join(filter(None, parts)), "test"
+        # Pacemaker's agent inherits the environment, where callers put the parameters to validate.
+        inherited = (name for name in call.env if name.startswith("OCF_RESKEY_"))
+        params = {name.removeprefix("OCF_RESKEY_"): call.env[name] for name in inherited} | params
     else:
         rsc = _primitive(call, task)
         agent, id, meta = agent_name(rsc), rsc.base_id, rsc.meta

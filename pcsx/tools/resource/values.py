@@ -13,13 +13,17 @@ from pcsx.cib.attributes import (
     with_attribute,
     with_new_pair_as,
 )
+from pcsx.cib.document import Cib
+from pcsx.cib.edit.tree import CLONES, Element
+from pcsx.cib.elements import RESOURCES
 from pcsx.pe.digests import compared_parameters, digest_of
 from pcsx.pe.read.parameters import params_of
 from pcsx.tools.call import ToolCall
-from pcsx.tools.exits import UNSUPPORTED, ToolError
+from pcsx.tools.exits import ERROR, UNSUPPORTED, ToolError
 from pcsx.tools.markup import element, item_list
 from pcsx.tools.port import ToolResult, shown
 from pcsx.tools.resource.chosen import id_of, name_of, node_of, resource_of
+from pcsx.values import parse_count
 
 _PRIVATE = ("passwd", "password", "user")
 """The parameters that Pacemaker takes for private if no operation has recorded others."""
@@ -51,14 +55,14 @@ def _values(call: ToolCall) -> Mapping[str, object]:
 
 
 def set_value(call: ToolCall) -> ToolResult:
-    """Set a value of the resource, or a meta attribute of the clone around it."""
+    """Set a value of the resource; a meta attribute is set wherever it takes effect."""
     if "recursive" in call.options:
         raise ToolError("--recursive is supported only with --constraints", UNSUPPORTED)
     return _changed(call, call.options["set-parameter"], call.options.required("parameter-value"))
 
 
 def delete_value(call: ToolCall) -> ToolResult:
-    """Delete a value of the resource, or a meta attribute of the clone around it."""
+    """Delete a value of the resource; a meta attribute is deleted wherever it takes effect."""
     return _changed(call, call.options["delete-parameter"], None)
 
 
@@ -66,20 +70,63 @@ def _changed(call: ToolCall, name: str, value: str | None) -> ToolResult:
     options, cib, id, kind = call.options, call.facts.cib, id_of(call), _kind(call)
     pair_id = options.get("nvpair", "")
     block = options.get("set-name") or (pair_with_id(cib, pair_id)[1] if pair_id else "")
-    owner = id
-    # A value that the resource has itself would override that of its clone.
-    has_own = name in lasting_attributes(cib, id, kind, of="resource")
-    if kind == "meta_attributes" and "force" not in options and not has_own:
-        owner = clone_around(cib, id) or id
-    verb = "delete" if value is None else "update"
-    note = f"Performing {verb} of '{name}' on '{owner}', the parent of '{id}'\n"
+    owners, is_setting = [id], value is not None
+    if "force" not in options:
+        if kind == "instance_attributes" and is_setting:
+            _refuse_meta_attribute(cib, id, name)
+        elif kind == "meta_attributes" or (kind == "utilization" and is_setting):
+            owners = _owners(cib, id, name, kind, block)
+    if is_setting and (block or pair_id):
+        owners = owners[-1:]
     new = cib
-    if lasting_attributes(cib, owner, kind, of="resource", block=block).get(name) != value:
-        new = with_attribute(cib, owner, name, value, kind, of="resource", block=block)
+    for owner in owners:
+        if lasting_attributes(new, owner, kind, of="resource", block=block).get(name) != value:
+            new = with_attribute(new, owner, name, value, kind, of="resource", block=block)
+    verb, note = "update" if is_setting else "delete", ""
+    if owners[-1] == clone_around(cib, id):
+        note = f"Performing {verb} of '{name}' on '{owners[-1]}', the parent of '{id}'\n"
+    elif owners[-1] != id:
+        note = (
+            f"A value for '{name}' already exists in child '{owners[-1]}', "
+            f"performing {verb} on that instead of '{id}'\n"
+        )
     return ToolResult(
-        stdout=note if owner != id and "quiet" not in options else "",
-        cib=with_new_pair_as(cib, new, pair_id),
+        stdout="" if "quiet" in options else note, cib=with_new_pair_as(cib, new, pair_id)
     )
+
+
+def _owners(cib: Cib, id: str, name: str, kind: str, block: str) -> list[str]:
+    """Return the resources to change, so that the value of *name* takes effect on *id*.
+
+    A member's own value overrides that of its group or clone: with its own `target-role`, it would
+    keep running in a stopped group. As in Pacemaker, the members of a cloned group keep theirs.
+    """
+
+    def has_value(resource: str) -> bool:
+        return name in lasting_attributes(cib, resource, kind, of="resource", block=block)
+
+    if clone := clone_around(cib, id):
+        return [id if has_value(id) or kind != "meta_attributes" else clone]
+    element = _element(cib, id)
+    members = [str(member.get("id")) for member in element.iterfind("primitive")]
+    overriding = [member for member in members if has_value(member)]
+    if element.tag == "group":
+        return [*overriding, id]
+    return overriding if overriding and element.tag in CLONES else [id]
+
+
+def _element(cib: Cib, id: str) -> Element:
+    section = cib.tree.iterfind("configuration/resources")
+    kinds = (*RESOURCES, "template")
+    return next(e for top in section for e in top.iter(*kinds) if e.get("id") == id)
+
+
+def _refuse_meta_attribute(cib: Cib, id: str, name: str) -> None:
+    """Refuse a parameter that has the name of a meta attribute: --meta was probably forgotten."""
+    element = _element(cib, id)
+    top = str([element, *element.iterancestors("group", *CLONES)][-1].get("id"))
+    if name in lasting_attributes(cib, top, "meta_attributes", of="resource"):
+        raise ToolError(f"{top} has a meta attribute '{name}'; use --meta, or --force", ERROR)
 
 
 def overrides_of(call: ToolCall) -> dict[str, str]:
@@ -92,11 +139,16 @@ def overrides_of(call: ToolCall) -> dict[str, str]:
 
 
 def digests(call: ToolCall) -> ToolResult:
-    """Return the digests by which a change of the parameters of a start is noticed."""
+    """Return the digests by which a change of the parameters of an operation is noticed."""
     call.options.required("node")
     rsc, node = resource_of(call), node_of(call)
+    overrides = overrides_of(call)
+    interval_ms = parse_count(overrides.get("CRM_meta_interval", "0")) or 0
+    timeout_ms = parse_count(overrides.get("CRM_meta_timeout", ""))
+    if interval_ms and timeout_ms is None:
+        raise ToolError("CRM_meta_interval is supported only with CRM_meta_timeout", UNSUPPORTED)
     params = compared_parameters(
-        params_of(call.work, rsc, node) | overrides_of(call), interval_ms=0
+        params_of(call.work, rsc, node) | overrides, interval_ms=interval_ms, timeout_ms=timeout_ms
     )
     public = {name: value for name, value in params.items() if name not in _PRIVATE}
     lines, xml = [], []
@@ -108,5 +160,6 @@ def digests(call: ToolCall) -> ToolResult:
         xml += element(
             "digest", {"type": kind, "hash": digest_of(values)}, element("parameters", named)
         )
-    about = {"resource": rsc.id, "node": call.options["node"], "task": "start", "interval": "0ms"}
+    about = {"resource": rsc.id, "node": call.options["node"]}
+    about |= {"task": "start", "interval": f"{interval_ms}ms"}
     return shown(lines, element("digests", about, xml))

@@ -7,6 +7,7 @@ from pcsx.cib.document import Cib
 from pcsx.cib.edit import read, resources
 from pcsx.errors import Finding, Refused
 from pcsx.shell.core import args
+from pcsx.shell.core.called import is_called
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.wanted import Expectation
 from pcsx.shell.core.words import CommandGroup
@@ -47,7 +48,10 @@ def _aim(run: Run, words: list[str], role: str) -> None:
     if not _promotable(cib, words[0], id):
         text = f"'{words[0]}' cannot be promoted, because it is not in a promotable clone"
         raise Refused([Finding.error("not-promotable", words[0], text)])
-    run.change(lambda base: resources.set_meta(base, id, {"target-role": role}))
+    if is_called("crm"):  # a member's own target-role would override that of the clone
+        run.change(lambda base: resources.set_state(base, [id], "target-role", role))
+    else:
+        run.change(lambda base: resources.set_meta(base, id, {"target-role": role}))
     run.wanted.expectations.append(Expectation(id, promoted=role == "Promoted"))
 
 

@@ -112,7 +112,10 @@ def disable(run: Run, words: list[str]) -> None:
             return
         if others:
             raise Refused([_not_safe(step) for step in others])
-    run.change(lambda base: resources.disable(base, words))
+    if is_called("crm"):
+        run.change(lambda base: resources.set_state(base, words, "target-role", "Stopped"))
+    else:
+        run.change(lambda base: resources.disable(base, words))
     for id in words:
         run.wanted.expect(id, running=False)
 
@@ -179,7 +182,9 @@ def manage(run: Run, words: list[str]) -> None:
         raise wrong_words("You must specify resource(s) to manage")
     monitors = run.flag("monitor")
     if is_called("crm"):
-        run.change(lambda base: resources.set_state(base, words, "is-managed", "true"))
+        run.change(
+            lambda base: resources.set_state(base, words, "is-managed", "true", force=run.force)
+        )
     else:
         run.change(lambda base: resources.manage(base, words, monitors=monitors))
     for id in resources.without_monitor(run.cib(), words):
@@ -202,7 +207,9 @@ def unmanage(run: Run, words: list[str]) -> None:
         raise wrong_words("You must specify resource(s) to unmanage")
     monitors = run.flag("monitor")
     if is_called("crm"):
-        run.change(lambda base: resources.set_state(base, words, "is-managed", "false"))
+        run.change(
+            lambda base: resources.set_state(base, words, "is-managed", "false", force=run.force)
+        )
     else:
         run.change(lambda base: resources.unmanage(base, words, monitors=monitors))
 

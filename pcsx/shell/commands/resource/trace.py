@@ -6,10 +6,12 @@ from datetime import UTC, datetime
 from typing import Any, Final
 
 from pcsx.cib.agents import ALL, TRACE
-from pcsx.cib.edit import read, resources
+from pcsx.cib.document import Cib
+from pcsx.cib.edit import read, resources, traces
 from pcsx.pe.transition import REPORTED
 from pcsx.shell.commands.resource.history import diaries
 from pcsx.shell.core import args
+from pcsx.shell.core.called import is_called
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
 
@@ -36,7 +38,7 @@ def register(level: CommandGroup) -> None:
     trace.verb("on", usage="ID [OPERATION]...")(on)
     trace.verb("show", usage="ID [OPERATION] [node=NODE]")(show)
     level.add_command(trace)
-    level.verb("untrace", usage="ID")(off)
+    level.verb("untrace", usage="ID [OPERATION]")(off)
 
 
 def on(run: Run, words: list[str]) -> None:
@@ -47,18 +49,27 @@ def on(run: Run, words: list[str]) -> None:
         pcsx resource trace web monitor
     """
     tasks = " ".join(words[1:]) or ALL
-    run.change(lambda base: resources.set_meta(base, words[0], {TRACE: tasks}))
+    if is_called("crm"):  # crmsh takes one operation at a time
+        run.change(lambda base: traces.add_traces(base, words[0], words[1:2]))
+    else:
+        run.change(lambda base: resources.set_meta(base, words[0], {TRACE: tasks}))
     run.done(f"Tracing '{words[0]}': {tasks}. See the steps: pcsx resource trace show {words[0]}")
 
 
 def off(run: Run, words: list[str]) -> None:
-    """Stop tracing a resource.
+    """Stop tracing a resource, or one of its traced operations.
 
     \b
     Example:
         pcsx resource untrace web
     """
-    run.change(lambda base: resources.set_meta(base, words[0], {TRACE: ""}))
+
+    def edit(base: Cib) -> Cib:
+        new = traces.remove_traces(base, *words)
+        # Only as crm: a change of an operation's parameters may restart the resource.
+        return traces.remove_trace_parameters(new, *words) if is_called("crm") else new
+
+    run.change(edit)
 
 
 def show(run: Run, words: list[str]) -> None:

@@ -5,12 +5,15 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from pcsx.agents.names import parse_agent
+from pcsx.cib.attributes import with_attribute
+from pcsx.cib.document import Cib
 from pcsx.cib.edit import read, resources
 from pcsx.errors import Finding, Refused
 from pcsx.shell.agents import Agents, judge_change
 from pcsx.shell.commands.resource.create import judge_by_agent, judge_guest
 from pcsx.shell.core import args
 from pcsx.shell.core.args import wrong_words
+from pcsx.shell.core.called import is_called
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
 
@@ -39,6 +42,14 @@ def update(run: Run, words: list[str]) -> None:
     change(run, words, kind="resource")
 
 
+def _with_inherited_parameters(
+    cib: Cib, id: str, parameters: Mapping[str, str], meta: Mapping[str, str]
+) -> Cib:
+    for name, value in parameters.items():
+        cib = with_attribute(cib, id, name, value or None, "instance_attributes", of="resource")
+    return resources.set_meta(cib, id, meta) if meta else cib
+
+
 def change(run: Run, words: list[str], *, kind: str) -> None:
     """Change the resource that the first of *words* names."""
     if len(words) < 2:
@@ -49,6 +60,10 @@ def change(run: Run, words: list[str], *, kind: str) -> None:
     meta_pairs = args.pairs(args.flat(parts.get("meta")))
     ops = args.operations(args.flat(parts.get("op")))
     cib = run.cib()
+    if is_called("crm") and read.kind_of(cib, id) in ("clone", "master", "group"):
+        # pcs would set meta attributes of a clone; `crm resource param` means parameters.
+        run.change(lambda base: _with_inherited_parameters(base, id, given, meta_pairs))
+        return
     judge_guest(run, id, meta_pairs)
     agent = read.agent_of(cib, id)
     if agent is not None:
@@ -116,6 +131,12 @@ def meta(run: Run, words: list[str]) -> None:
         pcsx resource meta web resource-stickiness=100 migration-threshold=
     """
     values = args.pairs(words[1:])
+    if is_called("crm") and values.keys() == {"maintenance"}:  # crm resource maintenance
+        state = values["maintenance"]
+        run.change(
+            lambda base: resources.set_state(base, words[:1], "maintenance", state, force=run.force)
+        )
+        return
     if read.kind_of(run.cib(), words[0]) == "bundle":
         text = f"unable to find a resource/clone/group: {words[0]}"
         hint = f"pcsx resource bundle update {words[0]} meta NAME=VALUE"

@@ -1,0 +1,43 @@
+"""Requests that a privileged client sends with the rights of another user (`CIB_user`)."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import Any, Final
+
+from pcsx.acting_user import AS_USER
+from pcsx.cib.subject import Subject
+from pcsx.daemon.events import Caller
+
+_NAME_MAX: Final = 256
+_GROUPS_MAX: Final = 1024
+
+
+def unwrap_request(message: dict[str, Any], caller: Caller) -> tuple[dict[str, Any], Caller]:
+    """Return the request in *message* and the caller whose rights apply; raise `ValueError`."""
+    if message.get("do") != AS_USER:
+        return message, caller
+    request, user, groups = message.get("request"), message.get("user"), message.get("groups", [])
+    if not isinstance(request, dict) or not isinstance(groups, list) or len(groups) > _GROUPS_MAX:
+        raise ValueError(f"{AS_USER} needs a request, a user and a list of groups")
+    for name in (user, *groups):
+        if not _is_name(name):
+            raise ValueError(f"{name!r:.80} is not the name of a user or group")
+    assert isinstance(user, str)
+    # Anyone else could take on the roles of another user. As in Pacemaker, they keep their own.
+    if not Subject.of_account(caller.user).is_privileged:
+        return request, caller
+    # Otherwise hacluster could have its changes recorded as root's.
+    if Subject.of_account(user).is_privileged:
+        return request, caller
+    return request, replace(caller, user=user, groups=tuple(groups))
+
+
+def _is_name(name: object) -> bool:
+    # A forwarded subject is split at colons and commas, so the leader would read `root:` as root.
+    return (
+        isinstance(name, str)
+        and 0 < len(name) <= _NAME_MAX
+        and name.isprintable()
+        and not {":", ","} & set(name)
+    )

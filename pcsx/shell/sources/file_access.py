@@ -1,0 +1,68 @@
+"""Open the file that replaces the running cluster, as `CIB_file` and `CIB_user` describe it."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from pcsx.acting_user import ActingUser, acting_user
+from pcsx.cib.document import Cib, Version
+from pcsx.cib.subject import Subject
+from pcsx.errors import NotAuthorised
+from pcsx.shell.sources.file import FileSource
+
+if TYPE_CHECKING:
+    from pcsx.cib.replica import Change
+
+
+def open_file(path: str) -> FileSource:
+    """Return the source for *path*, with the rights of `CIB_user` if that is set."""
+    user = acting_user()
+    return FileSource(path) if user is None else _RestrictedFile(path, user)
+
+
+class _RestrictedFile(FileSource):
+    """A file whose access lists apply to *user*, as they would in a cluster."""
+
+    def __init__(self, path: str, user: ActingUser) -> None:
+        super().__init__(path)
+        self._subject = Subject.of_account(user.name, user.groups)
+
+    def cib(self) -> Cib:
+        from pcsx.cib.access import readable
+
+        return readable(super().cib(), self._subject)
+
+    newest = cib
+
+    def commit(
+        self,
+        base: Cib,
+        new: Cib,
+        command: str,
+        *,
+        force: tuple[str, ...] = (),
+        confirm_s: float | None = None,
+        exact: bool = False,
+    ) -> Version:
+        from pcsx.cib import patch
+        from pcsx.cib.change_check import check_change
+        from pcsx.cib.change_rights import require_change, require_places
+        from pcsx.errors import Refused, Severity
+
+        # Writing *new* itself would delete everything that the user may not read.
+        whole, change = super().cib(), patch.diff(base, new)
+        require_places(whole, change, self._subject)
+        changed = patch.rebase(whole, change)
+        require_change(whole, changed, self._subject)
+        # The command has checked only the readable part, and an id may be in use in the rest.
+        findings = check_change(whole, changed, schema=False)
+        if errors := [f for f in findings if f.severity is Severity.ERROR and not f.force]:
+            raise Refused(errors)
+        return super().commit(
+            whole, changed, command, force=force, confirm_s=confirm_s, exact=exact
+        )
+
+    def changes(self) -> list[Change]:
+        if self.cib() != super().cib():  # the records contain the hidden parts
+            raise NotAuthorised(self._subject.name, "read the whole configuration")
+        return super().changes()
