@@ -14,6 +14,7 @@ import pytest
 DATA: Final = Path(os.environ.get("PCSX_TEST_DATA") or Path(__file__).parents[2] / "shared")
 SCHEDULER_CASES: Final = DATA / "conformance/scheduler"
 NOISE_VECTORS: Final = DATA / "conformance/noise/cacophony.json"
+PEER_CHECKOUTS: Final = DATA / "peers"
 
 
 def _needs(path: Path, what: str) -> pytest.MarkDecorator:

@@ -1,0 +1,48 @@
+"""Differences from the peers that are intended, each with the reason why it does no harm."""
+
+from __future__ import annotations
+
+import re
+from typing import NamedTuple
+
+from tests.peer_suites.verdicts import Verdict
+
+
+class Harmless(NamedTuple):
+    """Calls of *suite* that match *call* may have the differences that match *difference*."""
+
+    suite: str
+    call: str
+    difference: str
+    reason: str
+
+
+HARMLESS = (
+    Harmless(
+        "cts-cli",
+        r"cibadmin --upgrade",
+        r"nvpair\[requires\]",
+        "the parameter `requires` of an operation in schema 2.10 stays where it is",
+    ),
+    Harmless(
+        "crmsh",
+        r"property maintenance-mode=true|node maintenance",
+        r"^\+ .*nvpair\[(maintenance|is-managed)\]",
+        "crm -F also deletes the maintenance of single resources and nodes; pcsx keeps it",
+    ),
+    Harmless(
+        "crmsh",
+        r"resource (un)?trace",
+        r"trace_ra|pcsx-trace|^- .*/op\[\w+\] interval=0s",
+        "pcsx traces by a meta attribute, which restarts nothing",
+    ),
+)
+
+
+def harmless_reason(suite, case):
+    """Return why all differences of a silently wrong *case* are harmless, or an empty string."""
+    for entry in HARMLESS if case.verdict is Verdict.WRONG else ():
+        is_call = entry.suite == suite and re.search(entry.call, case.call)
+        if is_call and all(re.search(entry.difference, line) for line in case.evidence):
+            return entry.reason
+    return ""
