@@ -34,7 +34,7 @@ from pcsx.pe.model import Node, WorkingSet
 from pcsx.pe.read.working_set import read, working_set
 from pcsx.pe.reasons import Reason
 from pcsx.pe.reprobe_scopes import DUE
-from pcsx.pe.reprobes import unmanaged_scopes
+from pcsx.pe.reprobes import held_scopes, held_scopes_among, unmanaged_scopes
 from pcsx.pe.schedule import decide
 from pcsx.pe.transition import Transition
 
@@ -69,6 +69,8 @@ class _Memory:
     setting: tuple[Any, ...]
     """The state of the nodes and of the cluster as a whole."""
     gifts: dict[str, tuple[int, ...]]
+    held: frozenset[str]
+    """The scopes of the resources that are unmanaged because of their state."""
     cells: Cells = field(default_factory=Cells)
     names: dict[str, Member] = field(default_factory=dict)
     """Resource name in lower case to the top-level resource that contains it."""
@@ -108,8 +110,9 @@ class Replanner:
         self._sheet = self._memory = None  # also if an error occurs
         if busy:
             work = working_set(cib, wall)
+            transition = decide(work, busy)
             self.unmanaged = unmanaged_scopes(work)
-            return decide(work, busy)
+            return transition
         if sheet is None or changed is None or upgraded(cib) is not cib:
             return self._plan_all(cib, wall, _read_sheet(cib))
         new, touched = _next_sheet(sheet, cib, changed)
@@ -125,8 +128,8 @@ class Replanner:
 
     def _plan_all(self, cib: Cib, wall: datetime, sheet: _Sheet | None) -> Transition:
         work = read(sheet.document if sheet else Document(upgraded(cib)), wall)
-        self.unmanaged = unmanaged_scopes(work)
         transition = decide(work)
+        self.unmanaged = unmanaged_scopes(work)
         if sheet is not None:
             self._sheet = sheet
             self._memory = _remember(work, transition, sheet, wall)
@@ -262,6 +265,8 @@ def _plan_part(
         or _setting_of(work, part) != memory.setting
         or any(gifts[id] != memory.gifts[id] for id in chosen)
         or list(gifts) != [id for id in memory.gifts if id in chosen]
+        # Otherwise the DC would not learn that a resource is managed again, and not probe it.
+        or held_scopes(work) != held_scopes_among(work, memory.held)
     ):
         raise _NotLocalError
     memory.wall = wall
@@ -351,7 +356,7 @@ def _remember(
     setting = _setting_of(empty, decide(empty))
     if empty.actions or setting != _setting_of(work, transition):
         return None
-    memory = _Memory(wall, work.fencing_available, setting, dict(work.gifts))
+    memory = _Memory(wall, work.fencing_available, setting, dict(work.gifts), held_scopes(work))
     tops = tops_of(work)
     memory.ties = [(each, named_by(work, each, tops)) for each in work.cib.constraints]
     for _, named in memory.ties:

@@ -1,8 +1,9 @@
 """What the scheduler, the DC and the executors exchange about probes after maintenance.
 
-A *scope* is something that the cluster leaves alone: `CLUSTER`, a node (`node_scope`), or the id of
-an unmanaged resource. `pe/reprobes.py` plans the probes, `daemon/controller/reprobes.py` decides
-when they are due, and `daemon/executor/reprobes.py` compares their results with the history.
+A *scope* is something that the cluster leaves alone: `CLUSTER`, a node (`node_scope`), the id of an
+unmanaged resource, or a resource that its state makes unmanaged (`held_scope`). `pe/reprobes.py`
+plans the probes, `daemon/controller/reprobes.py` decides when they are due, and
+`daemon/executor/reprobes.py` compares their results with the history.
 """
 
 from __future__ import annotations
@@ -23,6 +24,8 @@ REPROBE: Final = "reprobe"
 """The purpose of a probe after maintenance. A result that differs corrects the history."""
 SEARCH: Final = "search"
 """The purpose of a probe that looks for an extra copy. Its result never enters the history."""
+PARTING: Final = "parting"
+"""The purpose of a probe with which a leaving node looks for services started by hand."""
 
 NOT_RECORDED: Final = "probed without a record"
 """The reason with which a node answers such a probe if its history stays as it is."""
@@ -38,6 +41,16 @@ LEGACY: Final = "reprobe-legacy"
 def node_scope(name: str) -> str:
     """Return the scope of the node *name*."""
     return f"@{name}"
+
+
+def held_scope(resource: str, node: str = "") -> str:
+    """Return the scope of *resource* while it is active on *node* in maintenance, or blocked."""
+    return f"{resource}@{node}"
+
+
+def resource_of(scope: str) -> str:
+    """Return the resource of a *scope* that `is_resource_scope`."""
+    return scope.partition("@")[0]
 
 
 def is_resource_scope(scope: str) -> bool:

@@ -6,7 +6,7 @@ probed on all nodes, and nothing else happens in their cells until all results a
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from typing import NamedTuple
 
@@ -28,14 +28,34 @@ class ProbeTarget(NamedTuple):
 
 
 def unmanaged_scopes(work: WorkingSet) -> frozenset[str]:
-    """Return the scopes that the cluster leaves alone at the time of *work*."""
+    """Return the scopes that the cluster leaves alone in *work*, which was scheduled."""
     names = {rsc.base_id for rsc in _primitives(work) if _is_configured_unmanaged(rsc)}
-    # A lost node is only presented as in maintenance while its resources wait for their takeover.
-    nodes = (node for node in work.nodes if node.in_maintenance and not node.is_lost)
-    names.update(scopes.node_scope(node.name) for node in nodes if not node.is_bundle)
+    names.update(scopes.node_scope(node.name) for node in work.nodes if _is_in_maintenance(node))
     if work.options.maintenance_mode:
         names.add(scopes.CLUSTER)
-    return frozenset(names)
+    return held_scopes(work) | names
+
+
+def held_scopes(work: WorkingSet) -> frozenset[str]:
+    """Return the scopes of the resources that are unmanaged because of their state.
+
+    That can end without a change of the configuration: the node in maintenance is fenced, or a
+    failure is cleaned up. A service that was moved by hand would then be started a second time.
+    """
+    lacks_fencing = work.options.fencing_enabled and not work.fencing_available
+    held = set()
+    for rsc in _services(work):
+        nodes = [node.name for node in rsc.active if _is_in_maintenance(node)]
+        held.update(scopes.held_scope(history_name(rsc), node) for node in nodes)
+        if rsc.blocked or (lacks_fencing and rsc.known):
+            held.add(scopes.held_scope(history_name(rsc)))
+    return frozenset(held)
+
+
+def held_scopes_among(work: WorkingSet, held: Iterable[str]) -> frozenset[str]:
+    """Return those of the scopes *held* that belong to resources of *work*."""
+    names = {history_name(rsc) for rsc in _services(work)}
+    return frozenset(scope for scope in held if scopes.resource_of(scope) in names)
 
 
 def probe_targets(work: WorkingSet) -> Iterator[ProbeTarget]:
@@ -44,9 +64,8 @@ def probe_targets(work: WorkingSet) -> Iterator[ProbeTarget]:
     An anonymous clone is probed once on each node.
     """
     instances: dict[str, list[Primitive]] = {}
-    for primitive in _primitives(work):
-        if not (primitive.is_fence_device or primitive.is_connection):
-            instances.setdefault(history_name(primitive), []).append(primitive)
+    for primitive in _services(work):
+        instances.setdefault(history_name(primitive), []).append(primitive)
     for node in filter(_can_probe, work.nodes):
         for same in instances.values():
             rsc = next((instance for instance in same if node in instance.active), None)
@@ -67,11 +86,12 @@ def due_reprobes(work: WorkingSet) -> list[ProbeTarget]:
     done = set(attributes.get(scopes.DONE, "").split())
     # During the maintenance of a node, any service may have been moved to it or away from it.
     is_everything = not all(map(scopes.is_resource_scope, due))
+    resources = set(map(scopes.resource_of, due))
     changed = _changed_definitions(work) if attributes.get(scopes.LEGACY) else set()
     return [
         ProbeTarget(rsc, node)
         for rsc, node in probe_targets(work)
-        if (is_everything or rsc.base_id in due or rsc.topmost.id in due)
+        if (is_everything or not resources.isdisjoint((rsc.id, rsc.base_id, rsc.topmost.id)))
         and scopes.node_scope(node.name) not in done
         and f"{node.name}/{history_name(rsc)}" not in done
         and (rsc.id, node.name) not in changed
@@ -119,6 +139,19 @@ def history_name(rsc: Primitive) -> str:
 
 def _primitives(work: WorkingSet) -> Iterator[Primitive]:
     return (rsc for top in work.resources for rsc in top.primitives() if not rsc.removed)
+
+
+def _services(work: WorkingSet) -> Iterator[Primitive]:
+    return (rsc for rsc in _primitives(work) if not (rsc.is_fence_device or rsc.is_connection))
+
+
+def _is_in_maintenance(node: Node) -> bool:
+    """Return whether an administrator has put *node* into maintenance."""
+    if not node.in_maintenance or node.is_bundle:
+        return False
+    # Any lost node is presented as in maintenance while its resources wait for their takeover.
+    # If that counted, each failover without fencing would wait for probes.
+    return not node.is_lost or truth_of(node.permanent.get("maintenance"))
 
 
 def _is_configured_unmanaged(rsc: Primitive) -> bool:

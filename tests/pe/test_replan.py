@@ -72,6 +72,21 @@ def test_most_of_what_happens_in_a_settled_cluster_is_decided_in_a_part() -> Non
     assert sum(_follow(_plain(), seed, 5) for seed in range(6)) > 8
 
 
+def test_resource_that_stops_on_a_node_in_maintenance_is_reported_as_managed_again() -> None:
+    cib = _plain()
+    (node,) = cib.tree.xpath("//node[@uname='a']")
+    block = etree.SubElement(node, "instance_attributes", id="repair")
+    etree.SubElement(block, "nvpair", id="repair-on", name="maintenance", value="true")
+    cib, replanner = _settled(Cib(cib.tree)), Replanner()
+    replanner.plan(cib, NOON, changed=None)
+    scope = min(scope for scope in replanner.unmanaged if scope.startswith("r"))
+    tree = deepcopy(cib.tree)
+    (history,) = tree.xpath(f"//node_state[@uname='a']//lrm_resource[@id='{scope[:-2]}']")
+    history.getparent().remove(history)
+    replanner.plan(Cib(tree), NOON, changed=frozenset("a"))
+    assert scope not in replanner.unmanaged and "@a" in replanner.unmanaged
+
+
 def _is_local(cib: Cib) -> bool:
     replanner = Replanner()
     replanner.plan(cib, NOON, changed=None)

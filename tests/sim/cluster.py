@@ -935,7 +935,8 @@ def planned_of(
 ) -> events.Planned:
     """Return what a worker answers."""
     work = working_set(cib, wall)
-    unmanaged, transition = unmanaged_scopes(work), decide(work, busy)
+    transition = decide(work, busy)
+    unmanaged = unmanaged_scopes(work)
     if not transition.actions:
         return events.Planned(job, transition, unmanaged=unmanaged)
     read, decided = packed(cib.packed()), packed(transition.to_bytes())
