@@ -67,7 +67,7 @@ from pcsx.daemon.executor.port import (
 from pcsx.daemon.state.make_record import record_of
 from pcsx.daemon.state.records import STARTS, ActionOrder, OpRecord
 from pcsx.lean import dataclass
-from pcsx.pe.reprobe_scopes import PURPOSE, SEARCH
+from pcsx.pe.reprobe_scopes import PARTING, PURPOSE, SEARCH
 from pcsx.pe.transition import MOVES
 from pcsx.ring.port import Note
 from pcsx.values import Now, Tick, count_of, parse_bool
@@ -118,6 +118,9 @@ _FOR_MONITORS: Final = "OCF_CHECK_LEVEL"
 
 _ACTIVE: Final = frozenset((0, 1, 8, 9, 190, 191))
 """Exit codes of a monitor after which the resource may be running."""
+
+_SEARCHES: Final = (SEARCH, PARTING)
+"""Purposes of probes that only look: the executor does not adopt what they find."""
 
 Pairs = tuple[tuple[str, str], ...]
 Metadata = Mapping[tuple[str, str, str], AgentDescription]
@@ -249,6 +252,14 @@ class Executor:
     def devices(self) -> tuple[str, ...]:
         """Return the fence devices that are started here, sorted. This node can reach them."""
         return tuple(sorted(self._devices))
+
+    def has_probes(self, purpose: str) -> bool:
+        """Return whether a probe with *purpose* runs or waits."""
+        return any(
+            _purpose_of(operation.order) == purpose
+            for resource in self._resources.values()
+            for operation in (*resource.queue, *([resource.running] if resource.running else ()))
+        )
 
     def in_flight(self, now: Now) -> tuple[InFlight, ...]:
         """Return all running and waiting operations, by resource, each with its age."""
@@ -508,7 +519,7 @@ class Executor:
         known = self._started.get(order.resource)
         if known is None or order.task in _TELLING or known.agent[0] == "stonith":
             return [order]
-        if _purpose_of(order) == SEARCH:
+        if _purpose_of(order) in _SEARCHES:
             return [order]  # a search changes nothing, so it must not end with a stop
         old = replace(order, agent=known.agent, params=known.params)
         is_same_agent = order.agent == known.agent
@@ -538,7 +549,7 @@ class Executor:
             order.timeout_ms, self.is_traced(order),
         )  # fmt: skip
         made = invocation_of(call, self.host, self._metadata.get(order.agent))
-        if isinstance(made, Outcome) or _purpose_of(order) == SEARCH:
+        if isinstance(made, Outcome) or _purpose_of(order) in _SEARCHES:
             return made
         params = _lasting(order.params)
         task = order.task
@@ -637,7 +648,7 @@ class Executor:
             # A killed operation has not failed, and a stop follows. So it must not raise the fail
             # count, which could ban the resource from this node.
             self._free(name, resource)
-            if _purpose_of(order) != SEARCH:
+            if _purpose_of(order) not in _SEARCHES:
                 self._keep_track(order, outcome)
             return [self._answer(order, Refuse(operation.order, self._stopping.event.why))]
         if operation.killed and outcome.rc not in _EXPECTED and order.task == "monitor":
@@ -703,7 +714,7 @@ class Executor:
         order = operation.order
         self._free(order.resource, resource)
         purpose = _purpose_of(order)
-        if purpose == SEARCH:
+        if purpose in _SEARCHES:
             # The cluster does not adopt what a search finds, so it must not stop it later either.
             record = self._record(operation, outcome, took_ms, _epoch_s(now))
             return [self._answer(order, ProbedAgain(purpose, record))]

@@ -10,6 +10,7 @@ from collections.abc import Callable
 from dataclasses import replace
 from typing import Final
 
+from pcsx.agents import OperationStatus, Outcome
 from pcsx.cib import Cib
 from pcsx.daemon.effects import ForgetStart, Kill, Spawn
 from pcsx.daemon.executor import reprobes
@@ -27,6 +28,7 @@ from pcsx.daemon.executor.executor import (
 )
 from pcsx.daemon.executor.operation_log import OperationLog
 from pcsx.daemon.executor.unprobed import deleted, marked, probes, unprobed
+from pcsx.daemon.state.make_record import record_of
 from pcsx.daemon.state.messages import (
     Acknowledged,
     AttributesChanged,
@@ -41,7 +43,7 @@ from pcsx.daemon.state.node_states import DONE, PENDING, NodeHistory, failed
 from pcsx.daemon.state.records import ActionOrder, OpRecord
 from pcsx.daemon.state.under_way import UNDER_WAY, encoded
 from pcsx.lean import dataclass
-from pcsx.pe.reprobe_scopes import NOT_RECORDED, SEARCH
+from pcsx.pe.reprobe_scopes import NOT_RECORDED, PARTING, SEARCH
 from pcsx.pe.transition import REPORTED
 from pcsx.ring.port import Note, Priority
 from pcsx.ring.transport.frames import Boot
@@ -78,6 +80,8 @@ class LocalNode:
             self.attributes[TOOLS] = executor.host.compat_fault
         self.is_counted: Callable[[str], bool] = lambda _resource: True
         """Returns whether the failures of a resource count, and so may ban it from this node."""
+        self.parting_results: dict[str, OpRecord] = {}
+        """The result of each probe that this node has run before it leaves, by resource."""
         self._me = me
         self._saved_failures: dict[str, dict[str, str]] = {}
         """The fail counts of each resource before its monitor failed while it was unmanaged."""
@@ -92,6 +96,8 @@ class LocalNode:
                     self.operation_log.take(order, exit, outcome, now, traced=traced)
                 case OperationReport(record):
                     effects += self._take(record)
+                case ProbedAgain(purpose, record) if purpose == PARTING:
+                    self.parting_results[record.resource] = record
                 case ProbedAgain(purpose, record):
                     is_search = purpose == SEARCH
                     effects += self._searched(record) if is_search else self._reprobed(record)
@@ -256,6 +262,14 @@ class LocalNode:
                 )  # fmt: skip
                 effects += self._take(found)
         return effects
+
+    def report_running(self, order: ActionOrder, rc: int, why: str, now: Now) -> list[LocalEffect]:
+        """Record that the probe *order* has found its resource running, with the exit code *rc*."""
+        record = record_of(
+            replace(order, target_rc=rc), Outcome(rc, OperationStatus.DONE, why), None,
+            call=self.executor.number(), changed_s=int(now.wall.timestamp()), exec_ms=0, queue_ms=0,
+        )  # fmt: skip
+        return self._take(record)
 
     def _failed_probes(self) -> list[OpRecord]:
         """Return the probes that could not run, for resources without any newer record."""

@@ -37,15 +37,22 @@ def is_confirmed(history: NodeHistory, probe: OpRecord) -> bool:
     by which the scheduler restarts a resource whose parameters were changed during maintenance.
     """
     state = recorded_state(history, probe.resource)
-    if state == NOT_RUNNING and probe.rc in _CANNOT_WORK_HERE:
+    if state == NOT_RUNNING:
+        return is_stopped(history, probe)
+    return probe.status == DONE and plain(probe.rc) == state
+
+
+def is_stopped(history: NodeHistory, probe: OpRecord) -> bool:
+    """Return whether *probe* confirms that a resource which was stopped here still is."""
+    if probe.rc in _CANNOT_WORK_HERE:
         # The files of a passive node may be on a file system that is mounted elsewhere. A record
         # would ban the resource from this node, or even stop it everywhere.
         return True
-    if state == NOT_RUNNING and _has_failed_before(history, probe):
+    if _has_failed_before(history, probe):
         # The agent always fails here while the resource is stopped. A record would make it active
         # on two nodes, and restart the healthy copy at the end of every maintenance.
         return True
-    return probe.status == DONE and plain(probe.rc) == state
+    return probe.status == DONE and plain(probe.rc) == NOT_RUNNING
 
 
 def _has_failed_before(history: NodeHistory, probe: OpRecord) -> bool:
@@ -75,10 +82,10 @@ def extra_role(history: NodeHistory, probe: OpRecord) -> str | None:
     code, resource = plain(probe.rc), probe.resource
     if not is_conclusive(probe):
         return None
-    is_stopped = not history.may_run(resource)
-    if code == RUNNING_PROMOTED and (is_stopped or recorded_state(history, resource) == OK):
+    was_stopped = not history.may_run(resource)
+    if code == RUNNING_PROMOTED and (was_stopped or recorded_state(history, resource) == OK):
         return PROMOTED
-    return STARTED if is_stopped and code == OK else ""
+    return STARTED if was_stopped and code == OK else ""
 
 
 def with_extra_copy(attributes: Mapping[str, str], resource: str, role: str) -> Pairs:

@@ -17,6 +17,7 @@ from pcsx.cib.stop_time import Stopping, stopping_of
 from pcsx.daemon.effects import Effect, LeftRing, ResetMachine, SendToHeart
 from pcsx.daemon.executor import executor
 from pcsx.daemon.executor.local_node import LocalNode
+from pcsx.daemon.executor.parting_probes import REPORT_MS, PartingProbes
 from pcsx.daemon.fencing.fencer import Fencer
 from pcsx.daemon.fencing.watchdog_policy import WatchdogPolicy
 from pcsx.daemon.member.state_writer import StateWriter
@@ -47,10 +48,6 @@ PROBE_MS: Final = 20_000
 
 LOOK_MS: Final = 100
 """Interval in ms at which a leaving node checks what it waits for."""
-
-REPORT_MS: Final = 500
-"""Longest time in ms until a leaving node's last reports reach the others."""
-
 
 SWITCH_MS: Final = 60_000
 """Longest time in ms that a leaving node takes to end the fencing that it has begun."""
@@ -87,6 +84,7 @@ class Shutdown(Part):
         """When this node began to leave, for rules."""
         self._look_ms: int | None = None
         """When to check again whether this node was probed, so that it may leave."""
+        self._parting_probes = PartingProbes(local)
         self._going_since_ms: int | None = None
         self._waits_until_ms = 0
         """When a leaving node checks next whether a DC is at work."""
@@ -198,7 +196,7 @@ class Shutdown(Part):
         return self._go_once_probed(now)
 
     def _go_once_probed(self, now: Now) -> list[Effect]:
-        """Leave once the DC has probed this boot.
+        """Leave once the DC has probed this boot, and this node has probed what is unmanaged.
 
         An earlier boot may have crashed and left resources running, which only a probe finds. The
         others would take a node that leaves without them for empty, and start them elsewhere.
@@ -208,6 +206,12 @@ class Shutdown(Part):
         if is_young and self._local.lacks_probes(self._cluster_state.ledger.replica.cib):
             self._look_ms = now.ms + LOOK_MS
             return []
+        state = self._cluster_state
+        if not (self._stopping or state.stops_resources):  # else the executor takes no orders
+            probing = self._parting_probes.advance(state.ledger.replica.cib, now)
+            if probing is not None:
+                self._look_ms = now.ms + LOOK_MS
+                return self._member_port.of_local(probing, now)
         self._going_since_ms, self._going_at = now.ms, now.wall
         self._waits_until_ms = now.ms + min(STATUS_WAIT_MS, self._escalation_ms)
         if self.is_maintenance:

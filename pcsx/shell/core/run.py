@@ -69,6 +69,10 @@ class Run(CommandContext):
             from pcsx.shell.change_check import checked
 
             new = checked(self, base, new, shape=shape)
+            if self.is_live:
+                from pcsx.shell.unprobed_nodes import warn_of_unprobed_nodes
+
+                warn_of_unprobed_nodes(self, base, new)
         if new == base:
             _require_same(base, newest)
         self.changed = bool(self.changed) or new != base

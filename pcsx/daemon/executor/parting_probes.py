@@ -1,0 +1,102 @@
+"""The probes with which a leaving node looks for services that were started here by hand.
+
+The DC cannot probe this node when the maintenance ends, and would start such a service a second
+time. What is found enters the history, and so the record of the services that are left running.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from dataclasses import replace
+from typing import Final
+
+from pcsx.agents.outcome import OK, RUNNING_PROMOTED, plain
+from pcsx.cib import Cib
+from pcsx.cib.edit.read import agent_of, every_parameter
+from pcsx.cib.left_alone import instances_of, left_alone, nodes_left_alone
+from pcsx.daemon.executor import reprobes
+from pcsx.daemon.executor.local_node import LocalEffect, LocalNode
+from pcsx.daemon.executor.port import Obey
+from pcsx.daemon.executor.unprobed import probe, unprobed
+from pcsx.daemon.state.records import ActionOrder
+from pcsx.pe import reprobe_scopes as scopes
+from pcsx.ring.port import Note, Priority
+from pcsx.values import Now, parse_bool
+
+LIMIT_MS: Final = 60_000
+"""Longest time in ms for all probes. A resource without a result then counts as running."""
+
+REPORT_MS: Final = 500
+"""Longest time in ms until a leaving node's last reports reach the others."""
+
+
+class PartingProbes:
+    """Probes the unmanaged resources that are stopped here according to their history."""
+
+    def __init__(self, local: LocalNode) -> None:
+        self._local = local
+        self._orders: list[ActionOrder] | None = None
+        """The probes whose results are not reported yet; None before they have begun."""
+        self._until_ms = 0
+        self._reported_ms = 0
+        """When the other nodes have received the results."""
+
+    def advance(self, cib: Cib, now: Now) -> list[LocalEffect] | None:
+        """Begin or continue the probes and return the effects; None once the node may leave."""
+        local, executor = self._local, self._local.executor
+        if self._orders is None:
+            self._orders, self._until_ms = list(self._probes(cib)), now.ms + LIMIT_MS
+        if not self._orders:
+            return [] if now.ms < self._reported_ms else None
+        missing = [order for order in self._orders if order.resource not in local.parting_results]
+        effects: list[LocalEffect] = []
+        if missing and now.ms < self._until_ms:
+            # A new view drops the orders that wait, so the missing ones are ordered again.
+            for order in () if executor.has_probes(scopes.PARTING) else missing:
+                numbered = replace(order, term=executor.term, action=executor.number())
+                effects += local.step(Obey(numbered), now)
+            return effects
+        for order in self._orders:
+            effects += self._report(order, now)
+        self._orders = []
+        self._reported_ms = now.ms + REPORT_MS if effects else 0
+        return effects or None
+
+    def _probes(self, cib: Cib) -> Iterator[ActionOrder]:
+        """Yield the probes. A history shows that `resource-discovery` allows one on this node."""
+        history = self._local.history
+        suspects = self._unmanaged(cib, [id for id in history.resources if not history.may_run(id)])
+        services = {primitive.get("id") for primitive in unprobed(cib, ())} if suspects else set()
+        for id in suspects:
+            primitive = id.partition(":")[0]
+            if primitive in services and (agent := agent_of(cib, primitive)) is not None:
+                order = probe(id, agent, every_parameter(cib, primitive).items())
+                yield replace(order, meta=(*order.meta, (scopes.PURPOSE, scopes.PARTING)))
+
+    def _unmanaged(self, cib: Cib, ids: list[str]) -> list[str]:
+        """Return those of *ids* that are left alone, or were and have not been probed since."""
+        attributes, name = self._local.attributes, self._local.executor.host.node
+        unverified = set(attributes.get(scopes.UNVERIFIED, "").split())
+        if (
+            not unverified.isdisjoint((scopes.CLUSTER, scopes.node_scope(name)))
+            or parse_bool(attributes.get("maintenance", ""))
+            or nodes_left_alone(cib, (name,))
+        ):
+            return ids
+        names = {*left_alone(cib), *map(scopes.resource_of, unverified)}
+        return sorted(instances_of(names, ids) | names.intersection(ids))
+
+    def _report(self, order: ActionOrder, now: Now) -> list[LocalEffect]:
+        local, id = self._local, order.resource
+        result = local.parting_results.get(id)
+        if local.history.may_run(id):
+            return []  # the cluster has started or found it meanwhile
+        if result is not None and reprobes.is_stopped(local.history, result):
+            return []
+        # A probe that fails is no evidence that the service is stopped.
+        rc, why = OK, "its probe failed"
+        if result is not None and reprobes.is_conclusive(result):
+            is_promoted = plain(result.rc) == RUNNING_PROMOTED
+            rc, why = RUNNING_PROMOTED if is_promoted else OK, "it was started by hand"
+        note = Note("executor", f"{id} counts as running here, because {why}", Priority.WARNING)
+        return [note, *local.report_running(order, rc, why, now)]

@@ -1,0 +1,42 @@
+"""Warns of nodes that cannot be probed when a change ends a maintenance."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+from pcsx.cib.left_alone import left_alone, nodes_left_alone
+from pcsx.errors import PcsxError
+from pcsx.protocol import GetStatus
+
+if TYPE_CHECKING:
+    from pcsx.cib.document import Cib
+    from pcsx.shell.core.context import CommandContext
+
+
+def warn_of_unprobed_nodes(run: CommandContext, base: Cib, new: Cib) -> None:
+    """Name each offline node if the change from *base* to *new* manages resources again."""
+    if not ends_maintenance(base, new):
+        return
+    try:
+        nodes = run.source.call(GetStatus())["nodes"]
+    except PcsxError:
+        return  # the commit reports why the cluster does not answer
+    for name in (node["name"] for node in nodes if not node["online"]):
+        run.warn(
+            f"Node {name} is offline and cannot be probed. If you have started a service there "
+            "by hand, stop it, or the cluster may run a second copy.",
+            code="not-checked",
+            subject=name,
+            hint=f"To have it probed: pcsx cluster start {name}",
+        )
+
+
+def ends_maintenance(base: Cib, new: Cib) -> bool:
+    """Return whether a node or resource is left alone in *base*, and managed in *new*."""
+    names = [node.get("uname") or "" for node in new.tree.iterfind("configuration/nodes/node")]
+    if set(nodes_left_alone(base, names)) - set(nodes_left_alone(new, names)):
+        return True
+    released = {id.removesuffix("/") for id in set(left_alone(base)) - set(left_alone(new))}
+    return bool(released) and any(
+        element.get("id") in released for element in new.tree.iter("primitive", "bundle")
+    )
