@@ -1,0 +1,43 @@
+"""A new copy takes the place of the old data, which stays whole, on plain directories."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+
+from pcsx.agents.bundled.postgresql import basebackup
+
+SEGMENT = "0" * 23 + "1"
+
+
+def create_database(data: Path, tablespace: Path, wal: Path, content: str) -> None:
+    for file in (data / "PG_VERSION", tablespace / "PG_15/table", wal / SEGMENT):
+        file.parent.mkdir(parents=True)
+        file.write_text(content)
+    (data / "pg_tblspc").mkdir()
+    (data / "pg_tblspc/9").symlink_to(tablespace)
+    (data / "pg_wal").symlink_to(wal)
+
+
+def contents(data: Path) -> set[str]:
+    names = ("PG_VERSION", "pg_tblspc/9/PG_15/table", f"pg_wal/{SEGMENT}")
+    return {(data / name).read_text() for name in names}
+
+
+@pytest.mark.parametrize("is_mount_point", [False, True])
+def test_copy_keeps_the_old_tablespace_and_wal(tmp_path, monkeypatch, is_mount_point):
+    data, space, wal = (tmp_path / name for name in ("db", "space", "wal"))
+    monkeypatch.setattr(basebackup, "_can_have_sibling", lambda _: not is_mount_point)
+    create_database(data, space, wal, "old")
+    create_database(tmp_path / "db.copy", space / "pcsx.copy", wal / "pcsx.copy", "new")
+    server = SimpleNamespace(data=str(data), mark=lambda _: None, is_blank=lambda: False)
+
+    basebackup.BaseBackup(server, None, "")._swap_in({"9": str(space)}, str(wal))
+
+    (old,) = tmp_path.glob("db.old-*")
+    assert (contents(data), contents(old)) == ({"new"}, {"old"})
+    assert ((data / "pg_tblspc/9").resolve(), (data / "pg_wal").resolve()) == (space, wal)
+    # pg_rewind removes whatever else lies in these directories.
+    assert [path.name for path in (*space.iterdir(), *wal.iterdir())] == ["PG_15", SEGMENT]
