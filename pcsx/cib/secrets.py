@@ -105,6 +105,13 @@ def put_stars(
         each.element.set(each.attribute, shown(masked(each.name, each.text, private)))
 
 
+def xml_with_stars(xml: str, private: Collection[str] = ()) -> str:
+    """Return *xml*, a CIB or a part of one as pcsx wrote it, with stars in place of its secrets."""
+    root = etree.fromstring(xml.encode(), etree.XMLParser(huge_tree=True))
+    put_stars(root, private)
+    return etree.tostring(root, encoding="unicode")
+
+
 def starred_names(cib: Cib) -> set[str]:
     """Return the names of the values in *cib* that have stars; empty if no value has."""
     return {each.name for each in _starred(cib.tree)}

@@ -57,7 +57,7 @@ def checked(run: CommandContext, base: Cib, new: Cib, *, shape: bool) -> Cib:
             else not (is_checked_there or finding.force in run.accepted)
         )
     )
-    run.judge(_address_findings(run, base, new))
+    run.judge(_guard_findings(run, base, new))
     judged = {finding.code for finding in run.findings} | run.accepted
     run.judge(error for error in check_promotable_agents(new, base) if error.code not in judged)
     run.judge(each for each in slips(base, new) if each not in run.findings)
@@ -66,12 +66,13 @@ def checked(run: CommandContext, base: Cib, new: Cib, *, shape: bool) -> Cib:
     return new
 
 
-def _address_findings(run: CommandContext, base: Cib, new: Cib) -> Iterator[Finding]:
-    """Yield the conflicts of virtual IPs that this command has not printed as warnings yet."""
+def _guard_findings(run: CommandContext, base: Cib, new: Cib) -> Iterator[Finding]:
+    """Yield the findings about virtual IPs and groups that this command has not printed yet."""
+    from pcsx.shell.validation.regrouping import check_regrouping
     from pcsx.shell.validation.virtual_ips import check_virtual_ips
 
     reported = {(finding.code, finding.text) for finding in run.findings}
-    for finding in check_virtual_ips(run, base, new):
+    for finding in (*check_virtual_ips(run, base, new), *check_regrouping(base, new)):
         is_accepted = run.force or finding.force in ("", *run.accepted)
         if not (is_accepted and (finding.code, finding.text) in reported):
             yield finding

@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from datetime import UTC, datetime
 
 from pcsx.cib.document import Cib
 from pcsx.client import Client
-from pcsx.errors import Finding, NoCluster, PcsxError
+from pcsx.errors import Finding, NoCluster, PcsxError, Severity
 from pcsx.pe.extra_copies import extra_copy_problems
 from pcsx.pe.state import leaves, status_object
 from pcsx.protocol import GetStatus, SearchCopies
@@ -27,9 +28,10 @@ def find_extra_copies(client: Client) -> list[Finding]:
         live["cluster"]["extra_copies"] = report["extra_copies"]  # this node may lag behind the DC
         value, _ = status_object(Cib.from_bytes(live["cib"].encode()), live, datetime.now(UTC))
         for problem in extra_copy_problems(value, leaves(value["resources"])):
-            make = Finding.error if problem.severity == "critical" else Finding.warning
             hint = problem.next.splitlines()[-1]
-            findings.append(make("extra-copy", problem.resource, problem.text, hint=hint))
+            finding = Finding.warning("extra-copy", problem.resource, problem.text, hint=hint)
+            is_critical = problem.severity == "critical"
+            findings.append(replace(finding, severity=Severity.ERROR) if is_critical else finding)
     if reason := report["incomplete"]:
         text = f"the search for second copies of services is incomplete, because {reason}"
         findings.append(Finding.warning("not-checked", "copies", text))

@@ -62,3 +62,8 @@ def test_a_short_time_without_a_unit_is_spelt_out(some):
 def test_status_takes_a_resource_or_a_node(some):
     assert "ocf:test:IPaddr2" in some("status a").out
     assert some("status n1").status == 0
+
+
+def test_fence_device_that_does_not_verify_power_off_gets_a_warning(shell):
+    ran = shell("stonith create f fence_test ip=192.0.2.1 method=cycle --force")
+    assert ran.status == 0 and "a service could run twice" in ran.err

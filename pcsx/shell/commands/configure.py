@@ -23,6 +23,7 @@ from pcsx.shell.crm.session import Session, read_file
 from pcsx.shell.crm.synopsis import DEFINITIONS
 
 if TYPE_CHECKING:
+    from pcsx.cib.editable import Element
     from pcsx.shell.core.context import Given
     from pcsx.shell.core.run import Run
 
@@ -196,26 +197,31 @@ class ConfigureLevel:
         is_xml = bool(words) and words[0] == "xml"
         names = words[1:] if is_xml else words
         wanted = self.session.wanted(names) if names else None
-        if is_xml and is_called("crm"):  # crm prints a CIB without status that has these alone
-            self.run.print(self.session.xml(wanted, status=False).rstrip("\n"))
-            return
-        if is_xml and not names:
-            self.run.print(self.session.xml().rstrip("\n"))
-            return
         if is_xml:
-            from pcsx.cib.editable import to_xml
-
-            assert wanted is not None
-            elements = [self.session.workspace.find(n) for n in self.session.workspace.names()]
-            for element in elements:
-                if element is not None and wanted(element):
-                    self.run.print(to_xml(element))
+            for xml in self._xml_texts(wanted):
+                self.run.print(self._without_secrets(xml) if sys.stdout.isatty() else xml)
             return
         as_crm = is_called("crm")  # crm shows neither these ids nor passwords
         masked = as_crm or sys.stdout.isatty()
         text = self.session.text(wanted, masked=masked, brief=as_crm).rstrip("\n")
         if text:
             self.run.print(text)
+
+    def _xml_texts(self, wanted: Callable[[Element], bool] | None) -> list[str]:
+        from pcsx.cib.editable import to_xml
+
+        if is_called("crm"):  # crm prints a CIB without status that has these alone
+            return [self.session.xml(wanted, status=False).rstrip("\n")]
+        if wanted is None:
+            return [self.session.xml().rstrip("\n")]
+        elements = map(self.session.workspace.find, self.session.workspace.names())
+        return [to_xml(element) for element in elements if element is not None and wanted(element)]
+
+    def _without_secrets(self, xml: str) -> str:
+        from pcsx.cib.secrets import xml_with_stars
+        from pcsx.shell.secrets import private_in
+
+        return xml_with_stars(xml, private_in(self.run, self.session.document()))
 
     def schema(self, words: list[str]) -> None:
         """Print the schema that the configuration is checked against."""

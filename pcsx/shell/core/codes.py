@@ -237,6 +237,9 @@ no-diary: The operation records of a node could not be read; the message has the
 
 # Constraints and rules
 constraint-duplicate: An equal constraint exists already; --force adds another one.
+constraint-dropped: The constraints of a group or clone are deleted with it, even if its members \
+stay. Create them again for the members.
+group-split: The members of a group run on the same node, so a colocation cannot keep them apart.
 constraint-incomplete: The constraint has only one of its two resources.
 constraint-kind: An order is Mandatory, Optional or Serialize.
 constraint-option: This is not an option of the constraint.
@@ -324,6 +327,8 @@ locks-need-fencing: The lock manager starts only if fencing is enabled (stonith-
 the locks of a lost node may be released only after that node is fenced.
 fence-host: A fence device is for a host that is not a node, so it fences no node there. Compare \
 pcmk_host_list and pcmk_host_map with the names in pcsx status.
+fence-cycle: With method=cycle, a fence agent asks for a power cycle and does not verify that the \
+node was off. Use method=onoff.
 fence-action: A node is fenced by reboot or off; pcmk_reboot_action and pcmk_off_action set the \
 names that a device has for them.
 level-exists: The level has these devices already.

@@ -1,0 +1,66 @@
+"""Check what a change of groups and clones does to mandatory constraints."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import TYPE_CHECKING
+
+from pcsx.cib.elements import CONSTRAINTS, RESOURCES
+from pcsx.errors import Finding
+from pcsx.values import INFINITY, parse_score
+
+if TYPE_CHECKING:
+    from pcsx.cib.document import Cib
+    from pcsx.cib.edit.tree import Element
+
+
+def check_regrouping(base: Cib, new: Cib) -> Iterator[Finding]:
+    """Yield an error for each group that *new* splits, and a warning for each lost constraint."""
+    if splits := _splitting_colocations(new):
+        for id in sorted(splits.keys() - _splitting_colocations(base).keys()):
+            text = f"{id} keeps two members of the group {splits[id]} apart, which splits the group"
+            hint = f"Take one of them out first: pcsx resource ungroup {splits[id]} MEMBER"
+            yield Finding.error("group-split", id, text, hint=hint, force="group-split")
+    yield from _dropped_constraints(base, new)
+
+
+def _splitting_colocations(cib: Cib) -> dict[str, str]:
+    """Return the group of each -INFINITY colocation between two of its members, by constraint."""
+    apart = [
+        colocation
+        for colocation in cib.tree.iterfind("configuration/constraints/rsc_colocation[@rsc]")
+        if parse_score(colocation.get("score", "")) == -INFINITY
+    ]
+    members = cib.tree.iterfind("configuration/resources//group/primitive") if apart else ()
+    group_of = {item.get("id"): next(item.iterancestors()).get("id", "") for item in members}
+    return {
+        colocation.get("id", ""): group
+        for colocation in apart
+        if (group := group_of.get(colocation.get("rsc")))
+        and group == group_of.get(colocation.get("with-rsc"))
+    }
+
+
+def _dropped_constraints(base: Cib, new: Cib) -> Iterator[Finding]:
+    """Yield a warning for each constraint that goes with a group or clone whose members stay."""
+    kept = {element.get("id") for element in new.tree.iterfind("configuration/constraints/*")}
+    constraints = base.tree.iterfind("configuration/constraints/*")
+    if not (dropped := [element for element in constraints if element.get("id") not in kept]):
+        return
+    before, after = _resources(base), _resources(new)
+    for constraint in dropped:
+        names = [constraint.get(name, "") for name in CONSTRAINTS.get(str(constraint.tag), ())]
+        names += [reference.get("id", "") for reference in constraint.iter("resource_ref")]
+        for name in (name for name in names if name in before and name not in after):
+            members = (member.get("id", "") for member in before[name].iter("primitive"))
+            if remaining := ", ".join(member for member in members if member in after):
+                id = constraint.get("id", "")
+                text = f"the constraint {id} is deleted with {name}, and no longer applies to"
+                hint = "Create it again for them, or revert the change with pcsx undo."
+                yield Finding.warning("constraint-dropped", id, f"{text} {remaining}", hint=hint)
+                break
+
+
+def _resources(cib: Cib) -> dict[str, Element]:
+    sections = cib.tree.iterfind("configuration/resources")
+    return {item.get("id", ""): item for section in sections for item in section.iter(*RESOURCES)}
