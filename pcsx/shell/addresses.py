@@ -34,9 +34,28 @@ def address_findings(agent_type: str, given: Mapping[str, str]) -> Iterator[Find
         elif slash and is_strict:
             text = f"{name}={value} must be an address without the length of its prefix"
             hint = f"Write: {name}={address} cidr_netmask={prefix}"
+        elif is_strict and name in ("ip", "ipv6addr") and _is_never_virtual(address):
+            text, hint = f"{name}={value} cannot be a virtual IP", ""
         else:
             continue
         yield Finding.error("parameter-value", name, text, hint=hint, force="parameter-value")
+    if agent_type in _ONLY_ADDRESSES and not _is_netmask(given):
+        text = f"cidr_netmask={given['cidr_netmask']} is not a prefix length, such as 24"
+        yield Finding.error("parameter-value", "cidr_netmask", text, force="parameter-value")
+
+
+def _is_never_virtual(address: str) -> bool:
+    """Return whether *address* is localhost's, unspecified, or for broadcast or multicast."""
+    is_multicast = re.match(r"(22[4-9]|23\d)\.|(?i:ff[\da-f]{2}:)", address) is not None
+    return is_multicast or address in ("127.0.0.1", "::1", "0.0.0.0", "::", "255.255.255.255")
+
+
+def _is_netmask(given: Mapping[str, str]) -> bool:
+    """Return whether `cidr_netmask` is absent, a prefix length, or a dotted netmask."""
+    netmask = given.get("cidr_netmask", "")
+    if re.fullmatch(r"\d{1,3}", netmask, re.ASCII):
+        return int(netmask) <= (32 if _DOTTED.fullmatch(given.get("ip", "")) else 128)
+    return not netmask or _is_ip(netmask)
 
 
 def _is_ip(text: str) -> bool:

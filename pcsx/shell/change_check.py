@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Final
 from pcsx.cib import members
 from pcsx.cib.secrets import starred_names, with_secrets
 from pcsx.errors import Finding, Severity
+from pcsx.shell.keep_maintenance import with_maintenance_kept
 from pcsx.shell.secrets import learn_private_words, private_in
 from pcsx.shell.slips import slips
 
@@ -40,7 +41,7 @@ def checked(run: CommandContext, base: Cib, new: Cib, *, shape: bool) -> Cib:
     from pcsx.cib.change_check import check_change
     from pcsx.cib.clone_checks import check_promotable_agents
 
-    new = with_members(run, base, new)
+    new = with_maintenance_kept(run, base, with_members(run, base, new))
     learn_private_words(run, new)
     if starred := starred_names(new):
         new = with_secrets(new, base, private_in(run, new, starred))
@@ -72,7 +73,7 @@ def _guard_findings(run: CommandContext, base: Cib, new: Cib) -> Iterator[Findin
     from pcsx.shell.validation.virtual_ips import check_virtual_ips
 
     reported = {(finding.code, finding.text) for finding in run.findings}
-    for finding in (*check_virtual_ips(run, base, new), *check_regrouping(base, new)):
+    for finding in (*check_virtual_ips(run, base, new), *check_regrouping(run, base, new)):
         is_accepted = run.force or finding.force in ("", *run.accepted)
         if not (is_accepted and (finding.code, finding.text) in reported):
             yield finding

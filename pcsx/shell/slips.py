@@ -9,6 +9,7 @@ from pcsx.cib.edit.read import node_names
 from pcsx.cib.elements import RESOURCES
 from pcsx.cib.options import META
 from pcsx.errors import Finding
+from pcsx.shell.hazards import hazards
 
 
 def slips(base: Cib | None, new: Cib) -> list[Finding]:
@@ -20,7 +21,7 @@ def slips(base: Cib | None, new: Cib) -> list[Finding]:
 
 def _slips(cib: Cib) -> Iterator[Finding]:
     yield from _misspelt_meta(cib)
-    yield from _unverified_reboots(cib)
+    yield from hazards(cib)
     resources = {
         str(each.get("id")): each
         for section in cib.tree.iterfind("configuration/resources")
@@ -38,18 +39,6 @@ def _slips(cib: Cib) -> Iterator[Finding]:
             if any(holder.get("id") == outer for holder in holders):
                 text = f"{id}: {inner} is a part of {outer}, so it is colocated with itself"
                 yield Finding.warning("colocation-self", id, text)
-
-
-def _unverified_reboots(cib: Cib) -> Iterator[Finding]:
-    for device in cib.tree.iterfind("configuration/resources//primitive[@class='stonith']"):
-        if device.find("instance_attributes/nvpair[@name='method'][@value='cycle']") is not None:
-            id = device.get("id", "")
-            text = (
-                f"with method=cycle, {id} can report success while the node is still running, "
-                "so a service could run twice"
-            )
-            hint = f"pcsx stonith update {id} method=onoff"
-            yield Finding.warning("fence-cycle", id, text, hint=hint)
 
 
 def _misspelt_meta(cib: Cib) -> Iterator[Finding]:

@@ -30,6 +30,20 @@ def some(shell, tmp_path):
         ("configure primitive v ocf:test:IPaddr2 ip=10.0.0.5/24", 1, "cidr_netmask=24"),
         ("stonith create f fence_test ip=10.0.0,7", 1, "not a valid IP address"),
         ("resource create v IPaddr2 ip=10.0.0.300 --force", 0, "not a valid IP address"),
+        ("resource update a cidr_netmask=244", 1, "not a prefix length"),
+        ("resource create v IPaddr2 ip=10.0.0.2 cidr_netmask=64", 1, "not a prefix length"),
+        ("resource create v IPaddr2 ip=127.0.0.1", 1, "cannot be a virtual IP"),
+        ("resource update a op stop timeout=20ms", 0, "its node is fenced"),
+        ("resource op defaults update timeout=1ms", 0, "gets its node fenced"),
+        ("property set stonith-timeout=60ms", 0, "fencing will fail"),
+        ("--force stonith create f fence_test ip=x method=cycle", 0, "could run twice"),
+        ("stonith create f fence_test ip=x pcmk_reboot_action=monitor", 0, "without fencing"),
+        ("stonith create f fence_test ip=x pcmk_host_map=n1:2;n2:2", 0, "plug 2 for n1 and n2"),
+        ("--force stonith create f fence_ipmilan ip=x pcmk_host_list=n1,n2", 0, "one BMC for"),
+        ("node attribute n1 maintenance=ture", 0, "n1 is not in maintenance"),
+        ("constraint location a rule score=-INFINITY #uname ne n11", 0, "not a node"),
+        ("constraint location a rule score=-INFINITY #unmae ne n1", 0, "Did you mean: #uname"),
+        ("constraint order promote a then stop g", 0, "a is not promotable"),
         ("resource create n1 ocf:test:Newer", 0, "has the name of a node"),
         ("configure primitive n2 ocf:test:Newer", 0, "has the name of a node"),
         ("constraint colocation add g with a", 0, "a is a part of g"),
@@ -62,8 +76,3 @@ def test_a_short_time_without_a_unit_is_spelt_out(some):
 def test_status_takes_a_resource_or_a_node(some):
     assert "ocf:test:IPaddr2" in some("status a").out
     assert some("status n1").status == 0
-
-
-def test_fence_device_that_does_not_verify_power_off_gets_a_warning(shell):
-    ran = shell("stonith create f fence_test ip=192.0.2.1 method=cycle --force")
-    assert ran.status == 0 and "a service could run twice" in ran.err

@@ -39,6 +39,7 @@ QUERIES: Final = {
     "haproxy": ("haproxy", "-c", "-f", "/etc/haproxy/haproxy.cfg"),
     "host": ("getent", "ahosts", "{}"),
     "mysql-options": ("my_print_defaults", "--mysqld"),
+    "routes": ("ip", "-json", "route", "show", "table", "all"),
     "tag-journal": (*_JOURNAL, "--identifier={}"),
     "unit-journal": (*_JOURNAL, "--unit={}"),
     "unit": ("systemctl", "show", "--property=LoadState,UnitFileState,ActiveState,ExecStart", "{}"),

@@ -327,8 +327,8 @@ locks-need-fencing: The lock manager starts only if fencing is enabled (stonith-
 the locks of a lost node may be released only after that node is fenced.
 fence-host: A fence device is for a host that is not a node, so it fences no node there. Compare \
 pcmk_host_list and pcmk_host_map with the names in pcsx status.
-fence-cycle: With method=cycle, a fence agent asks for a power cycle and does not verify that the \
-node was off. Use method=onoff.
+hazard: The setting is valid, but it defeats fencing, gets a node fenced, or stops a service. It \
+is usually a typing error; pcsx undo reverts the change.
 fence-action: A node is fenced by reboot or off; pcmk_reboot_action and pcmk_off_action set the \
 names that a device has for them.
 level-exists: The level has these devices already.

@@ -12,15 +12,19 @@ from pcsx.values import INFINITY, parse_score
 if TYPE_CHECKING:
     from pcsx.cib.document import Cib
     from pcsx.cib.edit.tree import Element
+    from pcsx.shell.core.context import CommandContext
 
 
-def check_regrouping(base: Cib, new: Cib) -> Iterator[Finding]:
+def check_regrouping(run: CommandContext, base: Cib, new: Cib) -> Iterator[Finding]:
     """Yield an error for each group that *new* splits, and a warning for each lost constraint."""
     if splits := _splitting_colocations(new):
         for id in sorted(splits.keys() - _splitting_colocations(base).keys()):
             text = f"{id} keeps two members of the group {splits[id]} apart, which splits the group"
             hint = f"Take one of them out first: pcsx resource ungroup {splits[id]} MEMBER"
-            yield Finding.error("group-split", id, text, hint=hint, force="group-split")
+            if run.is_import:
+                yield Finding.warning("group-split", id, text, hint=hint)
+            else:
+                yield Finding.error("group-split", id, text, hint=hint, force="group-split")
     yield from _dropped_constraints(base, new)
 
 

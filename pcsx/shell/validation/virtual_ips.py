@@ -7,11 +7,12 @@ node is cut off and fenced. One with the address of a BMC or the witness answers
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
+from contextlib import suppress
 from dataclasses import replace
 from functools import lru_cache
 from ipaddress import ip_network
 from itertools import product
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Final
 
 from pcsx.cib.edit.read import every_parameter, kind_of, resource_ids
 from pcsx.cib.virtual_ips import (
@@ -22,13 +23,15 @@ from pcsx.cib.virtual_ips import (
     remote_owners,
     virtual_ips,
 )
-from pcsx.errors import Finding, NotAuthorised, PcsxError, Severity
+from pcsx.errors import Failed, Finding, NotAuthorised, PcsxError, Severity
 
 if TYPE_CHECKING:
     from pcsx.cib.document import Cib
     from pcsx.pe.reserve.machine.facts import InterfaceAddress
     from pcsx.shell.core.context import CommandContext
 
+_ROUTE_NODES_MAX: Final = 3
+"""How many nodes are asked for their gateways, which they usually share."""
 _Nodes = list[dict[str, Any]]
 """The nodes in the daemon's status."""
 
@@ -88,6 +91,25 @@ def _check_added(
             yield Finding.warning("address-in-use", vip.resource, text)
         elif vip.address == str(own.ip):
             yield address_conflict(vip, f"node {node} ({own.interface})")
+    yield from _check_network(vips, addresses)
+
+
+def _check_network(
+    vips: list[VirtualIp], addresses: list[tuple[str, InterfaceAddress]]
+) -> Iterator[Finding]:
+    """Yield an error for each of *vips* that is a broadcast address, or that of a gateway."""
+    from pcsx.shell.crm.recipes.survey import facts_of
+
+    owners = {
+        str(network.broadcast_address): f"broadcasts in {network}"
+        for _, own in addresses
+        if own.ip.version == 4 and own.prefix < 31
+        for network in [ip_network((own.ip, own.prefix), strict=False)]
+    }
+    for node in sorted({name for name, _ in addresses})[:_ROUTE_NODES_MAX]:
+        with suppress(Failed):  # a node of release 0.3, which has answered for its interfaces
+            owners |= dict.fromkeys(facts_of(node).gateways(), f"a gateway of {node}")
+    yield from (address_conflict(vip, owners[vip.address]) for vip in vips if vip.address in owners)
 
 
 def _check_stopped(old: Cib, new: Cib, vips: list[VirtualIp], nodes: _Nodes) -> Iterator[Finding]:

@@ -80,7 +80,8 @@ def live(tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest
 
     def facts_of(node: str) -> MachineFacts:
         output = {"status": 0, "out": json.dumps(INTERFACES if node == "n2" else []), "err": ""}
-        return MachineFacts(node, lambda *_: output)
+        routes = {**output, "out": '[{"dst": "default", "gateway": "203.0.113.1"}]'}
+        return MachineFacts(node, lambda _, about: routes if "routes" in about else output)
 
     monkeypatch.setattr("pcsx.shell.crm.recipes.survey.facts_of", facts_of)
     return shell

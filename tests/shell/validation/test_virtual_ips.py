@@ -28,7 +28,8 @@ primitive vm ocf:test:Newer meta remote-node=g1 remote-addr=192.0.2.60
         ("::ffff:192.0.2.1", "node n1"), ("192.0.2.011", "the witness"),
         ("192.0.2.101", "the fence device bmc"), ("2001:db8::b", "the fence device redfish"),
         ("192.0.2.50", "the remote node r1"), ("192.0.2.60", "the guest node g1"),
-        ("203.0.113.2", "node n2 (eth1)"),
+        ("203.0.113.2", "node n2 (eth1)"), ("203.0.113.1", "a gateway of n2"),
+        ("203.0.113.255", "broadcasts in 203.0.113.0/24"),
     ],
 )  # fmt: skip
 def test_address_in_use_is_refused(live: LiveShell, address: str, owner: str):

@@ -131,6 +131,15 @@ class MachineFacts:
         """Return the name in `interfaces` of the interface that is also called *name*."""
         return str(self._link(name).get("ifname", name))
 
+    def gateways(self) -> set[str]:
+        """Return the addresses of the routers in all routing tables."""
+        try:
+            routes = json.loads(self.output("routes") or "[]")
+        except ValueError as error:
+            raise Failed("the list of its routes is unreadable") from error
+        hops = (hop for route in routes for hop in (route, *route.get("nexthops", ())))
+        return {hop["gateway"] for hop in hops if "gateway" in hop}
+
     def interface_flags(self, name: str) -> list[str]:
         """Return the flags of an interface, such as `UP` and `NO-CARRIER`."""
         return list(self._link(name).get("flags", ()))

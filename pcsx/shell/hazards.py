@@ -1,0 +1,124 @@
+"""Warnings about valid settings that defeat fencing, get a node fenced, or stop a service."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator
+from typing import TYPE_CHECKING, Final
+
+from pcsx.cib.edit.read import node_names
+from pcsx.cib.resource_structure import promotables
+from pcsx.errors import Finding
+from pcsx.values import parse_bool, parse_duration_ms
+
+if TYPE_CHECKING:
+    from pcsx.cib.document import Cib
+    from pcsx.cib.fencing import Device
+
+_TIMEOUT_MIN_MS: Final = 1000
+_NO_POWER_ACTIONS: Final = ("monitor", "status", "list", "metadata")
+_ONE_MACHINE_AGENTS: Final = ("ipmi", "redfish", "ilo", "idrac", "imm")
+"""Parts of the names of fence agents whose address belongs to the BMC of a single machine."""
+_NODE_FLAGS: Final = ("standby", "maintenance")
+_BUILT_IN_ATTRIBUTES: Final = (
+    "#uname", "#id", "#kind", "#is_dc", "#cluster-name", "#site-name", "#role", "#ra-version",
+)  # fmt: skip
+
+
+def hazards(cib: Cib) -> Iterator[Finding]:
+    """Yield a warning for each hazardous setting in *cib*."""
+    for subject, text in (
+        *_short_timeouts(cib), *_fence_settings(cib), *_node_flags(cib), *_rule_typos(cib),
+        *_impossible_orders(cib),
+    ):  # fmt: skip
+        yield Finding.warning("hazard", subject, text)
+
+
+def _short_timeouts(cib: Cib) -> Iterator[tuple[str, str]]:
+    def is_short(value: str | None) -> bool:
+        return 0 < (parse_duration_ms(value or "0") or 0) < _TIMEOUT_MIN_MS
+
+    for operation in cib.tree.iterfind("configuration/resources//op[@timeout]"):
+        if is_short(timeout := operation.get("timeout")):
+            owner = list(operation.iterancestors())[1].get("id", "")
+            name = operation.get("name")
+            result = "its node is fenced" if name == "stop" else "it counts as failed"
+            yield owner, f"if the {name} of {owner} takes longer than {timeout}, {result}"
+    for pair in cib.tree.iterfind("configuration/op_defaults//nvpair[@name='timeout']"):
+        if is_short(timeout := pair.get("value")):
+            yield "timeout", f"with a default timeout of {timeout}, a stop gets its node fenced"
+    for pair in cib.tree.iterfind("configuration/crm_config//nvpair"):
+        name, timeout = pair.get("name", ""), pair.get("value")
+        if name in ("stonith-timeout", "fencing-timeout") and is_short(timeout):
+            yield name, f"no fence device answers within {name}={timeout}, so fencing will fail"
+
+
+def _fence_settings(cib: Cib) -> Iterator[tuple[str, str]]:
+    if cib.tree.find("configuration/resources//primitive[@class='stonith']") is None:
+        return
+    from pcsx.cib.fencing import devices_of
+
+    for device in devices_of(cib).devices:
+        yield from ((device.id, f"{device.id} {fault}") for fault in _device_faults(device))
+
+
+def _device_faults(device: Device) -> Iterator[str]:
+    from pcsx.cib.fence_reach import host_map, static_names
+
+    twice = "so a service could run twice"
+    if device.param("method") == "cycle":
+        yield f"has method=cycle, and can report success while the node is running, {twice}"
+    for name in ("pcmk_reboot_action", "pcmk_off_action"):
+        if (action := device.param(name)) in _NO_POWER_ACTIONS:
+            yield f"has {name}={action}, and reports success without fencing, {twice}"
+    plugs = host_map(device)
+    for plug, count in Counter(plugs.values()).items():
+        if count > 1:
+            nodes = " and ".join(node for node in plugs if plugs[node] == plug)
+            yield f"has the plug {plug} for {nodes}, and would fence the wrong node, {twice}"
+    is_one_bmc = any(part in device.agent for part in _ONE_MACHINE_AGENTS)
+    has_address = device.param("ip") or device.param("ipaddr")
+    if is_one_bmc and has_address and not plugs and len(names := static_names(device)) > 1:
+        nodes = " and ".join(sorted(names))
+        yield f"has one BMC for {nodes}, and would fence the wrong node, {twice}"
+
+
+def _node_flags(cib: Cib) -> Iterator[tuple[str, str]]:
+    for node in cib.tree.iterfind("configuration/nodes/node"):
+        for pair in node.iterfind("instance_attributes/nvpair"):
+            name, value, uname = pair.get("name"), pair.get("value", ""), node.get("uname", "")
+            if name in _NODE_FLAGS and value and parse_bool(value) is None:
+                yield (
+                    uname,
+                    f"{name}={value} is neither true nor false, so {uname} is not in {name}",
+                )
+
+
+def _rule_typos(cib: Cib) -> Iterator[tuple[str, str]]:
+    expressions = cib.tree.findall("configuration/constraints//expression")
+    if not expressions:
+        return
+    from difflib import get_close_matches  # slow to load and rarely needed
+
+    from pcsx.cib.remote import implied_nodes
+
+    nodes = {name.lower() for name in (*node_names(cib), *implied_nodes(cib))}
+    for expression in expressions:
+        id = next(expression.iterancestors("rsc_location"), expression).get("id", "")
+        name, value = expression.get("attribute", ""), expression.get("value", "")
+        is_literal = expression.get("value-source", "literal") == "literal" and "%" not in value
+        is_comparison = is_literal and expression.get("operation") in ("eq", "ne")
+        if name == "#uname" and is_comparison and nodes and value.lower() not in nodes:
+            yield id, f"{id} compares #uname with {value}, which is not a node"
+        elif name.startswith("#") and name not in _BUILT_IN_ATTRIBUTES:
+            for similar in get_close_matches(name, _BUILT_IN_ATTRIBUTES, 1, 0.8):
+                yield id, f"{id} tests {name}, which no node has. Did you mean: {similar}?"
+
+
+def _impossible_orders(cib: Cib) -> Iterator[tuple[str, str]]:
+    orders = cib.tree.findall("configuration/constraints/rsc_order[@first-action='promote']")
+    promotable = set(promotables(cib.tree)) if orders else set()
+    for order in orders:
+        id, first, then = order.get("id", ""), order.get("first"), order.get("then")
+        if first not in promotable and order.get("kind", "Mandatory") == "Mandatory":
+            yield id, f"{id}: {first} is not promotable, so {then} will wait for it forever"

@@ -1,0 +1,36 @@
+"""Keep maintenance mode when a file replaces the configuration of a running cluster."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+from pcsx.cib.attributes import with_property
+from pcsx.cib.cluster_options import cluster_options
+from pcsx.cib.edit import nodes
+from pcsx.values import parse_bool
+
+if TYPE_CHECKING:
+    from pcsx.cib.document import Cib
+    from pcsx.shell.core.context import CommandContext
+
+_REPLACING: Final = (("apply",), ("config", "load"), ("config", "restore"))
+_MODE: Final = "configuration/crm_config//nvpair[@name='maintenance-mode']"
+
+
+def with_maintenance_kept(run: CommandContext, base: Cib, new: Cib) -> Cib:
+    """Return *new* with the cluster and the nodes still in maintenance, unless it says otherwise.
+
+    A file from before the maintenance would end it, and start services that are being worked on.
+    """
+    if not run.is_live or run.path not in _REPLACING:
+        return new
+    if cluster_options(base).maintenance_mode and new.tree.find(_MODE) is None:
+        new = with_property(new, "maintenance-mode", "true")
+        run.note("The cluster stays in maintenance. To end it: pcsx maintenance off")
+    after = nodes.attributes(new)
+    for name, before in nodes.attributes(base).items():
+        value = before.get("maintenance", "")
+        if parse_bool(value) and name in after and "maintenance" not in after[name]:
+            new = nodes.set_attributes(new, name, {"maintenance": value})
+            run.note(f"{name} stays in maintenance. To end it: pcsx node unmaintenance {name}")
+    return new

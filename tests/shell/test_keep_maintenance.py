@@ -1,0 +1,26 @@
+"""A file that replaces the configuration ends no maintenance unless it says so."""
+
+from pcsx.cib.cluster_options import cluster_options
+from pcsx.cib.edit import nodes
+from tests.shell.validation.support import live
+from tests.shell.validation.test_every_way_in import store
+
+__all__ = ["live"]
+
+SAVED = "primitive web ocf:test:Newer"
+
+
+def test_replacing_the_configuration_keeps_maintenance(live):
+    store(live, f"{SAVED}\nproperty maintenance-mode=true")
+    live.must("node maintenance n1")
+    ran = live(f"config load --replace {live.file(SAVED)}")
+    assert ran.status == 0 and "stays in maintenance" in ran.err + ran.out
+    assert cluster_options(live.cib).maintenance_mode
+    assert nodes.attributes(live.cib)["n1"]["maintenance"] == "on"
+
+
+def test_file_that_sets_maintenance_mode_to_false_ends_it(live):
+    store(live, f"{SAVED}\nproperty maintenance-mode=true")
+    text = f"{SAVED}\nproperty maintenance-mode=false"
+    live.must(f"config load --replace {live.file(text)}")
+    assert not cluster_options(live.cib).maintenance_mode
