@@ -83,6 +83,9 @@ PLAN_REST_MS: Final = 500
 STALE_PLANS_MAX: Final = 3
 """How many outdated plans in a row are discarded. The next one is carried out in any case."""
 
+_FATAL_RESULTS: Final = range(2, 7)
+"""The OCF exit codes that ban a resource from a node or from all nodes, whatever its fail count."""
+
 
 class Controller:
     """Plans, carries out transitions, and has nodes fenced, while this node is the DC.
@@ -516,6 +519,10 @@ class Controller:
             case "clear_failcount":
                 pairs = self._failures_of(target, action)
                 effects.append(MulticastOrder(AttributesChanged(target, pairs)))
+                # The record of a fatal start error would keep the resource stopped, even after
+                # its parameters were corrected.
+                if self._is_stopped_after_fatal_start(target, id := action.resource or ""):
+                    effects.append(MulticastOrder(Clean(target, id, refresh=False)))
                 return self.run.step(ActionConfirmed(action.id), now)
             case "lrm_delete" if not self.cluster_state.node_table.nodes[node.id].present:
                 # The node is away, so its shutdown lock is deleted from its status here.
@@ -556,6 +563,12 @@ class Controller:
             instance=action.instance or action.resource or "",
             lock_s=action.shutdown_lock_s or 0,
         )
+
+    def _is_stopped_after_fatal_start(self, node: int, id: str) -> bool:
+        history = self.cluster_state.node_table.nodes[node].history
+        failure = history.slots(id).get(f"{id}_last_failure_0")
+        is_fatal = failure is not None and failure.task == "start" and failure.rc in _FATAL_RESULTS
+        return is_fatal and not history.may_run(id)
 
     def _failures_of(self, node: int, action: GraphAction) -> tuple[tuple[str, str], ...]:
         node_state = self.cluster_state.node_table.nodes[node]
