@@ -189,7 +189,7 @@ class Chaos:
         fence_races.slow_down_devices(faults, seed)
         self.menu = fence_races.MENU_NAMES
         profile = chance.choice(("fast", "standard"))
-        resources = fence_races.with_foreign_agent(RESOURCES)
+        resources = fence_races.race_resources(RESOURCES, seed)
         cluster = Cluster(
             seed, 2, profile=profile, faults=_spared(faults, without), resources=resources
         )

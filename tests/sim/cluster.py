@@ -783,7 +783,9 @@ class Cluster:
         delay_ms = self.random.randint(*self.faults.sync_ms) + machine.disk.slow_ms
         self._later(machine, delay_ms, synced, "disk")
 
-    def _spawn(self, machine: Machine, child: int, invocation: Invocation) -> None:
+    def _spawn(
+        self, machine: Machine, child: int, invocation: Invocation, *, is_connected: bool = False
+    ) -> None:
         """Begin a child: an order to the power switch, or an agent's operation."""
         faults, chance = self.faults, self.random
         if self.now_ms < machine.barren_until_ms:
@@ -791,6 +793,10 @@ class Cluster:
             self._later(machine, 0, lambda: self._ended(machine, child, none))
             return
         switch = is_of_switch(invocation)
+        if switch and not is_connected and self.switch.keeps_waiting(invocation):
+            proceed = partial(self._spawn, machine, child, invocation, is_connected=True)
+            self.switch.connect(machine, child, proceed, partial(self._ended, machine, child))
+            return
         delay_ms = chance.randint(*(faults.fence_ms if switch else faults.agent_ms))
         hangs = faults.fence_hangs if switch else faults.agent_hangs
         if hangs and chance.random() < hangs:

@@ -1,7 +1,8 @@
 """Two-node clusters with slow fence devices: which seeds draw them, and the invariant S17.
 
 S17 says that a broken link never leaves both nodes without power. It is promised only if both
-nodes notice the loss at about the same time, so it is judged in seeds whose only faults are cuts.
+nodes notice the loss at about the same time, so it is judged in seeds whose only faults are cuts,
+with or without the fence devices.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ from tests.sim.trouble import Scene
 
 SLOW_DEVICES_FROM: Final = 30_000_000
 """From this seed on, half of the two-node clusters have a slow device; one seed in 8 is a race."""
-MENU_NAMES: Final = ("cut_link", "cut_link", "cut_link", "flap", "standby")
+MENU_NAMES: Final = ("cut_link", "cut_link", "reboot_switch", "reboot_switch", "flap", "standby")
 
 
 def is_race(seed: int) -> bool:
@@ -34,6 +35,17 @@ def slow_down_devices(faults: Faults, seed: int) -> None:
 def with_foreign_agent(resources: str) -> str:
     """Return *resources* with an agent that, unlike a bundled one, does not verify its *off*."""
     return resources.replace("fence_pcsx_demo", "fence_bmc")
+
+
+def race_resources(resources: str, seed: int) -> str:
+    """Return *resources* for a race. Without a host list, a `list` call may precede the order."""
+    if Random(f"host list {seed}").random() < 0.75:
+        hosts = '<nvpair id="p-hosts" name="pcmk_host_list" value="n1 n2"/>'
+        params = f'<instance_attributes id="p">{hosts}</instance_attributes>'
+        resources = resources.replace(
+            '"fence_pcsx_demo"/>', f'"fence_pcsx_demo">{params}</primitive>'
+        )
+    return with_foreign_agent(resources)
 
 
 def race_faults(seed: int) -> Faults:
@@ -56,4 +68,14 @@ def cut_link(run: Scene) -> None:
         run.cluster.run(run.chance.choice((300, 1500, 4000)))
 
 
-MENU: Final = {"cut_link": cut_link}
+def reboot_switch(run: Scene) -> None:
+    """Take the link and the fence devices away together. The link may return later than they do."""
+    cluster, outage_ms = run.cluster, run.chance.randint(2000, 70_000)
+    cluster.switch.unreachable_until_ms = cluster.now_ms + outage_ms
+    cluster.partition(*((id,) for id in run.ids))
+    cluster.run(outage_ms + run.chance.choice((0, 0, 3000, 30_000)))
+    cluster.partition()
+    cluster.run(run.chance.choice((1500, 12_000)))
+
+
+MENU: Final = {"cut_link": cut_link, "reboot_switch": reboot_switch}

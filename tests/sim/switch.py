@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import deque
+from collections.abc import Callable
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
@@ -32,6 +33,8 @@ that is always on, or always off; that of the next machine."""
 LATE_S: Final = 5
 LOOK_MS: Final = 2000
 """How much later than it must an agent that waits is looked for."""
+RETRANSMIT_MS: Final = 20_000
+"""How long an agent tries to reach its device before it fails, as ipmitool does."""
 
 
 def is_of_switch(invocation: Invocation) -> bool:
@@ -48,6 +51,10 @@ class Switch:
         """Whose power is asked of a switch that has none itself."""
         self.lies: set[int] = set()
         """Of whom it says that it did what was asked, and did not."""
+        self.unreachable_until_ms = 0
+        """Until when no agent reaches the switch. Agents wait for it."""
+        self.login_ms = 0
+        """How long an agent needs before the switch gets its request."""
         self.habits: dict[str, str] = {}
         """How each device reports power, by its parameter `side`."""
         self._waiting: dict[tuple[int, int, int], LoadAgent] = {}
@@ -82,6 +89,28 @@ class Switch:
     def end(self, machine: Machine, child: int) -> None:
         """End a loaded agent, if *child* is one."""
         self._waiting.pop((machine.id, machine.boots, child), None)
+
+    def keeps_waiting(self, invocation: Invocation) -> bool:
+        """Return whether the request of an agent that starts now is delayed."""
+        is_slow = self.login_ms > 0 or self._cluster.now_ms < self.unreachable_until_ms
+        return is_slow and self._asked(invocation)[0] != "metadata"
+
+    def connect(
+        self, machine: Machine, child: int, proceed: Callable[[], None], end: Callable[[Exit], None]
+    ) -> None:
+        """Call *proceed* once the agent has logged in, unless it was killed or has given up."""
+        cluster, boot = self._cluster, machine.boots
+        wait_ms = max(0, self.unreachable_until_ms - cluster.now_ms)
+
+        def finish() -> None:
+            if machine.boots != boot or not machine.is_up or child not in machine.children:
+                return
+            if wait_ms > RETRANSMIT_MS:
+                end(Exit(code=1, stderr=b"connection timed out", took_ms=RETRANSMIT_MS))
+            else:
+                proceed()
+
+        cluster.at(min(wait_ms, RETRANSMIT_MS) + self.login_ms, finish)
 
     def is_switching(self, invocation: Invocation) -> bool:
         """Return whether *invocation* cuts the power of somebody whose switch answers."""

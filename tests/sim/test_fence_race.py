@@ -11,6 +11,7 @@ from tests.sim.faults import Faults
 from tests.sim.fence_races import SLOW_DEVICES_FROM, is_race, with_foreign_agent
 
 POWER = '<primitive id="power" class="stonith" type="fence_pcsx_demo"/>'
+HOSTS = "n1 n2"
 
 
 def two_nodes(cut_ms: int = 10_000, *, old: int = 0, **params: str) -> Cluster:
@@ -115,6 +116,67 @@ def test_retries_take_turns_when_the_devices_come_back(outage_ms: int):
     cluster.until(lambda: runs_all(cluster, "n1") or runs_all(cluster, "n2"), 50_000)
     cluster.run(10_000)
     assert len(victims(cluster)) == 1
+
+
+def reboot_switch(cluster: Cluster, outage_ms: int) -> None:
+    """Cut the link, and keep all fence agents waiting for *outage_ms*."""
+    cluster.switch.unreachable_until_ms = cluster.now_ms + outage_ms
+    cluster.partition((1,), (2,))
+
+
+def assert_one_takes_over(cluster: Cluster, within_ms: int) -> None:
+    cluster.until(lambda: victims(cluster), within_ms)
+    survivor = "n2" if victims(cluster) == ["n1"] else "n1"
+    cluster.until(lambda: runs_all(cluster, survivor), 60_000)
+    cluster.run(10_000)
+    # After a killed agent, the node that its order switched off is fenced again for the proof.
+    assert survivor not in victims(cluster)
+
+
+@pytest.mark.sample(6)
+@pytest.mark.parametrize("outage_ms", [20_000, 12_000, 30_000, 36_000, 50_000, 75_000])
+def test_agents_that_wait_for_their_devices_leave_one_survivor(outage_ms: int):
+    cluster = two_nodes(pcmk_host_list=HOSTS)
+    reboot_switch(cluster, outage_ms)
+    assert_one_takes_over(cluster, outage_ms + 60_000)
+
+
+@pytest.mark.sample(3)
+@pytest.mark.parametrize("link_ms", [4000, 24_000, 50_000])
+def test_waiting_agent_is_dropped_when_the_partner_is_heard_again(link_ms: int):
+    cluster = two_nodes(pcmk_host_list=HOSTS)
+    reboot_switch(cluster, link_ms + 4000)
+    cluster.run(link_ms)
+    cluster.partition()
+    cluster.run(20_000)
+    assert cluster.at_rest() and not victims(cluster)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("login_ms", [6000, 20_000, 45_000])
+def test_device_with_a_slow_login_fences_in_the_end(login_ms: int):
+    cluster = two_nodes(3000, pcmk_host_list=HOSTS)
+    cluster.switch.login_ms = login_ms
+    cluster.partition((1,), (2,))
+    assert_one_takes_over(cluster, 240_000)
+
+
+@pytest.mark.slow
+def test_agent_that_has_cut_the_power_may_outlast_its_turn():
+    cluster = two_nodes(pcmk_host_list=HOSTS)
+    cluster.faults = Faults(fence_lingers_ms=25_000)
+    cluster.partition((1,), (2,))
+    cluster.until(lambda: victims(cluster) and runs_all(cluster, "n1"), 35_000)
+    assert not cluster.machines[1].node.member.fences.pair.solo.failed
+
+
+@pytest.mark.sample(3)
+@pytest.mark.parametrize("stall_ms", [12_000, 7000, 20_000])
+def test_first_node_that_stalled_does_not_fence_late(stall_ms: int):
+    cluster = two_nodes(pcmk_host_list=HOSTS)
+    cluster.partition((1,), (2,))
+    cluster.pause(1, stall_ms)
+    assert_one_takes_over(cluster, 60_000)
 
 
 def test_new_leader_waits_for_an_order_from_before_the_link_came_back():

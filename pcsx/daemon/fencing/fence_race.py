@@ -3,12 +3,15 @@
 An order that a fence device has accepted cannot be withdrawn. If both nodes give theirs before the
 first one takes effect, both lose power and nobody is left to switch them on. So the nodes take
 turns, and a turn lasts until the device must have cut the power. Both nodes compute the same
-schedule from facts that they shared before they lost contact.
+schedule from facts that they shared before they lost contact. `turn_guard.py` keeps a
+node's agents within its turn.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import replace
+from itertools import cycle
 from typing import Final
 
 from pcsx.cib.fencing import Device
@@ -23,6 +26,14 @@ POWER_CUT_MAX_MS: Final = 60_000
 """Upper limit of a measured time, which may include an agent that hung."""
 MARGIN_MS: Final = 5_000
 """Added to each turn, because the nodes do not notice the loss at the same moment."""
+SKEW_MS: Final = 1_500
+"""The part of the margin in which no agent runs. The rest is for the status call and for delays."""
+START_MS: Final = 1_000
+"""Least time from the start of an attempt to its order: for the intent and the status call."""
+RETRY_LENGTHS: Final = ("double", "single", "full", "single", "single")
+"""The lengths of the turns after the first round, repeated. A full turn lasts as long as the
+agent's timeout, so that a slow device fences in the end. Most are short, because a device that
+returns during one node's turn is of no use to the other node until that turn is over."""
 MEASUREMENTS: Final = 3
 """How many of a device's last fencings count."""
 LEGACY_WAIT_MS: Final = 1_000
@@ -38,11 +49,18 @@ class DeviceTiming:
     random_delay_ms: int = 0
     """The most that `pcmk_delay_max` adds."""
     cut_ms: int = POWER_CUT_MS
+    check_ms: int = 0
+    """What a slow status call before the order needs beyond the margin."""
+
+    @property
+    def lead_ms(self) -> int:
+        """Return the longest time that delays and a slow status call add before the order."""
+        return self.fixed_delay_ms + self.random_delay_ms + self.check_ms
 
     @property
     def turn_ms(self) -> int:
         """Return the time from the decision to fence until the target is certainly off."""
-        return self.fixed_delay_ms + self.random_delay_ms + self.cut_ms + MARGIN_MS
+        return self.lead_ms + self.cut_ms + MARGIN_MS
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,11 +76,85 @@ class Racer:
 
 
 @dataclass(frozen=True, slots=True)
+class Turn:
+    """One turn of a node.
+
+    An attempt starts from *start_ms* to *last_start_ms*, and asks its device for the status for at
+    most *check_ms*. Its agent starts by *order_by_ms*, and is killed at *end_ms*. *has_pause*: the
+    other node then waits until an order from the last moment has taken effect.
+    """
+
+    start_ms: int
+    last_start_ms: int
+    order_by_ms: int
+    end_ms: int
+    check_ms: int
+    has_pause: bool
+
+
+@dataclass(frozen=True, slots=True)
+class Schedule:
+    """The turns of one node. *timeout_ms* is the longest timeout of either node's agents."""
+
+    first: DeviceTiming
+    second: DeviceTiming
+    yield_ms: int
+    is_first: bool
+    timeout_ms: int
+
+    def turns(self, lost_ms: int) -> Iterator[Turn]:
+        """Yield this node's turns, without end, if the other node was lost at *lost_ms*."""
+        first, second = self.first, self.second
+        # The opening turn has a pause only if configured delays leave room for one: it would
+        # delay each failover from a hung leader.
+        room_ms = self.yield_ms + second.fixed_delay_ms
+        has_pause = room_ms - first.cut_ms >= first.turn_ms
+        if self.is_first:
+            end_ms = lost_ms + room_ms - SKEW_MS - (first.cut_ms if has_pause else 0)
+            yield replace(_turn(first, lost_ms, first.turn_ms), end_ms=end_ms, has_pause=has_pause)
+        else:
+            yield _turn(second, lost_ms + self.yield_ms, second.turn_ms)
+        start_ms = lost_ms + self.yield_ms + second.turn_ms + second.cut_ms
+        for length in cycle(RETRY_LENGTHS):
+            for timing, is_mine in ((first, self.is_first), (second, not self.is_first)):
+                length_ms = self._length_ms(timing, length)
+                if is_mine:
+                    yield _turn(timing, start_ms, length_ms)
+                start_ms += length_ms + timing.cut_ms
+
+    def next_turn(self, lost_ms: int, earliest_ms: int) -> Turn:
+        """Return the first turn in which an attempt can start at *earliest_ms* or later."""
+        return next(turn for turn in self.turns(lost_ms) if earliest_ms <= turn.last_start_ms)
+
+    def _length_ms(self, timing: DeviceTiming, length: str) -> int:
+        if length == "single" or not timing.cut_ms:  # sbd's agent is never killed
+            return timing.turn_ms
+        full_ms = timing.lead_ms + self.timeout_ms + MARGIN_MS
+        return max(2 * timing.turn_ms, full_ms if length == "full" else 0)
+
+
+def _turn(timing: DeviceTiming, start_ms: int, length_ms: int) -> Turn:
+    end_ms = start_ms + length_ms - SKEW_MS
+    order_by_ms = end_ms - timing.cut_ms
+    check_ms = timing.check_ms + MARGIN_MS - SKEW_MS
+    last_start_ms = order_by_ms - timing.lead_ms - START_MS
+    return Turn(start_ms, last_start_ms, order_by_ms, end_ms, check_ms, has_pause=True)
+
+
+@dataclass(frozen=True, slots=True)
 class Turns:
-    """A node may fence *delay_ms* after the loss, and then every *period_ms* (0: at any time)."""
+    """A node may fence from *delay_ms* after the loss on, by *schedule* (None: at any time)."""
 
     delay_ms: int = 0
-    period_ms: int = 0
+    schedule: Schedule | None = None
+
+    def without_first(self, partner_turn_ms: int) -> Turns:
+        """Return the turns of a node that would go first, but lets its partner do so."""
+        if self.schedule is None:
+            return Turns(partner_turn_ms)
+        turns = self.schedule.turns(0)
+        next(turns)
+        return Turns(next(turns).start_ms, self.schedule)
 
 
 def timing_of(
@@ -93,11 +185,12 @@ def timing_of(
     # An agent logs in, reads the state and switches: up to three calls before the power is cut.
     measured_ms = max([3 * status_ms, *(ms * 5 // 4 for ms in durations[:MEASUREMENTS])])
     cut_ms = max(POWER_CUT_MS * len(level), min(measured_ms, POWER_CUT_MAX_MS))
-    return DeviceTiming(fixed_ms, random_ms, cut_ms)
+    check_ms = max(0, min(status_ms * 5 // 4, POWER_CUT_MAX_MS) - (MARGIN_MS - SKEW_MS - START_MS))
+    return DeviceTiming(fixed_ms, random_ms, cut_ms, check_ms)
 
 
-def turns_of(me: Racer, partner: Racer) -> Turns:
-    """Return when *me* may fence *partner*."""
+def turns_of(me: Racer, partner: Racer, timeout_ms: int = POWER_CUT_MAX_MS) -> Turns:
+    """Return when *me* may fence *partner*, if no agent runs longer than *timeout_ms*."""
     if me.is_legacy:
         return Turns(_legacy_wait_ms(me, partner))
     if partner.is_legacy:
@@ -109,7 +202,8 @@ def turns_of(me: Racer, partner: Racer) -> Turns:
     first, second = sorted((me, partner), key=_rank)
     delay_ms = _yield_ms(second, first)
     # Retries keep to the turns too: a device that comes back must not get both orders at once.
-    return Turns(0 if first is me else delay_ms, delay_ms + second.timing.turn_ms)
+    schedule = Schedule(first.timing, second.timing, delay_ms, first is me, timeout_ms)
+    return Turns(0 if first is me else delay_ms, schedule)
 
 
 def _rank(racer: Racer) -> tuple[int, bool]:

@@ -9,13 +9,15 @@ as success; an unclear result is a failure. After *off*, the device must also re
 `PowerWatch` asks the devices beforehand: a target without power need not be switched off, and a
 level with a device that does not answer is tried last. `LoadedAgents` has the agents started
 beforehand, `OffWatch` asks a slow device beside its agent, and `PowerPoll` asks again and again
-while something waits for an absent node.
+while something waits for an absent node. In a two-node fence race, `TurnGuard` limits when an agent
+may run.
 """
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Callable, Iterator
-from dataclasses import field
+from dataclasses import field, replace
 from typing import Final
 
 from pcsx.agents import (
@@ -33,7 +35,7 @@ from pcsx.daemon.fencing.device_params import (
     delay_max_ms,
     drawn_delay_ms,
 )
-from pcsx.daemon.fencing.fence_race import MARGIN_MS, POWER_CUT_MS
+from pcsx.daemon.fencing.fence_race import MARGIN_MS, POWER_CUT_MS, Turn
 from pcsx.daemon.fencing.known_devices import LEAST_MS, KnownDevices, Metadata
 from pcsx.daemon.fencing.loaded_agents import LoadedAgents
 from pcsx.daemon.fencing.off_watch import OffWatch, SwitchingOff
@@ -46,12 +48,14 @@ from pcsx.daemon.fencing.power_watch import (
     Power,
     PowerWatch,
     WellNodes,
+    power_in,
 )
+from pcsx.daemon.fencing.turn_guard import DROPPED, NO_ANSWER, OVERRAN, TurnGuard
 from pcsx.daemon.fencing.unfencing import levels_to_switch_on, levels_to_unfence
 from pcsx.daemon.state.messages import CEDED
 from pcsx.lean import dataclass
 from pcsx.ring.port import Note
-from pcsx.values import Now, Tick, count_of, earlier
+from pcsx.values import Now, Tick, count_of, earlier, parse_duration_ms
 
 DONE_MAX: Final = 500
 """How many results are stored, to repeat them if a case is ordered again."""
@@ -77,6 +81,9 @@ LINGER_MS: Final = 15_000
 STILL_ON_MS: Final = 500
 """Pause between status calls while a device that has accepted *off* still reports *on*, in ms."""
 
+CHECK_KILL_MS: Final = 500
+"""How long before the last moment for an order a status call that hangs is killed, in ms."""
+
 NO_POWER: Final = "it had no power"
 """The reason of a success for which no device had to switch."""
 
@@ -94,7 +101,8 @@ class FenceTarget:
     *delay_ms* is added to the devices' own delays; below zero there is no delay at all. If *term*
     is given, no agent is called until this node sees the leader's lease in that term. *boot* is the
     last boot of the target if no member hears it, so that reports of its power can be used.
-    *is_member*: the target is in the cluster, so that `on` unfences it.
+    *is_member*: the target is in the cluster, so that `on` unfences it. *turn* is given if the
+    target may be fencing this node too; no order to switch it off is given outside of the turn.
     """
 
     case: int
@@ -105,6 +113,7 @@ class FenceTarget:
     term: int = 0
     boot: int = 0
     is_member: bool = False
+    turn: Turn | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -204,6 +213,8 @@ class _Case:
     """A later boot of the target that was heard before it was switched off; it must end too."""
     awaited_until_ms: int | None = None
     """Until when that boot may enter the view, which makes the case void, in ms."""
+    guard: TurnGuard | None = None
+    """Set while the case is bound to a turn."""
 
 
 class Fencer:
@@ -230,6 +241,7 @@ class Fencer:
         later_boot: Callable[[int, str], int] = lambda _case, _target: 0,
     ) -> None:
         self.host = host
+        self._children = children
         self.known = KnownDevices(host, children, metadata)
         self._sees_lease = sees_lease
         self._is_heard = is_heard
@@ -239,6 +251,8 @@ class Fencer:
         self.silence_ms = SILENCE_MS
         self._cases: dict[int, _Case] = {}
         self._done: dict[int, FenceDone] = {}
+        self._failed_turns: Counter[tuple[int, tuple[str, ...]]] = Counter()
+        """How often each level has failed in a turn, by the boot of the target."""
         self.power = PowerWatch(
             children, self.known.reaching, self._power_question, self.known.metadata_of,
             self._is_in_use,
@@ -275,6 +289,11 @@ class Fencer:
         """Return whether a node might stay off if this node did not continue its cases."""
         return any(case.switched or case.reported for case in self._cases.values())
 
+    @property
+    def is_near_end_of_turn(self) -> bool:
+        """Return whether an agent will soon be killed, unless its target is reported as off."""
+        return any(_is_watched(case) for case in self._cases.values())
+
     def is_ready(self, target: str) -> bool:
         """Return whether this node is prepared to fence *target*, which is silent.
 
@@ -291,7 +310,10 @@ class Fencer:
         return self.power.level_without_power(self.known.levels(target, now), target, boot, now)
 
     def _is_in_use(self, id: str) -> bool:
-        return self._off.is_trying(id) or self.poll.is_calling(id) or bool(self._calls_of(id))
+        calls, device = self._calls_of(id), self.known.devices.get(id)
+        if device is not None and calls_max(device) != 1:
+            calls -= sum(_is_watched(c) for c in self._cases.values() if _device_of(c) == id)
+        return self._off.is_trying(id) or self.poll.is_calling(id) or bool(calls)
 
     def _power_question(self, device: Device, target: str) -> Invocation | None:
         asked = None if device.is_sbd else self.known.inquiry(device.id, target)
@@ -374,6 +396,7 @@ class Fencer:
             return []
         self._cases[fence.case] = case = _Case(fence, now.ms, self.known.levels(fence.target, now))
         case.is_unmatched = self.known.devices.is_unmatched(fence.target)
+        case.guard = TurnGuard(fence.turn) if fence.turn is not None else None
         if fence.delay_ms > 0 and fence.action != "on" and not self._level_off(case, now):
             case.wake_ms = now.ms + fence.delay_ms
         if not case.levels:
@@ -417,7 +440,7 @@ class Fencer:
         effects: list[FencerEffect] = []
         while (case := self._cases.get(number)) is not None:
             if case.child:
-                return effects + self._beside_agent(case, now)
+                return effects + self._beside_agent(case, now) + self._keep_to_turn(case, now)
             if case.wake_ms is not None and now.ms < case.wake_ms:
                 break
             case.wake_ms = None
@@ -460,6 +483,8 @@ class Fencer:
         step, fence = case.doing, case.fence
         if not case.child or step is None or step.action != "off" or len(case.level) > 1:
             return None
+        if case.guard is not None and case.guard.check_until_ms is not None:
+            return None
         if case.reported or case.failures or self.power.lost.get(fence.target) != fence.boot:
             return None
         device = self.known.devices.get(step.device)
@@ -469,7 +494,7 @@ class Fencer:
 
     def _beside_agent(self, case: _Case, now: Now) -> list[FencerEffect]:
         """Report success once the device says *off*. The agent has `LINGER_MS` to end by itself."""
-        if case.wake_ms is not None and now.ms >= case.wake_ms:
+        if case.reported and case.wake_ms is not None and now.ms >= case.wake_ms:
             case.wake_ms = None
             return [Kill(case.child)]
         if self._switching_off(case) is None or self._level_off(case, now) != case.level:
@@ -480,6 +505,100 @@ class Fencer:
         case.wake_ms = now.ms + LINGER_MS
         text = f"case {number}: {device} reports that {case.fence.target} is off; its agent goes on"
         return [Note("fencer", text), self._succeed(number, now)]
+
+    # --- turns of a two-node fence race ---
+
+    def _guard_of(self, case: _Case, step: _Step) -> TurnGuard | None:
+        """Return the guard of *case* if *step* must keep to a turn."""
+        device = self.known.devices.get(step.device)
+        if case.reported or step.action not in ("off", "reboot"):
+            return None
+        # sbd's agent does not write once it finds the other node's message in its own slot.
+        return None if device is not None and device.is_sbd else case.guard
+
+    def _begin_in_turn(
+        self, case: _Case, guard: TurnGuard, device: Device, step: _Step, now: Now
+    ) -> list[FencerEffect]:
+        """Begin *step*, or the status call before it, unless the turn forbids that."""
+        fence = case.fence
+        order_ms = now.ms + (parse_duration_ms(device.param("delay")) or 0)
+        if why := guard.refusal(order_ms, is_first_of_level=device.id == case.level[0]):
+            return self._give_up(case, f"{device.id}: {why}")
+        if guard.is_withdrawn and device.id == case.level[0]:
+            return self._give_up(case, f"{device.id}: {fence.target} is heard again")
+        guard.is_watching = False
+        if self._has_just_answered(device, fence, guard.turn, now):
+            guard.answered.setdefault(device.id, True)
+        inquiry = self.known.inquiry(device.id, fence.target)
+        if device.id in guard.answered or inquiry is None or not self._can_check(device, inquiry):
+            return self._call(case, device, step, now)
+        guard.check_until_ms = now.ms + guard.turn.check_ms
+        if guard.turn.has_pause and device.id == case.level[0]:
+            # A device whose status call hangs must still get its order.
+            spare_ms = guard.turn.order_by_ms - order_ms - CHECK_KILL_MS
+            guard.check_until_ms = min(guard.check_until_ms, now.ms + spare_ms)
+        case.child, case.doing, case.tries = next(self._children), step, 0
+        ended = [*self.power.free(device.id, now), *self.poll.free(device.id)]
+        return [*ended, Spawn(case.child, inquiry[1], "fence")]
+
+    def _has_just_answered(self, device: Device, fence: FenceTarget, turn: Turn, now: Now) -> bool:
+        """Return whether a recent answer saves the status call, which would delay the failover."""
+        if turn.has_pause:
+            return self.poll.has_just_answered(device.id, fence.target, now)
+        # The opening turn needs an answer from after the link broke.
+        return self.power.power(device.id, fence.target, fence.boot, now) is Power.ON
+
+    def _can_check(self, device: Device, inquiry: tuple[str, Invocation]) -> bool:
+        """Return whether the agent is described, and has the action of *inquiry*."""
+        metadata = self.known.metadata_of(device.id)
+        return metadata is not None and metadata.has_action(inquiry[0])
+
+    def _keep_to_turn(self, case: _Case, now: Now) -> list[FencerEffect]:
+        """Kill the agent of *case* if its time is up, or plan when to look at it again."""
+        guard = self._guard_of(case, case.doing) if case.doing else None
+        if guard is None or guard.kill_reason:
+            return []
+        fence = case.fence
+        is_gone = self._later_boot(fence.case, fence.target)
+        if guard.check_until_ms is None and (is_gone or self.poll.power(fence.target) is Power.OFF):
+            # The target cannot fence any more, so the agent may take its time to verify.
+            case.guard = case.wake_ms = None
+            return []
+        case.wake_ms = guard.next_look_ms(now.ms)
+        if now.ms < case.wake_ms:
+            return []
+        if guard.check_until_ms is None:
+            return _kill_agent(case, guard, OVERRAN)
+        # Do not wait for the exit, because an agent that logs out of a dead device takes long.
+        kill = Kill(case.child)
+        return [kill, *self._checked(case, guard, None), *self._advance(fence.case, now)]
+
+    def _checked(self, case: _Case, guard: TurnGuard, exit: Exit | None) -> list[FencerEffect]:
+        """Handle the end of the status call before an order; *exit* is None if it was too late."""
+        device = _device_of(case)
+        case.child, case.wake_ms, case.doing, guard.check_until_ms = 0, None, None, None
+        guard.answered[device] = exit is not None and power_in(exit) is not Power.SILENT
+        if exit is None and not guard.turn.has_pause:
+            # An agent would wait for the device too. Its order could arrive at the end of the turn,
+            # and take effect after the other node has given its own.
+            self._failed_turns[case.fence.boot, case.level] += 1
+            return self._give_up(case, f"{device}: {NO_ANSWER}")
+        return []
+
+    def _withdraw_in_turn(self, case: _Case, guard: TurnGuard, now: Now) -> list[FencerEffect]:
+        """Give no further order, because the target is back."""
+        if guard.is_withdrawn:
+            return []
+        guard.is_withdrawn = True
+        case.levels.clear()
+        # If the link breaks again, the other node allows only one short turn for old orders.
+        guard.turn = replace(guard.turn, end_ms=min(guard.turn.end_ms, now.ms + POWER_CUT_MS))
+        if not case.child or case.doing is None or self._guard_of(case, case.doing) is None:
+            return []
+        if guard.kill_reason or guard.answered.get(case.doing.device, True):
+            return []
+        # The agent most likely still waits for its device, and would fence a healthy member.
+        return _kill_agent(case, guard, DROPPED)
 
     # --- levels, by what is known of the target's power ---
 
@@ -553,6 +672,11 @@ class Fencer:
             level for level in case.levels if Power.SILENT not in self._powers(case, level, now)
         ]
         case.level = (answering or case.levels)[0]
+        if case.guard is not None:
+            # A level that uses up each turn would keep the others from ever being tried.
+            case.level = min(
+                answering + case.levels, key=lambda ids: self._failed_turns[case.fence.boot, ids]
+            )
         passed = case.levels[: case.levels.index(case.level)]
         case.levels.remove(case.level)
         case.steps = self._plan(case.level, case.fence.action)
@@ -643,6 +767,8 @@ class Fencer:
         if not case.switched and not self._may_begin(case.fence, now):
             case.levels.clear()
             return self._give_up(case, "STALE: the leader's lease is not seen here")
+        if guard := self._guard_of(case, step):
+            return self._begin_in_turn(case, guard, device, step, now)
         return self._call(case, device, step, now)
 
     def _awaits_target(self, case: _Case, now: Now) -> bool:
@@ -680,6 +806,8 @@ class Fencer:
             return self._give_up(case, f"{device.id}: {made.reason}")
         case.tries += 1
         case.switched = True
+        if self._guard_of(case, step) and case.tries == 1 and device.id == case.level[0]:
+            self._failed_turns[case.fence.boot, case.level] += 1  # until a success clears it
         case.child = self._loaded.take(device.id, case.fence.target)
         ended = [*self.power.free(device.id, now), *self.poll.free(device.id)]
         return [*ended, Spawn(case.child, made, "fence")]
@@ -717,9 +845,16 @@ class Fencer:
         case = next((case for case in self._cases.values() if case.child == child), None)
         if case is None:
             return []
+        guard = case.guard
+        if guard is not None and guard.check_until_ms is not None:
+            return self._checked(case, guard, exit)
         case.child, case.wake_ms = 0, None
         step = case.doing
         assert step is not None and case.steps[0] is step, f"child {child} of case {case}"
+        if guard is not None and guard.kill_reason and not case.reported:
+            # Whatever its exit status: an agent that was interrupted has verified nothing.
+            why, guard.kill_reason = guard.kill_reason, ""
+            return self._give_up(case, f"{step.device}: {step.action}: {why}")
         wanted = IS_OFF if step.action == "status" else 0
         if exit.code == wanted and not exit.timed_out:
             return self._step_done(case, step)
@@ -770,6 +905,7 @@ class Fencer:
         case = self._cases[number]
         case.reported = True
         case.levels.clear()
+        self._failed_turns.clear()
         for other in self._rivals(case):
             if other.fence.case < number:  # the solo rule takes this as its proof, and withdraws
                 other.wake_ms = max(other.wake_ms or 0, now.ms + LISTEN_MS)
@@ -783,9 +919,13 @@ class Fencer:
 
     def _withdraw(self, number: int, now: Now) -> list[FencerEffect]:
         case = self._cases.get(number)
-        if case is None or case.switched or case.reported:
+        if case is None or case.reported:
             return []
-        return [self._close(FenceDone(number, False, "void", "", now.ms - case.began_ms))]
+        if case.switched:
+            return self._withdraw_in_turn(case, case.guard, now) if case.guard else []
+        status_calls = [Kill(case.child)] if case.child else []
+        void = FenceDone(number, False, "void", "", now.ms - case.began_ms)
+        return [*status_calls, self._close(void)]
 
     def _cede(self, number: int, now: Now) -> list[FencerEffect]:
         """End the agent of the case. The case may be ordered from this node again."""
@@ -822,6 +962,18 @@ class Fencer:
 def _takes_time(step: _Step) -> bool:
     """Return whether time must be reserved for *step*. A question for the state is quick."""
     return step.must and step.action != "status"
+
+
+def _kill_agent(case: _Case, guard: TurnGuard, reason: str) -> list[FencerEffect]:
+    """Kill the agent of *case*. Its level fails for *reason* once the agent has exited."""
+    guard.kill_reason, case.wake_ms = reason, None
+    return [Kill(case.child)]
+
+
+def _is_watched(case: _Case) -> bool:
+    """Return whether the device is polled beside the running agent of *case*."""
+    is_running = bool(case.child) and not case.reported
+    return is_running and case.guard is not None and case.guard.is_watching
 
 
 def _device_of(case: _Case) -> str:

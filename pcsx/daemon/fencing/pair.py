@@ -12,7 +12,7 @@ from pcsx.cib import Cib
 from pcsx.cib.cluster_options import cluster_options
 from pcsx.cib.fencing import priorities_of
 from pcsx.daemon.executor.running import running_on
-from pcsx.daemon.fencing.fence_race import MARGIN_MS, Racer, Turns, timing_of, turns_of
+from pcsx.daemon.fencing.fence_race import MARGIN_MS, SKEW_MS, Racer, Turns, timing_of, turns_of
 from pcsx.daemon.fencing.fencer import FenceDone, Fencer, FenceTarget
 from pcsx.daemon.fencing.pair_duel import Look, Proven, Solo, SoloAttempt
 from pcsx.daemon.fencing.power_watch import Power
@@ -54,6 +54,8 @@ class Pair:
         self._switch_on = SwitchOn(intents)
         self._cluster_state, self._ring, self._fencer = cluster_state, ring, fencer
         self._doubt_until_ms = 0
+        self._late_until_ms = -1
+        """Until when a loss that this node notices may have happened during its last stall."""
         self._looked_ms = 0
         self._alone_since_ms = 0
         self._last_leader = 0
@@ -69,6 +71,8 @@ class Pair:
     def doubts(self, until_ms: int) -> None:
         """Store until when this node suspects no other, because it stalled."""
         self._doubt_until_ms = until_ms
+        if until_ms:
+            self._late_until_ms = until_ms + self._cluster_state.config.timers.down_ms + SKEW_MS
 
     def view_changed(self, now: Now) -> None:
         """Store since when this node is alone."""
@@ -120,8 +124,8 @@ class Pair:
             and now.ms >= lost_at_ms
             and now.ms >= self._doubt_until_ms,
             able=able,
-            delay_ms=self._race.turns.delay_ms,
-            period_ms=self._race.turns.period_ms,
+            delay_ms=self._delay_ms(self._race, now),
+            schedule=self._race.turns.schedule,
             action=action,
             timeout_ms=self._fencer.limit_ms(name, action),
             has_no_power=bool(self._fencer.level_without_power(name, target[1], now))
@@ -131,8 +135,9 @@ class Pair:
 
     @property
     def awaited(self) -> tuple[str, ...]:
-        """Return the other node while this one waits for its turn: its power may end the wait."""
-        target = self._ring.log.solo.target if self.solo.is_waiting else None
+        """Return the other node while its power may end a wait, or let an agent outlast a turn."""
+        is_awaited = self.solo.is_waiting or self._fencer.is_near_end_of_turn
+        target = self._ring.log.solo.target if is_awaited else None
         return (str(self._cluster_state.name_of(target[0])),) if target is not None else ()
 
     def switch_on(self, now: Now) -> list[FenceTarget | Note]:
@@ -201,7 +206,7 @@ class Pair:
         state, partner = self._cluster_state, target[0]
         cib = state.ledger.replica.cib
         mine, theirs = self._racer(state.me, partner, cib), self._racer(partner, state.me, cib)
-        turns, reach = turns_of(mine, theirs), state.reach.get(partner)
+        turns, reach = turns_of(mine, theirs, self._agent_timeout_ms()), state.reach.get(partner)
         has_panicked = reach is not None and reach.why is ReachReason.PANIC
         if has_panicked or not self._fencer.known.somebodys(state.name):
             turns = Turns()  # the other node cannot fence
@@ -210,9 +215,24 @@ class Pair:
         ):
             # An order to switch this node off may be on its way: from before the link last came
             # back, or for a case of the log. Going first now would leave both nodes off.
-            turns = Turns(turns.period_ms or theirs.timing.turn_ms, turns.period_ms)
+            turns = turns.without_first(theirs.timing.turn_ms)
         partner_from_ms = now.ms + turns_of(theirs, mine).delay_ms - MARGIN_MS
         return _Race(target, turns, partner_from_ms, theirs.timing.turn_ms)
+
+    def _delay_ms(self, race: _Race, now: Now) -> int:
+        """Return how long this node waits for its first turn, if it notices the loss now."""
+        turns, has_stalled = race.turns, now.ms <= self._late_until_ms
+        if has_stalled and turns.schedule is not None and not turns.delay_ms:
+            # The other node may have noticed the loss long ago, and be in its own turn by now.
+            return turns.without_first(race.partner_turn_ms).delay_ms
+        return turns.delay_ms
+
+    def _agent_timeout_ms(self) -> int:
+        """Return the longest timeout of any device, so that both nodes get the same number."""
+        known = self._fencer.known
+        devices = [device for device in known.devices.devices if not device.is_sbd]
+        limits = (known.call_limit_ms(d, action) for d in devices for action in ("off", "reboot"))
+        return max(limits, default=0)
 
     def _racer(self, node: int, other: int, cib: Cib) -> Racer:
         """Return the facts about *node* as it fences *other*."""

@@ -4,8 +4,9 @@
 node's confirmed end would let this node go on alone. `Solo` waits its delay, looks again, has the
 intent stored, orders the fencer to act, and returns the proof. It does not depend on clocks: the
 delay decides which node fences first, not which one may. If the other node is heard again before an
-agent was called, nothing is done. Once begun, a fencing runs to its end, and its success is a proof
-as long as the log still needs one. `fence_race.py` computes the delay and the turns for retries.
+agent was told to switch, nothing is done. After that, a success is a proof as long as the log still
+needs one. `fence_race.py` computes the delay and the turns; the fencer keeps an attempt within its
+turn.
 """
 
 from __future__ import annotations
@@ -14,6 +15,7 @@ from collections import deque
 from dataclasses import replace
 from typing import Final
 
+from pcsx.daemon.fencing.fence_race import Schedule, Turn
 from pcsx.daemon.fencing.fencer import FenceDone, FenceTarget, Withdraw
 from pcsx.lean import dataclass
 from pcsx.ring.port import FenceProof, Intend, Intended, Note, Proposed
@@ -21,8 +23,6 @@ from pcsx.values import Now, Tick
 
 RETRY_MS: Final = 2_000
 RETRY_MAX_MS: Final = 60_000
-TURN_START_MS: Final = 2_500
-"""How long after the start of its turn a node may still begin. The turn's margin covers that."""
 ATTEMPTS_MAX: Final = 20
 """How many failed attempts are kept for the fencing history."""
 
@@ -33,8 +33,8 @@ class Look:
 
     *target* is the node and boot whose end would let this node go on alone, or None. *ready*: the
     target is certainly lost, and this node does not doubt itself. *able*: a device here may reach
-    the target. *delay_ms*: how long this node must wait before it fences. *period_ms*: how often
-    its turn comes again; 0 if it may retry at any time.
+    the target. *delay_ms*: how long this node must wait before it fences. *schedule*: its turns;
+    None if it may fence at any time after that.
     """
 
     target: tuple[int, int] | None
@@ -42,7 +42,7 @@ class Look:
     ready: bool = False
     able: bool = False
     delay_ms: int = 0
-    period_ms: int = 0
+    schedule: Schedule | None = None
     action: str = "reboot"
     timeout_ms: int = 60_000
     has_no_power: bool = False
@@ -103,6 +103,7 @@ class _Intending:
     target: tuple[int, int]
     ticket: int
     has_no_power: bool
+    turn: Turn | None
 
 
 class Solo:
@@ -111,8 +112,10 @@ class Solo:
     def __init__(self) -> None:
         self._state: _Idle | _Waiting | _Intending | SoloAttempt = _Idle()
         self._look = Look(None)
-        self._first_turn_ms: int | None = None
-        """When this node's first turn began or begins, since the other node was last lost."""
+        self._lost_ms: int | None = None
+        """When the other node was last lost for certain. The turns count from then."""
+        self._first_turn_ms = 0
+        """When this node's first turn began or begins."""
         self._tickets = 0
         self.failures = 0
         """How many attempts have failed since the other node was last lost."""
@@ -194,33 +197,38 @@ class Solo:
         look = self._look
         state = self._state
         wanted = look.target if look.ready and look.able else None
+        # Also during an attempt: the other node starts a new schedule whenever the link breaks
+        # again, and turns by the old one would overlap with it.
+        if look.target is None:
+            self._lost_ms, self.failures = None, 0
+        elif wanted is not None and self._lost_ms is None:
+            self._lost_ms, self._first_turn_ms = now.ms, now.ms + look.delay_ms
         match state:
             case SoloAttempt(case, target) if look.target != target:
-                return [Withdraw(case)]  # of no effect once an agent was told to switch
+                return [Withdraw(case)]  # an agent that may have given its order can still succeed
             case SoloAttempt() | _Intending():
                 return []
             case _ if wanted is None:
                 self._state = _Idle()
-                if look.target is None:
-                    self._first_turn_ms, self.failures = None, 0
                 return []
-            case _Waiting(target) if target == wanted:
-                return [] if now.ms < (self.deadline_ms or 0) else self._intend(wanted)
+            case _Waiting(target) if target == wanted and now.ms < (self.deadline_ms or 0):
+                return []
         assert wanted is not None
-        if self._first_turn_ms is None:
-            self._first_turn_ms = now.ms + look.delay_ms
+        # A wait that has ended is checked again: after a stall, the turn may be over.
         if look.has_no_power or self._next_turn_ms(now.ms) <= now.ms:
-            return self._intend(wanted)
+            return self._intend(wanted, now)
         return self._wait(wanted, now.ms, "fences", now)
+
+    def _next_turn(self, earliest_ms: int) -> Turn | None:
+        """Return the turn for an attempt from *earliest_ms* on; None if there are no turns."""
+        if self._look.schedule is None or self._lost_ms is None:
+            return None
+        return self._look.schedule.next_turn(self._lost_ms, max(earliest_ms, self._first_turn_ms))
 
     def _next_turn_ms(self, earliest_ms: int) -> int:
         """Return the first moment from *earliest_ms* on at which this node may begin to fence."""
-        first_ms, period_ms = self._first_turn_ms or 0, self._look.period_ms
-        if earliest_ms <= first_ms or not period_ms:
-            return max(earliest_ms, first_ms)
-        late_ms = (earliest_ms - first_ms) % period_ms
-        # An order late in the turn could still be on its way when the other node gives its own.
-        return earliest_ms if late_ms <= TURN_START_MS else earliest_ms - late_ms + period_ms
+        turn = self._next_turn(earliest_ms)
+        return max(earliest_ms, self._first_turn_ms, turn.start_ms if turn else 0)
 
     def _wait(
         self, target: tuple[int, int], earliest_ms: int, why: str, now: Now
@@ -229,9 +237,11 @@ class Solo:
         wait_ms = self._state.until_ms - now.ms
         return [Note("solo", f"{why} {self._look.name} in {wait_ms} ms, unless it is heard")]
 
-    def _intend(self, target: tuple[int, int]) -> list[SoloEffect]:
+    def _intend(self, target: tuple[int, int], now: Now) -> list[SoloEffect]:
         self._tickets += 1
-        self._state = _Intending(target, self._tickets, self._look.has_no_power)
+        has_no_power = self._look.has_no_power
+        turn = None if has_no_power else self._next_turn(now.ms)
+        self._state = _Intending(target, self._tickets, has_no_power, turn)
         return [Intend(self._tickets, *target)]
 
     def _intended(self, ticket: int, refusal: str, now: Now) -> list[SoloEffect]:
@@ -250,7 +260,9 @@ class Solo:
             f"{boot}"
         )
         delay_ms = -1 if state.has_no_power else 0  # the devices' delays only decide the race
-        fence = FenceTarget(case, look.name, look.action, look.timeout_ms, delay_ms, boot=boot)
+        fence = FenceTarget(
+            case, look.name, look.action, look.timeout_ms, delay_ms, boot=boot, turn=state.turn
+        )
         return [Note("solo", note), fence]
 
     def _done(self, done: FenceDone, now: Now) -> list[SoloEffect]:
@@ -273,6 +285,8 @@ class Solo:
         self.failed.append(failure)
         retry_ms = now.ms + min(RETRY_MS * self.failures, RETRY_MAX_MS)
         note = Note("solo", f"fencing of {self._look.name} failed: {done.reason}")
+        if self._lost_ms is None:
+            return [note]  # the other node is back
         return [note, *self._wait(state.target, retry_ms, "fences again", now)]
 
     def proof(self) -> FenceProof:

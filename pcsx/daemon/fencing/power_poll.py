@@ -23,6 +23,8 @@ FAILED_INTERVAL_MAX_MS: Final = 300_000
 """The limit after a failed call, because a BMC may lock an account that fails often."""
 BUSY_MS: Final = 200
 """How soon a device is tried again that is serving another call."""
+RECENT_MS: Final = 6_000
+"""How long an answer shows that the device is reachable."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,6 +50,7 @@ class PowerPoll:
     def __init__(self, children: Iterator[int], known: KnownDevices, watch: PowerWatch) -> None:
         self._children, self._known, self._watch = children, known, watch
         self._polls: dict[tuple[str, str], _Poll] = {}
+        self._reachable_until_ms: dict[tuple[str, str], int] = {}
         self.targets: frozenset[str] = frozenset()
 
     @property
@@ -62,6 +65,10 @@ class PowerPoll:
     def is_calling(self, device: str) -> bool:
         """Return whether a call to *device* is under way."""
         return any(poll.child for (id, _), poll in self._polls.items() if id == device)
+
+    def has_just_answered(self, device: str, target: str, now: Now) -> bool:
+        """Return whether *device* recently answered about *target*, even if polling has ended."""
+        return now.ms < self._reachable_until_ms.get((device, target), 0)
 
     def power(self, target: str, *, repeats: int = 1) -> Power:
         """Return `ON`, `OFF` or `UNKNOWN` for *target*.
@@ -122,8 +129,9 @@ class PowerPoll:
 
     def answered(self, child: int, exit: Exit, now: Now) -> None:
         """Store a device's answer, and plan the next call."""
-        poll = next(poll for poll in self._polls.values() if poll.child == child)
+        key, poll = next(item for item in self._polls.items() if item[1].child == child)
         power = power_in(exit)
+        self._reachable_until_ms[key] = 0 if power is Power.SILENT else now.ms + RECENT_MS
         if power is Power.UNKNOWN and not exit.stdout.strip() and not exit.stderr.strip():
             # Some agents answer by their exit status alone. An interpreter that fails with the
             # same status prints an error.

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
-from itertools import product
+from itertools import islice, product
 
 from pcsx.cib.fencing import Device
 from pcsx.daemon.fencing.fence_race import DeviceTiming, Racer, timing_of, turns_of
@@ -16,9 +16,11 @@ TIMINGS = [DeviceTiming(*ms) for ms in product((0, 4000, 40_000), (0, 20_000), (
 def orders(me: Racer, partner: Racer) -> list[tuple[int, int]]:
     """Return from when to when each of the first orders of *me* may be on its way."""
     turns, timing = turns_of(me, partner), me.timing
+    if turns.schedule is None:
+        return [(turns.delay_ms + timing.fixed_delay_ms, turns.delay_ms + timing.turn_ms)]
     return [
-        (start + timing.fixed_delay_ms, start + timing.turn_ms)
-        for start in {turns.delay_ms + number * turns.period_ms for number in range(3)}
+        (turn.start_ms + timing.fixed_delay_ms, turn.end_ms + timing.cut_ms * turn.has_pause)
+        for turn in islice(turns.schedule.turns(0), 5)
     ]
 
 

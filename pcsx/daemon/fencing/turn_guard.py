@@ -1,0 +1,52 @@
+"""Keeps the agents of one fencing attempt within their node's turn of a two-node fence race.
+
+A fence agent does not say when it gives its order: one that waits for an unreachable device gives
+it whenever the device returns. So the device is first asked for its status, which is harmless at
+any time, and an agent that still runs at the end of the turn is killed. `fence_race.py` computes
+the turns.
+"""
+
+from __future__ import annotations
+
+from dataclasses import field
+from typing import Final
+
+from pcsx.daemon.fencing.fence_race import Turn
+from pcsx.lean import dataclass
+
+WATCH_MS: Final = 5_000
+"""How long before the end of the turn the device is polled beside an agent that still runs."""
+
+TOO_LATE: Final = "too little of this node's turn is left to give the order"
+NO_ANSWER: Final = "it did not answer in time for this node's turn"
+OVERRAN: Final = "the agent was killed at the end of this node's turn, and may have given its order"
+DROPPED: Final = "the agent was killed because the node is back, and may have given its order"
+
+
+@dataclass(slots=True)
+class TurnGuard:
+    """What one attempt knows about its devices, and why its present agent was killed."""
+
+    turn: Turn
+    answered: dict[str, bool] = field(default_factory=dict)
+    """Whether each device that was checked has answered."""
+    check_until_ms: int | None = None
+    """The time limit of the status call, while one is running."""
+    kill_reason: str = ""
+    is_watching: bool = False
+    """Whether the device is polled, because an agent is close to the end of the turn."""
+    is_withdrawn: bool = False
+
+    def refusal(self, order_ms: int, *, is_first_of_level: bool) -> str:
+        """Return why no agent may be started that acts from *order_ms* on; empty if one may."""
+        # A late order could take effect after the other node has given its own. The time for a
+        # level includes all of its devices, so the later ones only have to start within the turn.
+        limit_ms = self.turn.order_by_ms if is_first_of_level else self.turn.end_ms - 1
+        return TOO_LATE if order_ms > limit_ms else ""
+
+    def next_look_ms(self, now_ms: int) -> int:
+        """Return when a running agent must be looked at again."""
+        if self.check_until_ms is not None:
+            return self.check_until_ms
+        self.is_watching = now_ms >= self.turn.end_ms - WATCH_MS
+        return self.turn.end_ms - (0 if self.is_watching else WATCH_MS)
