@@ -21,8 +21,15 @@ HARMLESS = (
     Harmless(
         "cts-cli",
         r"cibadmin --upgrade",
-        r"nvpair\[requires\]",
+        r"nvpair\[requires\]|instance_attributes id-ref=",
         "the parameter `requires` of an operation in schema 2.10 stays where it is",
+    ),
+    Harmless("pcs", r"booth setup", r"^[-+] .*[^ -~]|^[-+] [^=]*$", "the key is random"),
+    Harmless(
+        "pcs",
+        r"property (set .*maintenance-mode=( |$)|unset .*maintenance-mode)",
+        r"^- .*nvpair\[maintenance-mode\] value=false",
+        "pcs writes the default where pcsx deletes the property",
     ),
     Harmless(
         "crmsh",

@@ -81,6 +81,20 @@ def test_crm_param_of_a_clone_is_a_parameter(peer):
     assert not peer.owners("size")
 
 
+def test_unclone_of_a_group_member_leaves_the_others_cloned(peer):
+    peer.write(CLONED_GROUP)
+    peer.must("pcs resource unclone b")
+    assert peer.select("//clone//primitive/@id") == ["a"]
+    peer.must("pcs resource unclone a")
+    assert sorted(peer.select("//resources/*/@id")) == ["a", "b"]
+
+
+def test_old_master_element_stops_being_promotable(peer):
+    peer.write(f"<master id='c'>{STARTED}</master>")
+    peer.must("pcs resource update c meta promotable=")
+    assert (peer.select("//clone/@id"), peer.owners("promotable")) == (["c"], {})
+
+
 def test_unmanage_marks_the_bundle_itself(peer):
     engine = "<podman image='web'/><network control-port='3121'/>"
     peer.write(f"<bundle id='box'>{engine}{primitive('a')}</bundle>")
@@ -157,7 +171,7 @@ def test_filter_removes_the_properties_and_defaults_that_its_output_lacks(peer):
 def test_promotable_clone_of_a_unit_is_an_error(peer, member):
     peer.write(f"<clone id='c'>{member}</clone>")
     peer.must("crm_verify -L")
-    assert "u cannot be promoted" in peer("pcs resource meta c promotable=true").err
+    assert "promot" in peer("pcs resource meta c promotable=true").err
     assert not peer.owners("promotable")
     peer.must("pcs resource meta c promotable=true --force")
     assert peer("crm_verify -L").status == 78

@@ -79,7 +79,10 @@ def wrap(conf: Element, element: Element, clone_id: str, meta: Pairs) -> Element
 
 
 def unclone(cib: Cib, id: str) -> Cib:
-    """Return *cib* without the clone *id*, or that of the resource *id*, but with its content."""
+    """Return *cib* without the clone *id*, or that of the resource *id*, but with its content.
+
+    As in pcs, a member of a cloned group leaves the group, and the other members stay cloned.
+    """
 
     def change(conf: Element) -> None:
         from pcsx.cib.edit import references
@@ -92,8 +95,15 @@ def unclone(cib: Cib, id: str) -> Cib:
             outer = parent_resource(outer)
         if outer is None or outer.tag not in CLONES:
             raise refuse("not-a-clone", id, f"'{id}' is not a clone resource")
-        inside = members(outer)
-        replace(outer, inside[0])
+        content = members(outer)[0]
+        if content.tag == "group" and found.tag == "primitive":
+            remove(found)
+            if members(content):
+                section(conf, "resources").append(found)
+                return
+            references.drop(conf, str(content.get("id")))
+            content = found
+        replace(outer, content)
         references.drop(conf, str(outer.get("id")))
 
     return edited(cib, change)

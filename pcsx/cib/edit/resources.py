@@ -177,7 +177,7 @@ def update(cib: Cib, id: str, *, instance: Pairs, meta: Pairs, ops: Sequence[Pai
     def change(conf: Element) -> None:
         found = resource(conf, id)
         if found is not None and found.tag in CLONES:
-            update_set(conf, found, "meta_attributes", {**instance, **meta})
+            _update_meta(conf, found, {**instance, **meta})
             return
         if found is None or found.tag != "primitive":
             raise no_such(conf, "primitive", id, code="no-such-resource")
@@ -196,9 +196,15 @@ def set_meta(cib: Cib, id: str, meta: Pairs) -> Cib:
         found = resource(conf, id)
         if found is None:
             raise no_such(conf, "resource", id)
-        update_set(conf, found, "meta_attributes", meta)
+        _update_meta(conf, found, meta)
 
     return edited(cib, change)
+
+
+def _update_meta(conf: Element, element: Element, meta: Pairs) -> None:
+    if element.tag == "master" and "promotable" in meta:  # which that old element would ignore
+        element.tag = "clone"
+    update_set(conf, element, "meta_attributes", meta)
 
 
 def set_utilization(cib: Cib, id: str, values: Pairs) -> Cib:

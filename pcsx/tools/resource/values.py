@@ -150,7 +150,8 @@ def digests(call: ToolCall) -> ToolResult:
     params = compared_parameters(
         params_of(call.work, rsc, node) | overrides, interval_ms=interval_ms, timeout_ms=timeout_ms
     )
-    public = {name: value for name, value in params.items() if name not in _PRIVATE}
+    left_out = (*_PRIVATE, "CRM_meta_timeout")
+    public = {name: value for name, value in params.items() if name not in left_out}
     lines, xml = [], []
     for kind, text, values in (("all", "all", params), ("nonprivate", "non-private", public)):
         lines.append(f"{digest_of(values)} ({text} parameters)")

@@ -204,7 +204,7 @@ def _judged(
         clone_meta = place.meta if isinstance(place, resources.AsClone) else {}
         if clone_meta.get("promotable") == "true" and not metadata.has_action("promote"):
             text = f"Clone option 'promotable' is not compatible with '{name}' resource agent"
-            if metadata.declares_promotability:
+            if metadata.declares_promotability or name.standard != "ocf":
                 yield Finding.error("not-promotable", str(name), text, force="not-promotable")
             else:
                 yield Finding.warning("not-promotable", str(name), text)

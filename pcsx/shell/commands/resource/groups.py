@@ -111,12 +111,12 @@ def _clone(run: Run, words: list[str], *, promoted: bool) -> None:
             raise wrong_words("you cannot specify both promotable option and promotable keyword")
         meta["promotable"] = "true"
     if meta.get("promotable") == "true":
-        run.judge(_can_promote(run, words[0]))
+        run.judge(check_promotable(run, words[0]))
     clone_id = leading[0] if leading else ""
     run.change(lambda base: clones.clone(base, words[0], clone_id, meta))
 
 
-def _can_promote(run: Run, id: str) -> list[Finding]:
+def check_promotable(run: Run, id: str) -> list[Finding]:
     """Return findings for the agents in the resource *id* that cannot be promoted."""
     findings = []
     agents = Agents(run)
@@ -128,7 +128,7 @@ def _can_promote(run: Run, id: str) -> list[Finding]:
                 f"Clone option 'promotable' is not compatible with '{name}' resource agent "
                 f"of resource '{primitive}'"
             )
-            if metadata.declares_promotability:
+            if metadata.declares_promotability or agent[0] != "ocf":
                 error = Finding.error("not-promotable", primitive, text, force="not-promotable")
                 findings.append(error)
             else:
@@ -138,6 +138,8 @@ def _can_promote(run: Run, id: str) -> list[Finding]:
 
 def unclone(run: Run, words: list[str]) -> None:
     """Run the resource or group of a clone only once.
+
+    A member of a cloned group leaves that group, and the other members stay cloned.
 
     \b
     Example:

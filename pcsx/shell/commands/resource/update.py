@@ -11,11 +11,13 @@ from pcsx.cib.edit import read, resources
 from pcsx.errors import Finding, Refused
 from pcsx.shell.agents import Agents, judge_change
 from pcsx.shell.commands.resource.create import judge_by_agent, judge_guest
+from pcsx.shell.commands.resource.groups import check_promotable
 from pcsx.shell.core import args
 from pcsx.shell.core.args import wrong_words
 from pcsx.shell.core.called import is_called
 from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
+from pcsx.values import parse_bool
 
 
 def register(level: CommandGroup) -> None:
@@ -42,6 +44,12 @@ def update(run: Run, words: list[str]) -> None:
     change(run, words, kind="resource")
 
 
+def _judge_promotable(run: Run, id: str, meta: Mapping[str, str]) -> None:
+    """Refuse to make the clone *id* promotable if its agents cannot promote."""
+    if parse_bool(meta.get("promotable", "")) and read.kind_of(run.cib(), id) == "clone":
+        run.judge(check_promotable(run, id))
+
+
 def _with_inherited_parameters(
     cib: Cib, id: str, parameters: Mapping[str, str], meta: Mapping[str, str]
 ) -> Cib:
@@ -65,6 +73,7 @@ def change(run: Run, words: list[str], *, kind: str) -> None:
         run.change(lambda base: _with_inherited_parameters(base, id, given, meta_pairs))
         return
     judge_guest(run, id, meta_pairs)
+    _judge_promotable(run, id, {**given, **meta_pairs})
     agent = read.agent_of(cib, id)
     if agent is not None:
         _judge(run, id, agent, given, kind=kind)
@@ -142,6 +151,7 @@ def meta(run: Run, words: list[str]) -> None:
         hint = f"pcsx resource bundle update {words[0]} meta NAME=VALUE"
         raise Refused([Finding.error("no-such-resource", words[0], text, hint=hint)])
     judge_guest(run, words[0], values)
+    _judge_promotable(run, words[0], values)
     run.change(lambda base: resources.set_meta(base, words[0], values))
 
 
