@@ -48,6 +48,8 @@ def test_only_an_orphan_of_the_stopped_service_is_killed(
     monkeypatch, tmp_path, worker, bound, host, exits, is_ended
 ):
     monkeypatch.setattr(orphans, "GRACE_S", 0)
+    killed, kill = [], os.kill
+    monkeypatch.setattr(os, "kill", lambda pid, number: killed.append(pid) or kill(pid, number))
     record = tmp_path / "web.json"
     write_record(record, busy=False, modified_s=1)
     words, pipe = [sys.executable, "-SIc", SERVER, worker, bound], subprocess.PIPE
@@ -68,7 +70,7 @@ def test_only_an_orphan_of_the_stopped_service_is_killed(
             until(lambda: not is_alive(pid), 30, "the worker ends")
             # The kernel closes a process's sockets a moment after its files have left /proc.
             until(lambda: is_free(port), 30, "the port is free")
-        assert is_alive(pid) != is_ended
+        assert (pid in killed) == is_ended
 
 
 def is_alive(pid):
