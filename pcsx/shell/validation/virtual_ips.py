@@ -154,7 +154,7 @@ def _ask_interfaces(
     """Return the online nodes' addresses, and a finding about *vip* for each missing answer."""
     from concurrent.futures import ThreadPoolExecutor
 
-    from pcsx.shell.crm.recipes.survey import facts_of
+    from pcsx.shell.crm.recipes.survey import NodeTooOld, facts_of
 
     names = [node["name"] for node in nodes if node["online"]]
     with ThreadPoolExecutor(16) as threads:
@@ -166,7 +166,8 @@ def _ask_interfaces(
         except PcsxError as error:
             text = f"cannot check whether {name} has the address {vip.address} ({error})"
             # Reading a node's interfaces needs every right, which changing a resource does not.
-            if isinstance(error, NotAuthorised):
+            # An old node never answers, and commands must keep working during an upgrade.
+            if isinstance(error, NotAuthorised | NodeTooOld):
                 unanswered.append(Finding.warning("not-checked", name, text))
             else:
                 unanswered.append(Finding.error("not-checked", name, text, force="not-checked"))

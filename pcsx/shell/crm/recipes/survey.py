@@ -27,6 +27,10 @@ _TIMEOUT_S: Final = 30
 _Result = TypeVar("_Result")
 
 
+class NodeTooOld(Failed):
+    """A node runs a release that cannot answer questions about its machine."""
+
+
 def facts_of(node: str) -> MachineFacts:
     """Return the facts of a node of the running cluster."""
     return MachineFacts(node, partial(_ask, _through_daemon, node))
@@ -43,7 +47,7 @@ def _through_daemon(request: RunAgent) -> dict[str, Any]:
             return client.call(request)
     except Failed as error:
         if _AGENT in str(error):
-            raise Failed("its pcsx is older than 0.3") from error
+            raise NodeTooOld("its pcsx is older than 0.3") from error
         raise
 
 
