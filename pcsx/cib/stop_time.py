@@ -7,7 +7,7 @@ timeouts, and the order in which resources stop. Unknown values are replaced by 
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from graphlib import CycleError, TopologicalSorter
 from itertools import pairwise
 from typing import Final
@@ -113,6 +113,41 @@ def _of_resources(cib: Cib) -> tuple[_Limits | None, _Before, bool]:
     )
 
 
+def needed_by(cib: Cib, dependents: Collection[str], running: Collection[str]) -> frozenset[str]:
+    """Return the other resources among *running* that must not stop while *dependents* run.
+
+    They come earlier in a group or in a mandatory order, directly or in a chain.
+    """
+    needs: dict[str, set[str]] = {}
+    for dependent, dependency in _mandatory_orders(cib):
+        needs.setdefault(dependent, set()).add(dependency)
+    # The chain goes on through resources on other nodes, whose stops are blocked too.
+    reached, todo = set[str](), [id.partition(":")[0] for id in dependents]
+    while todo:
+        further = needs.get(todo.pop(), set()) - reached
+        reached |= further
+        todo += further
+    return frozenset(id for id in running if id.partition(":")[0] in reached) - set(dependents)
+
+
+def _mandatory_orders(cib: Cib) -> Iterator[tuple[str, str]]:
+    for configuration in cib.tree.iterfind("configuration"):
+        for resources in configuration.iterfind("resources"):
+            yield from _orders(configuration, resources, mandatory=True)
+
+
+def _is_mandatory(element: etree._Element) -> bool:
+    """Return whether a group or an order forbids that its first resource stops before the next."""
+    if element.tag == "group":
+        pairs = element.iterfind("meta_attributes/nvpair[@name='ordered']")
+        return all(parse_bool(pair.get("value") or "") is not False for pair in pairs)
+    kind = element.get("kind") or ("Optional" if element.get("score") == "0" else "Mandatory")
+    actions = {element.get("first-action"), element.get("then-action")}
+    actions.update(stage.get("action") for stage in element.iterfind("resource_set"))
+    is_symmetrical = parse_bool(element.get("symmetrical") or "true") is not False
+    return kind == "Mandatory" and is_symmetrical and actions.isdisjoint(("stop", "demote"))
+
+
 def worst_of(known: Iterable[Stopping]) -> Stopping:
     """Return the most cautious combination of *known*, which must not be empty."""
     each = list(known)
@@ -194,7 +229,9 @@ def _blocks_stops(element: etree._Element) -> bool:
     return element.get("type") == "controld"
 
 
-def _orders(configuration: etree._Element, resources: etree._Element) -> Iterator[tuple[str, str]]:
+def _orders(
+    configuration: etree._Element, resources: etree._Element, *, mandatory: bool = False
+) -> Iterator[tuple[str, str]]:
     members = {
         element.get("id") or "": [p.get("id") or "" for p in element.iter("primitive")]
         for element in resources.iter("primitive", "group", "clone", "master")
@@ -202,8 +239,12 @@ def _orders(configuration: etree._Element, resources: etree._Element) -> Iterato
     for bundle in resources.iter("bundle"):
         members[bundle.get("id") or ""] = [bundle.get("id") or ""]
     for group in resources.iter("group"):
+        if mandatory and not _is_mandatory(group):
+            continue
         yield from _in_turn([[p.get("id") or ""] for p in group.iterfind("primitive")])
     for order in configuration.iterfind("constraints/rsc_order"):
+        if mandatory and not _is_mandatory(order):
+            continue
         sets = order.findall("resource_set")
         if not sets:
             first, then = order.get("first") or "", order.get("then") or ""

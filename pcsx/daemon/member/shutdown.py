@@ -13,7 +13,7 @@ from typing import Final
 from pcsx.cib import Cib
 from pcsx.cib.cluster_options import QuorumPolicy, cluster_options
 from pcsx.cib.left_alone import instances_of, left_alone, nodes_left_alone
-from pcsx.cib.stop_time import Stopping, stopping_of
+from pcsx.cib.stop_time import Stopping, needed_by, stopping_of
 from pcsx.daemon.effects import Effect, LeftRing, ResetMachine, SendToHeart
 from pcsx.daemon.executor import executor
 from pcsx.daemon.executor.local_node import LocalNode
@@ -247,7 +247,7 @@ class Shutdown(Part):
         return self._member_port.run(stop, now)
 
     def _spared(self, unprobed: tuple[ActionOrder, ...]) -> frozenset[str]:
-        """Return the resources that are unmanaged or in maintenance. A refused boot spares none."""
+        """Return the unmanaged resources and what they need. A refused boot spares none."""
         if self.verdict:
             return frozenset()
         cib, local = self._cluster_state.ledger.replica.cib, self._local
@@ -255,7 +255,10 @@ class Shutdown(Part):
         until_reboot = parse_bool(local.attributes.get("maintenance", ""))
         if until_reboot or nodes_left_alone(cib, (self._cluster_state.name,)):
             return frozenset(here)
-        return instances_of(left_alone(cib), here)
+        unmanaged = instances_of(left_alone(cib), here)
+        running = unmanaged & {*local.history.active, *local.executor.active}
+        # Otherwise a file system would be unmounted under a database that keeps running.
+        return unmanaged | needed_by(cib, running, here)
 
     def leave(self, now: Now) -> list[Effect]:
         """Leave the ring, once all unrecorded resources here are stopped.

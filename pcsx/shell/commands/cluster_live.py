@@ -25,7 +25,7 @@ from pcsx.protocol import (
     SetupAnswer,
     SetupNode,
 )
-from pcsx.shell.commands.cluster.leaving import require_quorum
+from pcsx.shell.commands.cluster.leaving import require_quorum, require_stoppable
 from pcsx.shell.core import args
 from pcsx.shell.core.asking import typed, yes
 from pcsx.shell.core.run import Run
@@ -199,6 +199,8 @@ def stop(run: Run, words: list[str]) -> None:
     names = _every_node(client) if run.flag("all") else list(dict.fromkeys(words)) or [me]
     if not (run.flag("all") or stopped):
         require_quorum(run, client, names)
+    if not stopped:
+        require_stoppable(run, client, names)
     names.sort(key=lambda name: name == me)
     run.changed = False
     if run.flag("dry-run"):

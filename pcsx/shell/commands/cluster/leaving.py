@@ -1,11 +1,15 @@
-"""Check that the other nodes keep quorum before nodes leave. --force accepts the loss."""
+"""Checks before nodes leave: quorum, and what unmanaged resources need. --force skips them."""
 
 from __future__ import annotations
 
 from collections.abc import Collection
+from datetime import UTC, datetime
 from typing import Any, Final
 
 from pcsx.cib.cluster_options import cluster_options
+from pcsx.cib.document import Cib
+from pcsx.cib.left_alone import instances_of, left_alone
+from pcsx.cib.stop_time import needed_by
 from pcsx.client import Client
 from pcsx.errors import Finding
 from pcsx.protocol import GetStatus, QuorumInfo
@@ -13,6 +17,7 @@ from pcsx.shell.core.run import Run
 
 LOST: Final = "quorum-lost"
 """Code of the error, for --force."""
+NEEDED: Final = "needed-by-unmanaged"
 
 
 def require_quorum(run: Run, client: Client, names: Collection[str]) -> None:
@@ -34,6 +39,37 @@ def require_quorum(run: Run, client: Client, names: Collection[str]) -> None:
     )
     hint = f"To do it anyway: {run.command} --force"
     run.judge([Finding.error(LOST, leaving[0], text, hint=hint, force=LOST)])
+
+
+def require_stoppable(run: Run, client: Client, names: Collection[str]) -> None:
+    """Refuse to stop a node on which an unmanaged resource needs a managed one.
+
+    The cluster could neither stop the managed resource nor leave it behind without fencing.
+    """
+    live = client.call(GetStatus())
+    cib = Cib.from_bytes(live["cib"].encode())
+    if not (configured := left_alone(cib)):
+        return
+    from pcsx.pe.state import leaves, status_object
+
+    resources = list(leaves(status_object(cib, live, datetime.now(UTC))[0]["resources"]))
+    online = [node["name"] for node in live["nodes"] if node["online"]]
+    for name in (name for name in names if name in online):
+        here = [rsc for rsc in resources if name in rsc["nodes"]]
+        managed = [rsc["id"] for rsc in here if rsc["managed"]]
+        unmanaged = instances_of(configured, (rsc["id"] for rsc in here if not rsc["managed"]))
+        if needed := _primitives(needed_by(cib, unmanaged, managed)):
+            dependents = _primitives([id for id in unmanaged if needed_by(cib, [id], managed)])
+            text = f"{needed} cannot stop on {name} while the unmanaged {dependents} runs there"
+            hint = (
+                f"To move both: pcsx resource manage {dependents}. To leave both running: "
+                f"pcsx resource unmanage {needed}. With --force, {name} may be fenced."
+            )
+            run.judge([Finding.error(NEEDED, name, text, hint=hint, force=NEEDED)])
+
+
+def _primitives(ids: Collection[str]) -> str:
+    return " ".join(sorted({id.partition(":")[0] for id in ids}))
 
 
 def staying(status: dict[str, Any], names: Collection[str]) -> list[str]:
