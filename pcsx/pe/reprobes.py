@@ -43,7 +43,7 @@ def held_scopes(work: WorkingSet) -> frozenset[str]:
     failure is cleaned up. A service that was moved by hand would then be started a second time.
     """
     lacks_fencing = work.options.fencing_enabled and not work.fencing_available
-    held = set()
+    held: set[str] = set()
     for rsc in _services(work):
         nodes = [node.name for node in rsc.active if _is_in_maintenance(node)]
         held.update(scopes.held_scope(history_name(rsc), node) for node in nodes)
