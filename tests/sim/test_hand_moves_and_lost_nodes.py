@@ -77,7 +77,7 @@ def test_blocked_resource_is_probed_on_all_nodes_after_its_cleanup(monkeypatch):
     assert starts_of(site, "db") == [] and shown(site.cluster, "db") == [target]
 
 
-@pytest.mark.parametrize("scope", ["cluster", "members", slow("node")])
+@pytest.mark.parametrize("scope", ["cluster", *map(slow, ("members", "node"))])
 def test_node_that_leaves_reports_a_service_started_there_by_hand(monkeypatch, scope):
     site = Site(monkeypatch)
     cluster, source = site.cluster, site.host("vip").id

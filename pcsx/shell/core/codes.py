@@ -413,6 +413,8 @@ in-this-cluster: The node is a member of this cluster already. Exit status 1; wi
 this is success.
 quorum-lost: The change would leave too few votes for quorum, and all resources would stop. Use \
 --force if that is intended.
+needed-by-unmanaged: An unmanaged resource on the node needs a managed one, which therefore cannot \
+stop. Manage both or unmanage both. With --force both keep running, and the node may be fenced.
 takeover-failed: A resource has failed in Pacemaker. Clean it up there before the takeover, or use \
 --force to take it over as it is.
 fence-device-unusable: A fence device cannot fence: a node has no reader of sbd's disks, or the \

@@ -17,7 +17,6 @@ from pcsx.shell.core.run import Run
 
 LOST: Final = "quorum-lost"
 """Code of the error, for --force."""
-NEEDED: Final = "needed-by-unmanaged"
 
 
 def require_quorum(run: Run, client: Client, names: Collection[str]) -> None:
@@ -65,7 +64,10 @@ def require_stoppable(run: Run, client: Client, names: Collection[str]) -> None:
                 f"To move both: pcsx resource manage {dependents}. To leave both running: "
                 f"pcsx resource unmanage {needed}. With --force, {name} may be fenced."
             )
-            run.judge([Finding.error(NEEDED, name, text, hint=hint, force=NEEDED)])
+            refusal = Finding.error(
+                "needed-by-unmanaged", name, text, hint=hint, force="needed-by-unmanaged"
+            )
+            run.judge([refusal])
 
 
 def _primitives(ids: Collection[str]) -> str:
