@@ -11,14 +11,15 @@ import signal
 import time
 from pathlib import Path
 
-from tests.machines.postgresql import PSQL, Writer
+from tests.machines.postgresql import Writer
 from tests.storm import cluster, judge
+from tests.storm.dba import DATA, Dba, rows_on, sql
 from tests.storm.faults import Faults, Lasting
 from tests.storm.lab import NOT_ANSWERED, Lab, Node, now, sh, spawn, until
 from tests.storm.rounds import Rounds
 
 ADDRESS = "10.88.0.81"
-DATA = "/run/state/postgresql/db"
+_STREAMING = "SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming'"
 _PROCESSES = ("-D", "walsender", "walreceiver", "startup", "checkpointer", "app app")
 """Parts of the command lines of the first process, and of others that a fault strikes."""
 
@@ -35,20 +36,15 @@ def primary_process(node: Node) -> str:
     return ""
 
 
-def sql(node: Node, text: str) -> str | None:
-    """Run SQL on one server as the superuser; return the output, or None if it fails."""
-    words = ("runuser", "-u", "postgres", "--", PSQL, "-XAtq", "-d", "app", "-c", text)
-    status, out = node.run(*words, seconds=20)
-    return None if status else out.strip()
-
-
 class DatabaseFaults(Faults):
     """The faults of machines, network and daemons, and those of the server's processes."""
 
-    def __init__(self, lab: Lab) -> None:
+    def __init__(self, lab: Lab, dba: Dba) -> None:
         super().__init__(lab)
+        self._dba = dba
         del self._kinds[self.agent]
         self._kinds |= {self.crash: 4, self.stall: 3, self.lag: 4}
+        self._kinds |= {self.slow_archiver: 5, self.parameters: 3}
 
     def _dawdle(self, chance: random.Random) -> None:
         """Do nothing: real agents take their own time."""
@@ -78,6 +74,19 @@ class DatabaseFaults(Faults):
             yield chance.choice((2, 7, 20))
             self._send(pids, signal.SIGCONT)
 
+    def slow_archiver(self, chance: random.Random, _: Node) -> Lasting:
+        """Leave the primary with segments that are not archived, for other faults to strike."""
+        with self._noted("slow-archiver", []), self._dba.slow_archiver():
+            for _round in range(chance.randint(1, 3)):
+                if primary := self._caller():
+                    sql(primary, "SELECT pg_switch_wal()")
+                yield chance.choice((1, 5, 10))
+
+    def parameters(self, chance: random.Random, victim: Node) -> Lasting:
+        with self._noted("parameters", [victim]):
+            self._dba.change_parameters(chance, victim)
+            yield 0
+
     def lag(self, chance: random.Random, _: Node) -> Lasting:
         """Cut the primary off from some replicas, and cut its power while it is ahead of them."""
         if primary := self._caller():
@@ -98,7 +107,8 @@ class DatabaseStorm(Rounds):
             place, given.nodes, witness=given.witness, ext4=True, disk_mb=2048,
             agents=Path("/usr/lib/ocf"),
         )  # fmt: skip
-        super().__init__(given, lab, DatabaseFaults(lab))
+        self._dba = Dba(lab)
+        super().__init__(given, lab, DatabaseFaults(lab, self._dba))
         hosts = (ADDRESS, ",".join(node.address for node in lab.nodes))
         self.writers = [Writer(None, each) for each in hosts]
         self._writing = contextlib.ExitStack()
@@ -108,6 +118,11 @@ class DatabaseStorm(Rounds):
     def run(self) -> None:
         with self._writing:
             super().run()
+        if not self.failures:
+            self._dba.tidy_up()
+            (primary,) = filter(primary_process, self.lab.nodes)
+            if missing := self._acknowledged() - self._dba.restore(primary):
+                self.fail(f"lost: {len(missing)} acknowledged rows are not in the restored backup")
 
     def found(self) -> None:
         lab, first = self.lab, self.lab.nodes[0]
@@ -125,6 +140,9 @@ class DatabaseStorm(Rounds):
         for program in ("createuser app", "createdb --owner=app app"):
             assert not primary.run("runuser", "-u", "postgres", "--", *program.split())[0]
         sql(primary, "ALTER USER app PASSWORD 'app'; SET ROLE app; CREATE TABLE seen (id bigint)")
+        assert until(lambda: sql(primary, _STREAMING) == str(len(lab.nodes) - 1), 180)
+        self._dba.set_up_archive(first)
+        self._dba.take_first_backup(primary)
         for writer in self.writers:
             self._writing.enter_context(writer)
         spawn(self._watch_primaries)
@@ -137,12 +155,22 @@ class DatabaseStorm(Rounds):
             for name, _ in seen - before:
                 self.counts["promotions"] += 1
                 self.lab.history.note(name, "is-primary")
-            if len(both := seen & before) > 1:
+            # Nothing stops a promotion by hand before the next monitor.
+            both = seen & before - {entry for entry in seen if self._is_tampered(entry[0])}
+            if len(both) > 1:
                 self.fail(f"two primaries: {sorted(both)}")
             before = seen
             time.sleep(0.02)
 
+    def _is_tampered(self, name: str) -> bool:
+        return self.lab[name] is self._dba.tampered
+
     def round(self, chance: random.Random) -> None:
+        self._dba.tidy_up()
+        if self.given.sabotage is None:
+            for primary in [node for node in self.lab.nodes if primary_process(node)][:1]:
+                if mistake := self._dba.make_mistake(chance, primary):
+                    self.faults.counts[mistake] += 1
         self.lab.boot_s, seconds = chance.choice((0, 0, 2, 6)), chance.uniform(15, 35)
         work = spawn(self._administer, random.Random(chance.random()), seconds)
         self.rage(chance, seconds)
@@ -169,9 +197,8 @@ class DatabaseStorm(Rounds):
         primaries = list(filter(primary_process, nodes))
         if len(primaries) != 1:
             return f"{len(primaries)} primaries"
-        streaming = "SELECT count(*) FROM pg_stat_replication WHERE state = 'streaming'"
-        if (count := sql(primaries[0], streaming)) != str(len(nodes) - 1):
-            return f"{count} replicas stream"
+        if (count := sql(primaries[0], _STREAMING)) != str(len(nodes) - 1):
+            return self._dba.decide(primaries[0]) or f"{count} replicas stream"
         began = time.monotonic()
         if not until(lambda: all(w.last_acknowledged > began for w in self.writers), 3, 0.05):
             return "no write succeeds"
@@ -189,14 +216,16 @@ class DatabaseStorm(Rounds):
         real = {n.name: "Promoted" if n is primary else "Unpromoted" for n in self.lab.nodes}
         return "" if shown == real else f"status shows {shown}"
 
+    def _acknowledged(self) -> set[int]:
+        by_clients = {id for writer in self.writers for id in list(writer.acknowledged)}
+        return by_clients | self._dba.acknowledged
+
     def judge(self) -> None:
-        acknowledged = {id for writer in self.writers for id in list(writer.acknowledged)}
+        acknowledged = self._acknowledged()
         for node in self.lab.nodes if not self.failures else ():
 
             def missing(node: Node = node) -> set[int]:
-                return acknowledged - set(
-                    map(int, (sql(node, "SELECT id FROM seen") or "").split())
-                )
+                return acknowledged - rows_on(node)
 
             if not until(lambda: not missing(), 15, 1):
                 self.fail(f"lost: {len(missing())} acknowledged rows are not on {node.name}")
@@ -212,4 +241,4 @@ class DatabaseStorm(Rounds):
         for node in self.lab.nodes:
             own = node.disk.path / "postgresql/db.pcsx"
             if own.exists():
-                shutil.copytree(own, node.place / "agent")
+                shutil.copytree(own, node.place / "agent", symlinks=True)
