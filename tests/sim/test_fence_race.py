@@ -162,6 +162,27 @@ def test_device_with_a_slow_login_fences_in_the_end(login_ms: int):
 
 
 @pytest.mark.slow
+def test_fallback_device_with_a_long_delay_gets_a_turn():
+    def device(id: str, **params: str) -> str:
+        pairs = "".join(
+            f'<nvpair id="{id}-{k}" name="{k}" value="{v}"/>' for k, v in params.items()
+        )
+        return (
+            f'<primitive id="{id}" class="stonith" type="fence_bmc">'
+            f'<instance_attributes id="{id}-p">{pairs}</instance_attributes></primitive>'
+        )
+
+    broken = device("bmc", pcmk_host_list=HOSTS, pcmk_off_action="monitor", pcmk_off_timeout="5s")
+    fallback = device("pdu", pcmk_host_list=HOSTS, pcmk_delay_base="90s")
+    cluster = Cluster(1, 2, resources=RESOURCES.replace(POWER, broken + fallback))
+    cluster.switch.report({})
+    cluster.boot()
+    cluster.until(cluster.at_rest, 15_000)
+    cluster.partition((1,), (2,))
+    cluster.until(lambda: victims(cluster), 500_000, 1000)
+
+
+@pytest.mark.slow
 def test_agent_that_has_cut_the_power_may_outlast_its_turn():
     cluster = two_nodes(pcmk_host_list=HOSTS)
     cluster.faults = Faults(fence_lingers_ms=25_000)

@@ -94,7 +94,7 @@ class Turn:
 
 @dataclass(frozen=True, slots=True)
 class Schedule:
-    """The turns of one node. *timeout_ms* is the longest timeout of either node's agents."""
+    """The turns of one node. *timeout_ms* is the longest time that a level of devices may need."""
 
     first: DeviceTiming
     second: DeviceTiming
@@ -127,9 +127,9 @@ class Schedule:
         return next(turn for turn in self.turns(lost_ms) if earliest_ms <= turn.last_start_ms)
 
     def _length_ms(self, timing: DeviceTiming, length: str) -> int:
-        if length == "single" or not timing.cut_ms:  # sbd's agent is never killed
+        if length == "single":
             return timing.turn_ms
-        full_ms = timing.lead_ms + self.timeout_ms + MARGIN_MS
+        full_ms = timing.check_ms + self.timeout_ms + MARGIN_MS
         return max(2 * timing.turn_ms, full_ms if length == "full" else 0)
 
 
@@ -190,7 +190,7 @@ def timing_of(
 
 
 def turns_of(me: Racer, partner: Racer, timeout_ms: int = POWER_CUT_MAX_MS) -> Turns:
-    """Return when *me* may fence *partner*, if no agent runs longer than *timeout_ms*."""
+    """Return when *me* may fence *partner*, if no level of devices needs over *timeout_ms*."""
     if me.is_legacy:
         return Turns(_legacy_wait_ms(me, partner))
     if partner.is_legacy:

@@ -206,7 +206,8 @@ class Pair:
         state, partner = self._cluster_state, target[0]
         cib = state.ledger.replica.cib
         mine, theirs = self._racer(state.me, partner, cib), self._racer(partner, state.me, cib)
-        turns, reach = turns_of(mine, theirs, self._agent_timeout_ms()), state.reach.get(partner)
+        turns = turns_of(mine, theirs, self._longest_level_ms(partner))
+        reach = state.reach.get(partner)
         has_panicked = reach is not None and reach.why is ReachReason.PANIC
         if has_panicked or not self._fencer.known.somebodys(state.name):
             turns = Turns()  # the other node cannot fence
@@ -227,12 +228,24 @@ class Pair:
             return turns.without_first(race.partner_turn_ms).delay_ms
         return turns.delay_ms
 
-    def _agent_timeout_ms(self) -> int:
-        """Return the longest timeout of any device, so that both nodes get the same number."""
-        known = self._fencer.known
-        devices = [device for device in known.devices.devices if not device.is_sbd]
-        limits = (known.call_limit_ms(d, action) for d in devices for action in ("off", "reboot"))
-        return max(limits, default=0)
+    def _longest_level_ms(self, partner: int) -> int:
+        """Return the longest time that any level of either node may need, by the configuration.
+
+        The longest turn lasts that long, or a slow fallback level would never finish.
+        """
+        state, known = self._cluster_state, self._fencer.known
+        times_ms = [0]
+        for target in (str(state.name), str(state.name_of(partner))):
+            single_devices = tuple((id,) for id in known.somebodys(target))
+            for ids in known.devices.levels_for(target) or single_devices:
+                devices = filter(None, map(known.devices.get, ids))
+                level = [device for device in devices if not device.is_sbd]
+                timeouts_ms = sum(
+                    max(known.call_limit_ms(device, action) for action in ("off", "reboot"))
+                    for device in level
+                )
+                times_ms.append(timing_of(level, target, ()).lead_ms + timeouts_ms)
+        return max(times_ms)
 
     def _racer(self, node: int, other: int, cib: Cib) -> Racer:
         """Return the facts about *node* as it fences *other*."""
