@@ -1,0 +1,70 @@
+"""The page on PostgreSQL's failover: kept data, a new copy, and a forced promotion."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.machines.postgresql import PATIENCE_S, Database, Writer
+from tests.machines.rig import until
+from tests.machines.test_postgresql import DATA, database, others, writer
+
+__all__ = ["database", "writer"]
+pytestmark = pytest.mark.live
+
+
+def test_replica_promoted_by_hand_is_kept_until_it_is_told_to_rejoin(
+    database: Database, writer: Writer
+):
+    primary, cluster = database.primary(), database.cluster
+    node = others(database, primary)[0]
+    promote = "psql -d app -c 'SELECT pg_promote()' -c 'INSERT INTO seen VALUES (-4)'"
+    cluster.run(f"cd /; runuser -u postgres -- {promote}", node)
+    until(lambda: "has 1 commit" in database.health().get(node, ""), PATIENCE_S, "it is kept")
+    assert database.primary() == primary and -4 in database.rows(node)
+    cluster.run(f"pcsx postgresql rejoin {node} --wait={PATIENCE_S}; pcsx resource cleanup db")
+    assert -4 not in database.rows(node)
+    cluster.run(f"ls {DATA}.wal-*/0* && rm -r {DATA}.wal-*", node)
+
+
+def test_reinit_keeps_the_old_directory_with_its_tablespace_and_wal(
+    database: Database, writer: Writer
+):
+    primary, cluster = database.primary(), database.cluster
+    node = others(database, primary)[0]
+    cluster.machines.everywhere("install -d -o postgres /srv/space /srv/wal")
+    database.sql(primary, "CREATE TABLESPACE space LOCATION '/srv/space'")
+    database.sql(primary, "CREATE TABLE apart TABLESPACE space AS SELECT 42")
+    until(lambda: database.sql(node, "TABLE apart") == "42", PATIENCE_S, "it is replicated")
+    cluster.run(f"pcsx node standby {node} --wait")
+    cluster.run(f"mv {DATA}/pg_wal /srv/wal && ln -s /srv/wal/pg_wal {DATA}", node)
+    cluster.run(f"pcsx node unstandby {node} --wait")
+    database.wait_until_whole()
+    cluster.run(f"pcsx postgresql reinit {node} --wait={PATIENCE_S}")
+    assert database.sql(node, "TABLE apart") == "42"
+    assert cluster.run(f"realpath {DATA}/pg_wal", node).strip() == "/srv/wal/pg_wal"
+    # A rewind removes whatever else is in a tablespace's directory.
+    assert len(cluster.run("ls /srv/space", node).split()) == 1
+    old = f"{DATA}.old-*"
+    cluster.run(f"ls {old}/pg_wal/0* {old}/pg_tblspc/*/PG_* && rm -r {old}", node)
+
+
+def test_forced_promotion_shows_the_loss_and_saves_the_lost_wal(database: Database):
+    cluster, machines, alone = database.cluster, database.machines, database.wait_until_whole()
+    first, second = others(database, alone)
+    cluster.run(f"pcsx node standby {first} --wait")
+    assert database.sql(alone, "INSERT INTO seen VALUES (-5) RETURNING id") == "-5"
+    cluster.run(f"pcsx node standby {second} --wait")
+    assert database.sql(alone, "INSERT INTO seen VALUES (-6) RETURNING id") == "-6"
+    with machines.unplugged(alone):
+        until(lambda: cluster.online() == [first, second], PATIENCE_S, "it is lost")
+        cluster.run(f"pcsx node unstandby {first} {second}", first)
+
+        def preview() -> str:
+            return machines.run(first, f"pcsx postgresql promote {first}", check=False).out
+
+        until(lambda: f"WAL that {second} has more" in preview(), PATIENCE_S, "it shows the loss")
+        assert f"later commits on {alone}" in preview() and not database.primary()
+        cluster.run(f"pcsx postgresql promote {first} --force --wait={PATIENCE_S}", first)
+    database.wait_until_whole()
+    assert database.rows(alone) & {-5, -6} == {-5}
+    cluster.run(f"ls {DATA}.wal-*/0* && rm -r {DATA}.wal-*", alone)
