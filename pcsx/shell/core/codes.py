@@ -328,7 +328,7 @@ the locks of a lost node may be released only after that node is fenced.
 fence-host: A fence device is for a host that is not a node, so it fences no node there. Compare \
 pcmk_host_list and pcmk_host_map with the names in pcsx status.
 hazard: The setting is valid, but it defeats fencing, gets a node fenced, or stops a service. It \
-is usually a typing error; pcsx undo reverts the change.
+is usually a typing error. To revert the change: pcsx undo.
 fence-action: A node is fenced by reboot or off; pcmk_reboot_action and pcmk_off_action set the \
 names that a device has for them.
 level-exists: The level has these devices already.

@@ -224,5 +224,5 @@ def test_output_is_piped_but_a_quoted_bar_is_text(person):
 
 def test_help_is_grouped(person):
     assert "\nDefinitions\n" in person("help").out
-    assert "\nChange safely\n" in person("/\nhelp").out
+    assert "\nGet started\n" in person("/\nhelp").out
     assert "\nAfter a failure\n" in person("help resource").out
