@@ -75,7 +75,7 @@ def _parse(run: Run, words: list[str]) -> tuple[Database, list[str]]:
         raise args.wrong_words("put each rule in quotes", hint=f"Usage: {run.usage}")
     database = find_database(run.cib(), words[0] if has_id else "")
     errors = dict.fromkeys(filter(None, map(rule_error, rules)))
-    run.judge(Finding.error("invalid-value", database.id, error) for error in errors)
+    run.judge(Finding.error("parameter-value", database.id, error) for error in errors)
     return database, [*map(normalise_rule, rules)]
 
 

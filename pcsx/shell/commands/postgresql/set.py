@@ -38,5 +38,5 @@ def set_parameters(run: Run, words: list[str]) -> None:
             errors.append(setting_error(name.lower(), unquoted(value)))
         elif settings.pop(name.lower(), None) is None:
             run.note(f"{name} is not set in the cluster", subject=database.id)
-    run.judge(Finding.error("invalid-value", database.id, error) for error in errors if error)
+    run.judge(Finding.error("parameter-value", database.id, error) for error in errors if error)
     store(run, database, "settings", encode_settings(settings))
