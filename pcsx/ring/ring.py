@@ -95,14 +95,12 @@ from pcsx.ring.transport.frames import (
     UnknownCaller,
 )
 from pcsx.ring.view.damping import HOLD_MS, HOLD_MS_MAX
-from pcsx.ring.view.membership import Views
+from pcsx.ring.view.membership import Views, epoch_jump
 from pcsx.ring.view.total_order import TotalOrder
 from pcsx.values import Now, Tick, earlier
 
 ASK_MS: Final = 4000
 """Time in ms for which a node elects nobody while it asks an unknown caller."""
-EPOCHS_AHEAD: Final = 1 << 20
-"""A node that has lost its view epoch continues at a random one between this and twice this."""
 PAYLOAD_MAX: Final = 960 * 1024
 """Largest message or proposal in bytes: with its envelope it fits one `Transmit`."""
 
@@ -345,7 +343,7 @@ class Ring:
         if self.log.amnesiac and not self.out.hard.view_epoch:
             # Its epoch is lost too. Counting from 1 again, it could form a view with the id of one
             # that the others are still in, and their messages would be mixed up in recovery.
-            self.out.remember(view_epoch=EPOCHS_AHEAD + self._boot.nonce % EPOCHS_AHEAD)
+            self.out.remember(view_epoch=epoch_jump(self._boot))
         self.log.begin(now)  # first, for the disk may know of a later level than the snapshot
         self._configure_heart(self._config)
         self.views.configure(self._config, now)  # it had only that of the snapshot

@@ -50,6 +50,13 @@ JOIN_BACKOFFS: Final = 3
 PATIENCE_BACKOFFS: Final = 3
 """Number of times that the time for forming a view is doubled after failed attempts."""
 
+_EPOCHS_AHEAD: Final = 1 << 20
+
+
+def epoch_jump(boot: Boot) -> int:
+    """Return how many view epochs *boot* skips if its disk cannot tell which ones were used."""
+    return _EPOCHS_AHEAD + boot.nonce % _EPOCHS_AHEAD
+
 
 @dataclass(slots=True)
 class Gathering:
@@ -207,6 +214,11 @@ class Views:
 
     def disk_failed(self, now: Now) -> None:
         """Continue without a disk: a node without a vote may still be a member."""
+        state = self._state
+        is_offering = isinstance(state, Committing) and state.view.id.coordinator == self._me
+        if is_offering and self._out.hard.view_epoch > self._epoch_durable:
+            # The offered epoch will never be on disk, so the next boot could use it again.
+            self._gather("the disk failed", now)
         self.durable(self._out.hard.view_epoch, now)
 
     def peer_state(self, peer: PeerState, now: Now) -> None:
@@ -493,6 +505,10 @@ class Views:
         """Offer a view of *nodes* as its coordinator."""
         epochs = [self.peers.joins[node].epoch for node in nodes if node != self._me]
         epoch = 1 + max([self._out.hard.view_epoch, *epochs])
+        if self._out.failed:
+            # The next boot counts on from the stored epoch. If it repeated this view's id, recovery
+            # would mix up the messages of two views.
+            epoch += epoch_jump(self._boot)
         view = View(ViewId(epoch, self._me), self.peers.with_boots(nodes))
         self._stop_in_old_view(view, now)
         others = tuple(node for node in nodes if node != self._me)
