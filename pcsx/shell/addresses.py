@@ -39,6 +39,10 @@ def address_findings(agent_type: str, given: Mapping[str, str]) -> Iterator[Find
         else:
             continue
         yield Finding.error("parameter-value", name, text, hint=hint, force="parameter-value")
+    ip = given.get("ip", "")
+    if agent_type in _ONLY_ADDRESSES and _DOTTED.fullmatch(ip) and re.search(r"\b0\d", ip):
+        text = f"ip={ip} has a leading zero, which some programs read as octal"
+        yield Finding.warning("parameter-value", "ip", text)
     if agent_type in _ONLY_ADDRESSES and not _is_netmask(given):
         text = f"cidr_netmask={given['cidr_netmask']} is not a prefix length, such as 24"
         yield Finding.error("parameter-value", "cidr_netmask", text, force="parameter-value")

@@ -16,9 +16,10 @@ if TYPE_CHECKING:
     from pcsx.cib.fencing import Device
 
 _TIMEOUT_MIN_MS: Final = 1000
-_NO_POWER_ACTIONS: Final = ("monitor", "status", "list", "metadata")
+_NO_POWER_ACTIONS: Final = ("on", "monitor", "status", "list", "metadata")
 _ONE_MACHINE_AGENTS: Final = ("ipmi", "redfish", "ilo", "idrac", "imm")
 """Parts of the names of fence agents whose address belongs to the BMC of a single machine."""
+_SYSTEM_DIRECTORIES: Final = ("", "/boot", "/etc", "/run", "/usr", "/var", "/var/lib")
 _NODE_FLAGS: Final = ("standby", "maintenance")
 _BUILT_IN_ATTRIBUTES: Final = (
     "#uname", "#id", "#kind", "#is_dc", "#cluster-name", "#site-name", "#role", "#ra-version",
@@ -29,7 +30,7 @@ def hazards(cib: Cib) -> Iterator[Finding]:
     """Yield a warning for each hazardous setting in *cib*."""
     for subject, text in (
         *_short_timeouts(cib), *_fence_settings(cib), *_node_flags(cib), *_rule_typos(cib),
-        *_impossible_orders(cib),
+        *_impossible_orders(cib), *_system_mounts(cib),
     ):  # fmt: skip
         yield Finding.warning("hazard", subject, text)
 
@@ -122,3 +123,11 @@ def _impossible_orders(cib: Cib) -> Iterator[tuple[str, str]]:
         id, first, then = order.get("id", ""), order.get("first"), order.get("then")
         if first not in promotable and order.get("kind", "Mandatory") == "Mandatory":
             yield id, f"{id}: {first} is not promotable, so {then} will wait for it forever"
+
+
+def _system_mounts(cib: Cib) -> Iterator[tuple[str, str]]:
+    for mount in cib.tree.iterfind("configuration/resources//primitive[@type='Filesystem']"):
+        for pair in mount.iterfind("instance_attributes/nvpair[@name='directory'][@value]"):
+            id, directory = mount.get("id", ""), pair.get("value", "")
+            if directory and directory.rstrip("/") in _SYSTEM_DIRECTORIES:
+                yield id, f"the system needs {directory}, so a stop of {id} gets its node fenced"

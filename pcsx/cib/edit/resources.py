@@ -246,6 +246,11 @@ def disable(cib: Cib, ids: Sequence[str]) -> Cib:
     def change(conf: Element) -> None:
         for element in _expanded(conf, ids):
             update_set(conf, element, "meta_attributes", {"target-role": STOPPED}, at=0)
+            # A member's own role, which crmsh writes, would override that and keep it running.
+            for member in element.iterdescendants(*RESOURCES):
+                roles = member.iterfind("meta_attributes/nvpair[@name='target-role']")
+                if any(role.get("value", "").lower() != STOPPED.lower() for role in roles):
+                    update_set(conf, member, "meta_attributes", {"target-role": ""})
 
     return edited(cib, change)
 

@@ -206,7 +206,14 @@ def put_pairs(
 def update_set(
     conf: Element, parent: Element, tag: str, values: Pairs, *, at: int | None = None
 ) -> None:
-    """Set *values* in the first set *tag* of *parent*. Create it if there is a value to store."""
+    """Set *values* in the first set *tag* of *parent*. Create it if there is a value to store.
+
+    Later sets without a rule that have one of the names change too, or they could override it.
+    """
+    for later in parent.findall(tag)[1:]:
+        names = {pair.get("name") for pair in later.iterfind("nvpair")}
+        if later.find("rule") is None:
+            put_pairs(conf, later, {name: values[name] for name in values if name in names})
     pairs = parent.find(tag)
     if pairs is None:
         if not any(values.values()):

@@ -1,8 +1,8 @@
 """Delete an element, together with everything that is useless without it.
 
-If a container is deleted, its members stay, and references to it then name its first member. If a
-resource is deleted, it is removed from its constraints, and a constraint with too few resources
-left is deleted too.
+If a container is deleted, its members stay, and references to it then name its first member; its
+bans name all of them. If a resource is deleted, it is removed from its constraints, and a
+constraint with too few resources left is deleted too.
 """
 
 from __future__ import annotations
@@ -13,6 +13,7 @@ from typing import Final
 
 from pcsx.cib.editable import Element
 from pcsx.cib.elements import COLLECTIVES, RESOURCES
+from pcsx.values import INFINITY, parse_score
 
 REFERRING: Final = (
     "rsc", "with-rsc", "first", "then", "template", "reference", "ref",
@@ -40,6 +41,7 @@ class Pruner:
         members = element.all(*RESOURCES) if element.tag in COLLECTIVES else []
         holder.children[place : place + 1] = members
         if members:
+            yield from self._hand_bans_down(element.id, [member.id for member in members])
             yield from self.rename_in_constraints(element.id, members[0].id)
             if holder.tag in COLLECTIVES:
                 yield f"{holder.id} contained {element.id} and is deleted"
@@ -50,6 +52,28 @@ class Pruner:
         if holder.tag in COLLECTIVES and not holder.all(*RESOURCES):
             yield f"{holder.id} has no members left and is deleted"
             yield from self.delete(holder)
+
+    def _hand_bans_down(self, group: str, members: Sequence[str]) -> Iterator[str]:
+        """Apply the bans of *group* to all its *members*, or all but one could start there."""
+        for ban in self._section("constraints").all("rsc_location") if members[1:] else ():
+            if all(parse_score(part.get("score") or "0") != -INFINITY for part in ban.walk()):
+                continue
+            if ban.get("rsc") == group:
+                taken = {element.id for element in self._root.walk()}
+                ids = (f"{ban.id}-{number}" for number in itertools.count())
+                members_set = Element(
+                    "resource_set", {"id": next(i for i in ids if i not in taken)}
+                )
+                members_set.add("resource_ref", id=ban.attributes.pop("rsc"))
+                if role := ban.attributes.pop("role", ""):
+                    members_set.attributes["role"] = role
+                ban.children.insert(0, members_set)
+            for members_set in ban.all("resource_set"):
+                if any(reference.id == group for reference in members_set.children):
+                    others = (r.id for r in members_set.children if r.id != group)
+                    names = dict.fromkeys((*others, *members))
+                    members_set.children = [Element("resource_ref", {"id": n}) for n in names]
+                    yield f"{ban.id} now names {', '.join(members)} instead of {group}"
 
     def rename_in_constraints(self, old: str, new: str) -> Iterator[str]:
         """Replace *old* by *new* in constraints and tags."""

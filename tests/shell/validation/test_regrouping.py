@@ -39,3 +39,23 @@ def test_ungroup_names_the_constraints_that_it_deletes(grouped):
 def test_deleting_a_whole_group_needs_no_warning(grouped):
     grouped.must("constraint location add never g n1 -INFINITY")
     assert "no longer applies" not in grouped("resource delete g").err
+
+
+def test_deleting_a_group_in_configure_keeps_its_ban_for_all_members(grouped):
+    grouped.must("constraint location add never g n1 -INFINITY")
+    grouped.must("configure delete g")
+    assert grouped.cib.tree.xpath("//*[@id='never']//resource_ref/@id") == ["a", "b"]
+
+
+def test_disabling_a_group_overrides_the_roles_of_its_members(grouped):
+    grouped.must("resource meta a target-role=Started")
+    grouped.must("resource meta b target-role=Stopped")
+    grouped.must("resource disable g")
+    assert grouped.cib.tree.xpath("//nvpair[@name='target-role']/@value") == ["Stopped"] * 2
+
+
+def test_disabling_changes_every_set_that_has_the_role(grouped):
+    sets = "meta priority=1 target-role=Started meta target-role=Started"
+    grouped.must(f"configure primitive d ocf:test:Newer {sets}")
+    grouped.must("resource disable d")
+    assert grouped.cib.tree.xpath("//nvpair[@name='target-role']/@value") == ["Stopped"] * 2
