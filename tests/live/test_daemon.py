@@ -13,7 +13,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.live.cluster import PCSX, Cluster
+from tests.live.cluster import PCSX, SERVICE, Cluster
 from tests.live.lab import Lab, Machine, until
 
 pytestmark = pytest.mark.live
@@ -41,6 +41,7 @@ def test_sigterm_hands_resources_over_and_leaves_in_good_order(made: Cluster):
     until(lambda: not daemons(leaver), 60, "the daemon is gone")
     others = [machine for machine in made.lab.machines if machine is not leaver]
     until(lambda: made.online(others[0]) == {each.name for each in others}, 30, "two online")
+    until(lambda: any(machine.holds(SERVICE) for machine in others), 30, "the virtual IP has moved")
     assert made.holder() in others
     assert made.lab.power_log == [], "who leaves in good order is not fenced"
     made.start(leaver)
