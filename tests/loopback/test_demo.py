@@ -93,6 +93,7 @@ def test_failed_demonstration_keeps_the_logs(place: Path):
     assert any(path.read_text() for path in logs if path.is_file())
 
 
+@pytest.mark.slow
 def test_nodes_of_a_kept_cluster_are_killed_and_started_by_hand(place: Path, tmp_path: Path):
     env = {**os.environ, "TMPDIR": str(place), "PCSX_STATE": str(tmp_path)}
 

@@ -66,7 +66,6 @@ def machine(checkout: Path, tmp_path: Path) -> Iterator[Callable[[str], str]]:
     return run
 
 
-@pytest.mark.gate
 def test_debian_package(machine: Callable[[str], str]):
     printed = machine(
         """
