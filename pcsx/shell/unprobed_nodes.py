@@ -21,10 +21,16 @@ def warn_of_unprobed_nodes(run: CommandContext, base: Cib, new: Cib) -> None:
         nodes = run.source.call(GetStatus())["nodes"]
     except PcsxError:
         return  # the commit reports why the cluster does not answer
-    for name in (node["name"] for node in nodes if not node["online"]):
+    for node in (node for node in nodes if not node["online"]):
+        name, running = node["name"], ", ".join(node.get("left_running", ()))
+        consequence = (
+            f"It left {running} running, and is fenced when that is managed again."
+            if running
+            else "If you have started a service there by hand, stop it, or the cluster may run a "
+            "second copy."
+        )
         run.warn(
-            f"Node {name} is offline and cannot be probed. If you have started a service there "
-            "by hand, stop it, or the cluster may run a second copy.",
+            f"Node {name} is offline and cannot be probed. {consequence}",
             code="not-checked",
             subject=name,
             hint=f"To have it probed: pcsx cluster start {name}",

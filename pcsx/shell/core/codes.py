@@ -415,6 +415,10 @@ quorum-lost: The change would leave too few votes for quorum, and all resources 
 --force if that is intended.
 needed-by-unmanaged: An unmanaged resource on the node needs a managed one, which therefore cannot \
 stop. Manage both or unmanage both. With --force both keep running, and the node may be fenced.
+left-running: The node would leave unmanaged services running, and be fenced when they are managed \
+again. End their maintenance first.
+held-dependent: A resource that must run with the primary is unmanaged on another node, so the \
+cluster would move the primary there. End its maintenance first.
 takeover-failed: A resource has failed in Pacemaker. Clean it up there before the takeover, or use \
 --force to take it over as it is.
 fence-device-unusable: A fence device cannot fence: a node has no reader of sbd's disks, or the \

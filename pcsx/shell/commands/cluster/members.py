@@ -307,6 +307,7 @@ def _retire(run: Run, client: Client, status: dict[str, Any], name: str) -> None
         text = f"without {name}, {rest} would have no quorum: {answer['foreseen']['reason']}"
         hint = f"First remove nodes that are lost for good: pcsx cluster node remove {away[0]}"
         raise Refused([Finding.error("quorum-lost", name, text, hint=hint if away else "")])
+    run.judge(_check_unmanaged(status, name))
     if not run.acts(f"stop all resources on {name}, and delete the cluster there"):
         return
     votes = next(node["votes"] for node in answer["nodes"] if node["name"] == name)
@@ -321,6 +322,21 @@ def _retire(run: Run, client: Client, status: dict[str, Any], name: str) -> None
         with contextlib.suppress(PcsxError, OSError):  # it stays a node, with its votes
             client.call(QuorumUpdate(((f"votes.{name}", str(votes)),)))
         raise
+
+
+def _check_unmanaged(status: dict[str, Any], name: str) -> Iterator[Finding]:
+    """Yield an error if *name* would leave services running, for which it would later be fenced."""
+    from pcsx.cib.document import Cib
+    from pcsx.cib.left_alone import instances_of, left_alone, nodes_left_alone
+    from pcsx.shell.output.running import running_on
+
+    cib = Cib.from_bytes(status["cib"].encode())
+    running = running_on(cib, name)
+    held = running if nodes_left_alone(cib, [name]) else instances_of(left_alone(cib), running)
+    if held:
+        text = f"{name} cannot stop {', '.join(sorted(held))}, which is unmanaged or in maintenance"
+        hint = "End the maintenance first. pcsx maintenance status shows where it is set."
+        yield Finding.error("left-running", name, text, hint=hint, force="left-running")
 
 
 def wait_offline(client: Client, name: str, limit_s: float) -> None:
