@@ -406,6 +406,7 @@ class Chaos:
         if administrators is not None or {"standby", "maintenance"} & set(self.menu):
             self.cluster_state.edit(plain)
         if self._failing or administrators is not None:
+            roles.stop_deleted_spare_by_hand(self.cluster)
             self.cluster_state.ask(Cleanup())
         for (
             id

@@ -189,6 +189,19 @@ def new_view_in_operation(run: Scene) -> None:
     _in_operation(run, ("promote", "promote", "demote", "stop", "notify"), strike)
 
 
+def stop_deleted_spare_by_hand(cluster: Cluster) -> None:
+    """Stop `spare` where it is deleted and its stop has failed, as the manual asks of an operator.
+
+    A cleanup makes the cluster forget such a resource.
+    """
+    for machine in cluster.members():
+        member = machine.node.member
+        newest = member.local.history.newest("spare")
+        is_deleted = member.ledger.replica.cib.tree.find(".//primitive[@id='spare']") is None
+        if is_deleted and newest is not None and newest.task == "stop" and newest.rc > 0:
+            machine.services.pop("spare", None)
+
+
 def delete_in_restart(run: Scene) -> None:
     """Delete a resource while the daemon of its node restarts."""
     for machine in run.cluster.members():
