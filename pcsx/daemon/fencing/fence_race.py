@@ -76,7 +76,7 @@ class Racer:
 
 
 @dataclass(frozen=True, slots=True)
-class Turn:
+class FenceTurn:
     """One turn of a node.
 
     An attempt starts from *start_ms* to *last_start_ms*, and asks its device for the status for at
@@ -102,7 +102,7 @@ class Schedule:
     is_first: bool
     timeout_ms: int
 
-    def turns(self, lost_ms: int) -> Iterator[Turn]:
+    def turns(self, lost_ms: int) -> Iterator[FenceTurn]:
         """Yield this node's turns, without end, if the other node was lost at *lost_ms*."""
         first, second = self.first, self.second
         # The opening turn has a pause only if configured delays leave room for one: it would
@@ -122,7 +122,7 @@ class Schedule:
                     yield _turn(timing, start_ms, length_ms)
                 start_ms += length_ms + timing.cut_ms
 
-    def next_turn(self, lost_ms: int, earliest_ms: int) -> Turn:
+    def next_turn(self, lost_ms: int, earliest_ms: int) -> FenceTurn:
         """Return the first turn in which an attempt can start at *earliest_ms* or later."""
         return next(turn for turn in self.turns(lost_ms) if earliest_ms <= turn.last_start_ms)
 
@@ -133,12 +133,12 @@ class Schedule:
         return max(2 * timing.turn_ms, full_ms if length == "full" else 0)
 
 
-def _turn(timing: DeviceTiming, start_ms: int, length_ms: int) -> Turn:
+def _turn(timing: DeviceTiming, start_ms: int, length_ms: int) -> FenceTurn:
     end_ms = start_ms + length_ms - SKEW_MS
     order_by_ms = end_ms - timing.cut_ms
     check_ms = timing.check_ms + MARGIN_MS - SKEW_MS
     last_start_ms = order_by_ms - timing.lead_ms - START_MS
-    return Turn(start_ms, last_start_ms, order_by_ms, end_ms, check_ms, has_pause=True)
+    return FenceTurn(start_ms, last_start_ms, order_by_ms, end_ms, check_ms, has_pause=True)
 
 
 @dataclass(frozen=True, slots=True)

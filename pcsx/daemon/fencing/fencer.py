@@ -35,7 +35,7 @@ from pcsx.daemon.fencing.device_params import (
     delay_max_ms,
     drawn_delay_ms,
 )
-from pcsx.daemon.fencing.fence_race import MARGIN_MS, POWER_CUT_MS, Turn
+from pcsx.daemon.fencing.fence_race import MARGIN_MS, POWER_CUT_MS, FenceTurn
 from pcsx.daemon.fencing.known_devices import LEAST_MS, KnownDevices, Metadata
 from pcsx.daemon.fencing.loaded_agents import LoadedAgents
 from pcsx.daemon.fencing.off_watch import OffWatch, SwitchingOff
@@ -113,7 +113,7 @@ class FenceTarget:
     term: int = 0
     boot: int = 0
     is_member: bool = False
-    turn: Turn | None = None
+    turn: FenceTurn | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -541,7 +541,9 @@ class Fencer:
         ended = [*self.power.free(device.id, now), *self.poll.free(device.id)]
         return [*ended, Spawn(case.child, inquiry[1], "fence")]
 
-    def _has_just_answered(self, device: Device, fence: FenceTarget, turn: Turn, now: Now) -> bool:
+    def _has_just_answered(
+        self, device: Device, fence: FenceTarget, turn: FenceTurn, now: Now
+    ) -> bool:
         """Return whether a recent answer saves the status call, which would delay the failover."""
         if turn.has_pause:
             return self.poll.has_just_answered(device.id, fence.target, now)

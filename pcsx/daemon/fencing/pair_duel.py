@@ -15,7 +15,7 @@ from collections import deque
 from dataclasses import replace
 from typing import Final
 
-from pcsx.daemon.fencing.fence_race import Schedule, Turn
+from pcsx.daemon.fencing.fence_race import FenceTurn, Schedule
 from pcsx.daemon.fencing.fencer import FenceDone, FenceTarget, Withdraw
 from pcsx.lean import dataclass
 from pcsx.ring.port import FenceProof, Intend, Intended, Note, Proposed
@@ -103,7 +103,7 @@ class _Intending:
     target: tuple[int, int]
     ticket: int
     has_no_power: bool
-    turn: Turn | None
+    turn: FenceTurn | None
 
 
 class Solo:
@@ -219,7 +219,7 @@ class Solo:
             return self._intend(wanted, now)
         return self._wait(wanted, now.ms, "fences", now)
 
-    def _next_turn(self, earliest_ms: int) -> Turn | None:
+    def _next_turn(self, earliest_ms: int) -> FenceTurn | None:
         """Return the turn for an attempt from *earliest_ms* on; None if there are no turns."""
         if self._look.schedule is None or self._lost_ms is None:
             return None

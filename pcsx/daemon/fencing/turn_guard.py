@@ -11,7 +11,7 @@ from __future__ import annotations
 from dataclasses import field
 from typing import Final
 
-from pcsx.daemon.fencing.fence_race import Turn
+from pcsx.daemon.fencing.fence_race import FenceTurn
 from pcsx.lean import dataclass
 
 WATCH_MS: Final = 5_000
@@ -27,7 +27,7 @@ DROPPED: Final = "the agent was killed because the node is back, and may have gi
 class TurnGuard:
     """What one attempt knows about its devices, and why its present agent was killed."""
 
-    turn: Turn
+    turn: FenceTurn
     answered: dict[str, bool] = field(default_factory=dict)
     """Whether each device that was checked has answered."""
     check_until_ms: int | None = None

@@ -16,7 +16,7 @@ from pcsx.pe.state import resource_lines, resource_object
 from pcsx.shell.core import args
 
 if TYPE_CHECKING:
-    from pcsx.shell.core.run import Run
+    from pcsx.shell.core.context import CommandContext
 
 
 def read_now(cib: Cib) -> WorkingSet:
@@ -67,7 +67,7 @@ def running_on(cib: Cib, name: str) -> list[str]:
     return sorted(found)
 
 
-def show_running(run: Run, words: Sequence[str], *, stonith: bool) -> None:
+def show_running(run: CommandContext, words: Sequence[str], *, stonith: bool) -> None:
     """Show which resources run on which nodes: all, or the resource or tag in *words*."""
     from pcsx.cib.edit import levels
     from pcsx.shell.output.levels import level_lines
@@ -103,7 +103,7 @@ def _is_stonith(resource: Resource) -> bool:
     return all(primitive.agent[0] == "stonith" for primitive in resource.primitives())
 
 
-def _chosen(run: Run, work: WorkingSet, name: str, *, stonith: bool) -> list[Resource]:
+def _chosen(run: CommandContext, work: WorkingSet, name: str, *, stonith: bool) -> list[Resource]:
     if not name:
         return [one for one in work.resources if _is_stonith(one) == stonith]
     wanted = read.tag_members(run.cib(), name) or [name]
