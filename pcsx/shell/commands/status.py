@@ -159,7 +159,7 @@ def resources(run: Run, words: list[str]) -> None:
     Example:
         pcsx status resources web
     """
-    from pcsx.shell.output.running import show_running
+    from pcsx.shell.output.resource_status import show_running
 
     show_running(run, words, stonith=False)
 

@@ -47,7 +47,7 @@ def status(run: Run, words: list[str]) -> None:
     Example:
         pcsx resource status web
     """
-    from pcsx.shell.output.running import show_running
+    from pcsx.shell.output.resource_status import show_running
 
     show_running(run, words, stonith=False)
 

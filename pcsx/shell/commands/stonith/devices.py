@@ -108,7 +108,7 @@ def status(run: Run, words: list[str]) -> None:
     Example:
         pcsx stonith status
     """
-    from pcsx.shell.output.running import show_running
+    from pcsx.shell.output.resource_status import show_running
 
     show_running(run, words, stonith=True)
 
