@@ -196,6 +196,8 @@ def stop_deleted_spare_by_hand(cluster: Cluster) -> None:
     """
     for machine in cluster.members():
         member = machine.node.member
+        if member is None or "spare" not in machine.services:
+            continue
         newest = member.local.history.newest("spare")
         is_deleted = member.ledger.replica.cib.tree.find(".//primitive[@id='spare']") is None
         if is_deleted and newest is not None and newest.task == "stop" and newest.rc > 0:
