@@ -206,6 +206,16 @@ def test_a_pair_continues_with_the_witness_beside_a_bad_disk(leads: bool, fault:
     assert world.sites[3 - sick].proposed[ticket].index
 
 
+def test_restarted_leader_does_not_delay_an_election_that_needs_only_the_witness():
+    world = with_witness()
+    restarted = world.leader()
+    world.crash(restarted)
+    world.run(DOWN - 200)
+    world.witness_cut = {restarted}  # so it does not vote until its startup hold has expired
+    world.start(restarted)
+    assert world.run(DOWN // 2, until=lambda: world.leader() == 3 - restarted)
+
+
 def test_only_the_side_with_the_witness_continues():
     for reaching in (1, 2):
         world = with_witness()

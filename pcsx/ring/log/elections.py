@@ -2,7 +2,7 @@
 
 A candidate first asks for pre-votes, so that a candidate that cannot win does not raise the term. A
 voter that has *promised* the current leader not to elect another one (`lease.py`) responds with the
-remaining time, and the candidate retries after it.
+remaining time. If the candidate cannot win without that voter, it retries after that time.
 
 The *view* is the current membership. *down* is the failure detector's timeout. A *ticket*
 identifies a proposal to its caller.
@@ -146,7 +146,7 @@ class Elections:
     def tick_candidate(self, candidate: Candidate, now: Now) -> None:
         """Resend the vote requests, or give up."""
         if now.ms >= candidate.give_up_ms:
-            self.follow(0, now)
+            self.follow(0, now, due_ms=candidate.retry_ms)
         elif now.ms >= candidate.resend_ms:
             self._request_votes(candidate, now)
 
@@ -179,6 +179,7 @@ class Elections:
         """Count the vote of *node*. A quorum of pre-votes starts the real election."""
         state = self._state
         candidate.granted.add(node)
+        candidate.refused.discard(node)
         if not state.voters.have_quorum(candidate.granted):
             return
         if not candidate.pre:
@@ -188,6 +189,7 @@ class Elections:
         candidate.pre = False
         candidate.granted.clear()
         candidate.refused.clear()
+        candidate.retry_ms = None
         # Its own vote is counted only once it is on disk (`Log.durable`). Otherwise it could crash
         # and vote for another node in the same term.
         self._out.remember(term=candidate.term, voted_for=state.me)
@@ -213,14 +215,27 @@ class Elections:
             return
         if message.term > state.term and message.term >= candidate.term:
             self.raise_term(message.term, now)
-        elif message.wait_ms:
-            self.follow(0, now, due_ms=now.ms + message.wait_ms + 1)
         else:
-            candidate.refused.add(sender)
-            undecided = state.with_witness(state.members) - candidate.refused
-            if not state.voters.have_quorum(undecided):
-                retry_ms = state.beat_ms + state.random.randrange(4 * state.beat_ms)
-                self.follow(0, now, due_ms=now.ms + retry_ms)
+            self._count_refusal(candidate, sender, message.wait_ms, now)
+
+    def _count_refusal(self, candidate: Candidate, node: int, wait_ms: int, now: Now) -> None:
+        """Record that *node* has refused for *wait_ms*, and withdraw if the election is lost.
+
+        One refusal must not end the campaign. A node that has just restarted refuses for a whole
+        *down*, and the cluster would have no leader for that long although the rest is a quorum.
+        """
+        state = self._state
+        candidate.refused.add(node)
+        if wait_ms:
+            free_ms = now.ms + wait_ms + 1
+            candidate.retry_ms = min(candidate.retry_ms or free_ms, free_ms)
+            candidate.resend_ms = min(candidate.resend_ms, free_ms)
+        if state.voters.have_quorum(state.with_witness(state.members) - candidate.refused):
+            return
+        due_ms = candidate.retry_ms
+        if due_ms is None:
+            due_ms = now.ms + state.beat_ms + state.random.randrange(4 * state.beat_ms)
+        self.follow(0, now, due_ms=due_ms)
 
     def on_timeout_now(self, message: TimeoutNow, now: Now) -> None:
         """Campaign immediately, because the leader is transferring leadership to this node."""

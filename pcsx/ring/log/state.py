@@ -135,6 +135,8 @@ class Candidate:
     resend_ms: int
     granted: set[int] = field(default_factory=set)
     refused: set[int] = field(default_factory=set)
+    retry_ms: int | None = None
+    """When the first voter that has refused because of a promise is free to vote."""
 
 
 @dataclass(slots=True)
