@@ -221,6 +221,13 @@ def test_guest_migrated_with_virsh_is_probed_instead_of_reported_as_stopped(
     assert [running.call("monitor").rc, running.monitor().rc] == [7, 7]
 
 
+def test_vanished_guest_is_probed_if_the_online_hosts_are_unknown(running: Hosts):
+    migrate_with_virsh(running)
+    install_tool(running, "crm_node", "exit 1")
+    assert running.monitor().rc == 0
+    assert "--refresh" in running.attributes() and "which hosts are online" in running.attributes()
+
+
 def test_vanished_guest_is_reported_if_the_cluster_refuses_to_probe(running: Hosts):
     migrate_with_virsh(running)
     install_tool(running, "crm_resource", "exit 1")

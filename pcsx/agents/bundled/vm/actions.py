@@ -75,8 +75,11 @@ def _refuse_second_copy(guest: LocalGuest) -> None:
     """
     from .other_hosts import search_other_hosts
 
-    if host := search_other_hosts(guest, _START_SEARCH_S).active:
-        raise GuestError(f"the guest is already running on {host}")
+    search = search_other_hosts(guest, _START_SEARCH_S)
+    if search.active:
+        raise GuestError(f"the guest is already running on {search.active}")
+    if search.unchecked:
+        print(f"Could not rule out a second copy on {search.unchecked}", file=sys.stderr)
 
 
 def _create(guest: LocalGuest, definition: str) -> None:
@@ -189,8 +192,8 @@ def _explain_disappearance(guest: LocalGuest) -> str:
     search = search_other_hosts(guest)
     if search.active:
         return f"it was migrated to {search.active} with virsh"
-    if search.unreachable and not has_exited_here(guest):
-        return f"it may have been migrated to {search.unreachable}, where libvirt is not responding"
+    if search.unchecked and not has_exited_here(guest):
+        return f"it may have been migrated to {search.unchecked}"
     return ""
 
 

@@ -82,10 +82,12 @@ class NodeAttributes:
         if size_mib:
             self._publish("host-memory", str(size_mib), "--name=pcsx-memory", force=True)
 
-    def online_peers(self) -> list[str]:
-        """Return the other nodes that are online."""
-        names = (self._run_tool("crm_node", "--partition") or "").split()
-        return [name for name in names if name != os.environ.get("PCSX_NODE")]
+    def online_peers(self) -> list[str] | None:
+        """Return the other nodes that are online, or None if the daemon does not respond."""
+        names = self._run_tool("crm_node", "--partition")
+        if names is None:
+            return None
+        return [name for name in names.split() if name != os.environ.get("PCSX_NODE")]
 
     def request_probes(self) -> bool:
         """Ask the cluster to probe the guest on all nodes. Return whether it has accepted."""

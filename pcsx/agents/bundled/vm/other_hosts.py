@@ -19,12 +19,12 @@ _LOG_TAIL_BYTES: Final = 200
 
 
 class HostSearch(NamedTuple):
-    """What the other hosts reported. Each field is a node's name, or empty if there is none."""
+    """What the other hosts reported."""
 
-    active: str
-    """A host where the guest is running or paused."""
-    unreachable: str
-    """A host whose libvirt did not respond."""
+    active: str = ""
+    """A host where the guest is running or paused, if there is one."""
+    unchecked: str = ""
+    """A host that could not be checked, and the reason. Empty if all hosts have responded."""
 
 
 def search_other_hosts(guest: LocalGuest, query_s: float = QUERY_S) -> HostSearch:
@@ -35,11 +35,15 @@ def search_other_hosts(guest: LocalGuest, query_s: float = QUERY_S) -> HostSearc
         return virsh.state(is_expected=False)[0]
 
     peers = guest.attributes.online_peers()
+    # Without the list, an empty result would look like proof that no other host has the guest.
+    if peers is None:
+        return HostSearch(unchecked="another host (pcsx did not report which hosts are online)")
     with ThreadPoolExecutor(max(1, len(peers))) as pool:
         states = dict(zip(peers, pool.map(read_state, peers), strict=True))
+    silent = next((node for node in peers if not states[node]), "")
     return HostSearch(
         active=next((node for node in peers if states[node] not in ("", ABSENT, "shut off")), ""),
-        unreachable=next((node for node in peers if not states[node]), ""),
+        unchecked=silent and f"{silent}, where libvirt is not responding",
     )
 
 
