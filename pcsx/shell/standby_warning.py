@@ -18,7 +18,8 @@ def warn_of_failing_standbys(run: CommandContext, drained: Collection[str]) -> N
 
     try:
         readiness = assess_readiness(run.source.call(GetStatus()).get("reserve_facts"))
-    except PcsxError:  # the drain may be allowed even if this user cannot read the status
+    except PcsxError as error:  # the drain may succeed even if the status cannot be read
+        run.warn(f"could not check whether the services can run elsewhere ({error})")
         return
     for service, text in failing_takeovers(readiness, drained):
         run.warn(text, code="reserve", subject=service, hint="pcsx cluster check")

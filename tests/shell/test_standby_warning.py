@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+from unittest.mock import Mock
+
 import pytest
 
-from pcsx.shell.standby_warning import failing_takeovers
+from pcsx.errors import TimedOut
+from pcsx.shell.standby_warning import failing_takeovers, warn_of_failing_standbys
 from tests.pe.reserve.test_verdict import FAULT, verdict
 
 
@@ -17,3 +20,10 @@ def test_broken_standby_of_a_drained_service_is_reported():
 @pytest.mark.parametrize("drained", [["b"], ["a", "c"]])
 def test_standby_that_will_not_receive_the_service_is_not_reported(drained):
     assert not [*failing_takeovers(verdict(c=FAULT), drained)]
+
+
+def test_unreadable_status_is_reported_and_does_not_block_the_drain():
+    run = Mock()
+    run.source.call.side_effect = TimedOut("reading the status", 5)
+    warn_of_failing_standbys(run, ["a"])
+    assert "could not check" in run.warn.call_args.args[0]
