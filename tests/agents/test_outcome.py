@@ -97,9 +97,9 @@ def test_what_hung_is_told_with_what_it_was_doing():
     """The evidence stays on the node, which may be fenced for it; the reason is told to all."""
     evidence = (
         "10 /bin/sh /usr/lib/ocf/resource.d/heartbeat/Filesystem stop: sleeping\n"
-        "  waits in do_wait (system call 61)\n"
+        "  waiting in do_wait (system call 61)\n"
         "  11 umount /srv/a:b: waiting for a device or a file server\n"
-        "    waits in rpc_wait_bit_killable\n    holds /srv"
+        "    waiting in rpc_wait_bit_killable\n    open files: /srv"
     )
     late = outcome_of("ocf", "stop", Exit(timed_out=True, evidence=evidence))
     assert late.reason == (

@@ -227,7 +227,9 @@ def test_a_dc_that_slept_for_a_minute_does_nothing_when_it_wakes(three: Cluster)
     three.wait_online(3, 60, others[0])
     woken = log_of(dc)[size:].partition("ring view")[0]
     begun = [
-        line for line in woken.splitlines() if re.search(r"fencer case|executor \S+ st?art", line)
+        line
+        for line in woken.splitlines()
+        if re.search(r"fencer request|executor \S+ st?art", line)
     ]
     assert begun == [], "it began what it had decided a minute ago"
     assert three.lab.power_log == []

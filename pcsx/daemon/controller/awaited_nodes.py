@@ -81,18 +81,18 @@ class AwaitedNodes:
                 else cluster_state.options.dc_deadtime_ms
             )
             until_ms = max(began_ms + end_ms, (takeover_wait and takeover_wait[1]) or 0)
-            return until_ms, f"waiting for {node.name}, which has not been seen yet"
+            return until_ms, f"waiting for {node.name}, which has not come online yet"
         # The node was fenced, but is still in the view.
         if cluster_state.is_ghost(node.id):
             since_ms = self._fenced_since_ms.setdefault(node.id, now.ms)
-            why = f"waiting for the heartbeats of {node.name} to stop now that it is fenced"
+            why = f"waiting for heartbeats from {node.name} to stop now that it has been fenced"
             return since_ms + 2 * down_ms, why
         if node_state is None or node_state.present:
             return None
         # Only the log knows this node, which was stopped with its resources running.
         if node_state.left_running and node_state.recalled:
             until_ms = began_ms + cluster_state.options.dc_deadtime_ms
-            return until_ms, f"waiting for {node.name}, which has not been seen yet"
+            return until_ms, f"waiting for {node.name}, which has not come online yet"
         reach = cluster_state.reach.get(node.id)
         died = node_state.why is ReachReason.DIED and not cluster_state.is_clean_down(node.id)
         if reach is None or not (died or node_state.left_running):
@@ -100,4 +100,4 @@ class AwaitedNodes:
         is_back = reach.reach is Reach.UP and not died
         until_ms = reach.since_ms + (REJOIN_MS if is_back else down_ms)
         ended = "crashed" if died else "was stopped"
-        return until_ms, f"waiting for {node.name}, whose daemon {ended}, to rejoin"
+        return until_ms, f"waiting for {node.name} to rejoin after its daemon {ended}"

@@ -357,7 +357,11 @@ class Controller:
             return []
         if not self._reprobes.accept(event.transition, event.unmanaged):
             self._needs_plan, self._is_rate_limited, self.at_rest = True, False, False
-            return [Note("controller", "resources are managed again, and will be probed first")]
+            return [
+                Note(
+                    "controller", "resuming resource management; all resources will be probed first"
+                )
+            ]
         self._stale_plans = 0
         transition = with_safe_orders(with_target_stops_first(event.transition, self.cluster_state))
         last = self.cluster_state.last_transition
@@ -417,7 +421,9 @@ class Controller:
         assert self.run is not None
         run, self.run = self.run, None
         unfinished = len(run.actions) - len(run.done)
-        outcome = aborted or (f"{unfinished} actions could never run" if unfinished else "")
+        outcome = aborted or (
+            f"{unfinished} actions were blocked and could not run" if unfinished else ""
+        )
         self._forget_actions()
         effects: list[ControllerEffect] = [*self.decisions.ended(self.number, outcome)]
         if aborted:
@@ -495,7 +501,9 @@ class Controller:
         if self.run is not None:
             effects += self._apply_run_effects(self.run.step(Tick(), now), now)
         for operation in self._slow.lost(now):
-            effects += self._request_replan(f"{operation.text}: no result before the timeout", now)
+            effects += self._request_replan(
+                f"{operation.text}: timed out waiting for the result", now
+            )
         if self._recheck_ms is not None and self._recheck_ms <= now.ms:
             self._recheck_ms, self._needs_plan = None, True
         return effects
@@ -662,7 +670,7 @@ class Controller:
             event = replace(event, failure="")
         if not self._is_in_current_run(*transition_id, event.action):
             was_slow = self._slow.answered(transition_id, event.action)
-            why = event.failure or "a slow operation has ended"
+            why = event.failure or "a slow operation has finished"
             return self._request_replan(why, now) if was_slow else []
         assert self.run is not None
         if event.failure == "STALE" and not self.cluster_state.quorum.quorate:
@@ -705,7 +713,7 @@ class Controller:
         """Fail the postponed actions of an aborted run, and retry fencing after a backoff."""
         effects: list[ControllerEffect] = []
         while self._postponed and self.run is not None and self.run.aborted:
-            failure = Fail(self._postponed.pop(), "it had to be postponed")
+            failure = Fail(self._postponed.pop(), "the action was postponed")
             effects += self._apply_run_effects(self.run.step(failure, now), now)
         if self._fencing.has_waiting and self._can_fence:
             effects += self._apply_fencing_steps(self._fencing.resume(now), now)

@@ -64,6 +64,9 @@ class FencingBackoff:
         times = "once" if pause.failures == 1 else f"{pause.failures} times"
         advice = ""
         if pause.given_up:
-            advice = "; retries are paused, so repair a device or confirm that the node is off"
+            advice = (
+                "; retries are paused until you repair a fence device or confirm that the node is "
+                "off"
+            )
         reason = pause.reason or "no reason was given"
         return f"waiting to retry fencing {name}, which failed {times}: {reason}{advice}"

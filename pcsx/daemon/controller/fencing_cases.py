@@ -382,7 +382,7 @@ class FencingCases:
         name = self._cluster_state.name_of(progress.executor)
         return [
             MulticastOrder(order),
-            Note("controller", f"case {case.case} is assigned to {name} only"),
+            Note("controller", f"fencing request {case.case} is now assigned only to {name}"),
         ]
 
     def _order(self, case: Fencing, executor: int) -> FenceOrder:
@@ -402,7 +402,7 @@ class FencingCases:
             progress.executor = 0
             progress.reset_deadline_ms = progress.timeout_at_ms = now.ms + wait_ms
             name = self._cluster_state.name_of(case.target)
-            text = f"{name}: its watchdog will reset it within {wait_ms} ms"
+            text = f"waiting up to {wait_ms} ms for the watchdog on {name} to reset the node"
             return [Note("controller", text)]
         if not untried:
             reason = why or "no online node has a fence device for it"
@@ -417,7 +417,9 @@ class FencingCases:
         progress.timeout_at_ms = now.ms + case.limit_ms
         order, target = self._order(case, untried[0]), self._cluster_state.name_of(case.target)
         executor_name = self._cluster_state.name_of(untried[0])
-        note = f"fence {target} ({case.action}) by {executor_name}, case {case.case}"
+        note = (
+            f"fencing request {case.case}: asking {executor_name} to fence {target} ({case.action})"
+        )
         return [MulticastOrder(order), Note("controller", note)]
 
     def _must_wait(self, case: Fencing, executor: int) -> bool:
@@ -459,7 +461,7 @@ class FencingCases:
         if now.ms < progress.reset_deadline_ms:
             return []
         progress.reset_deadline_ms, progress.timeout_at_ms = 0, now.ms + case.limit_ms
-        result = FenceResult(case.case, True, "its own watchdog has reset it", "watchdog", 0)
+        result = FenceResult(case.case, True, "it was reset by its own watchdog", "watchdog", 0)
         return [self._close_case(case, "done", result.reason, now, result)]
 
     def _close_case(

@@ -73,7 +73,7 @@ class SchedulerFaults:
         for reason in (IN_A_LOOP, NEVER_RUNS):
             if names := [name for name, why in transition.blocked if why == reason]:
                 listed = ", ".join(names[:_NAMES_MAX]) + ", …" * (len(names) > _NAMES_MAX)
-                return self._report(f"Actions of {listed} can never run: {reason}")
+                return self._report(f"The actions for {listed} are blocked: {reason}")
         return self._report("")
 
     def _report(self, text: str) -> list[MulticastOrder | Note]:

@@ -69,7 +69,7 @@ class UnfencedTakeover:
         config = cluster_state.config
         if id in owed_votes(config) and len(weights(config)) == 1:
             why = (
-                "it might still consider itself part of a two-node cluster, and keep its services "
+                "it might still believe that it is in a two-node cluster, and keep its services "
                 "running without quorum"
             )
             return Wait("never", None, "", why)

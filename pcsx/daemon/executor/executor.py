@@ -701,7 +701,9 @@ class Executor:
             # restarted.
             self._mark_idle(name, resource)
             return [
-                self._remember_answer(order, OrderRefused(operation.order, "it was interrupted"))
+                self._remember_answer(
+                    order, OrderRefused(operation.order, "the operation was interrupted")
+                )
             ]
         effects: list[ExecutorEffect] = [
             AgentCallEnded(order, exit, outcome, self.is_traced(order))
@@ -725,7 +727,7 @@ class Executor:
             return outcome
         started = self._started.get(order.resource)
         if started is not None and started.agent == order.agent:
-            why = "its agent was removed after it had started the resource here"
+            why = "the resource agent was uninstalled after the resource was started on this node"
             return Outcome(GENERIC, OperationStatus.ERROR, why)
         return outcome if order.task == "monitor" else Outcome(OK, OperationStatus.DONE)
 

@@ -220,9 +220,7 @@ class LocalNode:
         role = reprobes.extra_role(self.history, probe)
         effects = [] if role is None else self._report_extra_copy(probe.resource, role)
         if role and effects:
-            text = (
-                f"{probe.resource} was {role.lower()} on this node outside of the cluster's control"
-            )
+            text = f"{probe.resource} was {role.lower()} on this node outside the cluster's control"
             effects.append(Note("executor", text, Priority.ERROR))
         return [*effects, _not_recorded(probe)]
 
@@ -270,7 +268,9 @@ class LocalNode:
                 as_running = OpRecord(
                     resource=id, agent=order.agent, key=f"{id}_monitor_0", task="monitor",
                     interval_ms=0, call=self.executor.number(), rc=0, status=DONE,
-                    reason="its record was deleted", term=0, transition=0, action=0, target_rc=0,
+                    reason=(
+                        "its operation history was deleted"
+                    ), term=0, transition=0, action=0, target_rc=0,
                     changed_s=int(now.wall.timestamp()), exec_ms=0, queue_ms=0, digest="",
                 )  # fmt: skip
                 effects += self._record_result(as_running)

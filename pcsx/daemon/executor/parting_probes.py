@@ -104,6 +104,8 @@ class PartingProbes:
             is_promoted = plain(result.rc) == RUNNING_PROMOTED
             rc, why = RUNNING_PROMOTED if is_promoted else OK, "it was started manually"
         note = Note(
-            "executor", f"{id} is considered to be running here, because {why}", Priority.WARNING
+            "executor",
+            f"assuming that {id} is running on this node, because {why}",
+            Priority.WARNING,
         )
         return [note, *local.report_running(order, rc, why, now)]

@@ -422,7 +422,7 @@ class Fencer:
         if not case.levels:
             case.failures.append("no fence device can reach it")
         names = " ".join(",".join(level) for level in case.levels)
-        text = f"case {fence.case}: {fence.action} {fence.target} by {names or 'nothing'}"
+        text = f"request {fence.case}: {fence.action} {fence.target} using {names or 'no device'}"
         return [*self._off_watch.end_trials(), Note("fencer", text)]
 
     def _plan_steps(self, level: tuple[str, ...], action: str) -> list[_Step]:
@@ -533,8 +533,8 @@ class Fencer:
         case.steps = [case.current_step, *(step for step in case.steps if not step.is_required)]
         case.wake_ms = now.ms + LINGER_MS
         text = (
-            f"case {number}: {device} reports that {case.fence.target} is off; its agent is still "
-            "running"
+            f"request {number}: {device} reports that {case.fence.target} is off; the fence agent "
+            "is still running"
         )
         return [Note("fencer", text), self._succeed(number, now)]
 
@@ -698,7 +698,10 @@ class Fencer:
         else:
             case.levels = levels_to_switch_on(self.known, case.levels)
         if not case.levels:
-            case.failures.append(f"only {target} itself can do that, as a member of the cluster")
+            case.failures.append(
+                f"only {target} itself can perform this action, and it must be a cluster member "
+                "to do so"
+            )
 
     def _next_level(self, case: _Case, now: Now) -> list[FencerEffect]:
         """Begin the next level. Levels whose devices respond come first."""
@@ -713,7 +716,7 @@ class Fencer:
             case.steps = [
                 _Step(step.device, step.action, is_required=False) for step in power_on_steps
             ]
-            text = f"case {number}: {target} is already off according to {','.join(level)}"
+            text = f"request {number}: {target} is already off according to {','.join(level)}"
             return [Note("fencer", text)]
         answering = [
             level
@@ -737,7 +740,7 @@ class Fencer:
         return [
             Note(
                 "fencer",
-                f"case {number}: {names} is not responding, so {device_ids} is tried first",
+                f"request {number}: {names} is not responding, so trying {device_ids} first",
             )
         ]
 
@@ -768,7 +771,8 @@ class Fencer:
         device_ids = ",".join(case.level)
         # The devices may have switched off another machine, so they first switch it on again.
         case.contradiction = (
-            f"{device_ids}: reports off, but {case.fence.target} is still sending heartbeats"
+            f"{device_ids}: the device reports that the power is off, but {case.fence.target} is "
+            "still sending heartbeats"
         )
         return []
 
@@ -864,7 +868,9 @@ class Fencer:
             case.until_ms = now.ms + self._time_budget_ms(case, device, step, now)
         left_ms = case.until_ms - now.ms
         if left_ms < MIN_CALL_MS and case.tries == 0:
-            return self._fail_level(case, f"{device.id}: no time is left for {step.action}")
+            return self._fail_level(
+                case, f"{device.id}: not enough time left to run the {step.action} action"
+            )
         invocation = self.known.invocation(device, step.action, left_ms, case.fence.target)
         if isinstance(invocation, Outcome):
             return self._fail_level(case, f"{device.id}: {invocation.reason}")
@@ -919,7 +925,7 @@ class Fencer:
         """Give up the present level, so that the next one begins."""
         case.failures.append(why)
         case.steps, case.level, case.current_step, case.contradiction = [], (), None, ""
-        return [Note("fencer", f"case {case.fence.case}: {why}")]
+        return [Note("fencer", f"request {case.fence.case}: {why}")]
 
     # --- agent exits and case results ---
 
@@ -945,14 +951,14 @@ class Fencer:
             if self._may_still_cut_power(case, step, now):
                 case.wake_ms = now.ms + STILL_ON_MS
                 return []
-            why = "it is still on after the power-off request"
+            why = "the node is still powered on after the power-off request"
         if self._can_retry(case, step, now):
-            text = f"case {case.fence.case}: {step.device} {step.action}: {why}; retrying"
+            text = f"request {case.fence.case}: {step.device} {step.action}: {why}; retrying"
             return [Note("fencer", text)]
         if step.is_required:
             return self._fail_level(case, f"{step.device}: {step.action}: {why}")
-        failed = f"case {case.fence.case}: {step.device} {step.action}: {why}"
-        text = f"{failed}; the node is off anyway"
+        failed = f"request {case.fence.case}: {step.device} {step.action}: {why}"
+        text = f"{failed}; ignoring this error because the node is off"
         return [Note("fencer", text), *self._finish_step(case, step)]
 
     def _finish_step(self, case: _Case, step: _Step) -> list[FencerEffect]:
@@ -1019,7 +1025,7 @@ class Fencer:
             return []
         del self._cases[number]
         effects: list[FencerEffect] = [
-            Note("fencer", f"case {number}: another node is handling it")
+            Note("fencer", f"request {number}: reassigned to another node")
         ]
         if case.child:
             effects.append(Kill(case.child))

@@ -117,7 +117,7 @@ class InterruptedReboots:
         limit_ms, boot = self._fencer.limit_ms(name, "on"), cluster_state.newest_boot(target)
         intent = FenceIntent(target, boot, "on", limit_ms, True, by, wall_s)
         fencer = cluster_state.name_of(reboot.case.executor)
-        text = f"powering {name} on again, because {fencer} was lost while rebooting {name}"
+        text = f"powering {name} back on, because {fencer} was lost while rebooting {name}"
 
         def on_proposed(answer: Proposed, _: Now) -> list[Effect]:
             reboot.is_proposed = bool(answer.index)
@@ -148,7 +148,7 @@ class InterruptedReboots:
             return []
         reboot.is_proposed = True
         text = (
-            f"powering {name} on without quorum, because its reboot might have been interrupted "
+            f"powering on {name} without quorum, because its reboot might have been interrupted "
             "after the power-off"
         )
         order = FenceTarget(POWER_ON_CASES - target, name, "on", self._fencer.limit_ms(name, "on"))

@@ -74,8 +74,8 @@ class LevelPatterns:
             return []
         self._last_input, self.deadline_ms = None, now.ms + RETRY_MS
         text = (
-            "the patterns of the fencing levels could not be matched, so all devices are used "
-            "together"
+            "cannot evaluate the target patterns of the fencing levels, so all devices will be "
+            "used together"
         )
         return [Note("fencer", f"{text}: {event.result}")]
 

@@ -354,7 +354,7 @@ class MemberFencing(Part):
                 case port.FenceProof():
                     proven = self.pair.solo.proven
                     assert proven is not None
-                    by = f"the solo rule, from {self._cluster_state.name}"
+                    by = f"the surviving node {self._cluster_state.name}"
                     effects += self.prove(self.pair.record(proven, by=by), now)
                 case port.Note():
                     effects.append(effect)
@@ -367,7 +367,7 @@ class MemberFencing(Part):
             effects = self.apply_solo_effects(self.pair.solo.step(answer, later), later)
             if answer.refusal:
                 effects.append(
-                    port.Note("solo", f"the proof of fencing was rejected: {answer.refusal}")
+                    port.Note("solo", f"the fencing confirmation was rejected: {answer.refusal}")
                 )
             return effects + (callback(answer, later) if callback is not None else [])
 

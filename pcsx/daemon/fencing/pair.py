@@ -315,8 +315,9 @@ class Pair:
             )
         if not able:
             return (
-                f"no device can fence {name}, and a two-node cluster fails over only if the other "
-                f"node is off. Confirm that it is off with `pcsx stonith confirm {name}`"
+                f"no fence device can fence {name}, and a two-node cluster fails over only when "
+                "the other node is known to be off. Confirm that it is off with `pcsx stonith "
+                f"confirm {name}`"
             )
         if now.ms < self._stall_grace_until_ms:
             return "this node has just recovered from a stall, and is waiting for heartbeats"
@@ -332,8 +333,8 @@ class Pair:
             return ""
         if not self._ring.log.solo.is_admitted:
             return (
-                f"this node started while {name} was offline, and must not fence it. Start "
-                f"{name}. {force_new_advice([name])}"
+                f"this node started while {name} was offline, so it is not allowed to fence that "
+                f"node. Start {name}. {force_new_advice([name])}"
             )
         self.solo.set_inputs(self.look(now))
         return self.solo.describe(now)
@@ -372,7 +373,7 @@ class Pair:
         state = self._cluster_state
         return Fencing(
             attempt.case, *attempt.target, attempt.action, 0, True,
-            f"the solo rule, from {state.name}", attempt.began_s,
+            f"the surviving node {state.name}", attempt.began_s,
             verdict="failed" if attempt.ended_s else "", reason=attempt.reason, executor=state.me,
             took_ms=attempt.took_ms, ended_s=attempt.ended_s,
         )  # fmt: skip

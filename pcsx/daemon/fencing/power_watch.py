@@ -420,8 +420,8 @@ class PowerWatch:
                 power = Power.UNKNOWN
             self._answers[key] = power
             text = (
-                f"{target} is missing heartbeats; power state from {device.id}: {power.value}, "
-                f"{took_ms} ms"
+                f"{target} is missing heartbeats; {device.id} reports power state {power.value} "
+                f"(after {took_ms} ms)"
             )
             return [Note("fencer", text)]
         self.schedule_power_check(now)  # the device is free for the next query
@@ -444,7 +444,8 @@ class PowerWatch:
             return []
         if power is Power.OFF:
             text = (
-                f"{device.id} reports that {target} is off, but {target} is running; check its plug"
+                f"{device.id} reports that {target} is off, but {target} is running; check the "
+                "device's plug setting"
             )
             return [Note("fencer", text, Priority.WARNING)]
         if power is Power.SILENT:

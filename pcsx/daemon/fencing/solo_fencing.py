@@ -172,7 +172,7 @@ class SoloFencing:
             case _Waiting(until_ms=until_ms, why=why):
                 return f"{why} {name} in {max(0, until_ms - now.ms) / 1000:.1f} s"
             case _RecordingIntent():
-                return f"recording the intent to fence {name}"
+                return f"preparing to fence {name}"
             case SoloAttempt():
                 return f"fencing {name}"
         if self._inputs.target is not None:
@@ -242,7 +242,7 @@ class SoloFencing:
         self._state = _Waiting(target, self._next_turn_ms(earliest_ms), earliest_ms, why)
         wait_ms = self._state.until_ms - now.ms
         return [
-            Note("solo", f"{why} {self._inputs.name} in {wait_ms} ms, unless its heartbeats return")
+            Note("solo", f"{why} {self._inputs.name} in {wait_ms} ms, unless its heartbeats resume")
         ]
 
     def _record_intent(self, target: tuple[int, int], now: Now) -> list[SoloEffect]:
@@ -265,8 +265,8 @@ class SoloFencing:
         self._state = SoloAttempt(case, state.target, inputs.action, int(now.wall.timestamp()))
         _, boot = state.target
         note = (
-            f"fencing {inputs.name} ({inputs.action}) without quorum, because it was lost "
-            f"(boot {boot})"
+            f"fencing {inputs.name} ({inputs.action}) without quorum, because the node was lost "
+            f"(daemon run {boot})"
         )
         delay_ms = -1 if state.has_no_power else 0  # the devices' delays only decide the race
         fence = FenceTarget(
@@ -307,7 +307,7 @@ class SoloFencing:
         note = Note("solo", f"fencing of {self._inputs.name} failed: {done.reason}")
         if self._lost_ms is None:
             return [note]  # the other node is back
-        return [note, *self._wait(state.target, retry_ms, "will try again to fence", now)]
+        return [note, *self._wait(state.target, retry_ms, "will retry fencing", now)]
 
     def proof(self) -> FenceProof:
         """Return the proof for the log. The caller adds a ticket and the record."""

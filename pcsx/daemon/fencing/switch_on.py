@@ -58,10 +58,7 @@ class SwitchOn:
             self.deadline_ms = due_ms
             return []
         self._running_target = name
-        note = (
-            f"powering {name} on, because this node might have left it off when it lost its own "
-            "power"
-        )
+        note = f"powering on {name}, which may have been left off when this node lost power"
         return [Note("solo", note), FenceTarget(CASE, name, "on", timeout_ms)]
 
     def done(self, result: FenceDone, now: Now) -> list[Note]:

@@ -17,12 +17,15 @@ from pcsx.daemon.fencing.fence_race import FenceTurn
 WATCH_MS: Final = 5_000
 """How long before the end of the turn the device is polled in parallel with a running agent."""
 
-TOO_LATE: Final = "too little of this node's turn is left to send the request"
-NO_ANSWER: Final = "it did not respond in time for this node's turn"
+TOO_LATE: Final = "not enough time is left in this node's turn to send the request"
+NO_ANSWER: Final = "the device did not respond in time during this node's turn"
 OVERRAN: Final = (
-    "the agent was killed at the end of this node's turn, and might have sent its request"
+    "the fence agent was killed at the end of this node's turn, but might already have sent its "
+    "request"
 )
-DROPPED: Final = "the agent was killed because the node is back, and might have sent its request"
+DROPPED: Final = (
+    "the fence agent was killed because the node came back, but might already have sent its request"
+)
 
 
 @dataclass(slots=True)

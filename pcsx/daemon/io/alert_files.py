@@ -39,7 +39,7 @@ def _missing_files(recipient: AlertRecipient) -> Iterator[str]:
     for name in (*_OVERRIDING_OPTION, "ca_file"):
         is_used = name in options and _OVERRIDING_OPTION.get(name) not in options
         if is_used and not os.access(options[name], os.R_OK):
-            yield f"its {name} cannot be read"
+            yield f"the file specified by {name} cannot be read"
 
 
 def _is_program(path: str) -> bool:

@@ -223,7 +223,7 @@ def _refuse(name: str, tool: str, directory: int) -> None:
 
     A tool that has not opened its pipe yet fails, because the pipe is gone.
     """
-    text = f"{tool}: this container is busy: {OPEN_CALLS_MAX} of its calls are pending"
+    text = f"{tool}: too many calls are pending from this container (the limit is {OPEN_CALLS_MAX})"
     with contextlib.suppress(OSError):
         pipe = open_pipe(name, os.O_RDWR, directory)
         try:

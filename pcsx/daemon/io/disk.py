@@ -73,7 +73,7 @@ def found(path: Path, snapshot: Snapshot, *, boot: int = 0) -> None:
     renamed, so it is either complete or missing.
     """
     if path.exists() and any(path.iterdir()):
-        raise Failed(f"{path} already exists", "Leave the cluster that it belongs to first.")
+        raise Failed(f"{path} already exists", "Remove this node from its current cluster first.")
     staging = path.with_name(path.name + ".new")
     try:
         if staging.exists():
@@ -98,9 +98,9 @@ def unusable(text: str, path: Path, *more: Path) -> Failed:
     steps = "".join(f"rm -f {file}, " for file in more) + f"mv {path} {path.parent}.damaged"
     return Failed(
         text,
-        "Restore the file and start pcsx. Or add the node again: on another node, run pcsx "
-        f"cluster node remove NODE and pcsx cluster token; here, run {steps}, start pcsx, and run "
-        "pcsx cluster join TOKEN.",
+        "Restore the file and start pcsx. Alternatively, add the node again. On another node, run "
+        f"pcsx cluster node remove NODE and pcsx cluster token. Then, on this node, run {steps}, "
+        "start pcsx, and run pcsx cluster join TOKEN.",
     )
 
 

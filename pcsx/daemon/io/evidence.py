@@ -50,7 +50,7 @@ def evidence_of(group: int) -> str:
 def _describe(
     pid: int, depth: int, processes: dict[int, _Process], pids: set[int], lines: list[str]
 ) -> None:
-    if sum(not line.lstrip().startswith(("waits", "holds")) for line in lines) >= PROCESSES_MAX:
+    if sum(not line.lstrip().startswith(("waiting", "open")) for line in lines) >= PROCESSES_MAX:
         return
     process = processes[pid]
     if process.state in "ZX" and process.name == "true":
@@ -63,9 +63,9 @@ def _describe(
     if channel not in ("", "0"):
         call = _read(pid, "syscall").split(" ", 1)[0].strip()
         number = f" (system call {call})" if call.isdigit() else ""
-        lines.append(f"{indent}  waits in {channel}{number}")
+        lines.append(f"{indent}  waiting in {channel}{number}")
     if files := _list_open_files(pid):
-        lines.append(f"{indent}  holds {', '.join(files)}")
+        lines.append(f"{indent}  open files: {', '.join(files)}")
     for child in sorted(child for child in pids if processes[child].parent == pid):
         _describe(child, depth + 1, processes, pids, lines)
 

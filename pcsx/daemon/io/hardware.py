@@ -31,7 +31,7 @@ class Hardware:
         if self.uuid and other.uuid and self.uuid != other.uuid:
             descriptions.append("a different firmware UUID")
         if self.macs and other.macs and self.macs.isdisjoint(other.macs):
-            descriptions.append("other MAC addresses")
+            descriptions.append("different MAC addresses")
         return descriptions
 
     def to_bytes(self) -> bytes:

@@ -105,7 +105,8 @@ class BufferedLog(io.TextIOBase):
             while self._buffered or self._dropped:
                 if not self._buffered:
                     text = (
-                        f"{self._dropped} lines were dropped, because the journal was not reading"
+                        f"{self._dropped} log lines were dropped, because the journal was not "
+                        "accepting them"
                     )
                     self._dropped = 0
                     self._buffer(line("journal", text, Priority.WARNING))

@@ -208,7 +208,8 @@ class Listener:
                 sys.stderr.write(line("listener", text, Priority.WARNING))
             self._has_logged_refusal = True
             raise Failed(
-                f"this node is busy: {text}", "Stop the programs that are keeping them open."
+                f"this node is busy: {text}",
+                "Stop the programs that are keeping these connections open.",
             )
         client, self._next_client = self._next_client, self._next_client + 1
         self._clients[client] = connection

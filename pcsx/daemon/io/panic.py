@@ -85,7 +85,9 @@ def read(path: str) -> list[PanicPacket]:
     except ValueError:
         raise Unreadable(f"{path} is not a valid panic file") from None
     if not packets:
-        raise Unreadable(f"{path} is empty, because no other node was connected")
+        raise Unreadable(
+            f"{path} is empty, because no other node was connected when it was written"
+        )
     return packets
 
 

@@ -98,7 +98,7 @@ class Planner:
             cause = await self._serve()
             exit_cause = await self._worker.end()
             self._fail_or_requeue_jobs(
-                f"its process exited ({exit_cause})" if cause is None else cause
+                f"the worker process exited ({exit_cause})" if cause is None else cause
             )
             while not self._restart():  # noqa: ASYNC110
                 await asyncio.sleep(1)
@@ -107,7 +107,7 @@ class Planner:
         try:
             self._worker.start()
         except OSError as error:
-            self._fail_or_requeue_jobs(f"its process cannot be started: {error.strerror}")
+            self._fail_or_requeue_jobs(f"the worker process cannot be started: {error.strerror}")
             return False
         self._update_writer, self._sent_idle, self._began_s = UpdateWriter(), True, time.monotonic()
         return True
@@ -179,10 +179,12 @@ class Planner:
                     self._hangs
                     and sum(isinstance(queued, PlanTransition) for queued in self._pending_jobs) > 1
                 ):
-                    raise _WorkerLostError("its plan was superseded by a newer one")
+                    raise _WorkerLostError("the plan was superseded by a newer one")
                 if waited_s >= limit_s and waited_s >= (limit_s := self._limit_s(job)):
                     self._hangs += isinstance(job, PlanTransition)
-                    raise _WorkerLostError(f"it did not respond within {limit_s:.0f} s")
+                    raise _WorkerLostError(
+                        f"the worker process did not respond within {limit_s:.0f} s"
+                    )
                 await asyncio.sleep(WATCH_STEP_S)
                 waited_s += WATCH_STEP_S
 

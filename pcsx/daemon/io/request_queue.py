@@ -39,11 +39,11 @@ class RequestQueue:
         else:
             sender = (event.caller.user, event.caller.container)
             if len(self._queues.get(sender, ())) >= self._limit:
-                return f"{self._limit} requests from {event.caller.user} are waiting"
+                return f"{self._limit} requests from {event.caller.user} are already queued"
             if self._sizes[sender] and self._sizes[sender] + event.size > WAITING_BYTES_MAX:
                 return (
                     f"{self._sizes[sender] >> 20} MiB of requests from {event.caller.user} are "
-                    "waiting"
+                    "already queued"
                 )
             self._sizes[sender] += event.size
             if not event.caller.container:  # clients in containers are never reported as gone

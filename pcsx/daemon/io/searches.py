@@ -34,7 +34,7 @@ class Searches:
     async def run(self, order: Search) -> Searched:
         """Return the result of the search *order*, or the reason why there is none."""
         if self._counts[order.user] >= WAITING_MAX:
-            text = f"this node is busy: {WAITING_MAX} searches from {order.user} are waiting"
+            text = f"this node is busy: {WAITING_MAX} searches from {order.user} are already queued"
             return Searched(order.job, Failed(text, "Try again in a moment."))
         self._counts[order.user] += 1
         try:

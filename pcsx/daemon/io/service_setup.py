@@ -44,7 +44,7 @@ def describe_setup(
     if config is None and not programs:
         return None
     missing = [
-        f"the program {name} of its health check is missing or not executable"
+        f"its health check program {name} is missing or not executable"
         for name in programs
         if not _is_runnable(node, name, is_script=name in _health_scripts(check))
     ]
@@ -128,7 +128,11 @@ def check_key_pair(certificate: str, key: str) -> Iterator[Unmet]:
         context.load_cert_chain(certificate, key, refuse_passphrase)
     except ssl.SSLError as error:
         is_mismatch = re.search("MISMATCH|NO_CERTIFICATE_ASSIGNED", str(error))
-        problem = "does not match its key" if is_mismatch else "is invalid, or so is its key"
+        problem = (
+            "does not match its key"
+            if is_mismatch
+            else "is invalid, or there is a problem with its key"
+        )
         yield Unmet(f"the certificate {certificate} {problem} {key}")
     except OSError:
         yield unchecked

@@ -287,7 +287,9 @@ class _Checker:
 
     def _check_unit(self, invocation: Invocation, name: str) -> Iterator[CheckRemark]:
         if not os.path.isdir(dict(invocation.env).get("PCSX_UNIT_RUN_DIR", "/run/systemd/system")):
-            yield CheckRemark(FAULTS, f"systemd is not running, so there is no unit {name}", FAILED)
+            yield CheckRemark(
+                FAULTS, f"systemd is not running, so the unit {name} is unavailable", FAILED
+            )
             return
         unit = UnitNeeds(self._node, name)
         self._excuses = ExcuseFinder(self._check, self._node, unit.own_directories)
@@ -316,7 +318,9 @@ class _Checker:
         if exit.code != 0:
             excuse = self._excuses.for_output(server.errors_in(_output(exit)))
             if command.is_prepared and excuse is None:
-                excuse = Excuse(f"{shlex.join(argv)} fails outside of its unit", is_certain=False)
+                excuse = Excuse(
+                    f"{shlex.join(argv)} fails when run outside its systemd unit", is_certain=False
+                )
             reason = _LOG_PREFIX.sub("", server.first_error(_output(exit))) or _failure_reason(exit)
             result = _classify_failure(exit, shlex.join(argv), excuse, reason)
             is_fatal = command.is_fatal and result.kind == FAULTS

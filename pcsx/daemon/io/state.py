@@ -83,11 +83,13 @@ class StateDirectory:
         key = file.read_bytes() if file.exists() else None
         if key is not None and len(key) == 32:
             return key
-        fault = "is missing" if key is None else f"is damaged: {len(key)} bytes, not 32"
+        fault = "is missing" if key is None else f"is damaged ({len(key)} bytes instead of 32)"
         if cluster := self.cluster():
-            raise disk.unusable(f"this node's identity {file} {fault}", self.path / cluster, file)
+            raise disk.unusable(
+                f"this node's identity key {file} {fault}", self.path / cluster, file
+            )
         if (self.path / REMOTE).exists():
-            raise unusable_remote(f"this node's identity {file} {fault}", self.path)
+            raise unusable_remote(f"this node's identity key {file} {fault}", self.path)
         if key is not None:
             raise Failed(f"{file} {fault}", "Restore or remove it.")
         key = os.urandom(32)
@@ -166,7 +168,7 @@ class StateDirectory:
     def found(self, order: StoreNewCluster) -> None:
         """Store a new cluster's state, completely or not at all."""
         if self.cluster():
-            raise Failed("this node already has the state of a cluster")
+            raise Failed("this node already has cluster state on disk")
         directory = self.path / order.cluster
         shutil.rmtree(directory, ignore_errors=True)
         disk.found(directory, order.snapshot, boot=order.boot)
@@ -283,9 +285,10 @@ def unusable_remote(text: str, path: Path) -> Failed:
     """Return the error *text* about a remote node's state in *path*, with repair steps."""
     return Failed(
         text,
-        "Restore the file and start pcsx. Or add this node again: on a cluster node, run pcsx "
-        f"cluster node delete-remote NODE; here, run rm {path / REMOTE} {path / 'identity.key'} "
-        "and start pcsx; then, on the cluster node, run pcsx cluster node add-remote NODE.",
+        "Restore the file and start pcsx. Alternatively, add this node again. On a cluster node, "
+        f"run pcsx cluster node delete-remote NODE. On this node, run rm {path / REMOTE} "
+        f"{path / 'identity.key'} and start pcsx. Then, on the cluster node, run pcsx cluster "
+        "node add-remote NODE.",
     )
 
 

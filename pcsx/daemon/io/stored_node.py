@@ -59,7 +59,10 @@ def read(state: StateDirectory, log: Callable[[str, str, Priority], None]) -> St
     require_suite(newest_config(boot_record.recovered), usable_suites())
     if not _is_known_by(identity, boot_record):
         file = state.path / "identity.key"
-        text = f"this node's identity {file} does not match the one that its cluster knows"
+        text = (
+            f"this node's identity key {file} does not match the one that is registered in the "
+            "cluster"
+        )
         raise disk.unusable(text, state.path / cluster)
     if not boot_record.recovered.snapshot.index:
         text = (
@@ -77,7 +80,7 @@ def _detect_copy(state: StateDirectory, cluster: str) -> str:
     if len(differences) == 1:
         hosts = [address.host for address in state.last_addresses(cluster)]
         if hosts and not any(map(has_address, hosts)):
-            differences.append("another IP address")
+            differences.append("a different IP address")
     if len(differences) < 2:
         return ""
     return f"the node last ran on a machine with {' and '.join(differences)}"

@@ -64,7 +64,7 @@ NOTICE_ROUNDS: Final = 3
 NOTICE_PAUSE_S: Final = 0.02
 _MESSAGE_MAX: Final = 256 << 10
 _STUCK: Final = (
-    "an operation cannot be killed, so the daemon is exiting and the node should be fenced"
+    "an operation could not be killed, so the daemon is exiting; this node should be fenced"
 )
 
 RunHeart = Callable[[socket.socket, socket.socket], int]
@@ -163,7 +163,7 @@ def supervise(
             too_many = len(crash_times) >= crash_records.CRASHES_MAX
             _send_death_notices(boot, EXIT_TOO_OFTEN if too_many else code)
             if cannot_run:
-                _log("not restarting the daemon, because it cannot run here")
+                _log("not restarting the daemon, because it cannot run on this node")
                 return code
             if code != EXIT_RESTART:
                 crash = Crash(int(time.time()), code, faults.read(), too_many)
@@ -178,7 +178,7 @@ def supervise(
                     )
                     return EXIT_BUG if code == EXIT_BUG else EXIT_TOO_OFTEN
             if signals.stopping or signals.stops_within(pause_s):
-                _log("stopping without a restart", Priority.NOTICE)
+                _log("stop requested, so not restarting the daemon", Priority.NOTICE)
                 return EXIT_BUG if code == EXIT_BUG else EXIT_TOO_OFTEN
             if _installed_version() != version:
                 break

@@ -220,7 +220,7 @@ class Units:
             if state in RUNNING:
                 return GENERIC, f"{unit} is still {state}{': ' if reason else ''}{reason}"
             while state == "failed" and (pids := await self._surviving_pids(bus, path, unit)):
-                self._states[unit] = f"failed, and its processes {pids} are still running"
+                self._states[unit] = f"failed, with processes {pids} still running"
                 await asyncio.sleep(POLL_S)
         self._begin_task(self._release(bus, unit))
         return OK, ""

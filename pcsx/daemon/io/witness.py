@@ -87,8 +87,8 @@ class Files:
             except (OSError, ValueError, KeyError, TypeError, AttributeError) as error:
                 text = f"the vote file {file} cannot be read: {error}"
                 hint = (
-                    "Delete it. Then, in that cluster, run pcsx quorum witness remove and add the "
-                    "witness again."
+                    "Delete the file. Then, in the cluster that it belongs to, run pcsx quorum "
+                    "witness remove and add the witness again."
                 )
                 raise Failed(text, hint) from error
         return seats
@@ -183,9 +183,9 @@ class WitnessDaemon:
         seats, key = self.files.seats(), self.files.path / "identity.key"
         if seats and not key.exists():
             raise Failed(
-                f"this witness's identity {key} is missing",
-                f"Restore it. Or delete {self.files.path / 'seats'}; then, in each cluster, run "
-                "pcsx quorum witness remove and add the witness again.",
+                f"this witness's identity key {key} is missing",
+                f"Restore the key. Alternatively, delete {self.files.path / 'seats'}, and then "
+                "run pcsx quorum witness remove and add the witness again in each cluster.",
             )
         self._server = WitnessServer(
             self._state.identity(),
@@ -230,7 +230,10 @@ class WitnessDaemon:
             loop.add_signal_handler(number, self._end)
         streams = Streams(self._feed, message_max=MESSAGE_MAX)
         await streams.listen(self._settings.address, self._settings.port)
-        log("witness", f"listening on {self._settings.address or 'all'} port {self._settings.port}")
+        log(
+            "witness",
+            f"listening on {self._settings.address or 'all addresses'}, port {self._settings.port}",
+        )
         notify("serving", ready=True)
         while not self._is_stopping:
             await self._wake.wait()

@@ -81,7 +81,12 @@ class AlertEvents(Part):
                 self._cluster_state.ledger.replica.cib, now.wall
             )
         except Exception as error:  # the daemon must survive any configuration
-            return [Note("alerts", f"cannot read the alerts, keeping the previous ones: {error!r}")]
+            return [
+                Note(
+                    "alerts",
+                    f"cannot read the alert configuration, keeping the previous one: {error!r}",
+                )
+            ]
         return []
 
     def on_agent_exit(self, exited: ChildExited, now: Now) -> list[Effect]:

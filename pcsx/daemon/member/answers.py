@@ -104,7 +104,7 @@ def _absent_remotes(cluster_state: ClusterState) -> Iterator[str]:
     for remote in cluster_state.remotes:
         if cluster_state.is_absent(remote.id):
             caller = cluster_state.name
-            yield f"remote node {remote.name} is not responding; {caller} retries every 5 s"
+            yield f"remote node {remote.name} is not responding; {caller} is retrying every 5 s"
 
 
 def _waiting_bundles(cluster_state: ClusterState) -> Iterator[str]:
@@ -116,7 +116,7 @@ def _waiting_bundles(cluster_state: ClusterState) -> Iterator[str]:
         }
     )
     if waiting:
-        yield f"{' '.join(waiting)}: not all nodes can run bundles yet (see: pcsx ring status)"
+        yield f"{' '.join(waiting)}: some nodes do not support bundles yet (see pcsx ring status)"
 
 
 def covering(name: str, devices: Devices) -> list[Device]:
@@ -293,5 +293,7 @@ def idle_reply(
         "in_charge": cluster_state.in_charge,
         "blocked": [list(entry) for entry in controller.blocked],
         "notices": list(controller.notices),
-        "waits_for": f"unable to plan: {failure}" if failure else controller.waits_for,
+        "waits_for": (
+            f"the scheduler cannot compute a plan: {failure}" if failure else controller.waits_for
+        ),
     }

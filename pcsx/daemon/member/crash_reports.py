@@ -84,7 +84,8 @@ class CrashReports:
             cause = node_state.attributes.get(CAUSE, "") if node_state is not None else ""
             hint = f" (previous crash: {cause})" if cause else ""
             self.crashed_nodes[departed.node] = (
-                f"offline, because its daemon crashed{hint}. It restarts automatically, unless "
-                f"it has crashed {CRASHES_MAX} times within {WITHIN_S / 60:.0f} minutes. In that "
-                "case, run this on that node: pcsx report FILE; systemctl start pcsx"
+                f"offline, because its daemon crashed{hint}. The daemon restarts automatically "
+                f"unless it has crashed {CRASHES_MAX} times within {WITHIN_S / 60:.0f} minutes. "
+                "If it does not restart, run these commands on that node: pcsx report FILE; "
+                "systemctl start pcsx"
             )

@@ -109,7 +109,9 @@ class DecidedFacts(Part):
                     *self._member_port.control(dc.ReplanNeeded(text), now),
                 ]
             case ledger.Unblocked(by):
-                effects.append(port.Note("node", f"{by} ended the wait for all voters"))
+                effects.append(
+                    port.Note("node", f"{by} cancelled the wait for all voters (wait_for_all)")
+                )
             case ledger.ForcedNew(by):
                 effects.append(port.Note("node", f"{by} restarted the cluster with force-new"))
             case BootEnded(node, boot, why):

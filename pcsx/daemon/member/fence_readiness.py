@@ -152,7 +152,7 @@ class FenceReadiness:
             return CHECKED
         return Assessment(
             Grade.UNCHECKABLE,
-            f"{subject} has not reported the state of {self._name} yet",
+            f"{subject} has not reported the power state of {self._name} yet",
             test_command,
         )
 
@@ -182,7 +182,7 @@ class FenceReadiness:
         node = self._executors[executor]
         return {
             results.FAILED: f"failed its test from {node} ({reason or 'no response'})",
-            results.OFF: f"reports the running node {self._name} as off",
+            results.OFF: f"reports that {self._name} is off, although the node is running",
             results.UNLISTED: f"did not list {self._name} when queried from {node}",
         }.get(result, "")
 
@@ -231,7 +231,10 @@ class FenceReadiness:
 
     def _assess_new_address(self) -> Assessment:
         """Grade a target whose address changed. It may be a clone of the machine that is fenced."""
-        why = f"{self._name} has a new address, so its fence device may control another machine"
+        why = (
+            f"{self._name} has a new address, so its fence device might now control a different "
+            "machine"
+        )
         if self._has_passed_test_since(self._readdressed_s):
             return Assessment(Grade.EXCUSED, why, f"pcsx stonith fence {self._name}")
         return Assessment(Grade.SUSPECT, why, "pcsx stonith test")

@@ -64,7 +64,7 @@ def incident_message(
         "What failed": [*map(_event_line, failures)],
         "What was done": [*map(_event_line, actions)],
         "Downtime": [*map(_downtime_text, downtimes)],
-        "What is left to do": [*map(_to_do_text, to_do)] or ["Nothing."],
+        "What remains to be done": [*map(_to_do_text, to_do)] or ["Nothing."],
     }
     return {
         "schema": SCHEMA,
@@ -127,7 +127,7 @@ def _title(events: Sequence[HistoryEvent], downtimes: Sequence[Mapping[str, Any]
     # A partition without quorum stops its resources cleanly, so their restarts end no outage.
     has_stopped = any(event.away_ms and not event.ends_outage for event in events)
     if has_stopped and any(event.task == "no-quorum" for event in events):
-        headline = "quorum was lost and is restored"
+        headline = "quorum was lost and has been restored"
     newest = {event.id: event for event in events if event.task in (PROBLEM, RESOLVED)}
     remaining = [event for event in newest.values() if event.task == PROBLEM]
     # An open problem matters more than the recovered services.
@@ -170,7 +170,7 @@ def _outcome(downtimes: Sequence[Mapping[str, Any]]) -> str:
     if not downtimes[0]["runs"]:
         return f"{subject} {'is' if len(names) == 1 else 'are'} not running"
     verb = "was" if len(names) == 1 else "were"
-    return f"{subject} {verb} running again after {duration(downtimes[0]['away_ms'])}"
+    return f"{subject} {verb} back up after {duration(downtimes[0]['away_ms'])}"
 
 
 def _truncated(lines: list[str]) -> list[str]:
@@ -178,13 +178,13 @@ def _truncated(lines: list[str]) -> list[str]:
         return lines
     return [
         *lines[:LINES_MAX],
-        f"and {len(lines) - LINES_MAX} more: see pcsx history and pcsx status",
+        f"and {len(lines) - LINES_MAX} more (see pcsx history and pcsx status)",
     ]
 
 
 def sample_message(cluster: str, node: str, at_ms: int) -> dict[str, Any]:
     """Return the message of `pcsx alert test`."""
-    lines = [f"{node} sent this message for pcsx alert test. Nothing has failed."]
+    lines = [f"This is a test message from {node}, sent by pcsx alert test. Nothing has failed."]
     return {
         "schema": SCHEMA,
         "id": f"test.{at_ms}",

@@ -80,7 +80,9 @@ class LeaderWait(Part):
         """End the wait, so that the policy takes effect."""
         self._due_ms = None
         self._state_writer.set_awaits_leader(False)
-        return self._member_port.control(ReplanNeeded("no leader was confirmed in time"), now)
+        return self._member_port.control(
+            ReplanNeeded("timed out waiting for a leader to be confirmed"), now
+        )
 
 
 def _lacks_only_leader(quorum: Quorum) -> bool:

@@ -635,7 +635,9 @@ class Member:
         effects += self.services.view_begins(regular.view.id, regular.view.nodes, set(together))
         effects += self.services.quorum_changed(quorum_of(cluster_state))
         effects += self.alert_events.send_membership_alerts(old_members, regular.view.nodes, now)
-        return effects + self.control(dc.MembershipChanged("the view changed", view=True), now)
+        return effects + self.control(
+            dc.MembershipChanged("the membership changed", view=True), now
+        )
 
     def _is_short_status_enough(self, view: port.View) -> bool:
         """Return whether a `ShortStatus` is enough, because all members have this node's records.
@@ -723,7 +725,8 @@ class Member:
         if last_ended_boot > self.boot.counter:
             effects += self.shutdown.refused(
                 "CLONED",
-                f"its state is older than boot {last_ended_boot}, which has already ended",
+                f"its state on disk is older than run {last_ended_boot} of its daemon, which has "
+                "already ended",
                 now,
             )
         elif last_ended_boot == self.boot.counter:
@@ -732,7 +735,9 @@ class Member:
             )
         if _without_ended_boots(config) == _without_ended_boots(before):
             return effects  # the controller learns of a fencing from its case
-        return effects + self.control(dc.ReplanNeeded("the ring's configuration changed"), now)
+        return effects + self.control(
+            dc.ReplanNeeded("the cluster's node configuration changed"), now
+        )
 
     def _use_name(self, name: str) -> None:
         """Give agents this node's *name* in the cluster, which may differ from the hostname."""

@@ -26,7 +26,7 @@ from pcsx.ring.transport.frames import Reach, ReachReason
 from pcsx.values import Now
 
 _SILENT: Final = "it stopped sending heartbeats (a crash, a hang or a network failure)"
-_LEFT_OUT: Final = "it is running, but is excluded: {}"
+_LEFT_OUT: Final = "it is running, but has been excluded from the membership: {}"
 _REASONS: Final = {
     ReachReason.DIED: "its daemon crashed",
     ReachReason.REBOOTED: "its daemon or its machine has restarted",
@@ -139,7 +139,7 @@ class NodeEvents:
         for id, boot in sorted(gone.items()):
             if (event := self._loss_of(id, boot)) is None:
                 name = state.name_of(id) if state.knows(id) else state.former_name(id) or str(id)
-                reason = "it was offline when this leader was elected"
+                reason = "it was offline when the current leader was elected"
                 event = HistoryEvent("", at_ms, "node", "lost", name, reason=reason, began_ms=at_ms)
             yield replace(event, key=f"gone.{id}.{history.count}")
         for id, boot in sorted(online.items()):

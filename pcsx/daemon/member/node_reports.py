@@ -84,7 +84,7 @@ class NodeReports(Part):
         for result in status.fenced:
             effects += self._member_port.control(dc.FenceReported(sender, result), now)
         return effects + self._member_port.control(
-            dc.MembershipChanged(f"status of node {sender}"), now
+            dc.MembershipChanged(f"received the status of node {sender}"), now
         )
 
     def _on_attributes(
@@ -136,7 +136,7 @@ class NodeReports(Part):
         self._state_writer.store_answer(sender, answer, now)
         if isinstance(answer, messages.HistoryDeleted) and not answer.action and not answer.term:
             name = self._cluster_state.name_of(sender)
-            why = f"history of {answer.resource or 'all resources'} on {name} cleared"
+            why = f"cleared the operation history of {answer.resource or 'all resources'} on {name}"
             return self._member_port.control(dc.ReplanNeeded(why), now)
         failure = answer.why if isinstance(answer, messages.Declined) else ""
         answered = dc.ActionAnswered(answer.term, answer.transition, answer.action, failure)

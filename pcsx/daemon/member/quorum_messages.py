@@ -101,8 +101,8 @@ def describe_quorum(cluster_state: ClusterState, ring: Ring, pair: Pair, now: No
         )
     if ring.log.blocked:
         lines.append(
-            "This node has just started, and is waiting for all voters (wait_for_all). `pcsx "
-            "quorum unblock` ends that wait."
+            "This node has just started, and is waiting for all voters (wait_for_all). To stop "
+            "waiting, run `pcsx quorum unblock`."
         )
     if text := newer_elsewhere(cluster_state, ring):
         lines.append(text)
@@ -140,9 +140,9 @@ def newer_elsewhere(cluster_state: ClusterState, ring: Ring) -> str:
     if not absent:
         return ""
     return (
-        "This node might be missing the latest changes from before it started, so do not restore "
-        f"a backup. Start {' and '.join(absent)}, or repair the network. "
-        f"{force_new_advice(absent)} to continue with the state on this node's disk."
+        "This node might be missing changes that were made before it started, so do not restore a "
+        f"backup. Start {' and '.join(absent)}, or repair the network. {force_new_advice(absent)} "
+        "to continue with the state on this node's disk."
     )
 
 
@@ -222,14 +222,17 @@ def _describe_loss(
     gone = " and ".join(names[id] for id in sorted(lost))
     remaining = [id for id in sorted(members) if id not in lost]
     if not remaining:
-        return f"Without {gone}: no node would be left here."
+        return f"Without {gone}: no node would be left in this partition."
     survivors = " ".join(names[id] for id in remaining)
     count = tally(voters, remaining)
     if count.quorate:
         votes = f"{count.votes} of {count.expected} votes"
         return f"Without {gone}: {survivors} would continue, with {votes}."
     if voters.pair and len(remaining) == 1 and remaining[0] in voters.pair:
-        outcome = "would fence it and continue alone, and keep its own services running until then"
+        outcome = (
+            "would keep its own services running while it fences the lost node, and then continue "
+            "alone"
+        )
         return f"Without {gone}: {survivors} {outcome}."
-    votes = f"{count.votes} of the {count.needed} votes for quorum"
+    votes = f"{count.votes} of the {count.needed} votes needed for quorum"
     return f"Without {gone}: {survivors} would stop, with {votes}."

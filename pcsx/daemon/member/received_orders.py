@@ -123,7 +123,7 @@ class ReceivedOrders(Part):
     ) -> list[Effect]:
         effects = self._remotes.forward(sender, cleanup.node, cleanup, now)
         if cleanup.refresh and self._state_writer.unlock(cleanup.node, cleanup.resource):
-            why = f"shutdown lock of {cleanup.resource or 'all resources'} cleared"
+            why = f"cleared the shutdown lock on {cleanup.resource or 'all resources'}"
             effects += self._member_port.control(dc.ReplanNeeded(why), now)
         if cleanup.node not in (0, self._cluster_state.me):
             return effects

@@ -92,7 +92,7 @@ def without_details(facts: dict[str, Any], readable: set[str]) -> dict[str, Any]
             for id, files in report["files"].items()
             if id in readable
         }
-        why = "pcsx cluster check shows the reason to an administrator"
+        why = "an administrator can see the reason with pcsx cluster check"
         return {kind: dict.fromkeys(map(visible_name, report[kind]), why) for kind in KINDS} | {
             "files": files,
             "validated": [*map(visible_name, report["validated"])],
@@ -145,7 +145,7 @@ def without_details(facts: dict[str, Any], readable: set[str]) -> dict[str, Any]
                 if id in readable
             },
             "dead_links": [
-                [visible_name(id), n, "of the network"] for id, n, _ in forecast["dead_links"]
+                [visible_name(id), n, "for the network"] for id, n, _ in forecast["dead_links"]
             ],
         }
     return facts | {
@@ -323,5 +323,5 @@ class _LossAnalysis:
             needs_confirmation = self._takeover.needs_confirmation(
                 id, state.node_table.nodes.get(id)
             )
-        why = "its services start elsewhere only when you confirm that it is off"
+        why = "its services would start elsewhere only after you confirm that the node is off"
         return Obstacle(why) if needs_confirmation else None

@@ -246,7 +246,7 @@ class Shutdown(Part):
 
     def _stop_without_dc(self, now: Now) -> list[Effect]:
         return self._stop_all(
-            "this daemon is stopping, and no DC has moved its services in time", now
+            "this daemon is stopping, and the DC did not move its services in time", now
         )
 
     def _stop_all(self, why: str, now: Now) -> list[Effect]:
@@ -432,7 +432,9 @@ class Shutdown(Part):
             effects += self.dismiss_watchdog()
         if self.verdict == "FENCED" and failed:
             # The others may already be running these resources, so reset the machine at once.
-            effects.append(ResetMachine(f"it was fenced but is still running {' '.join(failed)}"))
+            effects.append(
+                ResetMachine(f"this node was fenced but is still running {' '.join(failed)}")
+            )
         if self.verdict:
             return [*effects, SendToHeart(Unconfigure()), LeftRing(self.verdict)]
         if self._stopping and failed:
@@ -441,7 +443,7 @@ class Shutdown(Part):
             return [
                 *effects,
                 SendToHeart(Unconfigure()),
-                LeftRing(f"it is still running {' '.join(failed)}"),
+                LeftRing(f"this node is still running {' '.join(failed)}"),
             ]
         if self._stopping:
             return [*effects, *self.leave(now)]

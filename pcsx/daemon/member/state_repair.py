@@ -159,10 +159,10 @@ class StateRepair(Part):
         if count == 1:
             return (
                 "has lost its log, and no other node has a copy. Restore its state directory from "
-                "a backup. Without one, destroy the cluster, set it up again, and load a saved "
-                "configuration"
+                "a backup. If you have no backup, destroy the cluster, set it up again, and load "
+                "a saved configuration"
             )
-        text = "has lost its log, and does not vote while it fetches the log from the leader"
+        text = "has lost its log, and cannot vote until it has fetched the log from the leader"
         if count > 2:
             return text
         name = self._cluster_state.name

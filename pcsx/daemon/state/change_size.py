@@ -55,5 +55,8 @@ def check_members(cluster_state: ClusterState, patch: bytes) -> None:
         and (node not in nodes or LARGE[0] not in nodes[node].attributes)
     ]
     if old_members:
-        text = f"{', '.join(old_members)}: this release of pcsx cannot apply a change over 512 KiB"
+        text = (
+            f"{', '.join(old_members)}: the installed version of pcsx cannot apply a change "
+            "larger than 512 KiB"
+        )
         raise Failed(text, "Upgrade pcsx on those nodes first, or make several smaller changes.")

@@ -69,7 +69,9 @@ class ClusterState:
     term: int = 0
     leader: int = 0
     leading: bool = False
-    quorum: Quorum = field(default_factory=lambda: Quorum(False, 0, 0, 0, "not yet in a view"))
+    quorum: Quorum = field(
+        default_factory=lambda: Quorum(False, 0, 0, 0, "the membership has not formed yet")
+    )
     reach: dict[int, PeerReach] = field(default_factory=dict)
     committed: dict[int, int] = field(default_factory=dict)
     """The newest log index that each member had applied when it entered the view."""

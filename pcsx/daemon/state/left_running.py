@@ -70,7 +70,7 @@ def journal_line(fact: TicketDecided) -> str:
     if fact.forgotten:
         return f"cleared the record of services left running on node {node}"
     names = " ".join(entry[0] for entry in json.loads(dict(fact.put)["runs"]))
-    return f"the daemon on node {node} was stopped and left services running: {names}"
+    return f"the daemon on node {node} was stopped, leaving these services running: {names}"
 
 
 def covers(tickets: Mapping[str, Mapping[str, str]], node: int, boot: Boot) -> bool:

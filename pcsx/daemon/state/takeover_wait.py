@@ -90,24 +90,25 @@ class Takeover:
         if kind == "never":
             return Wait("never", None, "", "unfenced-takeover=never")
         if node_state is not None and node_state.left_running:
-            why = "its daemon was stopped while services were running, so they keep running there"
+            why = (
+                "its daemon was stopped while services were running, and the services were left "
+                "running"
+            )
             return Wait("never", None, "", why)
         if watchdog_ms and resets_without_quorum:
             wait_ms = keep_ms + 2 * watchdog_ms
             row = "an armed watchdog that resets the node on loss of quorum"
             return Wait(kind, _add_drift_margin(wait_ms), row, "its watchdog will reset it")
         if not worst.stops_on(node):
-            why = "its configuration lets it continue without quorum"
+            why = "it is configured to keep running services without quorum"
             return Wait("never", None, "", why)
         died = node_state is not None and node_state.why in (ReachReason.DIED, ReachReason.BRAIN)
         # Without a daemon or a watchdog, nothing on that node stops its resources.
         if died and not watchdog_ms:
-            return Wait(
-                "never", None, "", "its daemon has exited, so its services keep running there"
-            )
+            return Wait("never", None, "", "its daemon has exited, leaving its services running")
         stop_ms = self._stop_ms(worst, node_state)
         why = (
-            "three times the longest observed stops"
+            "three times the longest observed stop durations"
             if kind == "likely"
             else "the longest chain of stop timeouts"
         )

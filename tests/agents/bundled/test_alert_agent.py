@@ -144,7 +144,7 @@ def test_teams_gets_a_card_without_markdown_within_its_limit(count: int):
     assert attachment["contentType"] == "application/vnd.microsoft.card.adaptive"
     runs = [run for block in attachment["content"]["body"] for run in block["inlines"]]
     assert {run["type"] for run in runs} == {"TextRun"}
-    assert "What is left to do" in [run["text"] for run in runs]
+    assert "What remains to be done" in [run["text"] for run in runs]
 
 
 @pytest.mark.parametrize(

@@ -520,7 +520,7 @@ def test_probe_that_is_killed_just_before_quorum_returns_is_not_a_failure():
     assert rig.killed() == [1]
     rig.step(Resume())
     rig.end(1, None, signal=9)
-    assert rig.effects == [OrderRefused(probe, "it was interrupted")]
+    assert rig.effects == [OrderRefused(probe, "the operation was interrupted")]
 
 
 def test_stop_all_stops_what_an_earlier_daemon_left_running():

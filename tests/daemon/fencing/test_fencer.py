@@ -264,7 +264,7 @@ def test_when_the_time_is_over_the_answer_is_no():
     rig.ms += 11_000
     rig.end(None, timed_out=True)
     assert [done.ok for done in rig.done] == [False]
-    assert "no time is left" in rig.done[0].reason
+    assert "not enough time left" in rig.done[0].reason
 
 
 def test_a_case_is_carried_out_once_and_answered_again_as_before():
@@ -701,7 +701,7 @@ def test_a_machine_that_is_off_in_place_of_the_target_is_switched_on_again():
     assert rig.options["action"] == "on"
     rig.end(0)
     assert [(done.ok, done.reason) for done in rig.done] == [
-        (False, "d: reports off, but b is still sending heartbeats")
+        (False, "d: the device reports that the power is off, but b is still sending heartbeats")
     ]
 
 

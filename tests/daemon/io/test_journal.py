@@ -56,13 +56,13 @@ def test_a_journal_that_does_not_read_blocks_nobody_and_learns_what_it_missed(en
     for number in range(count):
         stream.write(f"{number} {'x' * 1000}\n")
     got = b""
-    while not got.rstrip().endswith(b"was not reading"):
+    while not got.rstrip().endswith(b"was not accepting them"):
         stream.flush()
         assert select.select((reader,), (), (), 30)[0]
         got += os.read(reader, 1 << 16)
     *lines, last = got.decode().splitlines()
     assert lines == [f"{number} {'x' * 1000}" for number in range(len(lines))]
-    assert f" {count - len(lines)} lines were dropped" in last and os.get_blocking(writer)
+    assert f" {count - len(lines)} log lines were dropped" in last and os.get_blocking(writer)
     os.close(reader)
     stream.write("without a reader\n")
     os.close(writer)

@@ -17,7 +17,7 @@ def test_a_full_queue_of_one_user_neither_refuses_nor_delays_another():
         "",
         "",
         "",
-        "3 requests from bob are waiting",
+        "3 requests from bob are already queued",
     ]
     assert not queue.put(ClientGone(1))
     assert not queue.put(asked(2, "root"))

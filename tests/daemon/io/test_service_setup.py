@@ -57,7 +57,7 @@ def server(tmp_path) -> WebServer:
     [
         (lambda place: (place / "shop.pem").write_bytes(certificate(2001)), "has expired"),
         (lambda place: (place / "www").rmdir(), "document root"),
-        (lambda place: (place / "health").chmod(0o644), "of its health check"),
+        (lambda place: (place / "health").chmod(0o644), "its health check program"),
     ],
 )
 def test_defect_is_a_warning_unless_all_nodes_have_it(server, damage, words):

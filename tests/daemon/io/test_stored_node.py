@@ -122,7 +122,7 @@ def test_a_file_that_cannot_be_replaced_is_named_and_may_be_put_back(state, name
 
 def test_another_identity_is_not_taken_for_a_removal(state):
     (state.path / "identity.key").write_bytes(b"k" * 32)
-    with pytest.raises(Failed, match="does not match the one that its cluster knows"):
+    with pytest.raises(Failed, match="does not match the one that is registered in the cluster"):
         read(state)
 
 

@@ -173,8 +173,8 @@ def impatient(monkeypatch):
 
 FAULTS = [
     (_raise, "ValueError: year 12025 is out of range"),
-    (_die, "its process exited (killed by SIGKILL)"),
-    (_hang, "it did not respond within 0 s"),
+    (_die, "the worker process exited (killed by SIGKILL)"),
+    (_hang, "the worker process did not respond within 0 s"),
 ]
 
 

@@ -97,6 +97,6 @@ def test_a_request_beyond_the_bound_is_answered_as_busy_and_no_other_event_is_lo
     for id in (1, 2, 3):
         world._feed_client_event(events.Requested(7, id, {"do": "status"}, nobody))
     world._feed_client_event(events.ClientGone(7))
-    assert reported == [(7, 3, "this node is busy: 2 requests from root are waiting")]
+    assert reported == [(7, 3, "this node is busy: 2 requests from root are already queued")]
     assert [getattr(world._client_requests.take(), "id", None) for _ in range(3)] == [1, 2, None]
     assert not world._client_requests

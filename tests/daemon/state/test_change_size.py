@@ -61,7 +61,7 @@ def test_a_large_change_is_refused_while_a_member_runs_the_first_release():
     check_members(cluster_state, b"x" * (OLD_MAX + 1))  # type: ignore[arg-type]
     cluster_state.members = (1, 2, 3)
     check_members(cluster_state, b"x" * OLD_MAX)  # type: ignore[arg-type]
-    with pytest.raises(Failed, match="n3: this release"):
+    with pytest.raises(Failed, match="n3: the installed version"):
         check_members(cluster_state, b"x" * (OLD_MAX + 1))  # type: ignore[arg-type]
 
 

@@ -17,4 +17,6 @@ def test_a_transition_goes_on_after_its_fencing():
     made.until(lambda: made.active("db") != [], 30_000)
     made.run(2_000)
     story = "\n".join(made.story[began:])
-    assert "fencing of" in story and "stopped: the ring's configuration changed" not in story, story
+    assert (
+        "fencing of" in story and "stopped: the cluster's node configuration changed" not in story
+    ), story

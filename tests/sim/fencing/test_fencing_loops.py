@@ -213,7 +213,7 @@ def test_the_last_node_switches_on_what_a_lost_fencer_left_off(is_closed):
     made.power_off(fencer)
     made.switch.dead.add(fencer)
     made.until(lambda: made.machines[target].powered, 20_000 if is_closed else 120_000, 500)
-    assert any("on without quorum, because" in line for line in made.story)
+    assert any("without quorum, because its reboot" in line for line in made.story)
 
 
 def test_a_node_that_boots_alone_does_not_switch_on_what_was_fenced_long_ago():

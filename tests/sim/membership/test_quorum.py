@@ -73,7 +73,7 @@ def test_a_node_that_waits_for_all_goes_on_by_a_persons_word():
     assert shown["blocked"] and not shown["quorate"]
     assert asked(made, 1, QuorumUnblock())["ok"]["unblocked"]
     made.until(lambda: asked(made, 1, QuorumInfo())["ok"]["quorate"], 10_000)
-    assert any("root ended the wait for all voters" in line for line in made.story)
+    assert any("root cancelled the wait for all voters" in line for line in made.story)
 
 
 def test_what_a_loss_would_mean_is_told_by_the_same_arithmetic():
@@ -81,7 +81,10 @@ def test_what_a_loss_would_mean_is_told_by_the_same_arithmetic():
     one = asked(made, 1, QuorumInfo(("n2",)))["ok"]["foreseen"]
     two = asked(made, 1, QuorumInfo(("n2", "n3")))["ok"]["foreseen"]
     assert one["quorate"] and not two["quorate"]
-    assert two["sentence"] == "Without n2 and n3: n1 would stop, with 1 of the 2 votes for quorum."
+    assert (
+        two["sentence"]
+        == "Without n2 and n3: n1 would stop, with 1 of the 2 votes needed for quorum."
+    )
 
 
 def test_the_wait_without_fencing_is_told_with_its_end_and_its_reason():

@@ -52,7 +52,7 @@ def test_message_after_a_loss_of_quorum_has_the_downtime(outside: Outside):
         cluster.power_on(id)
     cluster.until(lambda: bool(outside.messages), 60_000)
     (message,) = outside.messages
-    assert message["title"].startswith("sim: quorum was lost and is restored; ")
+    assert message["title"].startswith("sim: quorum was lost and has been restored; ")
     assert "web was down for" in lines(message, "Downtime")
 
 

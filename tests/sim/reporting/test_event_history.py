@@ -156,8 +156,8 @@ def test_an_outage_counts_from_the_silence_and_gives_one_message(outside: Outsid
     assert abs(move["away_ms"] - took_ms) < 500 and took_ms > 2500
     made.run(12_000)
     (message,) = outside.messages
-    assert message["title"].startswith(f"sim: n{home} is lost; web was running again after")
-    assert f"n{home} is offline" in lines(message, "What is left to do")
+    assert message["title"].startswith(f"sim: n{home} is lost; web was back up after")
+    assert f"n{home} is offline" in lines(message, "What remains to be done")
     assert [
         text for text in texts(made, other) if "is lost:" in text and "reserve" not in text
     ] == [f"n{home} is lost: it stopped sending heartbeats (a crash, a hang or a network failure)"]
@@ -202,7 +202,9 @@ def test_a_node_that_is_left_out_is_not_called_crashed(outside: Outside, sender:
     made.run(2000)
     inside = [machine.id for machine in made.members()]
     (out,) = {1, 2, 3} - {*inside}
-    reason = f"it is running, but is excluded: n{deaf} does not hear n{sender}"
+    reason = (
+        f"it is running, but has been excluded from the membership: n{deaf} does not hear n{sender}"
+    )
     assert {f"n{out} is lost: {reason}", f"n{out} was fenced with power: {reason}"} <= {
         *texts(made, inside[0])
     }

@@ -32,8 +32,8 @@ def test_a_sound_cluster_has_a_whole_reserve_and_no_warning(count: int):
     ("count", "properties", "why"),
     [
         (1, {}, "no other node"),
-        (2, {"stonith-enabled": "false"}, "only when you confirm"),
-        (3, {"stonith-enabled": "false", "unfenced-takeover": "never"}, "only when you confirm"),
+        (2, {"stonith-enabled": "false"}, "only after you confirm"),
+        (3, {"stonith-enabled": "false", "unfenced-takeover": "never"}, "only after you confirm"),
         (3, {"maintenance-mode": "true"}, "maintenance"),
     ],
 )

@@ -122,10 +122,10 @@ def test_stored_orders_that_wait_for_each_other_are_critical_and_can_be_deleted(
     made.until(made.at_rest, 5000)
     made.run(1000)
     for id in made.machines:
-        assert "Actions of a, b can never run: order constraints make them wait for" in critical(
+        assert "The actions for a, b are blocked: order constraints make them wait for" in critical(
             made, id
         )
-    assert any("2 actions could never run" in line for line in made.story)
+    assert any("2 actions were blocked and could not run" in line for line in made.story)
     assert answered(made, made.commit(2, delete("down"))).ok
     made.until(lambda: made.at_rest() and not made.active("a") and not made.active("b"), 5000)
     assert critical(made, 3) == ""
