@@ -37,7 +37,7 @@ def address_findings(agent_type: str, params: Mapping[str, str]) -> Iterator[Fin
             text = f"{name}={value} must be an address without a prefix length"
             hint = f"Use {name}={address} cidr_netmask={prefix}"
         elif is_virtual_ip and name in ("ip", "ipv6addr") and _is_never_virtual(address):
-            text, hint = f"{name}={value} cannot be a virtual IP", ""
+            text, hint = f"{name}={value} cannot be used as a virtual IP", ""
         else:
             continue
         yield Finding.error("parameter-value", name, text, hint=hint, force="parameter-value")
@@ -46,7 +46,9 @@ def address_findings(agent_type: str, params: Mapping[str, str]) -> Iterator[Fin
         text = f"ip={ip} has a leading zero, which some programs read as octal"
         yield Finding.warning("parameter-value", "ip", text)
     if agent_type in _VIP_AGENTS and not _is_netmask(params):
-        text = f"cidr_netmask={params['cidr_netmask']} is not a prefix length such as 24"
+        text = (
+            f"cidr_netmask={params['cidr_netmask']} is not a valid prefix length (for example, 24)"
+        )
         yield Finding.error("parameter-value", "cidr_netmask", text, force="parameter-value")
 
 

@@ -38,7 +38,7 @@ def run_without_daemon(request: RunAgent) -> dict[str, Any]:
     host = Host(ocf_root=ocf_root_of(os.environ))
     task, params, timeout_ms = request.task, request.params, request.timeout_ms
     if (name := parse_agent(request.agent)) is None:
-        raise Failed(f"'{request.agent}' is not the name of an agent")
+        raise Failed(f"'{request.agent}' is not a valid agent name")
     if name.standard == "stonith":
         invocation = fence_invocation(name.type, task, dict(params), host, timeout_ms=timeout_ms)
     else:

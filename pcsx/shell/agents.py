@@ -223,7 +223,7 @@ class Agents:
             or AgentName("ocf", name.provider, sample_agent) in self.names()
         ):
             return ""
-        return f"The agents ocf:{name.provider}:* are in the package {package}."
+        return f"The ocf:{name.provider}:* agents are provided by the package {package}."
 
     def unknown(self, name: AgentName) -> Finding:
         """Return the finding for an agent without readable metadata."""

@@ -106,7 +106,8 @@ def _with_check_helpers(run: CommandContext, base: Cib, new: Cib) -> Cib:
     deleted = set(checks.helper_ids(base)) - set(checks.helper_ids(new))
     if kept := sorted(deleted.intersection(checks.helper_ids(completed))):
         run.note(
-            f"Kept, because health checks need it: {', '.join(kept)}. See pcsx resource check list."
+            f"These resources were kept, because health checks need them: {', '.join(kept)}. See "
+            "pcsx resource check list."
         )
     return completed
 
@@ -116,8 +117,8 @@ def _warn_if_confirm_time_lacks_unit(run: CommandContext) -> None:
     text = run.option("confirmed")
     if text.isdecimal() and len(text) <= 2:
         run.warn(
-            f"The change will be undone after {text} seconds. For minutes or hours, use {text}m "
-            f"or {text}h."
+            f"The change will be undone after {text} seconds. If you meant minutes or hours, use "
+            f"{text}m or {text}h."
         )
 
 
@@ -134,7 +135,7 @@ def _warn_of_utilization(run: CommandContext, base: Cib, new: Cib) -> None:
         }
 
     for name, value in sorted(invalid_values(new) - invalid_values(base)):
-        text = f"the utilization {name}={value} is not an integer, and counts as 0"
+        text = f"the utilization value {name}={value} is not an integer, and is treated as 0"
         run.warn(text, code="utilization-value", subject=name)
 
 
@@ -155,7 +156,9 @@ def with_members(run: CommandContext, base: Cib, new: Cib) -> Cib:
         run.warn(
             f"An edit cannot change the cluster's membership: {'; '.join(parts)}",
             code="members-changed",
-            hint="Nodes join with pcsx cluster join, and leave with pcsx cluster node remove.",
+            hint=(
+                "To add a node, use pcsx cluster join. To remove one, use pcsx cluster node remove."
+            ),
         )
     if not members.same_members(base, restored.cib):  # the CIB lacked a member, which this adds
         run.accepted.add(members.CHANGED)

@@ -188,7 +188,7 @@ def _undo_or_redo_transient(
         return
     run.changed = False
     text = (
-        f"Nothing to {'undo' if back else 'repeat'}: '{command}' left no change in the "
+        f"Nothing to {'undo' if back else 'repeat'}: '{command}' did not leave any changes in the "
         "configuration."
     )
     with suppress(Failed):

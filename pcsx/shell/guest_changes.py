@@ -34,10 +34,12 @@ def _check_images(id: str, old_xml: str, new_xml: str) -> Iterator[Finding]:
 
     for old_image, new_image in replaced_images(old_xml, new_xml):
         text = (
-            f"{id} would start from {new_image or 'an empty drive'}, "
-            f"without the data in its current disk image {old_image}"
+            f"{id} would start from {new_image or 'an empty drive'} and lose access to the data "
+            f"in its current disk image {old_image}"
         )
-        hint = f"After a snapshot or a disk move, take the definition from: pcsx vm show {id}"
+        hint = (
+            f"After a snapshot or a disk move, get the current definition with: pcsx vm show {id}"
+        )
         yield Finding.error("replaces-disk", id, text, hint=hint, force="replaces-disk")
 
 
@@ -65,7 +67,7 @@ def _check_memory(cib: Cib, id: str, old_xml: str, new_xml: str) -> Iterator[Fin
     ]
     if room_mib and size_mib > max(room_mib):
         text = (
-            f"{id} could not start again, because it would need {size_mib} MiB "
-            f"and no host has more than {max(room_mib)} MiB for it"
+            f"{id} would be unable to restart, because it would need {size_mib} MiB of memory and "
+            f"no host has more than {max(room_mib)} MiB available for it"
         )
         yield Finding.error("cannot-start", id, text, force="cannot-start")

@@ -62,7 +62,7 @@ def _lost_parameters(id: str, old: _Params) -> Iterator[Finding]:
     for name, value in old.items():
         is_off = value.lower() in ("", "0", "false", "no", "off")
         if name not in _TRANSLATED and not is_off and not re.fullmatch(_OBSOLETE, name):
-            text = f"ocf:pcsx:vm has no equivalent of the parameter {name} of {id}"
+            text = f"ocf:pcsx:vm has no equivalent for the parameter {name} used by {id}"
             yield Finding.error("parameter-value", id, text, force="parameter-value")
 
 
@@ -75,7 +75,9 @@ def _require_plain_primitive(cib: Cib, id: str) -> None:
         part.get("id-ref") or part.tag == "rule" for pairs in sets for part in pairs.iter()
     )
     if primitive.get("template") or len(sets) > 1 or is_shared:
-        hint = f"Give it its own agent and parameters first: pcsx configure edit {id}"
+        hint = (
+            f"First set the agent and parameters directly on the resource: pcsx configure edit {id}"
+        )
         raise Failed(f"{id} gets its parameters from a template, a reference or a rule", hint)
 
 
@@ -83,18 +85,20 @@ def _new_parameters(run: Run, id: str, nodes: Sequence[MachineFacts]) -> dict[st
     old = read.every_parameter(run.cib(), id)
     config, uri = old.get("config", ""), old.get("hypervisor") or LOCAL_URI
     if not re.fullmatch(LOCAL_QEMU, uri):
-        raise Failed(f"{id} uses {uri}, and ocf:pcsx:vm supports only the local QEMU driver")
+        raise Failed(f"{id} uses {uri}, but ocf:pcsx:vm supports only the local QEMU driver")
     run.judge(_lost_parameters(id, old))
     if not (xml := guest_definitions.read_on_nodes(id, nodes, config)):
-        hint = f"On its host: virsh dumpxml --inactive --security-info NAME >{config}"
-        raise Failed(f"no node has the file {config} of {id}", hint)
+        hint = f"On the guest's host, run: virsh dumpxml --inactive --security-info NAME >{config}"
+        raise Failed(f"the definition file {config} for {id} was not found on any node", hint)
     uuid = guest_definitions.identify(id, xml, nodes, uri)
     name = GuestDomain(xml).name
     for host in nodes_of(run.cib(), id):
         # If the new agent missed the running guest, the cluster would start a second one.
         if facts_of(host).virsh(uri, "domuuid", f"--domain={name}").out.strip() != uuid:
-            hint = f"Check there: virsh domuuid {name}"
-            raise Failed(f"libvirt on {host} does not confirm the UUID of the running {id}", hint)
+            hint = f"To check the UUID, run this on that host: virsh domuuid {name}"
+            raise Failed(
+                f"libvirt on {host} did not confirm the UUID of the running guest {id}", hint
+            )
     removed = dict.fromkeys(old, "")
     return removed | {"uuid": uuid, **translate_parameters(old), "definition": xml}
 
@@ -122,12 +126,14 @@ def convert_guests(run: Run, ids: Sequence[str]) -> None:
         if agent == VM_AGENT and run.is_settled(f"{id} already uses the agent ocf:pcsx:vm"):
             continue
         if agent != VIRTUAL_DOMAIN:
-            raise Failed(f"{id} does not use the agent VirtualDomain")
+            raise Failed(f"{id} does not use the VirtualDomain agent")
         _require_plain_primitive(cib, id)
         try:
             params[id] = _new_parameters(run, id, nodes)
         except NodeTooOld:
-            raise Failed("a node runs pcsx 0.3.0 or older", "Upgrade all nodes first.") from None
+            raise Failed(
+                "a node is running pcsx 0.3.0 or older", "Upgrade all nodes first."
+            ) from None
 
     def edit(base: Cib) -> Cib:
         for id, new in params.items():

@@ -35,7 +35,7 @@ def checked_definition(source: str, xml: str) -> str:
         GuestDomain(xml.removeprefix("\ufeff"))
     except ValueError as error:
         hint = "To get a guest's definition: virsh dumpxml --inactive --security-info NAME"
-        raise Failed(f"{source} does not define a guest ({error})", hint) from None
+        raise Failed(f"{source} is not a valid guest definition ({error})", hint) from None
     if len((compact := compact_xml(xml)).encode()) > DEFINITION_MAX:
         raise Failed(f"the definition in {source} is larger than {DEFINITION_MAX >> 10} KiB")
     return compact
@@ -74,7 +74,7 @@ def read_on_nodes(id: str, nodes: Sequence[MachineFacts], path: str) -> str:
         copies.setdefault(checked_definition(f"{path} on {names[0]}", text), []).extend(names)
     if len(copies) > 1:
         versions = " and ".join(f"one version on {', '.join(names)}" for names in copies.values())
-        hint = "Keep only the right file. One copy on any node is enough."
+        hint = "Keep only the correct file. A single copy on any node is enough."
         raise Failed(f"the definition of {id} in {path} has {versions}", hint)
     return next(iter(copies), "")
 
@@ -96,7 +96,9 @@ def identify(id: str, xml: str, nodes: Sequence[MachineFacts], uri: str, known: 
     if len(sources) > 1:
         uuids = ", and ".join(f"{uuid} {source}" for uuid, source in sources.items())
         hint = "Correct the definition, or remove the other guest with this name."
-        raise Failed(f"the guest {domain.name} of {id} has the UUID {uuids}", hint)
+        raise Failed(
+            f"the guest {domain.name} of resource {id} has conflicting UUIDs: {uuids}", hint
+        )
     return next(iter(sources), str(uuid5(_NAMESPACE, domain.name)))
 
 
@@ -112,7 +114,7 @@ def refuse_second_resource(
     refuse_shared_identity(cib, id, xml)
     for other, params in read.parameters_of_agent(cib, VIRTUAL_DOMAIN):
         if other != id and _name_in(nodes, params.get("config", "")) == name:
-            hint = f"To change it to the agent ocf:pcsx:vm: pcsx vm convert {other}"
+            hint = f"To convert it to the ocf:pcsx:vm agent: pcsx vm convert {other}"
             raise Failed(f"the resource {other} already manages the guest {name}", hint)
 
 
@@ -128,7 +130,7 @@ def refuse_shared_identity(cib: Cib, id: str, xml: str) -> None:
             continue
         # libvirt allows one guest of a name on a host, so a failover could fail.
         if other_domain.name == domain.name:
-            raise Failed(f"the guest of the resource {other} is also called {domain.name}")
+            raise Failed(f"the resource {other} already has a guest named {domain.name}")
         # QEMU's locks do not reach across hosts on a block device, so both would write to it.
         for path, is_shareable in domain.written_disks.items():
             if path in (disks := other_domain.written_disks) and not (is_shareable and disks[path]):

@@ -82,7 +82,7 @@ def as_if_retried(cib: Cib, ids: Collection[str]) -> Cib:
 def retry_migrations(run: Run, ids: Collection[str]) -> None:
     """Retry the migration of the `stuck_guests` *ids*, because the user repeats the request."""
     for id in ids:
-        if run.acts(f"try the live migration of {id} again"):
+        if run.acts(f"retry the live migration of {id}"):
             run.source.call(Cleanup(id, strict=True))
             run.changed = True
 
@@ -130,5 +130,8 @@ def _require_empty(run: Run, hosts: Collection[str]) -> None:
     try:
         require_migrated(run.cib(), hosts=hosts)
     except Failed as error:
-        hint = f"No node was stopped. To restart such guests elsewhere: {run.command} --force"
+        hint = (
+            "No node was stopped. To restart these guests on other hosts instead, run: "
+            f"{run.command} --force"
+        )
         raise Failed(str(error), hint) from None

@@ -43,7 +43,11 @@ def _short_timeouts(cib: Cib) -> Iterator[tuple[str, str]]:
         if is_short(timeout := operation.get("timeout")):
             owner = list(operation.iterancestors())[1].get("id", "")
             name = operation.get("name")
-            result = "its node is fenced" if name == "stop" else "it counts as failed"
+            result = (
+                "its node will be fenced"
+                if name == "stop"
+                else ("the operation will be treated as failed")
+            )
             yield owner, f"if the {name} operation of {owner} takes longer than {timeout}, {result}"
     for pair in cib.tree.iterfind("configuration/op_defaults//nvpair[@name='timeout']"):
         if is_short(timeout := pair.get("value")):
@@ -69,23 +73,26 @@ def _device_faults(device: Device) -> Iterator[str]:
 
     consequence = "so a service could run twice"
     if device.param("method") == "cycle":
-        yield f"has method=cycle, and can report success while the node is running, {consequence}"
+        yield (
+            "has method=cycle and can report success while the node is still running, "
+            f"{consequence}"
+        )
     for name in ("pcmk_reboot_action", "pcmk_off_action"):
         if (action := device.param(name)) in _NON_FENCING_ACTIONS:
-            yield f"has {name}={action}, and reports success without fencing, {consequence}"
+            yield f"has {name}={action} and reports success without fencing the node, {consequence}"
     plugs = host_map(device)
     for plug, count in Counter(plugs.values()).items():
         if count > 1:
             nodes = " and ".join(node for node in plugs if plugs[node] == plug)
             yield (
-                f"uses the same plug {plug} for {nodes}, and would fence the wrong node, "
+                f"uses the same plug ({plug}) for {nodes} and would fence the wrong node, "
                 f"{consequence}"
             )
     is_bmc_agent = any(part in device.agent for part in _BMC_AGENTS)
     has_address = device.param("ip") or device.param("ipaddr")
     if is_bmc_agent and has_address and not plugs and len(names := static_names(device)) > 1:
         nodes = " and ".join(sorted(names))
-        yield f"uses the same BMC for {nodes}, and would fence the wrong node, {consequence}"
+        yield f"uses the same BMC for {nodes} and would fence the wrong node, {consequence}"
 
 
 def _node_flags(cib: Cib) -> Iterator[tuple[str, str]]:
@@ -95,7 +102,7 @@ def _node_flags(cib: Cib) -> Iterator[tuple[str, str]]:
             if name in _NODE_FLAGS and value and parse_bool(value) is None:
                 yield (
                     uname,
-                    f"{name}={value} is neither true nor false, so {uname} is not in {name}",
+                    f"{name}={value} is not a valid boolean, so {uname} is not in {name} mode",
                 )
 
 
@@ -114,7 +121,7 @@ def _rule_typos(cib: Cib) -> Iterator[tuple[str, str]]:
         is_literal = expression.get("value-source", "literal") == "literal" and "%" not in value
         is_comparison = is_literal and expression.get("operation") in ("eq", "ne")
         if name == "#uname" and is_comparison and nodes and value.lower() not in nodes:
-            yield id, f"{id} compares #uname with {value}, which is not a node"
+            yield id, f"{id} compares #uname with {value}, which is not the name of a node"
         elif name.startswith("#") and name not in _BUILT_IN_ATTRIBUTES:
             for similar in get_close_matches(name, _BUILT_IN_ATTRIBUTES, 1, 0.8):
                 yield id, f"{id} tests the unknown attribute {name}. Did you mean: {similar}?"

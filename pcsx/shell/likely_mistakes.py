@@ -40,7 +40,7 @@ def _find_mistakes(cib: Cib) -> Iterator[Finding]:
         for inner, outer in (operands, operands[::-1]):
             parents = resources[inner].iterancestors(*RESOURCES) if inner in resources else ()
             if any(parent.get("id") == outer for parent in parents):
-                text = f"{id}: {inner} is part of {outer}, so it is colocated with itself"
+                text = f"{id}: {inner} is part of {outer}, so the resource is colocated with itself"
                 yield Finding.warning("colocation-self", id, text)
 
 

@@ -60,7 +60,9 @@ def run_locked(command: Sequence[str], env: Mapping[str, str], is_lost: IsLost) 
             raise Failed(f"cannot run {command[0]}: {detail}")
         case "interrupted":
             raise KeyboardInterrupt
-    raise Failed(f"{command[0]} was killed, because the process that monitored the lock was killed")
+    raise Failed(
+        f"{command[0]} was terminated, because the process that was monitoring the lock was killed"
+    )
 
 
 def _run_keeper(

@@ -30,8 +30,8 @@ def has_started_without(solo: dict[str, Any], node: str) -> bool:
 def warn_of_new_cluster(run: Run, solo: dict[str, Any]) -> None:
     """Print the risks of continuing on a node that started alone."""
     run.note(
-        f"This node started without {solo['partner']}, so continuing forces a new cluster "
-        f"(force-new). Configuration changes that only {solo['partner']} has will be lost. "
+        f"This node started without {solo['partner']}, so continuing will force a new cluster "
+        f"(force-new). Configuration changes that exist only on {solo['partner']} will be lost. "
         f"{solo['warning']}."
     )
 
@@ -45,5 +45,5 @@ def confirm_off(run: Run, node: str, solo: dict[str, Any]) -> dict[str, Any]:
     run.changed = True
     run.print(f"Node: {node} confirmed fenced")
     if is_forced:
-        run.print(f"When {node} is back, run this on it: pcsx cluster rejoin")
+        run.print(f"When {node} is back up, run this on that node: pcsx cluster rejoin")
     return {"confirmed": node} | response

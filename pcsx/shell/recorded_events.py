@@ -30,7 +30,7 @@ class EventSelection:
     def gaps(self, since: datetime | None) -> Iterator[tuple[datetime, str]]:
         """Yield the time and a description of each gap after *since*, left by deleted events."""
         for name, description in (
-            ("deleted_ms", "failures and fencings"),
+            ("deleted_ms", "failures and fencing events"),
             ("moves_deleted_ms", "moves"),
         ):
             if (at_ms := self.facts.get(name)) and (since is None or since <= time_of(at_ms)):
@@ -106,5 +106,5 @@ def fencing_lines(run: Run, node: str) -> tuple[list[str], list[dict[str, Any]]]
         _format_event(event) for event in last_fencing if not (is_done and event["task"] == "fence")
     ]
     if sum(event["task"] == "done" for event in events) > is_done:
-        lines.append(f"Earlier fencings: pcsx history {node}")
+        lines.append(f"To see earlier fencing events: pcsx history {node}")
     return lines, last_fencing

@@ -59,14 +59,14 @@ def restart(
         raise Failed(
             f"the old version is still running, because {name} has a cluster file system mounted "
             "and would be fenced after a restart",
-            f"Drain the node first: pcsx node standby {name}; pcsx install-unit --restart; pcsx "
-            f"node unstandby {name}",
+            f"Drain the node before the restart: pcsx node standby {name}; pcsx install-unit "
+            f"--restart; pcsx node unstandby {name}",
         )
     if not current["cluster"]["quorate"]:
         raise Failed(
             "the old version is still running, because a restart without quorum would stop this "
             "node's resources",
-            "Restart it when the cluster has quorum: pcsx install-unit --restart",
+            "Restart the daemon when the cluster has quorum: pcsx install-unit --restart",
         )
     needs_maintenance = not (
         current["cluster"]["maintenance"] or _find_node(current, name).get("maintenance")
@@ -78,8 +78,8 @@ def restart(
     while not _is_online_again(status, name):
         if time.monotonic() > deadline:
             raise Failed(
-                f"{name} is not online {back_s:.0f} s after its restart; it is in maintenance, "
-                "and its resources are not being monitored",
+                f"{name} is still not online {back_s:.0f} s after the restart; it remains in "
+                "maintenance, and its resources are not being monitored",
                 "Check journalctl -u pcsx. Once the node is online, run: pcsx node unmaintenance "
                 f"{name}",
             )

@@ -138,7 +138,10 @@ class Shortfalls:
         running = not _is_stopped_on_purpose(instances)
         finding = self._wrong_state(id, running=running)
         if finding and running and self._is_blocked_by_operator(id):
-            text = f"Resource '{id}' is waiting for a ticket or for disabled resources"
+            text = (
+                f"Resource '{id}' is waiting for a ticket, or depends on resources that are "
+                "disabled"
+            )
             return Finding.warning("note", id, text, hint=f"pcsx why {id}")
         return finding
 
@@ -215,10 +218,12 @@ class Shortfalls:
             if nodes := active_nodes(
                 instance for instance in self._instances(id) if not instance.failed
             ):
-                text = f"Resource '{id}' failed, and is now running on: {', '.join(nodes)}"
+                text = f"Resource '{id}' failed and is now running on: {', '.join(nodes)}"
                 yield Finding.warning("note", id, text, hint=f"pcsx why --failed {id}")
         for id in filter(self._lacks_promotion, self._expand_to_primitives(self._names)):
-            yield Finding.warning("note", id, f"Resource '{id}' is not promoted on any node yet")
+            yield Finding.warning(
+                "note", id, f"Resource '{id}' has not been promoted on any node yet"
+            )
         for id in read.resource_ids(self._now):
             instances = self._instances(id)
             if (

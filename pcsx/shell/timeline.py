@@ -111,7 +111,9 @@ def parse_since(text: str, now: datetime) -> datetime:
             return now - timedelta(milliseconds=duration_ms)
     moment = moment_of(words.upper().replace(" ", "T"), now.tzinfo, now)
     if moment is None:
-        raise Failed(f"--since={text}: not a time", 'Examples: 2h, "30 minutes ago", 18:30, today.')
+        raise Failed(
+            f"--since={text}: not a valid time", 'Examples: 2h, "30 minutes ago", 18:30, today.'
+        )
     # A time of day that is still ahead means yesterday.
     return moment - timedelta(days=moment > now and not re.match(r"\d{4}", words))
 
@@ -254,7 +256,7 @@ def _failures(
         name, node, operation = failure.rsc.base_id, failure.node.name, failure.operation
         reason = operation.get("exit-reason") or f"exit code {failure.exit_code}"
         if operation.task == "monitor" and failure.exit_code == _OCF_NOT_RUNNING:
-            text = f"{name} had stopped on {node}"
+            text = f"{name} was found stopped on {node}"
         else:
             text = f"{operation.task} of {name} failed on {node}: {reason}"
         at = datetime.fromtimestamp(operation.changed_s, UTC) if operation.changed_s else wall

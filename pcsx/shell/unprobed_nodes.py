@@ -24,7 +24,8 @@ def warn_of_unprobed_nodes(run: CommandContext, base: Cib, new: Cib) -> None:
     for node in (node for node in nodes if not node["online"]):
         name, running = node["name"], ", ".join(node.get("left_running", ()))
         consequence = (
-            f"It left {running} running, and will be fenced once that is managed again."
+            f"It left {running} running, and will be fenced when the cluster resumes managing "
+            "those resources."
             if running
             else (
                 "If you started a service there manually, stop it, or the cluster might start a "

@@ -24,7 +24,7 @@ def crm_shadow(call: ToolCall) -> ToolResult:
     options = call.options
     command = options.last((*_NAMED_COMMANDS, *_ACTIVE_COMMANDS))
     if not command:
-        raise ToolError("no option was given")
+        raise ToolError("no option was specified")
     if command in _ACTIVE_COMMANDS:
         return _run_on_active_shadow(call, command)
     name, force = options[command], ["--force"] if "force" in options else []

@@ -84,7 +84,7 @@ def _parse_ids(document: bytes, kinds: set[str]) -> Iterator[str]:
         depth_of_status = max(depth_of_status - 1, 0)
 
     def reject_entity(*_: object) -> None:
-        raise ValueError("a document has no entities")
+        raise ValueError("XML entities are not allowed")
 
     parser = expat.ParserCreate()
     parser.StartElementHandler = begin

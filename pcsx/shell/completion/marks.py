@@ -93,7 +93,7 @@ class Marker:
             ):
                 level_name = " ".join(match.path)
                 why = (
-                    f"'{rest[0].word}' is not a command of {level_name}"
+                    f"unknown command '{rest[0].word}' at the level {level_name}"
                     if level_name
                     else f"unknown command '{rest[0].word}'"
                 )

@@ -79,7 +79,7 @@ def _parameter_names(text: bytes) -> Iterator[str]:
             deprecated.add(current_name[0])
 
     def reject_entity(*_: object) -> None:
-        raise ValueError("metadata has no entities")
+        raise ValueError("XML entities are not allowed in metadata")
 
     xml_start = min((at for at in (text.find(b"<?xml"), text.find(b"<resource-agent")) if at >= 0),
                  default=0)  # fmt: skip

@@ -82,7 +82,7 @@ def operations(words: Sequence[str]) -> list[dict[str, str]]:
             name = groups[-1][0]
             option = "interval" if name == "monitor" else "timeout"
             hint = f"Write: op {name} {option}={word}"
-            raise wrong_words(f"'{word}' needs the name of its option", hint=hint)
+            raise wrong_words(f"'{word}' is missing an option name", hint=hint)
         if "=" not in word:
             groups.append((word, []))
         elif not groups:

@@ -14,10 +14,10 @@ _TABLE: Final = """
 failed: The command failed; the message gives the reason. Exit status 1.
 elsewhere: pcsx does not provide this function; the message suggests an alternative. Exit status \
 1.
-refused: The input has errors, which are listed in the findings. Exit status 1. Correct them, or \
-use --force if a finding has a force code.
-different: With --idempotent, the object already exists but differs. Exit status 3. Use --update \
-to change it.
+refused: The input has errors, which are listed in the output (as findings in JSON). Exit status \
+1. Correct them, or use --force if the errors can be overridden.
+different: With --idempotent, the object already exists but has different settings. Exit status 3. \
+Use --update to change it.
 usage: The command line is invalid. Add --help to see the syntax.
 conflict: Someone else changed the same part of the configuration after you read it. Exit status \
 3. Read the configuration again and repeat your change.
@@ -27,8 +27,8 @@ PATH shows what a user can do.
 no-cluster: The daemon is not running on this node, or the node is not in a cluster. Exit status \
 5. Start the daemon with systemctl start pcsx, create a cluster with pcsx cluster setup, or work \
 on a file with -f.
-timed-out: The expected result was not reached in time, but the cluster is still working on it. \
-Exit status 6. pcsx status shows the progress.
+timed-out: The expected state was not reached before the timeout, but the cluster is still working \
+on it. Exit status 6. Run pcsx status to see the progress.
 no-quorum: This partition does not have a majority, or has not elected a leader yet. Exit status \
 7. pcsx quorum explain shows which nodes are missing.
 internal-error: This is a bug in pcsx. Exit status 70. Please report it, and attach the file named \
@@ -37,7 +37,8 @@ note: An informational message without a specific code.
 
 # Commands and options
 unknown-command: The command does not exist. The hint lists similar commands.
-unknown-level: The shell has no such level; ls lists the commands and levels that are available.
+unknown-level: The shell does not have this level. Type ls to list the available commands and \
+levels.
 ambiguous-word: The abbreviation matches several commands. Type more letters.
 dry-run: The effect of this command cannot be predicted, so it does not support --dry-run.
 deprecated: This form of the command still works, but is deprecated. The message shows the new \
@@ -52,23 +53,23 @@ empty-text: The input does not contain any definitions, so loading it would dele
 might be the result of a failed export or template. Use --force to load it anyway.
 copy-name: A shadow configuration name can contain only letters, digits, dots, dashes and \
 underscores.
-left-out: This part is missing from the output, because it could not be collected or the requested \
-format cannot express it.
+left-out: This part was omitted from the output, because it could not be collected or cannot be \
+expressed in the requested format.
 
 # booth, SCSI reservations, backups and recipes
-booth-line: A line of booth's configuration is not NAME = VALUE.
+booth-line: A line in the booth configuration is not in the form NAME = VALUE.
 booth-peers: A booth configuration needs at least two sites, and an odd number of sites and \
 arbitrators.
 booth-ticket: This ticket cannot be added to booth's configuration, or removed from it.
 booth-option: The ticket option is unknown, or its value is invalid. See booth's manual for the \
 options.
 booth-exists: The file already exists. Use --force to replace it.
-needs-corosync: The agent is only partly functional with pcsx, because the program that it manages \
-no longer exists, or because it fences only storage. It is kept in the configuration, and the \
-message says what it cannot do.
+needs-corosync: The agent works only partly with pcsx, because the program that it manages no \
+longer exists, or because it fences only storage. The resource is kept in the configuration, and \
+the message describes the limitation.
 no-description: Elements of this kind cannot have a description.
 not-scsi: The fence device does not use SCSI reservations.
-not-there: The disk to remove does not belong to the fence device.
+not-there: The disk that you want to remove is not configured for this fence device.
 no-disk: A fence device that uses SCSI reservations needs at least one disk.
 no-backup: The archive does not contain a configuration.
 no-such-recipe: The recipe does not exist; pcsx recipe list shows all recipes.
@@ -82,8 +83,8 @@ ticket-unused: The ticket was granted or revoked, but no resource depends on it.
 with pcsx constraint ticket.
 ticket-elsewhere: If two sites hold the same ticket, the same service can run twice. Make sure \
 that no other site holds it, then use --force.
-ticket-loss: Without the ticket, its resources are immediately stopped, demoted or frozen, or \
-their nodes are fenced. Put the ticket in standby first, or use --force.
+ticket-loss: When the ticket is revoked, the resources that depend on it are immediately stopped, \
+demoted or frozen, or their nodes are fenced. Put the ticket in standby first, or use --force.
 no-such-ticket: The ticket does not exist, and no constraint refers to it.
 
 # Ids and references
@@ -93,8 +94,8 @@ dots, dashes and underscores.
 id-missing: The element needs an id, so that other elements can refer to it.
 id-exists: The id is already used by another element. Choose a different id, or change the \
 existing element.
-id-taken: The name is in use, and this command only creates new elements. Use load update or edit \
-to change the existing one.
+id-taken: The name is already in use, and this command only creates new elements. To change the \
+existing element, use load update or edit.
 id-twice: Two elements have the same id. Change one of them.
 reference-unknown: The configuration refers to an element that does not exist. Define it, or \
 correct the name.
@@ -114,21 +115,21 @@ valid: The configuration has no errors.
 # The configuration as XML
 cib-not-xml: The text is not well-formed XML. The message gives the line and column.
 cib-not-a-cib: The XML is not a cluster configuration. Its root element must be cib.
-cib-doctype: Document types and entities are not allowed, because they could read files or expand \
-without limit. Use literal values.
+cib-doctype: Document type declarations and entities are not allowed, because they could read \
+files or expand without limit. Use literal values.
 cib-too-large: The configuration exceeds the size limit.
-cib-text: There is text where only elements are allowed.
+cib-text: The XML contains text where only elements are allowed.
 cib-bad-character: A value contains a character that XML does not allow.
 schema: The configuration contains an element or attribute that the schema does not allow. pcsx \
 cluster verify lists all of them.
 import-fault: The configuration being imported contains an error. Use --force to import it anyway.
 patch-garbled: The patch cannot be read. It is incomplete, or was not created by pcsx.
-committed-garbled: A log entry cannot be read. The affected node stops.
+committed-garbled: A replicated log entry cannot be read, so the affected node stops.
 proposal-garbled: A proposed change cannot be read.
 change-garbled: A recorded change cannot be read.
 snapshot-garbled: A snapshot from another node cannot be read.
 diverged: This node's configuration differs from that of the other nodes, and will be replaced \
-with theirs.
+with their copy.
 
 # The configuration language
 syntax: The line has a syntax error at the position shown in the message. pcsx configure help WORD \
@@ -140,7 +141,7 @@ member-twice: A resource is listed twice.
 taken: The resource is already in another container.
 no-resource: The resource does not exist.
 no-group: This is not a group.
-rename: Only elements that have an id can be renamed this way. Nodes cannot.
+rename: Only elements that have an id can be renamed with this command. It cannot rename nodes.
 
 # Resources
 agent-ambiguous: Several agents have this name. Specify the class and provider, as in \
@@ -152,7 +153,7 @@ agent-missing: The resource has neither an agent nor a template.
 agent-name: This is not a valid agent name. Use CLASS:TYPE or ocf:PROVIDER:TYPE.
 agent-not-installed: The agent is missing on some nodes. Install its package there, or ban the \
 resource from them.
-agent-provider: Agents of the ocf class require a provider, and other agents cannot have one.
+agent-provider: OCF agents require a provider, and agents of other classes must not have one.
 agent-unknown: The agent is not installed on this node, so its parameters and operations cannot be \
 checked.
 edit-kept: The edited text has errors and was saved to a file. Correct that file, then load it.
@@ -169,9 +170,9 @@ parameter-value: The value is not of the type that the agent requires.
 parameter-empty: The parameter has no value. Remove it, or set a value.
 parameter-deprecated: The parameter is deprecated. Use its replacement.
 parameter-not-unique: The value must be unique, but another resource already uses it.
-value-too-long: A value is limited to 120 KiB, and all options of a resource together to 1 MiB, \
-because agents receive them as environment variables. Store the text in a file and configure its \
-path.
+value-too-long: A single value is limited to 120 KiB, and the options of a resource are limited to \
+1 MiB in total, because agents receive them as environment variables. Store the text in a file, \
+and configure the path to that file instead.
 change-too-large: The change is too large to replicate. Make several smaller changes.
 value-shared: Two resources have the same value for a parameter that their agent requires to be \
 unique.
@@ -183,8 +184,8 @@ operation-name: The agent does not support this operation.
 operation-option: The operation option is unknown.
 operation-value: The value is invalid for this operation option.
 operation-twice: Two operations have the same name and interval; the second would never run.
-operation-alike: The resource already has this operation. --force adds it with a different \
-interval or role.
+operation-alike: The resource already has this operation. Use --force to add another one with a \
+different interval or role.
 operation-exclusive: Two of the options are mutually exclusive.
 check-invalid: The health check is invalid, or this resource does not support health checks. pcsx \
 resource check add --help lists the checks and their options.
@@ -192,16 +193,16 @@ check-exists: The resource already has this health check. Use --idempotent --upd
 options.
 check-fails: The new health check is currently failing. To try it again, run `pcsx resource check \
 run ID`.
-check-too-strict: A virtual machine would fail this health check while it reboots. Raise interval \
-or misses, with --idempotent --update.
+check-too-strict: A virtual machine would fail this health check while it is rebooting. Increase \
+the interval or misses option, using --idempotent --update.
 check-untried: The new health check could not be run on a node, for example because that node is \
 running pcsx 0.2.
 no-such-check: The resource does not have this health check. `pcsx resource check list` shows all \
 health checks.
 no-such-operation: The resource does not have this operation.
-not-by-person: The change to undo or redo was made by an agent or by the cluster. An old value can \
-mislead the agent, for example about which replica has the latest data. Use --force to do it \
-anyway.
+not-by-person: The change that you want to undo or redo was made by an agent or by the cluster. \
+Restoring an old value can mislead the agent, for example about which replica has the latest data. \
+Use --force to proceed anyway.
 not-safe: With --safe, a change that would affect other resources is refused. The message lists \
 the effects.
 no-monitor: The resource does not have an enabled monitor operation, so the cluster will not \
@@ -210,10 +211,11 @@ no-such-resource: The resource does not exist. pcsx resource config lists all re
 not-a-primitive: This command needs a primitive, not a group, clone or bundle.
 not-promotable: A resource can be promoted only if it is in a promotable clone, and its agent \
 supports promote and demote.
-remote-by-create: This would create only a part of a remote or guest node. Use pcsx cluster node \
-add-remote or add-guest.
+remote-by-create: This command would only partly create a remote or guest node. Use pcsx cluster \
+node add-remote or add-guest instead.
 resource-inside: The resource is in a clone or bundle, and cannot be moved separately.
-resource-tagged: The resource is in a tag. Releases up to 0.2.0 refused to delete such a resource.
+resource-tagged: The resource belongs to a tag. Releases up to 0.2.0 refused to delete tagged \
+resources.
 agent-refuses: The agent rejected the parameters; the message gives its reason.
 runs-elsewhere: The resource is running on another node. Starting a second instance can corrupt \
 its data.
@@ -240,8 +242,9 @@ bundle-full: The bundle already has a resource; it can have only one.
 bundle-image: A bundle needs a container image.
 bundle-kind: The container engine of the bundle is not supported.
 bundle-option: The option is not valid in this part of a bundle.
-bundle-port: A port map needs either port or range, with port numbers.
-bundle-storage: A storage map needs source-dir or source-dir-root, and target-dir.
+bundle-port: A port map requires either the port option or the range option, with valid port \
+numbers.
+bundle-storage: A storage map requires target-dir, and either source-dir or source-dir-root.
 bundle-unreachable: The cluster cannot connect to the bundle's containers. Set ip-range-start or \
 control-port.
 bundle-value: The value is invalid for this bundle option.
@@ -255,15 +258,15 @@ no-diary: A node's operation history could not be read; the message gives the re
 
 # Constraints and rules
 constraint-duplicate: An identical constraint already exists. --force adds another one.
-constraint-dropped: The constraints of a group or clone are deleted with it, even if its members \
-are kept. Recreate them for the members.
+constraint-dropped: When a group or clone is deleted, its constraints are deleted too, even if its \
+members are kept. Recreate the constraints for the members.
 group-split: The members of a group run on the same node, so a colocation cannot keep them apart.
 constraint-incomplete: One of the constraint's two resources is missing.
 constraint-kind: The kind of an order constraint must be Mandatory, Optional or Serialize.
 constraint-option: The constraint option is unknown.
 constraint-value: The value is invalid for this option.
 colocation-self: A resource is colocated with itself.
-order-self: A resource is ordered after itself.
+order-self: A resource is configured to start or stop after itself.
 against-group: An order constraint contradicts the order of a group, so its members wait for each \
 other and cannot be stopped. Delete the constraint, or reorder the group.
 same-group: The members of a group start in the group's order, and cannot have a separate order \
@@ -273,15 +276,15 @@ Specify the promotable clone, or remove the role.
 members-changed: Editing the configuration cannot add, delete or rename cluster members. Nodes \
 join with pcsx cluster join, and leave with pcsx cluster node remove.
 order-loop: The order constraints form a loop, so their actions wait for each other and never run. \
-The reverse of a symmetrical constraint and the order within a group count too. Change or delete \
-one of them.
+The loop can include the reverse direction of a symmetrical constraint, or the order within a \
+group. Change or delete one of the constraints.
 cannot-plan: The scheduler crashed or hung while testing this change, so the change was refused. \
 This is a bug in pcsx; see the DC's journal for details.
-rule-loop: A rule contains itself through id-ref. Remove the reference.
+rule-loop: A rule refers to itself through id-ref. Remove the reference.
 inside-a-clone: The resource is in a clone or bundle. Set the constraint on the clone or bundle, \
 or use --force.
 location-nowhere: The constraint has neither a node nor a rule.
-node-unknown: There is no node with this name yet.
+node-unknown: A node with this name does not exist yet.
 no-such-constraint: There is no constraint with this id.
 no-such-rule: There is no rule with this id.
 pattern: The regular expression is invalid.
@@ -298,13 +301,14 @@ subject-kind: Write a resource as ID or resource%ID, and a pattern as regexp%PAT
 ticket-missing: The constraint does not specify a ticket.
 
 # Options, defaults, nodes
-option-rule: Every node must agree on this property regardless of its clock, so it cannot have a \
-rule. With --force, the rule is stored but can only select the safer value.
+option-rule: This property cannot have a rule, because all nodes must agree on its value even if \
+their clocks differ. With --force, the rule is stored, but it can only select the safer value.
 option-no-effect: pcsx accepts this option for compatibility with Pacemaker, but ignores it.
-option-overridden: The option is overridden by a different value in a set that takes precedence, \
-or under its newer name. pcsx property set removes the duplicates.
-option-too-long: Timers are limited to 49.7 days, and operation timeouts and start delays to 24.9 \
-days. A longer duration is stored, but is treated as that limit.
+option-overridden: The option is overridden by a different value, which is set either in an option \
+set with higher precedence or under the option's newer name. pcsx property set removes the \
+duplicates.
+option-too-long: Timers are limited to 49.7 days. Operation timeouts and start delays are limited \
+to 24.9 days. A longer duration is stored, but is capped at the limit when it is used.
 option-twice: An option is set twice in the same set; only one of the values is used.
 option-value: The value is invalid for this option.
 property-unknown: The cluster property does not exist. pcsx property describe lists all \
@@ -312,11 +316,11 @@ properties.
 property-value: The value is invalid for this property.
 property-internal: This property is set by the cluster itself.
 property-not-set: The property already has its default value.
-property-watchdog: The property stonith-watchdog-timeout must be 0 while no watchdog is used for \
+property-watchdog: The stonith-watchdog-timeout property must be 0 unless a watchdog is used for \
 fencing.
 defaults-overridden: Defaults apply only to resources that do not set their own value.
-still-in-maintenance: Another node or resource, or the cluster, is still in maintenance mode \
-because of its own setting. Turn that off too.
+still-in-maintenance: Another node, a resource or the whole cluster is still in maintenance mode, \
+because it has a separate maintenance setting. Turn that setting off too.
 no-such-set: There is no set of defaults with this id.
 several-sets: There are several sets of defaults. Specify one by its id.
 no-such-node: The cluster does not have a node with this name.
@@ -349,8 +353,8 @@ locks-need-fencing: The lock manager starts only if fencing is enabled (stonith-
 it must not release a lost node's locks until that node is fenced.
 fence-host: A fence device lists a host that is not a cluster node. Compare pcmk_host_list and \
 pcmk_host_map with the names in pcsx status.
-hazard: The setting is valid, but it defeats fencing, gets a node fenced, or stops a service. It \
-is usually a typo. To revert the change, run pcsx undo.
+hazard: The setting is valid, but it would prevent fencing from working, cause a node to be \
+fenced, or stop a service. The cause is usually a typo. To revert the change, run pcsx undo.
 fence-action: The fence action must be reboot or off. If the device uses other names for them, set \
 pcmk_reboot_action and pcmk_off_action.
 level-exists: The level already has these devices.
@@ -359,10 +363,12 @@ no-such-device: The fence device does not exist.
 no-such-level: The fencing level does not exist.
 target-kind: The target of a fencing level must be a node name, regexp%PATTERN or \
 attrib%NAME=VALUE.
-is-up: The node is still responding, so it cannot be confirmed as off. Fence it, or use --force.
+is-up: The node is still responding, so you cannot confirm that it is powered off. Fence it, or \
+use --force.
 cannot-fence: No device can fence this node.
-not-answered-for: The lost node is not confirmed to be off, so services that are still running \
-there would run twice. Make sure that it is powered off, and then list it in the command.
+not-answered-for: The lost node has not been confirmed as powered off, so any services that are \
+still running on it would run twice. Make sure that the node is powered off, and then list it in \
+the command.
 not-asked: The fence devices could not be tested from one of the nodes; the message gives the \
 reason.
 slow: The device took more than half of its timeout to respond, so a real fencing operation may \
@@ -374,20 +380,20 @@ or guest nodes.
 # Creating the cluster, and its nodes
 address: The address is invalid, or other machines cannot reach it.
 address-in-use: A virtual IP is the same as the address of a node, a fence device or the witness. \
-Choose an unused address. --force accepts it, but the resource will remove the address when it \
-stops.
+Choose an unused address. You can override this with --force, but the resource will remove the \
+address when it stops.
 address-removed: The change stops a virtual IP that is also a node's own address, which would \
 disconnect that node. The hint shows how to delete the resource without stopping it.
 address-twice: Two nodes have the same address.
-clock: The nodes' clocks differ. A difference of more than 60 s is refused. Synchronize them with \
-NTP.
+clock: The nodes' clocks are out of sync. A difference of more than 60 s is an error. Synchronize \
+the clocks with NTP.
 cloned: Two machines have the same machine id, because one is a clone of the other. Generate a new \
 id on one of them.
 cluster-name: This is not a valid cluster name.
 cluster-name-gfs2: GFS2 file systems cannot be mounted in a cluster with this name. Use --force if \
 you do not need GFS2.
 corosync-crypto: This cipher or hash is not valid in corosync.conf.
-corosync-links: The links do not match each other or the transport.
+corosync-links: The link settings are inconsistent with each other or with the transport.
 corosync-nodes: A cluster needs at least one node.
 corosync-option: The option is not valid in corosync.conf, or its value is invalid.
 corosync-transport: The transport is unknown. Use knet, udp or udpu.
@@ -400,25 +406,28 @@ loopback: The name resolves to a loopback address such as 127.0.0.1, which other
 reach. Correct /etc/hosts, or specify an address.
 cannot-start: A node would be unable to start a resource that it might have to take over. Fix the \
 cause on that node, and rerun pcsx cluster check.
-start-risk: A resource can start on the node, but a file differs between nodes, or its unit is not \
-suitable for a cluster. The meta attribute pcsx-skip-checks disables such a check.
+start-risk: A resource can start on the node, but one of its files differs between nodes, or its \
+systemd unit is not suitable for a cluster. To disable one of these checks, use the \
+pcsx-skip-checks meta attribute.
 extra-copy: A service is running or promoted on a node where the cluster did not start or promote \
 it. Stop it there, or let the cluster recover it with pcsx resource refresh.
-not-checked: A node could not run a check, or did not respond. If this is an error, the change was \
-refused because it could not be verified; --force overrides that.
-reserve: A service would not fail over, or might not, if one node, one link or the witness failed.
+not-checked: A node could not run a check, or did not respond. If this is reported as an error, \
+the change was refused because it could not be verified. Use --force to apply it anyway.
+reserve: A service would not, or might not, be able to fail over after the loss of one node, one \
+link or the witness.
 mtu: Large packets are being dropped on this link.
 name: This machine's name does not resolve to an address that other machines can reach.
 no-nodes: A cluster needs at least one node.
 node-address: A node's address is invalid, or is specified twice.
-node-unresolved: The node's name does not resolve on this machine; it was stored unresolved.
+node-unresolved: The node's name cannot be resolved on this machine, so the name was stored as it \
+is.
 not-among-them: This machine is not one of the nodes of the new cluster.
 not-found: A node was not found. Its daemon is not running, or a firewall is blocking it.
 other-cluster: The node is in another cluster.
-other-name: The machine has a different name.
+other-name: The machine's name differs from the node name that was specified.
 port: The port is in use or blocked.
-rt: The daemon cannot get real-time priority on this node, so other nodes might declare the node \
-dead when it is busy.
+rt: The daemon cannot get real-time priority on this node, so under heavy load the other nodes \
+might declare it dead.
 cipher-suite: The cipher suite is unknown, or a node cannot use it.
 too-many-nodes: The cluster would have too many nodes.
 unresolved: The name does not resolve on this machine.
@@ -426,10 +435,10 @@ version: The nodes are running different versions of pcsx.
 
 # Quorum and settings
 derived: The value is computed from other settings, and cannot be set directly.
-expected-votes: Excluding the offline nodes does not result in this number of votes.
+expected-votes: This number of votes cannot be reached by excluding the offline nodes.
 no-votes: No node would have a vote, so the cluster could never have quorum.
 profile: The timing profile is unknown. Use fast, standard, vm or wan.
-settings-port: A setting is not a port number.
+settings-port: A port setting is not a valid port number.
 settings-toml: pcsx.toml cannot be parsed. The message gives the line.
 settings-watchdog: The watchdog timeout must be between 2 and 600 seconds.
 settings-type: A setting has the wrong type.
@@ -440,31 +449,31 @@ in-this-cluster: The node is already a member of this cluster. Exit status 1, or
 --idempotent.
 quorum-lost: The change would leave too few votes for quorum, and all resources would stop. Use \
 --force if that is intended.
-needed-by-unmanaged: An unmanaged resource on the node depends on a managed one, which therefore \
-cannot stop. Manage both or unmanage both. With --force, both keep running, and the node may be \
-fenced.
-left-running: The node would leave unmanaged services running, and would be fenced when they are \
-managed again. Take them out of maintenance first.
+needed-by-unmanaged: A managed resource on the node cannot stop, because an unmanaged resource \
+depends on it. Make both resources managed, or both unmanaged. With --force, both keep running, \
+and the node may be fenced.
+left-running: The node would leave unmanaged services running, and would be fenced when the \
+cluster resumes managing them. Take the services out of maintenance first.
 stops-unmanaged: Deleting an unmanaged resource stops it, unless stop-orphan-resources is false. \
 For a virtual machine, use --force to confirm.
-replaces-disk: The change would start a virtual machine from another disk image. A file or backup \
-from before a snapshot has an outdated image; `pcsx vm show ID` prints the current one. Use \
---force if you do want to replace the disk.
+replaces-disk: The change would start a virtual machine from a different disk image. A definition \
+file or backup that predates a snapshot refers to an outdated image; `pcsx vm show ID` prints the \
+current definition. Use --force if you do want to replace the disk.
 held-dependent: A resource that is colocated with the primary is unmanaged on another node, so the \
 cluster would move the primary there. Take that resource out of maintenance first.
 takeover-failed: A resource has failed in Pacemaker. Clean it up there before the takeover, or use \
 --force to take it over as it is.
 fence-device-unusable: A fence device cannot work, because a node is not running an SBD reader, or \
-the agent is not installed or not supported. Start the readers, or replace the device.
-quorum-device-lost: A quorum device works only with Corosync. Remove it before a takeover, and \
-replace it with pcsx quorum witness add.
-sbd-lost: SBD fencing would stop working, because its disks are in use, or because it is diskless \
-and stops with Corosync. Disable sbd first.
-takeover-keys: By default, fence_scsi derives a node's key from its id, which differs between pcsx \
-and Corosync, so the wrong node could be fenced. Set key_value=hash in Pacemaker first.
-takeover-locks: The lock manager cannot be taken over while it is running, because every node with \
-a mounted GFS2 or OCFS2 would have to be reset. Stop these resources, take over, and start them \
-again.
+because the agent is not installed or not supported. Start the readers, or replace the device.
+quorum-device-lost: A quorum device works only with Corosync. Remove it before the takeover, and \
+add a witness instead with pcsx quorum witness add.
+sbd-lost: SBD fencing would stop working, either because its disks are in use, or because diskless \
+SBD stops when Corosync does. Disable SBD first.
+takeover-keys: By default, fence_scsi derives a node's key from the node id. pcsx and Corosync use \
+different node ids, so the wrong node could be fenced. Set key_value=hash in Pacemaker first.
+takeover-locks: The lock manager (DLM) cannot be taken over while it is running, because every \
+node that has a GFS2 or OCFS2 file system mounted would have to be reset. Stop these resources, \
+run the takeover, and start them again.
 takeover-lost: pcsx does not support part of the configuration. Remove that part first, or use \
 --force to omit it.
 takeover-node: A node is offline or unclean in Pacemaker. Bring it back online before the \

@@ -45,8 +45,10 @@ def edit(text: bytes, suffix: str, apply_file: Callable[[str], object], *, load:
             if not _differs(path, text):
                 path.unlink(missing_ok=True)
                 raise
-            hint = f"Correct it there, then: {load.format(path)}"
-            kept = Finding.error("edit-kept", str(path), f"your text is in {path}", hint=hint)
+            hint = f"Correct that file, then run: {load.format(path)}"
+            kept = Finding.error(
+                "edit-kept", str(path), f"your edits were saved in {path}", hint=hint
+            )
             if sys.stdin.isatty():
                 print_error(error)
                 if choice("Edit it again? [y]es [n]o", "yn", default="y") == "y":
@@ -54,7 +56,7 @@ def edit(text: bytes, suffix: str, apply_file: Callable[[str], object], *, load:
                 raise Refused([kept]) from error
             if isinstance(error, Refused):
                 raise Refused([*error.findings, kept]) from error
-            print(f"Your text is in {path}", file=sys.stderr)
+            print(f"Your edits were saved in {path}", file=sys.stderr)
             raise
 
 

@@ -37,7 +37,7 @@ def _refuse_archive(data: bytes, path: str) -> None:
     if _ARCHIVE.match(data):
         name = "standard input" if path == "-" else path
         hint = f"To restore a backup: pcsx config restore {path}"
-        raise Failed(f"{name} is an archive, not text", hint)
+        raise Failed(f"{name} is an archive, not a text file", hint)
 
 
 def read_bytes(path: str, size_max: int = -1) -> bytes:

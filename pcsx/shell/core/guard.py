@@ -72,7 +72,9 @@ def _translate_foreign_command(run: Run, refused: Refused | click.UsageError) ->
     if words is None:
         raise refused
     run.begin(words)
-    run.note(f"The pcsx command for this: pcsx {' '.join(split_leading(words)[1] or words[-1:])}")
+    run.note(
+        f"The equivalent pcsx command is: pcsx {' '.join(split_leading(words)[1] or words[-1:])}"
+    )
     return words
 
 
@@ -84,7 +86,7 @@ def check_characters(argv: Sequence[str]) -> None:
         except UnicodeEncodeError:
             shown = word.encode("utf-8", "surrogateescape").decode("latin-1")
             raise wrong_words(
-                f"'{shown}' is not UTF-8 text", hint="Use a terminal and a locale with UTF-8."
+                f"'{shown}' is not valid UTF-8", hint="Use a UTF-8 terminal and locale."
             ) from None
         if word[0:1] in ("\u2013", "\u2014") and word[1:2].isalpha():
             name = word.lstrip("\u2013\u2014")
@@ -179,5 +181,5 @@ def report_bug(bug: Exception, run: Run) -> int:
         "w", prefix="pcsx-bug-", suffix=".txt", delete=False, encoding="utf-8"
     ) as report:
         traceback.print_exception(bug, file=report)
-    run.bug(f"internal error ({type(bug).__name__}); please report it with {report.name}")
+    run.bug(f"internal error ({type(bug).__name__}); please report it and attach {report.name}")
     return BUG

@@ -6,7 +6,7 @@ from collections.abc import Iterable, Sequence
 from typing import Final
 
 _GUESSES: Final = """
-plan = apply FILE --dry-run | Every changing command takes --dry-run.
+plan = apply FILE --dry-run | Every command that makes changes accepts --dry-run.
 failover, switchover, migrate = resource move RESOURCE NODE | To test failover: pcsx drill
 fence list, fence status, fence ls = stonith status | To list fence agents: pcsx stonith list
 fence test, fence history, fence config = stonith $2

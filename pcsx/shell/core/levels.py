@@ -20,8 +20,8 @@ Create and change
   group         Create and change groups
   ungroup       Remove resources from a group
   clone         Run a resource on several nodes
-  unclone       Run it on one node again
-  promotable    Run it on several nodes, and promote some instances
+  unclone       Run a cloned resource on one node again
+  promotable    Clone a resource and promote some of its instances
   bundle        Run containers, and resources inside them
   meta          Set meta attributes
   op            Add and delete operations
@@ -34,16 +34,16 @@ Run and move
   move          Move a resource to another node
   ban           Keep a resource off a node
   clear         Remove constraints created by move and ban
-  relocate      Move resources to the nodes they prefer
+  relocate      Move resources to their preferred nodes
   promote       Allow promotion again
   demote        Demote all instances
-  manage        Manage resources again
+  manage        Resume managing resources
   unmanage      Do not start, stop or monitor resources
 After a failure
   cleanup       Clear failures and try again
   refresh       Clear the operation history and probe again
-  debug-start   Run the agent's start manually; see also
-                debug-stop, -monitor, -promote, -demote
+  debug-start   Run the start action manually; see also debug-stop,
+                debug-monitor, debug-promote and debug-demote
   trace         Trace the execution of an agent
   untrace       Stop tracing
   validate      Validate the parameters with the agent
@@ -73,7 +73,7 @@ Start and stop
   disable       Do not start nodes at boot
   destroy       Leave the cluster permanently
 Nodes, links, keys
-  node          Add, remove and rename nodes; remote nodes
+  node          Add, remove and rename nodes, or add remote nodes
   link          Add, change and show network links
   authkey       Rotate the cluster key
   nodekey       Rotate the key of a node
@@ -90,7 +90,7 @@ Files
 """
 _STONITH: Final = """
 Show
-  status        Show fence devices and where they run
+  status        Show fence devices and where they are running
   config        Show how fence devices are configured
   history       Show which nodes were fenced
   test          Test all devices without fencing a node
@@ -100,7 +100,7 @@ Set up
   delete        Delete a fence device
   level         Set the order in which devices are tried
   enable        Allow devices to be used
-  disable       Do not use devices
+  disable       Prevent devices from being used
   list          List fence agents with their descriptions
   describe      Show the parameters of a fence agent
 Fence
@@ -109,12 +109,12 @@ Fence
 Advanced
   cleanup       Clear failures and try again
   refresh       Clear the operation history and probe again
-  failcount     Show and reset failures of devices
+  failcount     Show and reset the fail counts of devices
   meta          Set meta attributes
   op            Add and delete operations
   defaults      Set defaults for all resources
   verify        Check the devices and nodes in fencing levels
-  sbd           Configure SBD, which fences with shared disks
+  sbd           Configure SBD (fencing through shared disks)
   update-scsi-devices  Change the disks of a fence device
 """
 LEVELS: Final[Mapping[str, str]] = {

@@ -9,14 +9,14 @@ FIRST: Final[Mapping[str, Mapping[str, str]]] = {
     "Show": {
         "status": "Show problems, nodes, resources and failover readiness.",
         "web": "Open the web UI.",
-        "why": "Explain why a resource is running where it is, or is not running.",
+        "why": "Explain where a resource is running and why, or why it is stopped.",
         "logs": "Show the logs of a resource.",
-        "history": "Show changes, failures, fencing and moves.",
+        "history": "Show changes, failures, fencing events and moves.",
     },
     "Services": {
         "recipe": "Set up a web server, a database or another common service.",
         "resource": "Create, change, move and delete resources; add health checks.",
-        "constraint": "Set location, order and colocation of resources.",
+        "constraint": "Manage location, order and colocation constraints.",
         "drill": "Test failover: move each service to each node and back.",
     },
     "Cluster": {
@@ -45,13 +45,13 @@ MORE: Final[Mapping[str, Mapping[str, str]]] = {
         "configure": "Edit the configuration in crm syntax.",
         "diff": "Compare two versions of the configuration.",
         "redo": "Reapply a change that was undone.",
-        "rule": "Test rules, and show when they change.",
+        "rule": "Test rules, and show when their results change.",
         "simulate": "Show what the cluster would do.",
         "tag": "Tag sets of resources.",
     },
     "Operation": {
         "agent": "List and describe agents, and validate parameters.",
-        "maintenance": "Pause the management of resources or nodes.",
+        "maintenance": "Put resources or nodes into maintenance mode.",
         "monitor": "Show the status, updated live.",
         "postgresql": "Configure, restart and repair a PostgreSQL database.",
         "quorum": "Show and configure quorum and the witness.",
@@ -63,7 +63,7 @@ MORE: Final[Mapping[str, Mapping[str, str]]] = {
     "Several sites": {
         "booth": "Configure the booth ticket manager.",
         "dr": "Record the disaster recovery site.",
-        "ticket": "Grant and revoke tickets of this site.",
+        "ticket": "Grant and revoke tickets at this site.",
     },
     "Programs and services": {
         "compat": "Make pcsx available as pcs, crm and Pacemaker's tools.",
@@ -95,7 +95,7 @@ def first_screen() -> Iterator[str]:
     yield "pcsx is a high-availability cluster manager. Usage: pcsx COMMAND ..."
     yield from _groups(FIRST)
     yield ""
-    yield "pcsx COMMAND --help explains a command, pcsx help --all lists all commands and options."
+    yield "Run pcsx COMMAND --help for details, or pcsx help --all for all commands and options."
 
 
 def all_commands() -> Iterator[str]:

@@ -208,7 +208,7 @@ class Run(CommandContext):
             for line in error_lines(error, self.private):
                 print(line, file=sys.stderr)
             if sys.stderr.isatty() and (codes := _specific_codes(error)):
-                print(f"More: pcsx explain {' '.join(codes)}", file=sys.stderr)
+                print(f"For details, run: pcsx explain {' '.join(codes)}", file=sys.stderr)
         sys.stdout.flush()
         return status
 

@@ -50,11 +50,13 @@ GLOBAL: Final = (
     CommandOption(
         "f", "Work on this file instead of the running cluster.", "yes", "FILE", short="f"
     ),
-    CommandOption("force", "Override any checks that can be forced."),
+    CommandOption("force", "Override errors that can be overridden."),
     CommandOption("json", "Print the result as one JSON object, even on failure."),
     CommandOption("dry-run", "Show what would change, without changing anything."),
     CommandOption("exit-code", "With --dry-run, exit with status 2 if there are changes."),
-    CommandOption("idempotent", "Succeed if the object already exists or is already deleted."),
+    CommandOption(
+        "idempotent", "Succeed if the object already exists or has already been deleted."
+    ),
     CommandOption("update", "With --idempotent, update an existing object that differs."),
     CommandOption("confirmed", "Undo the change after TIME unless it is confirmed.", "yes", "TIME"),
     CommandOption(
@@ -67,10 +69,10 @@ GLOBAL: Final = (
         "n",
     ),
     CommandOption(
-        "request-timeout", "Time out a request after n seconds (default: 60).", "yes", "n"
+        "request-timeout", "Set the request timeout to n seconds (default: 60).", "yes", "n"
     ),
     CommandOption("debug", "Show details, and the traceback of an internal error."),
-    CommandOption("no-color", "Print without colours."),
+    CommandOption("no-color", "Disable coloured output."),
     CommandOption("help", "Show this help.", short="h"),
     CommandOption("version", "Show the version."),
 )
@@ -219,7 +221,7 @@ def _pop_option(rest: list[str], options: Given) -> None:
             rest.insert(0, "-" + word[2:])
         return
     if len(word) == 2 and not rest:
-        hint = f"-f takes the name of a CIB file. {_FOLLOW_HINT}" if word == "-f" else ""
+        hint = f"-f requires the name of a CIB file. {_FOLLOW_HINT}" if word == "-f" else ""
         raise wrong_words(f"option {word} requires argument", hint=hint)
     options[short.name] = word[2:] if len(word) > 2 else rest.pop(0)
 
@@ -488,12 +490,12 @@ class CommandGroup(WordsCommand, click.Group):
         from pcsx.shell.core.guesses import hint_for_guess, hint_for_typo
 
         known = [name for name in self.list_commands(ctx) if not self.commands[name].hidden]
-        listed = f"Commands of '{ctx.command_path}': {', '.join(known)}."
+        listed = f"Available commands for '{ctx.command_path}': {', '.join(known)}."
         if not words:
-            return wrong_words(f"'{ctx.command_path}' needs a command", hint=listed)
+            return wrong_words(f"'{ctx.command_path}' requires a subcommand", hint=listed)
         guess = hint_for_guess([*ctx.command_path.split()[1:], *words])
         hint = guess or hint_for_typo(words[0], known) or listed
-        return wrong_words(f"no command '{ctx.command_path} {words[0]}'", hint=hint)
+        return wrong_words(f"unknown command '{ctx.command_path} {words[0]}'", hint=hint)
 
     def collect_usage_pieces(self, ctx: click.Context) -> list[str]:
         """Return the part of the usage line after the level's name."""

@@ -105,8 +105,8 @@ def _check_resources(cib: Cib, agents: Agents, only: Collection[str] | None) -> 
         if len(ids) > 1:
             yield Finding.warning(
                 "value-shared", next((id for id in ids if only and id in only), ids[0]),
-                f"{', '.join(ids)} all have {parameter_name}={value}, "
-                f"which must be unique for {agent}",
+                f"{', '.join(ids)} all have {parameter_name}={value}, but {agent} requires this "
+                "value to be unique",
             )  # fmt: skip
 
 

@@ -118,7 +118,7 @@ def read_order(cursor: Cursor, _: FindAgent) -> Definition:
             "Optional" if score in ("0", "+0", "-0") else "Mandatory"
         )
     elif word.lower() in _ORDER_KINDS:
-        cursor.fail(f"write {word}: with a colon")
+        cursor.fail(f"missing colon (write '{word}:')")
     _read_resources(cursor, element)
     return _finish_definition(element, cursor)
 

@@ -94,7 +94,7 @@ def load(session: Session, text: str, *, way: str, format: str) -> None:
         case _:
             raise Failed(
                 "a list of commands cannot be loaded as a configuration",
-                "Run them, or load the configuration that they were generated from.",
+                "Run the commands, or load the configuration that they were generated from.",
             )
 
 

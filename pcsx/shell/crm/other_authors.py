@@ -35,8 +35,8 @@ class BothChanged(Conflict):
     @property
     def hint(self) -> str:
         return (
-            "In pcsx shell, 'merge mine' keeps your values and 'merge theirs' accepts theirs. All "
-            "other changes from both sides are kept."
+            "In pcsx shell, run 'merge mine' to keep your values or 'merge theirs' to accept the "
+            "other user's values. All other changes from both sides are kept."
         )
 
 
@@ -68,7 +68,9 @@ def _report_merged(session: Session, base: Cib) -> None:
     ]
     if user_changes:
         session.run.note(
-            "Committed in the meantime, and merged into your working copy:", code="merged"
+            "These changes were committed in the meantime and have been merged into your working "
+            "copy:",
+            code="merged",
         )
         for line in _format_changes(user_changes):
             session.run.note(line, code="merged")

@@ -122,7 +122,7 @@ def read_raw(cursor: Cursor, _: FindAgent) -> Definition:
         mode = MergeMode.SECTION if element.tag == "fencing-topology" else MergeMode.CHILDREN
         return Definition(element, element.tag, cursor.line_number, mode=mode)
     if element.tag in NAMED and not element.id:
-        cursor.fail(f"the <{element.tag}> has no id", at_end=True)
+        cursor.fail(f"the <{element.tag}> element has no id", at_end=True)
     return Definition(element, section, cursor.line_number)
 
 

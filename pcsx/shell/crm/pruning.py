@@ -46,13 +46,13 @@ class Pruner:
             yield from self._move_bans_to_members(element.id, [member.id for member in members])
             yield from self.rename_in_constraints(element.id, members[0].id)
             if parent.tag in COLLECTIVES:
-                yield f"{parent.id} contained {element.id} and is deleted"
+                yield f"{parent.id} contained {element.id} and was deleted"
                 yield from self.delete(parent)
                 return
         elif element.tag in RESOURCES or element.tag == "tag":
             yield from self.remove_resource_references(element.id)
         if parent.tag in COLLECTIVES and not parent.all(*RESOURCES):
-            yield f"{parent.id} has no members left and is deleted"
+            yield f"{parent.id} had no members left and was deleted"
             yield from self.delete(parent)
 
     def _move_bans_to_members(self, group: str, members: Sequence[str]) -> Iterator[str]:
@@ -100,7 +100,10 @@ class Pruner:
             if not replaced:
                 continue
             if not _drop_duplicates(constraint):
-                yield f"{constraint.id} was between members of {container} and is deleted"
+                yield (
+                    f"{constraint.id} was deleted, because it was a constraint between members of "
+                    f"{container}"
+                )
                 section.children = [c for c in section.children if c is not constraint]
             else:
                 yield f"{constraint.id} now refers to {container} instead of {', '.join(replaced)}"
@@ -123,7 +126,7 @@ class Pruner:
         section = self._section("constraints")
         for constraint in list(section.children):
             if any(constraint.get(attribute) == name for attribute in _RESOURCE_ATTRIBUTES):
-                yield f"{constraint.id} referred to {name} and is deleted"
+                yield f"{constraint.id} referred to {name} and was deleted"
                 section.children = [c for c in section.children if c is not constraint]
                 continue
             if not any(r.id == name for s in constraint.children for r in s.children):
@@ -136,7 +139,10 @@ class Pruner:
             if _simplify(constraint):
                 yield f"{constraint.id} no longer refers to {name}"
             else:
-                yield f"{constraint.id} has too few resources without {name} and is deleted"
+                yield (
+                    f"{constraint.id} was deleted, because it would have too few resources "
+                    f"without {name}"
+                )
                 section.children = [c for c in section.children if c is not constraint]
 
     def remove_from_section(
@@ -152,7 +158,7 @@ class Pruner:
             if kept:
                 yield f"{element.id} no longer refers to {name}"
             else:
-                yield f"{element.id} is now empty and is deleted"
+                yield f"{element.id} became empty and was deleted"
                 section.children = [c for c in section.children if c is not element]
 
 

@@ -70,7 +70,7 @@ def _read_clauses(cursor: Cursor, element: Element) -> None:
             cursor.take()
             element.children.append(read_set(cursor, SET_TAGS[word], _SET_TERMINATORS))
         elif word in ("op_params", "op_meta"):
-            cursor.fail(f"{word} belongs after an op")
+            cursor.fail(f"{word} is valid only after an op")
         elif cursor.is_option() or word == "rule" or word.startswith("@"):
             element.children.append(read_set(cursor, "instance_attributes", _SET_TERMINATORS))
         elif word[:1].isdigit() and element.find("operations") is not None:

@@ -111,7 +111,7 @@ def _read_option(cursor: Cursor, element: Element, bracket: str) -> None:
     name, value = option
     if name not in _OPTIONS:
         cursor.back()
-        cursor.fail(f"{name} is not an option of a set")
+        cursor.fail(f"{name} is not a valid set option")
     name = name.lstrip("$")
     if bracket != "{" and name in ("sequential", "require-all") and value == "true":
         element.attributes.pop(name, None)  # this is the default
@@ -129,10 +129,10 @@ def read_member(cursor: Cursor, suffix: str) -> tuple[str, str]:
         cursor.fail("expected a resource")
     if colon and suffix == "action" and value not in ACTIONS:
         cursor.back()
-        cursor.fail(f"{value} is not an action: expected {', '.join(ACTIONS)}")
+        cursor.fail(f"{value} is not a valid action: expected {', '.join(ACTIONS)}")
     if colon and suffix == "role" and value.capitalize() not in ROLES:
         cursor.back()
-        cursor.fail(f"{value} is not a role: expected {', '.join(ROLES)}")
+        cursor.fail(f"{value} is not a valid role: expected {', '.join(ROLES)}")
     return name, value.capitalize() if suffix == "role" else value
 
 

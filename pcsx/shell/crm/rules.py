@@ -72,7 +72,8 @@ def _read_expressions(cursor: Cursor, rule: Element, depth: int = 0) -> None:
     while cursor.keyword() in ("and", "or"):
         if operator and cursor.keyword() != operator:
             cursor.fail(
-                "'and' and 'or' cannot be mixed in one rule; put brackets around one of them"
+                "'and' and 'or' cannot be mixed in one rule; use parentheses to group the "
+                "expressions"
             )
         operator = cursor.take().lower()
         rule.children.append(_read_expression(cursor, depth))

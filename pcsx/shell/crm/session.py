@@ -60,7 +60,7 @@ def refuse_to_empty(run: Run) -> None:
             Finding.error(
                 "empty-text",
                 "configuration",
-                "the text defines nothing, so everything would be deleted",
+                "the input does not define anything, so everything would be deleted",
                 hint="To delete everything: pcsx configure erase",
                 force="empty-text",
             )
@@ -197,8 +197,8 @@ class Session:
         # an older daemon ignores `exact`
         if agreed and self.run.cib().version.epoch > base.version.epoch + 1:
             self.run.warn(
-                "Another change was committed just before yours, so the plan might differ. See: "
-                "history"
+                "Another change was committed just before yours, so the plan might be different. "
+                "Run history to see that change."
             )
         self.begin_with(self.run.cib())
         if waits:
@@ -458,7 +458,7 @@ class Session:
             agent = _agent_of(element)
             metadata = agents.metadata(agent) if agent is not None else None
             if metadata is None:
-                raise Failed(f"Cannot read the metadata of {name}'s agent")
+                raise Failed(f"Cannot read the agent metadata for {name}")
             needed = ["start", "stop", *self._extra_operations(element)]
             self._add_missing_operations(
                 element, [a.name for a in metadata.actions if a.timeout], needed
@@ -627,7 +627,7 @@ def read_file(path: str) -> str:
     limit = MAX_BYTES if text.lstrip()[:1] == "<" else TEXT_MAX
     if len(text) > limit:
         name = "standard input" if path == "-" else path
-        raise Failed(f"{name} is larger than {limit >> 20} MiB, the limit for a configuration")
+        raise Failed(f"{name} exceeds the configuration size limit of {limit >> 20} MiB")
     return _DECLARATION.sub("", text)
 
 

@@ -142,7 +142,7 @@ SHAPES: Final = (
         "n-to-n",
         "Use all nodes, and spread a failed node's services across the others",
         """services: the services, separated by commas
-        nodes: the nodes, each of which is home to its share of the services""",
+        nodes: the nodes; each is the home node for a share of the services""",
         _n_to_n,
     ),
 )

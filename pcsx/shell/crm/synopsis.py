@@ -35,7 +35,7 @@ _SUBJECT: Final = "ID ROLE..."
 DEFINITIONS: Final[dict[str, Synopsis]] = {
     "primitive": Synopsis(
         _PRIMITIVE,
-        "Define a resource, which an agent starts, stops and monitors.",
+        "Define a resource that an agent starts, stops and monitors.",
         "primitive vip IPaddr2 params ip=192.0.2.9 op monitor interval=10s",
     ),
     "group": Synopsis(
@@ -71,7 +71,7 @@ DEFINITIONS: Final[dict[str, Synopsis]] = {
     ),
     "rsc_template": Synopsis(
         _PRIMITIVE,
-        "Define a template for primitives, which refer to it as @ID.",
+        "Define a template that primitives can refer to as @ID.",
         "rsc_template vm VirtualDomain op monitor interval=30s timeout=60s",
     ),
     "monitor": Synopsis(
@@ -82,7 +82,7 @@ DEFINITIONS: Final[dict[str, Synopsis]] = {
     "location": Synopsis(
         "ID ({ RESOURCE... } | RESOURCE) [role=ROLE | resource-discovery=WHEN]..."
         f" (SCORE: NODE | {_RULE})",
-        "Set how much a resource prefers a node, or that it must or must never run there.",
+        "Set a resource's preference for a node, pin it to the node, or ban it from the node.",
         "location l-web web 100: node1",
     ),
     "colocation": Synopsis(
@@ -98,7 +98,7 @@ DEFINITIONS: Final[dict[str, Synopsis]] = {
     ),
     "order": Synopsis(
         "ID [Mandatory:|Optional:|Serialize:|SCORE:] RESOURCE[:ACTION]... [symmetrical=BOOLEAN]",
-        "Start one resource before another, and stop it after the other.",
+        "Start resources in the specified order, and stop them in reverse order.",
         "order db-first Mandatory: db:promote fs:start",
     ),
     "rsc_ticket": Synopsis(
@@ -128,7 +128,8 @@ DEFINITIONS: Final[dict[str, Synopsis]] = {
     ),
     "fencing_topology": Synopsis(
         "[NODE: | attr:NAME=VALUE | pattern:REGEX] DEVICES...",
-        "Set the order in which fence devices are tried. Commas join the devices of one level.",
+        "Set the order in which fence devices are tried. Separate the devices within a level with "
+        "commas.",
         "fencing_topology node1: ipmi1 pdu1,pdu2",
     ),
     "node": Synopsis(
@@ -154,7 +155,7 @@ DEFINITIONS: Final[dict[str, Synopsis]] = {
     ),
     "user": Synopsis(
         "ID [role:ROLE... | read|write|deny SELECTOR]...",
-        "Assign roles to a user, in the syntax of older configurations.",
+        "Assign roles to a user (legacy syntax).",
         "user alice role:watcher",
         older=True,
     ),
@@ -166,7 +167,7 @@ DEFINITIONS: Final[dict[str, Synopsis]] = {
     ),
     "xml": Synopsis(
         "ELEMENT...",
-        "Add an element that the language cannot express.",
+        "Add an element as raw XML, for anything that crm syntax cannot express.",
         'xml <primitive id="p" class="ocf" provider="pacemaker" type="Dummy"/>',
     ),
 }

@@ -236,7 +236,15 @@ class Workspace:
         if len(words) == 1 and name in element.attributes and name != "id":
             element.attributes[name] = value
             return
-        raise Refused([_error("no-attribute", path, f"{owner} has no {name} to set")])
+        raise Refused(
+            [
+                _error(
+                    "no-attribute",
+                    path,
+                    f"{owner} does not have an attribute {name} that can be set",
+                )
+            ]
+        )
 
     def erase(self, *, nodes: bool = False) -> None:
         """Delete everything; the nodes are kept unless *nodes* is true."""

@@ -130,7 +130,7 @@ def ticket_findings(ticket: str, options: Mapping[str, str]) -> list[Finding]:
         findings.append(Finding.error("booth-ticket", ticket, f"{text}or dash"))
     for name, value in options.items():
         if name in _GLOBAL or not re.fullmatch(r"[A-Za-z_-]+", name):
-            text = f"invalid booth ticket option '{name}': it is not an option of a ticket"
+            text = f"invalid booth ticket option '{name}': it cannot be set on a ticket"
             findings.append(Finding.error("booth-option", name, text))
         elif name not in OPTIONS:
             text = f"invalid booth ticket option '{name}', allowed options are: "

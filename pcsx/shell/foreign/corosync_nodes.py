@@ -22,12 +22,12 @@ def read_corosync_conf(path: str) -> Section:
     if not text.strip():
         problem = "is empty"
     elif text.lstrip().startswith("<"):
-        problem = "contains XML, not Corosync's settings"
+        problem = "contains XML instead of a Corosync configuration"
     elif not any(section.name in ("totem", "nodelist") for section in root.inside):
         problem = "has neither a totem nor a nodelist section"
     elif sum(line.endswith("{") for line in lines) > lines.count("}"):
         # The missing part may have had further nodes, or a quorum device.
-        problem = "ends inside a section, so it is incomplete"
+        problem = "ends in the middle of a section, so it is incomplete"
     else:
         return root
     raise Failed(f"{path} {problem}", hint)

@@ -172,12 +172,12 @@ resource move * = resource move-with-constraint *
 
 _UNSUPPORTED: Final = {
     "cluster init qdevice": (
-        "pcsx has witnesses instead of quorum devices",
+        "pcsx uses witnesses instead of quorum devices",
         "On a third machine, run: pcsx witness token. Then, on this node: pcsx quorum witness add "
         "TOKEN",
     ),
     "cluster add": (
-        "a new node joins with a token",
+        "pcsx adds nodes with a join token instead",
         "On this node, run: pcsx cluster token. Then, on the new node: pcsx cluster join TOKEN",
     ),
     "cluster init": (
@@ -188,11 +188,11 @@ _UNSUPPORTED: Final = {
     "cluster diff": ("pcsx does not compare files between nodes", "pcsx cluster check"),
     "cluster run": ("pcsx does not run commands on other nodes", "Use ssh or Ansible."),
     "cluster crash_test": (
-        "pcsx does not have this test",
-        "pcsx stonith test, or pcsx stonith fence NODE",
+        "pcsx does not provide this test",
+        "Use pcsx stonith test or pcsx stonith fence NODE.",
     ),
     "assist template": (
-        "pcsx has no command that generates templates",
+        "pcsx does not generate templates",
         "pcsx configure rsc_template --help",
     ),
     "assist": (
@@ -200,28 +200,29 @@ _UNSUPPORTED: Final = {
         "Use a colocation with a finite score: pcsx constraint colocation add A with B 100",
     ),
     "maintenance action": (
-        "pcsx runs an agent's actions with a different command",
-        "pcsx resource debug-start ID, and debug-stop, -monitor, -promote, -demote",
+        "pcsx uses different commands to run agent actions",
+        "Use pcsx resource debug-start ID (or debug-stop, debug-monitor, debug-promote, "
+        "debug-demote).",
     ),
     "corosync": (
-        "pcsx works without Corosync",
+        "pcsx does not use Corosync",
         "pcsx ring status, pcsx cluster config, pcsx quorum",
     ),
     "options": (
-        "in pcsx, crm's settings are options of each command",
+        "pcsx uses command-line options instead of crm's user preferences",
         "Use the options --wait, --force and --debug, or the environment variables EDITOR, PAGER "
         "and NO_COLOR.",
     ),
     "template": (
-        "pcsx has recipes instead of templates",
-        "pcsx recipe list, pcsx recipe show NAME",
+        "pcsx uses recipes instead of templates",
+        "Use pcsx recipe list and pcsx recipe show NAME.",
     ),
     "cibstatus": (
-        "pcsx simulates a cluster state with the options of pcsx simulate",
+        "pcsx uses the options of pcsx simulate to simulate a cluster state",
         "pcsx simulate --help",
     ),
     "history": (
-        "pcsx does not have this view of the history",
+        "pcsx does not provide this view of the history",
         "pcsx history, pcsx transition list",
     ),
 }
@@ -274,7 +275,7 @@ def split_options(words: Sequence[str]) -> tuple[list[str], list[str]]:
                 queue.insert(0, f"-{value}")
         if name in _WITH_VALUE and not attached:
             if not queue:
-                raise Usage(f"crm: {name} needs a value")
+                raise Usage(f"crm: {name} requires a value")
             value = queue.pop(0)
         if name in ("-c", "--cib"):
             options.append(f"--shadow={value}")
@@ -303,8 +304,8 @@ def as_pcsx(words: Sequence[str]) -> list[str]:
         has_node = any("=" not in word and word[:1] != "-" for word in words[3:])
         if not has_node and "--force" not in (*options, *words):
             raise Failed(
-                "a move needs a node, or the word force",
-                "With force, the resource is banned from the node where it runs.",
+                "specify a destination node, or the keyword force",
+                "With force, the resource is banned from the node where it is currently running.",
             )
     return words if words[:1] and words[0].startswith("!") else [*options, *words]
 

@@ -36,7 +36,7 @@ def report_no_op(run: Run, text: str) -> None:
     """Print *text*, which explains why nothing has to be done; raises if there is no cluster."""
     from pcsx.protocol import GetStatus
 
-    run.live_only("it is about the running cluster")
+    run.live_only("it requires a running cluster")
     run.source.call(GetStatus())
     run.changed = False
     run.print(text)

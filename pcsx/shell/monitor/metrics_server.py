@@ -39,7 +39,7 @@ def place_of(listen: str) -> tuple[str, int]:
     except ValueError:
         raise Usage(f"--listen={listen}: '{host}' is not an IP address") from None
     if not (port.isascii() and port.isdigit() and 0 <= int(port) < 65536):
-        raise Usage(f"--listen={listen}: '{port}' is not a port")
+        raise Usage(f"--listen={listen}: '{port}' is not a valid port number")
     return address, int(port)
 
 

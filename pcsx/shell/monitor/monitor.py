@@ -213,7 +213,7 @@ class Monitor:
         elif key == "s" and target.kind == "node":
             node = next(entry for entry in self.value["nodes"] if entry["name"] == target.name)
             verb = "unstandby" if node["standby"] else "standby"
-            what = "Let resources run again on" if node["standby"] else "Move all services off"
+            what = "Allow resources to run again on" if node["standby"] else "Move all services off"
             self.question = (f"{what} {target.name}?", ["node", verb, target.name])
 
     def _run_command(self, words: list[str]) -> None:

@@ -159,10 +159,10 @@ def events_between(old: Json | None, new: Json) -> list[str]:
             events.append(f"node {node['name']} is {node['state']}")
     before, after = _places(old), _places(new)
     events += [f"{name} is {place}" for name, place in after.items() if before.get(name) != place]
-    events += [f"{name} is gone" for name in before if name not in after]
+    events += [f"{name} no longer exists" for name in before if name not in after]
     quorum = old["cluster"]["quorate"], new["cluster"]["quorate"]
     if quorum[0] != quorum[1]:
-        events.append("quorum is restored" if quorum[1] else "quorum is lost")
+        events.append("quorum restored" if quorum[1] else "quorum lost")
     return events
 
 

@@ -102,12 +102,13 @@ def _lines(
 def _readiness_metrics(readiness: Json) -> Iterator[str]:
     yield from family(
         "pcsx_reserve",
-        "Whether failover readiness is in this state; whole means that no problem is known.",
+        "Whether failover readiness is in this state. The state whole means that there are no "
+        "known problems.",
         (({"state": state}, readiness["state"] == state) for state in ("whole", "lost", "unknown")),
     )
     yield from family(
         "pcsx_node_may_fail",
-        "Whether every service is known to fail over if this online node is lost.",
+        "Whether all services are known to be able to fail over if this online node fails.",
         (({"node": node["name"]}, bool(node["survives"])) for node in readiness["nodes"]),
     )
     yield from family(
@@ -123,17 +124,17 @@ def _readiness_metrics(readiness: Json) -> Iterator[str]:
     ]
     fencing = [({"node": row["node"]}, row) for row in readiness.get("fencing", ())]
     for name, subject, rows in (
-        ("takeover", "the failover of the service to this node", standbys),
-        ("fencing", "the fencing of the node", fencing),
+        ("takeover", "failover of the service to this node", standbys),
+        ("fencing", "fencing of the node", fencing),
     ):
         yield from family(
             f"pcsx_{name}_readiness",
-            f"The readiness of {subject}: tested, checked, unverified or will-fail.",
+            f"The readiness for {subject}: tested, checked, unverified or will-fail.",
             ((labels | {"answer": row["answer"]}, 1) for labels, row in rows),
         )
         yield from family(
             f"pcsx_{name}_tested_timestamp_seconds",
-            f"When {subject} last succeeded, provided that nothing relevant has changed since.",
+            f"When {subject} last succeeded, if nothing relevant has changed since then.",
             (
                 (labels, int(datetime.fromisoformat(row["tested_at"]).timestamp()))
                 for labels, row in rows
@@ -265,7 +266,7 @@ def _fencing_metrics(nodes: Sequence[Json], fencings: Sequence[Json]) -> Iterato
     )
     yield from family(
         "pcsx_last_fencing_seconds",
-        "How long the last fencing of a node took.",
+        "How long the last fencing operation for a node took.",
         (({"node": node}, record.get("took_ms", 0) / 1000) for node, record in last),
     )
 

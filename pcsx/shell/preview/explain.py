@@ -97,7 +97,7 @@ class CibExplanation:
             raise self._unknown_node_error(on)
         primitives = self.explainer.find_primitives(name)
         if not primitives:
-            hint = "pcsx resource status lists them."
+            hint = "pcsx resource status lists the resources."
             raise Failed(*unknown("resource", name, self.work.by_id, hint))
         explanations = [self.explainer.explain(primitive, on) for primitive in primitives]
         takeovers = self._find_takeovers(primitives) if advise else {}
@@ -116,7 +116,7 @@ class CibExplanation:
                     for dependency in self.explainer.find_primitives(other)
                 ]
                 depends_on += of_dependency
-                lines += ["", f"About {other}, which it depends on:"]
+                lines += ["", f"It depends on {other}:"]
                 lines += [f"  {line}" for line in as_lines(of_dependency)]
         deep_check_advice = self._deep_check_advice(primitives) if advise else []
         lines += deep_check_advice
@@ -182,7 +182,7 @@ class CibExplanation:
             node.name for primitive in primitives for node in primitive.active if node.unclean
         )
         return {
-            name: f"It is waiting until {name} is fenced. {self._explain_fencing(name)}".rstrip()
+            name: f"It is waiting for {name} to be fenced. {self._explain_fencing(name)}".rstrip()
             for name in names
         }
 

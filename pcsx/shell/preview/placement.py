@@ -61,8 +61,8 @@ def check_move(
     after = nodes_of(settled(back(moved), wall), id)
     if node not in after:
         raise Failed(
-            f"'{id}' would not stay on {node}: without the constraint that moves it, it would run "
+            f"'{id}' would not stay on {node}: once the move constraint is removed, it would run "
             f"on: {', '.join(after) or 'no node'}",
-            f"To keep it there, run pcsx resource move {id} {node} --keep-constraint, or give it "
-            "a resource-stickiness.",
+            f"To keep it there, run pcsx resource move {id} {node} --keep-constraint, or set "
+            "resource-stickiness on the resource.",
         )

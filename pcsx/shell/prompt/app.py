@@ -135,7 +135,10 @@ class Prompt:
             if text.strip():
                 run_guarded(Run(self.options), lambda _, text=text: self._execute(text))  # type: ignore[misc]
         if self.interpreter.pending():
-            print("The changes are not committed. The next shell will offer to restore them.")
+            print(
+                "The changes have not been committed. The shell will offer to restore them the "
+                "next time you start it."
+            )
         return 0
 
     def _execute(self, text: str) -> None:

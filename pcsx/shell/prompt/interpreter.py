@@ -293,7 +293,7 @@ class Interpreter:
                 "this line cannot be undone separately", "Run refresh to discard all changes."
             )
         follow(self.level.session, quietly=True)
-        run.note(f"Undid in the working copy: {line}")
+        run.note(f"Undone in the working copy: {line}")
         return 0
 
     def _command_words(self, match: CommandMatch) -> list[str]:
@@ -368,7 +368,7 @@ class Interpreter:
                     self.drop()
                 raise
         elif is_outside and self.pending() > pending_before:
-            level.run.note("It was added to the uncommitted changes.")
+            level.run.note("The definition was added to the uncommitted changes.")
         return 0
 
     # --- levels
@@ -447,7 +447,7 @@ class Interpreter:
             _print_group("Definitions", [entry for entry in commands if entry[0] in definitions])
             _print_group("Commands", [entry for entry in commands if entry[0] not in definitions])
         if match.path == self.path:
-            _print_group("At every level", list(WORDS.items()))
+            _print_group("Available at every level", list(WORDS.items()))
         return 0
 
 

@@ -158,17 +158,17 @@ def ask_resume(interpreter: Interpreter, draft: ShellDraft) -> bool:
     except PcsxError:
         draft.release()
         print(
-            "An earlier shell left uncommitted changes. You can restore them once the shell "
-            "connects."
+            "An earlier shell session left uncommitted changes. You can restore them once the "
+            "shell has connected."
         )
         return False
     session.begin_with(*stored)
     follow(session)
     answer = "d"  # unless others have committed the same changes
     if session.changed:
-        print("An earlier shell exited with these uncommitted changes:")
+        print("An earlier shell session ended with these uncommitted changes:")
         _print_lines(_difference(session))
-        answer = choice("[c] continue with them  [d] discard them  [l] later", "cdl")
+        answer = choice("[c] continue editing  [d] discard  [l] decide later", "cdl")
     if answer == "c":
         interpreter.path = CONFIGURE
         return True

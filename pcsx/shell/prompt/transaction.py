@@ -104,7 +104,7 @@ class CommandGate:
         session = self._open_session()
         for option in ("wait", "confirmed"):
             if run.given.pop(option, None) is not None and option not in session.run.given:
-                text = f"--{option} has no effect before the commit, so nothing was done"
+                text = f"--{option} has no effect until you commit, so nothing was done"
                 raise Failed(
                     text, f"Omit it here, and pass it to commit instead: commit --{option}"
                 )
@@ -113,9 +113,9 @@ class CommandGate:
         self._staged, self._is_forced = (session, source), run.force
 
     def _require_consent(self, command: str, target: str) -> None:
-        text = f"'{command}' acts on {target} immediately, and is not part of the next commit"
+        text = f"'{command}' acts on {target} immediately, and will not be part of the next commit"
         if self._ask is None:
-            raise Failed(text, "Leave the configure level first, with: up")
+            raise Failed(text, "Type up to leave the configure level first.")
         if not self._ask(f"{text}. Run it? [y]es [n]o"):
             raise Failed("nothing was done")
         self._is_agreed = True

@@ -16,10 +16,10 @@ from pcsx.errors import Finding, Refused
 from pcsx.shell.core.words import Command, CommandGroup
 
 WORDS: Final = {
-    "help": "Explain a command.",
-    "ls": "List the commands of this level.",
-    "up": "Go one level up (also: back, end, ..).",
-    "cd": "Change to a level, like a directory.",
+    "help": "Show help for a command.",
+    "ls": "List the commands at this level.",
+    "up": "Go up one level (also: back, end, ..).",
+    "cd": "Change to another level, as you would change directory.",
     "quit": "Leave the shell (also: exit, bye).",
 }
 """Commands that the prompt itself has on every level."""

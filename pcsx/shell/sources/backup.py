@@ -78,7 +78,7 @@ def unpack_backup(data: bytes, name: str) -> Cib:
         with tarfile.open(fileobj=_decompressed(data, name), mode="r:", tarinfo=_Entry) as tar:
             entries = list(islice(tar, ENTRIES_MAX + 1))
             if len(entries) > ENTRIES_MAX:
-                raise Failed(f"{name} has more than {ENTRIES_MAX} files")
+                raise Failed(f"{name} contains more than {ENTRIES_MAX} files")
             files = {entry.name.rpartition("/")[2]: entry for entry in entries if entry.isfile()}
             for candidate in (DOCUMENT, "cib.xml.0"):
                 if candidate in files:
@@ -114,7 +114,7 @@ class _Entry(tarfile.TarInfo):
     def frombuf(cls, buf: bytes | bytearray, encoding: str, errors: str) -> Self:
         entry = super().frombuf(buf, encoding, errors)
         if entry.size < 0 or (entry.size > HEADER_MAX and not entry.isfile()):
-            raise ValueError("a header is too large")
+            raise ValueError("an archive header is too large")
         return entry
 
 

@@ -156,11 +156,14 @@ class FileSource:
 
     def settle(self, wait_s: float) -> None:
         """Raise `NoCluster`: a file has no running cluster to wait for."""
-        raise NoCluster("a file has no running cluster to wait for", "Omit -f FILE.")
+        raise NoCluster("cannot wait for the cluster when working on a file", "Omit -f FILE.")
 
     def call(self, request: Request, timeout_s: float | None = None) -> dict[str, Any]:
         """Raise `NoCluster`: a file has no daemon to send requests to."""
-        raise NoCluster(f"'{request.do}' needs the running cluster, not a file", "Omit -f FILE.")
+        raise NoCluster(
+            f"'{request.do}' requires a running cluster and cannot be used with a file",
+            "Omit -f FILE.",
+        )
 
 
 @contextlib.contextmanager

@@ -55,4 +55,4 @@ class MemorySource:
 
     def call(self, request: Request, timeout_s: float | None = None) -> dict[str, Any]:
         """Raise `NoCluster`: there is no daemon to send requests to."""
-        raise NoCluster(f"'{request.do}' needs the running cluster", "Nothing was done.")
+        raise NoCluster(f"'{request.do}' requires a running cluster", "Nothing was done.")

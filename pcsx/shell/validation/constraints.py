@@ -32,7 +32,7 @@ def check_constraints(cib: Cib, *, is_live: bool) -> Iterator[Finding]:
             yield from _check_node(id, node, nodes)
         yield from _check_members(id, constraint, clones, groups)
         if (identity := _duplicate_key(constraint)) in seen:
-            text = f"{id}: another constraint already relates the same resources"
+            text = f"{id}: another constraint already exists between the same resources"
             yield _error("constraint-duplicate", id, text)
         elif identity:
             seen.add(identity)
@@ -73,7 +73,7 @@ def _check_members(
         if (clone := clones.get(name)) is not None:
             text = (
                 f"{id}: {name} is inside {clone.get('id')}, so the constraint should refer to "
-                "that instead"
+                f"{clone.get('id')} instead"
             )
             yield _error("inside-a-clone", id, text)
     if constraint.tag == "rsc_order":

@@ -30,7 +30,7 @@ def check_unmanaged_deletions(base: Cib, new: Cib) -> Iterator[Finding]:
     for id in (id.rstrip("/") for id in deleted):
         if not (nodes := ", ".join(active_nodes(primitives_of(work, id)))):
             continue
-        text = f"{id} is unmanaged, but deleting it stops it on {nodes}"
+        text = f"{id} is unmanaged, but deleting it will stop it on {nodes}"
         if read.agent_of(base, id) in (VM_AGENT, VIRTUAL_DOMAIN):
             hint = "To keep it running, first run: pcsx property set stop-orphan-resources=false"
             yield Finding.error("stops-unmanaged", id, text, hint=hint, force="stops-unmanaged")

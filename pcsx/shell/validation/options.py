@@ -37,7 +37,7 @@ def check_changed_properties(old: Cib, new: Cib, *, is_live: bool) -> Iterator[F
                 text = f"{name} can only be unset or set to 0 while SBD is disabled"
                 yield Finding.error("property-watchdog", name, text, force="property-watchdog")
         elif is_live and name in _SET_BY_CLUSTER and not is_export:
-            text = f"the property {name} is maintained by the cluster"
+            text = f"the property {name} is managed by the cluster itself"
             yield Finding.error("property-internal", name, text, force="property-internal")
 
 

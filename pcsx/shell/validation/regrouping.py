@@ -19,7 +19,10 @@ def check_regrouping(run: CommandContext, base: Cib, new: Cib) -> Iterator[Findi
     """Yield an error for each group that *new* splits, and a warning for each lost constraint."""
     if splits := _splitting_colocations(new):
         for id in sorted(splits.keys() - _splitting_colocations(base).keys()):
-            text = f"{id} keeps two members of the group {splits[id]} apart, which splits the group"
+            text = (
+                f"{id} keeps two members of the group {splits[id]} apart, which would split the "
+                "group"
+            )
             hint = (
                 f"Remove one of them from the group first: pcsx resource ungroup {splits[id]} "
                 "MEMBER"
@@ -62,8 +65,11 @@ def _dropped_constraints(base: Cib, new: Cib) -> Iterator[Finding]:
             members = (member.get("id", "") for member in before[name].iter("primitive"))
             if remaining := ", ".join(member for member in members if member in after):
                 id = constraint.get("id", "")
-                text = f"the constraint {id} is deleted with {name}, and no longer applies to"
-                hint = "Recreate it for them, or revert the change with pcsx undo."
+                text = f"the constraint {id} is deleted along with {name}, and no longer applies to"
+                hint = (
+                    "Recreate the constraint for those resources, or revert the change with pcsx "
+                    "undo."
+                )
                 yield Finding.warning("constraint-dropped", id, f"{text} {remaining}", hint=hint)
                 break
 

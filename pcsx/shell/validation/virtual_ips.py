@@ -193,7 +193,9 @@ def _ask_interfaces(
 
 
 def _address_removed_error(vip: VirtualIp, owner: str) -> Finding:
-    text = f"stopping {vip.resource} removes {vip.address} from {owner}, which needs that address"
+    text = (
+        f"stopping {vip.resource} would remove {vip.address} from {owner}, which needs that address"
+    )
     hint = (
         f"To delete {vip.resource} without stopping it:\n"
         "    pcsx property set stop-orphan-resources=false\n"

@@ -13,13 +13,13 @@ from pcsx.pe.reserve.machine.needs import Unmet
 from pcsx.shell.crm.recipes.recipe import Recipe, Values, service_values
 
 _VALUES: Final = """resource: the name of the DRBD resource
-    device: its device, such as /dev/drbd0
+    device: the DRBD device, such as /dev/drbd0
     directory: the mount point, which must contain the database's data
     unit: the systemd unit of the database server, such as postgresql@17-main or mariadb
     ip: the virtual IP
-    fstype=xfs: the type of the file system
-    port=: the port to check, if the database is neither Debian's PostgreSQL nor MariaDB
-    nodes=: the DRBD nodes, separated by commas; by default those in DRBD's configuration"""
+    fstype=xfs: the file system type
+    port=: the port for the health check; not needed for Debian's PostgreSQL or for MariaDB
+    nodes=: the DRBD nodes, separated by commas; read from the DRBD configuration by default"""
 
 _TEXT: Final = """
 primitive ${id}-drbd ocf:linbit:drbd params drbd_resource=$resource \\
@@ -56,7 +56,7 @@ def _derived(values: Values) -> Values:
     if values["node_count"] == "1":
         raise Refused([Finding.error("recipe-value", "nodes", "DRBD needs at least two nodes")])
     if not re.fullmatch("[0-9]{0,5}", values["port"]):
-        text = f"port={values['port']} is not a port number"
+        text = f"port={values['port']} is not a valid port number"
         raise Refused([Finding.error("recipe-value", "port", text)])
     check = database_unit.build_health_check(_unit(values), values["port"])
     return {"copies": values["node_count"] or "2", "check": check}
@@ -77,12 +77,14 @@ def _drbd_needs(values: Values, node: MachineFacts) -> Iterator[Unmet]:
         return
     devices = resource.devices.get(node.name.lower(), [device])
     if device not in devices and not device.startswith(f"/dev/drbd/by-res/{name}"):
-        yield Unmet(f"the device of {name} is {' or '.join(devices)}, not {device}")
+        yield Unmet(
+            f"the DRBD resource {name} uses the device {' or '.join(devices)}, not {device}"
+        )
     disk = node.query("drbd-disk", name)
     if "No valid meta data" in disk.out + disk.err:
-        yield Unmet(f"the disk of {name} has no DRBD metadata", f"drbdadm create-md {name}")
+        yield Unmet(f"the backing disk of {name} has no DRBD metadata", f"drbdadm create-md {name}")
     elif disk.status:
-        yield Unmet(f"DRBD cannot read the disk of {name}: {' '.join(disk.err.split())}")
+        yield Unmet(f"DRBD cannot read the backing disk of {name}: {' '.join(disk.err.split())}")
     yield from drbd.fence_handlers(resource, node)
 
 
@@ -95,7 +97,7 @@ def _must_match(values: Values, node: MachineFacts) -> Values:
 
 RECIPE: Final = Recipe(
     "drbd-db",
-    "A database on a disk that DRBD replicates between two nodes",
+    "A database on a DRBD device that is replicated between two nodes",
     service_values(_VALUES),
     _TEXT,
     defaults=_defaults,

@@ -13,10 +13,10 @@ from pcsx.pe.reserve.wording import listed
 from pcsx.shell.crm.recipes.recipe import Recipe, Values, nodes_in, service_values
 
 _VALUES: Final = """nodes: the nodes, separated by commas; the last one bootstraps the cluster
-    ip=: a virtual IP for clients, on a synced node
+    ip=: a virtual IP for clients, which runs on a node that is in sync
     prefix=: the prefix length of the network, such as 24
     nic=: the interface for the virtual IP
-    data=: the data directory; by default taken from the server's configuration
+    data=: the data directory; read from the server's configuration by default
     user=mysql: the user that runs the server"""
 
 # The health check (ping) needs no password and no lock, so it passes on a server that is donating
@@ -117,7 +117,7 @@ def _advice(values: Values) -> str:
 
 RECIPE: Final = Recipe(
     "galera",
-    "A MariaDB Galera cluster, in which every node accepts writes",
+    "A MariaDB Galera cluster in which every node accepts writes",
     service_values(_VALUES),
     _TEXT,
     defaults=_defaults,

@@ -13,15 +13,15 @@ from pcsx.shell.crm.recipes.recipe import Recipe, Values, service_values
 
 _VALUES: Final = """directory: the mount point
     device=: the shared disk, such as /dev/sdb
-    vg=: instead of a disk, a shared volume group
-    lv=: and its logical volume"""
+    vg=: a shared volume group to use instead of a disk
+    lv=: the logical volume in that volume group"""
 
 
 def _lines(values: Values) -> Iterator[str]:
     """Yield the lines of the recipe `gfs2`, on a disk or on a shared logical volume."""
     id, device, vg, lv = (values[name] for name in ("id", "device", "vg", "lv"))
     if bool(device) == bool(vg and lv):
-        fault = "the recipe gfs2 needs either device, or vg and lv"
+        fault = "the gfs2 recipe requires either device=, or both vg= and lv="
         raise Refused([Finding.error("recipe-value", "gfs2", fault)])
     yield "property no-quorum-policy=freeze"
     yield (
@@ -70,7 +70,7 @@ def _advice(values: Values) -> str:
 
 RECIPE: Final = Recipe(
     "gfs2",
-    "A GFS2 file system that all nodes mount, with its lock manager",
+    "A GFS2 file system that is mounted on all nodes, with its lock manager (DLM)",
     service_values(_VALUES),
     lines=_lines,
     needs=_needs,

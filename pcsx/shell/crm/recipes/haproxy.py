@@ -16,8 +16,8 @@ _CONFIG: Final = "/etc/haproxy/haproxy.cfg"
 _SECTIONS: Final = ("frontend", "listen", "backend", "defaults", "global", "peers")
 
 _VALUES: Final = """ip: the virtual IP
-    port=: the health check's port; by default the first one in haproxy.cfg. port= disables it
-    uri=: the health check's path; by default the monitor-uri. Without one, the check only connects
+    port=: the port to check; defaults to the first in haproxy.cfg. An empty value disables checks
+    uri=: the path to check; defaults to monitor-uri. With no path, only the connection is tested
     prefix=: the prefix length of the network, such as 24
     nic=: the interface for the virtual IP"""
 
@@ -72,22 +72,23 @@ def _needs(values: Values, node: MachineFacts) -> Iterator[Unmet]:
     yield from needs.left_to_cluster(node, "haproxy")
     output = node.query("haproxy")
     if alert := HAPROXY.first_error(output.err if output.status else ""):
-        yield Unmet(f"HAProxy rejects its configuration: {alert}")
+        yield Unmet(f"HAProxy rejected its configuration: {alert}")
     elif not any(_frontends(node, values["ip"])):
         # The address may be bound in another file or through a variable, so that is only a warning.
         may_bind_elsewhere = bool(
             node.settings(_CONFIG, "bind") or node.paths("/etc/haproxy/conf.d/*")
         )
         yield Unmet(
-            f"{_CONFIG} has no frontend that binds {values['ip']}", is_risk=may_bind_elsewhere
+            f"{_CONFIG} has no frontend that binds to {values['ip']}", is_risk=may_bind_elsewhere
         )
 
 
 def _advice(values: Values) -> str:
     address = f"{values['host']}:{values['port']}" if values["port"] else values["ip"]
     return (
-        f"HAProxy is listening at {address}, and pcsx status shows its node. After you change "
-        f"{_CONFIG} on all nodes, run this on that node: systemctl reload haproxy"
+        f"HAProxy is listening on {address}. Run pcsx status to see which node is running it. "
+        f"After you change {_CONFIG} on all nodes, run this on the active node: systemctl reload "
+        "haproxy"
     )
 
 

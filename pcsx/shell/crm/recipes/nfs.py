@@ -17,9 +17,9 @@ from pcsx.shell.crm.recipes.recipe import Recipe, Values, service_values
 _VALUES: Final = """ip: the virtual IP
     device: the block device
     directory: the mount point
-    export=: the subdirectory to export; by default the whole file system, including .nfsinfo
-    fstype=xfs: the type of the file system
-    clients=*: the clients that may mount it
+    export=: the subdirectory to export; defaults to the whole file system, including .nfsinfo
+    fstype=xfs: the file system type
+    clients=*: the clients that are allowed to mount the export
     fsid=1: the id of the export, which must be unique"""
 
 # The virtual IP starts after the export, or clients would find their files gone. NFSv3 clients are
@@ -77,7 +77,7 @@ def _needs(values: Values, node: MachineFacts) -> Iterator[Unmet]:
     for path in shared_storage.own_exports(node):
         if not needs.is_within(path, values["directory"]):
             text = (
-                f"/etc/exports lists {path}, which is exported only while {values['id']} is "
+                f"/etc/exports lists {path}, which will be exported only while {values['id']} is "
                 "running on that node"
             )
             yield Unmet(text, is_risk=True)

@@ -16,13 +16,13 @@ _DATA: Final = "/var/lib/pgsql/data"
 _LOCK: Final = "/var/lib/pgsql/tmp/PGSQL.lock"
 
 _VALUES: Final = f"""ip: the virtual IP of the primary
-    pgdata={_DATA}: the data directory; by default the distribution's, or else
-    bindir=/usr/bin: where psql and pg_ctl are; by default the distribution's, or else
+    pgdata={_DATA}: the data directory; detected automatically if possible
+    bindir=/usr/bin: the directory containing psql and pg_ctl; detected automatically if possible
     nodes: the nodes, separated by commas
-    config=: postgresql.conf, if it is not in the data directory; Debian's is detected
-    socketdir=: the directory of the socket; by default taken from the configuration
-    port=5432: the port; by default taken from the configuration, or else
-    logfile=: the server's log; by default Debian's, or a file next to the data directory
+    config=: the path to postgresql.conf, if it is outside the data directory; detected on Debian
+    socketdir=: the Unix socket directory; read from the configuration by default
+    port=5432: the port; read from the configuration if it is set there
+    logfile=: the server log; defaults to Debian's log file or a file next to the data directory
     repuser=postgres: the replication role"""
 
 # The agent's validation appends to postgresql.conf, so readiness checks must not run it. Its
@@ -99,7 +99,7 @@ def _identity(values: Values, node: MachineFacts) -> Values:
     """Return the system identifier, which is the same in all replicas of one database."""
     identifier = node.head(f"{values['pgdata']}/global/pg_control")
     return (
-        {"system identifier, so they are not replicas of the same database": identifier}
+        {"their system identifier, so they are not replicas of the same database": identifier}
         if identifier
         else {}
     )
@@ -107,9 +107,9 @@ def _identity(values: Values, node: MachineFacts) -> Values:
 
 def _advice(values: Values) -> str:
     return (
-        f"The primary is listening at {values['host']}:{values['port']}, and pcsx status shows "
-        "its node.\nA former primary does not rejoin automatically; rebuild it with "
-        "pg_basebackup. The postgresql recipe does that for you."
+        f"The primary is listening on {values['host']}:{values['port']}. Run pcsx status to see "
+        "which node is the primary.\nA former primary does not rejoin automatically; rebuild it "
+        "with pg_basebackup. The postgresql recipe does that for you."
     )
 
 

@@ -121,7 +121,7 @@ class Recipe:
         known = {value.name: value for value in self.values}
         for name, text in given.items():
             if name not in known:
-                hint = did_you_mean([name], known) or f"Its parameters: {', '.join(known)}"
+                hint = did_you_mean([name], known) or f"Valid parameters: {', '.join(known)}"
                 message = f"the recipe {self.name} has no parameter {name}"
                 yield Finding.error("recipe-value", name, message, hint=hint)
             else:
@@ -132,7 +132,9 @@ class Recipe:
                 yield Finding.error("recipe-value", name, message)
         nodes = nodes_in(given)
         if not self.is_shape and len(set(nodes)) < len(nodes):
-            yield Finding.error("recipe-value", "nodes", f"nodes={given['nodes']} has a duplicate")
+            yield Finding.error(
+                "recipe-value", "nodes", f"nodes={given['nodes']} lists a node more than once"
+            )
 
 
 _ID: Final = Value("id", "the prefix of all resource ids")

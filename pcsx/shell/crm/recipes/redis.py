@@ -19,9 +19,9 @@ from pcsx.shell.crm.recipes.recipe import Recipe, Values, nodes_in, service_valu
 _VALUES: Final = """ip: the virtual IP of the primary
     prefix=: the prefix length of the network, such as 24
     nic=: the interface for the virtual IP
-    config=/etc/redis/redis.conf: the server's configuration; by default the distribution's file
-    program=/usr/bin/redis-server: the server binary; by default the one that is installed
-    port=6379: the port; by default taken from the configuration"""
+    config=/etc/redis/redis.conf: the configuration file; detected automatically if possible
+    program=/usr/bin/redis-server: the server binary; detected automatically if possible
+    port=6379: the port; read from the configuration if it is set there"""
 
 # A primary that crashed has lost what was only in its memory, so a replica must take over
 # (migration-threshold). The virtual IP does not wait for the promotion, which finishes only when
@@ -119,9 +119,9 @@ def _data_needs(values: Values, node: MachineFacts, settings: Values) -> Iterato
         )
     if has_dump and not values.get("last_primary") and len(nodes_in(values)) != 1:
         yield Unmet(
-            f"{dump} has data, which a sync from the first primary may overwrite. To keep it, run "
-            "the recipe with only this node in nodes=, then again with all nodes and --idempotent "
-            "--update"
+            f"{dump} contains data that a sync from the first primary may overwrite. To keep the "
+            "data, run the recipe with only this node in nodes=, then run it again with all nodes "
+            "and --idempotent --update"
         )
 
 
@@ -137,7 +137,10 @@ def _conflicts(values: Values, nodes: Sequence[MachineFacts]) -> Iterator[str]:
             nodes_by_password.setdefault(password, []).append(node.name)
     if len(nodes_by_password) > 1:
         places = ", another on ".join(" and ".join(names) for names in nodes_by_password.values())
-        yield f"requirepass in {values['config']} must be the same on all nodes; one is on {places}"
+        yield (
+            f"requirepass in {values['config']} must be the same on all nodes, but there is one "
+            f"password on {places}"
+        )
 
 
 def _advice(values: Values) -> str:

@@ -53,7 +53,7 @@ def _call_daemon(request: RunAgent) -> dict[str, Any]:
             return client.call(request)
     except Failed as error:
         if _AGENT in str(error):
-            raise NodeTooOld("its pcsx is older than 0.3") from error
+            raise NodeTooOld("it is running a pcsx version older than 0.3") from error
         raise
 
 
@@ -63,7 +63,7 @@ def _run_query(
     params = (("question", question), ("about", about), ("compress", "true"))
     result = call(RunAgent(_AGENT, "ask", "facts", params, (), _TIMEOUT_S * 1000, node))
     if result["rc"] == _RC_UNKNOWN_QUERY:
-        raise NodeTooOld("its pcsx is too old for this check")
+        raise NodeTooOld("its pcsx version is too old for this check")
     if result["rc"] or result["status"]:
         raise Failed(result["reason"] or result["stderr"].strip() or "no reason was reported")
     text = result["stdout"]

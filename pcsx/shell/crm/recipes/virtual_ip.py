@@ -6,9 +6,9 @@ from typing import Final
 
 from pcsx.shell.crm.recipes.recipe import Recipe, service_values
 
-_VALUES: Final = """ip: the address
+_VALUES: Final = """ip: the IP address
     prefix=: the prefix length of the network, such as 24
-    nic=: the interface"""
+    nic=: the network interface"""
 
 _TEXT: Final = """
 primitive $id ocf:heartbeat:IPaddr2 params ip=$ip \\
@@ -22,5 +22,5 @@ RECIPE: Final = Recipe(
     "A floating virtual IP",
     service_values(_VALUES),
     _TEXT,
-    advice=lambda values: f"pcsx status shows the node that has {values['ip']}.",
+    advice=lambda values: f"pcsx status shows which node currently holds {values['ip']}.",
 )

@@ -16,8 +16,8 @@ from pcsx.pe.reserve.machine.needs import Unmet
 from pcsx.shell.crm.lexer import quote
 from pcsx.shell.crm.recipes.recipe import Gathered, Recipe, Values, filled, service_values
 
-_VALUES: Final = """config: the guest's domain XML, a file on any of the nodes
-    hypervisor=qemu:///system: the URI of libvirt"""
+_VALUES: Final = """config: the path to the guest's domain XML file, on any of the nodes
+    hypervisor=qemu:///system: the libvirt connection URI"""
 
 _TEXT: Final = """
 primitive $id ocf:pcsx:vm params uuid=$uuid hypervisor="$hypervisor" definition=$definition \\
@@ -46,7 +46,7 @@ def _gather(values: Values, cib: Cib | None, nodes: Sequence[MachineFacts]) -> G
     stored = read.every_parameter(cib, id) if cib is not None and agent == VM_AGENT else {}
 
     def fall_back(reason: str, **more: str) -> Gathered:
-        text = f"{id} uses the agent VirtualDomain, because {reason}"
+        text = f"{id} uses the VirtualDomain agent, because {reason}"
         return peers | more, [Finding.warning("start-risk", id, text)]
 
     if agent == VIRTUAL_DOMAIN:  # a repeated run must not replace the agent
@@ -56,7 +56,7 @@ def _gather(values: Values, cib: Cib | None, nodes: Sequence[MachineFacts]) -> G
     try:
         xml = guest_definitions.read_on_nodes(id, nodes, config) or stored.get("definition", "")
     except NodeTooOld:
-        return fall_back("a node runs pcsx 0.3.0 or older", has_old_nodes="true")
+        return fall_back("a node is running pcsx 0.3.0 or older", has_old_nodes="true")
     if not xml:
         return fall_back(f"the file {config} does not exist")
     uuid = guest_definitions.identify(id, xml, nodes, uri, stored.get("uuid", ""))
@@ -86,7 +86,7 @@ def _needs(values: Values, node: MachineFacts) -> Iterator[Unmet]:
         try:
             domain = virtual_machines.read_domain(node, config)
         except ValueError as error:
-            yield Unmet(f"{config} does not define a guest ({error})")
+            yield Unmet(f"{config} is not a valid guest definition ({error})")
             return
     yield from virtual_machines.storage_and_network(node, domain)
     if "has_old_nodes" not in values:  # these cannot ask libvirt

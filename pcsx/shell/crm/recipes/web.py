@@ -20,9 +20,9 @@ _LISTEN_FILES: Final = ("ports.conf", "listen.conf")
 """The files beside the configuration in which Debian and SUSE have `Listen`."""
 
 _VALUES: Final = f"""ip: the virtual IP
-    configfile={_CONFIGS[RED_HAT]}: apache's configuration; by default the distribution's, or else
-    statusurl=: the URL of its status page
-    port=: the health check's port; by default taken from the configuration. port= disables it"""
+    configfile={_CONFIGS[RED_HAT]}: the Apache configuration file; detected if possible
+    statusurl=: the URL of the server status page
+    port=: the port to check; defaults to the configured port. An empty value disables checks"""
 
 # Any HTTP status passes, because restarting the server does not fix an application behind it.
 _TEXT: Final = """
@@ -57,8 +57,8 @@ def _needs(values: Values, node: MachineFacts) -> Iterator[Unmet]:
 def _advice(values: Values) -> str:
     port = "" if values["port"] in ("", "80") else f":{values['port']}"
     return (
-        f"The server is listening at http://{values['host']}{port}/, and pcsx status shows its "
-        "node."
+        f"The server is listening on http://{values['host']}{port}/. Run pcsx status to see which "
+        "node is running it."
     )
 
 
