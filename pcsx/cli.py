@@ -149,7 +149,7 @@ def unknown_word(word: str, known: list[str], rest: Sequence[str] = ()) -> PcsxE
         or hint_for_typo(word, known)
         or "To list the commands, run: pcsx --help"
     )
-    return Refused([Finding.error("unknown-command", word, f"no command '{word}'", hint=hint)])
+    return Refused([Finding.error("unknown-command", word, f"unknown command '{word}'", hint=hint)])
 
 
 def _hint_for_subcommand(word: str, rest: Sequence[str]) -> str:

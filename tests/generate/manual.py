@@ -56,7 +56,7 @@ ENVIRONMENT = (
     ),
     ("PCSX_AGENT_METADATA", "A JSON file that describes agents which are not installed here."),
     ("PCSX_SHADOW", "The shadow configuration to work on (see pcsx-cib(8))."),
-    ("NO_COLOR", "Print without colours."),
+    ("NO_COLOR", "Disable coloured output."),
 )
 
 

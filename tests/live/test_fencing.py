@@ -116,7 +116,7 @@ def is_shown_waiting(made: Powered, victim: Machine, reason: str) -> None:
     """
     for machine in made.lab.machines:
         if machine.is_on and machine is not victim:
-            waits = f"It is waiting until {victim.name} is fenced."
+            waits = f"It is waiting for {victim.name} to be fenced."
             until(
                 lambda at=machine, waits=waits: waits in made.pcsx("why vip", at).out,
                 10, "the reason",

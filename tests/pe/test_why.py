@@ -56,13 +56,13 @@ def failed(name: str, text: str = "no such port") -> str:
 
 def test_what_a_lost_node_ran_waits_for_its_fencing_and_tells_what_became_of_that() -> None:
     cib = cluster(primitive("web"), lost="b", fencing=True, histories={"b": started("web")})
-    assert "It is waiting until b is fenced." in why(cib, "web")
+    assert "It is waiting for b to be fenced." in why(cib, "web")
     explanation = story(cib)
     case = {"target": "b", "reason": "ipmi-b: off: cannot log in"}
     explanation.fencing = {"open": [case], "failed": [{**case, "times": 2}]}
     (line,) = [line for line in explanation.of_resource("web") if "It is waiting" in line]
     assert line == (
-        "  It is waiting until b is fenced. "
+        "  It is waiting for b to be fenced. "
         "Its fencing failed 2 times: ipmi-b: off: cannot log in. "
         "It is being retried. Repair the fence device, or make sure that b is powered off and run "
         "`pcsx stonith confirm b`."
@@ -175,7 +175,7 @@ def test_what_a_resource_rests_on_is_explained_with_it() -> None:
     )
     text = why(cib, "web")
     assert "The colocation c places web with vip, which is not running." in text
-    assert "About vip, which it depends on:" in text
+    assert "It depends on vip:" in text
     assert helps(cib, "web") == {"pcsx resource enable vip": True}
 
 

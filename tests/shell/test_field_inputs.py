@@ -167,7 +167,9 @@ def test_other_words_of_crm_are_answered(shell: Shell):
     assert "pcsx recipe list" in shell("configure template").err
     for line in ("options show", "template new x", "template apply x"):
         ran = shell(line)
-        assert ran.status == 1 and re.search("pcsx has (recipes|no)|in pcsx", ran.err), ran.err
+        assert ran.status == 1 and re.search("pcsx uses (recipes|command-line options)", ran.err), (
+            ran.err
+        )
 
 
 CONFS = {

@@ -36,7 +36,7 @@ property set --node n1 rack=1 | nodes-1-rack value=1
 def test_older_words_of_pcs(two: Shell, line: str):
     older, _, made = line.partition(" | ")
     ran = two(older)
-    assert ran.status == 0 and "The pcsx command for this: pcsx" in ran.err, ran.err
+    assert ran.status == 0 and "The equivalent pcsx command is: pcsx" in ran.err, ran.err
     id, pair = made.split()
     name, _, value = pair.partition("=")
     assert two.at(id)[name] == value
@@ -65,7 +65,7 @@ def test_values_of_operations_are_set_by_interval(two: Shell):
 
 
 def test_missing_colons(two: Shell):
-    assert "write Mandatory: with a colon" in two("configure order o Mandatory a b").err
+    assert "missing colon (write 'Mandatory:')" in two("configure order o Mandatory a b").err
     two.must("configure op_defaults op-options timeout=600")
     assert two.at("op-options-timeout")["value"] == "600"
     assert "timeout=600" in two("configure show type:op_defaults").out
@@ -77,7 +77,7 @@ def test_an_edit_with_faults_is_kept(two: Shell, tmp_path: Path, monkeypatch: py
     editor.chmod(0o755)
     monkeypatch.setenv("EDITOR", str(editor))
     ran = two("configure edit")
-    assert ran.status == 1 and "your text is in" in ran.err
+    assert ran.status == 1 and "your edits were saved in" in ran.err
     assert "primitve x" in (tmp_path / "state" / "edited.crm").read_text()
 
 

@@ -113,7 +113,7 @@ def test_a_message_names_the_cause(shell: Shell, tmp_path: Path, data: bytes, ca
 
 
 def test_odd_letters_of_a_command_line_are_named(shell: Shell):
-    assert "not UTF-8" in shell("resource create a ocf:test:Newer", "state=\udce4").err
+    assert "not valid UTF-8" in shell("resource create a ocf:test:Newer", "state=\udce4").err
     assert "Type: --all" in shell("resource delete", "–all").err
     assert "non-breaking space" in shell("resource delete", "a\u00a0b").err
 

@@ -39,7 +39,7 @@ def test_since_takes_times_and_durations(text: str, ago: timedelta):
 
 
 def test_since_refuses_other_words():
-    with pytest.raises(Failed, match="not a time"):
+    with pytest.raises(Failed, match="not a valid time"):
         parse_since("soon", NOON)
 
 

@@ -99,8 +99,8 @@ def _n_to_n(values: Values) -> Iterator[str]:
 
 
 _SPARE_NODE_PARAMETERS: Final = (
-    "services: the services, separated by commas\nnodes=: their nodes and the spare nodes "
-    "(default: all)"
+    "services: the services, separated by commas\nnodes=: the nodes that run the services, plus "
+    "the spare nodes (default: all)"
 )
 
 SHAPES: Final = (

@@ -94,7 +94,7 @@ def test_nodes_that_differ_in_a_default_are_refused_unless_the_value_is_given():
 
 def test_node_that_cannot_answer_refuses_the_recipe():
     def refuse(*_: str) -> None:
-        raise Failed("its pcsx is older than 0.3")
+        raise Failed("it is running a pcsx version older than 0.3")
 
     _, (finding,) = surveyed("web ip=192.0.2.80", MachineFacts("n1", refuse))
     assert (finding.severity, finding.subject) == (Severity.ERROR, "n1")

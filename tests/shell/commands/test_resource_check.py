@@ -115,7 +115,7 @@ def test_the_location_follows_its_resource(web: Shell):
 def test_the_clone_is_kept_while_checks_need_it(web: Shell):
     web.must("resource check add web link:lo")
     before = web("configure show").out
-    assert "Kept, because health checks need it" in web("resource delete pcsx-checks").err
+    assert "were kept, because health checks need them" in web("resource delete pcsx-checks").err
     assert web("configure show").out == before
 
 

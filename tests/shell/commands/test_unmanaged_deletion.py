@@ -15,7 +15,7 @@ CIB = """<cib epoch="1" num_updates="0" admin_epoch="0" validate-with="pacemaker
 <lrm id="1"><lrm_resources><lrm_resource id="app" class="ocf" provider="pcsx" type="{agent}">
 <lrm_rsc_op id="app_last_0" operation="monitor" call-id="1" rc-code="{rc}" op-status="0"
  interval="0"/></lrm_resource></lrm_resources></lrm></node_state></status></cib>"""
-MESSAGE = "app is unmanaged, but deleting it stops it on n1"
+MESSAGE = "app is unmanaged, but deleting it will stop it on n1"
 
 
 def load(shell: Shell, agent="vm", managed="false", rc=0) -> None:

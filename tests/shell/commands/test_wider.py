@@ -40,7 +40,7 @@ def test_gfs2_stands_on_a_disk_or_on_a_shared_volume(shell: Shell, place: str, d
 def test_gfs2_needs_a_disk_or_a_shared_volume(shell: Shell) -> None:
     for place in ("", "vg=san", "device=/dev/sdb vg=san lv=data"):
         ran = shell(f"recipe run gfs2 id=data directory=/srv {place} --force")
-        assert (ran.status, "needs either device, or vg and lv" in ran.err) == (1, True)
+        assert (ran.status, "requires either device=, or both vg= and lv=" in ran.err) == (1, True)
 
 
 def test_a_recipe_tells_all_that_is_wrong_with_its_values(shell: Shell) -> None:

@@ -81,7 +81,7 @@ def test_nothing_that_the_language_says_is_printed_as_xml(text: str) -> None:
         ("location l a rule 1: a like 1", "comparison"),
         ("location l { a 1: n", "expected"),
         ("order o Maybe: a b", "Mandatory"),
-        ("order o a:jump b", "not an action"),
+        ("order o a:jump b", "not a valid action"),
         ("order o ( a b", "expected )"),
         ("order o ( a ( b ) )", "cannot contain a set"),
         ("rsc_ticket t a", "ticket"),

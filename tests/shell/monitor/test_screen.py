@@ -115,8 +115,8 @@ def test_what_changed_between_two_looks_is_told_once() -> None:
     assert events_between(VALUE, new) == [
         "node n2 is offline",
         "vip is started on n2",
-        "db is gone",
-        "quorum is lost",
+        "db no longer exists",
+        "quorum lost",
     ]
     assert events_between(new, new) == events_between(None, new) == []
 

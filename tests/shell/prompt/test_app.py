@@ -298,7 +298,7 @@ def test_the_keys_of_the_live_screen(tmp_path: Path) -> None:
         opened.see("Press any key to go back.")
         opened.press(" ", "q quit")
         opened.send("s")
-        opened.see("Let resources run again on n1? [y/n]")
+        opened.see("Allow resources to run again on n1? [y/n]")
         opened.send("nq")
         assert opened.ends() == 0
         assert b'name="standby" value="on"' in path.read_bytes()

@@ -53,7 +53,7 @@ def test_undo_takes_back_a_line_of_the_working_copy(shell: Shell, script: Script
     shell.must("resource create old ocf:test:Newer")
     a, b = (f"primitive {name} ocf:test:Stateful\n" for name in "ab")
     ran = script(f"configure\n{a}verify\n{b}undo\ncommit\n")
-    assert ran.status == 0 and "Undid in the working copy: primitive b" in ran.err
+    assert ran.status == 0 and "Undone in the working copy: primitive b" in ran.err
     assert shell.ids("primitive") == ["old", "a"]
 
 

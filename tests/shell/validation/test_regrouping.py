@@ -26,14 +26,17 @@ def grouped(shell):
 def test_colocation_that_splits_a_group_is_refused(grouped, line):
     grouped.must("constraint colocation add c with b -INFINITY")
     ran = grouped(line)
-    assert ran.status == 1 and "splits the group" in ran.err
+    assert ran.status == 1 and "would split the group" in ran.err
     grouped.must(f"--force {line}")
 
 
 def test_ungroup_names_the_constraints_that_it_deletes(grouped):
     grouped.must("constraint location add never g n1 -INFINITY")
     ran = grouped("resource ungroup g")
-    assert ran.status == 0 and "never is deleted with g, and no longer applies to a, b" in ran.err
+    assert (
+        ran.status == 0
+        and "never is deleted along with g, and no longer applies to a, b" in ran.err
+    )
 
 
 def test_deleting_a_whole_group_needs_no_warning(grouped):

@@ -135,7 +135,7 @@ def test_what_operators_hold_back_is_not_a_failure(desk):
     ran = desk("resource disable db --wait=60")
     assert ran.status == 0 and "Warning: Resource 'web' has also stopped" in ran.err
     ran = desk("resource meta web priority=1 --wait=60")
-    assert ran.status == 0 and "disabled resources" in ran.err
+    assert ran.status == 0 and "resources that are disabled" in ran.err
     assert desk("resource enable web --wait=60").status == 1
     desk.must("resource enable db", "constraint ticket add sales db --wait=60")
     desk.must(f"resource create off {AGENT} meta target-role=Stopped --wait=60")
@@ -143,7 +143,7 @@ def test_what_operators_hold_back_is_not_a_failure(desk):
 
 def test_promote_wants_a_promoted_instance(desk):
     ran = desk("resource promote pair --wait=5")
-    assert ran.status == 1 and "'pair' is not promoted on any node" in ran.err
+    assert ran.status == 1 and "'pair' has not been promoted on any node" in ran.err
     desk.must("node attribute n1 master-copy=5", "resource promote pair --wait=60")
 
 
