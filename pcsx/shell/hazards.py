@@ -85,7 +85,7 @@ def _device_faults(device: Device) -> Iterator[str]:
         if count > 1:
             nodes = " and ".join(node for node in plugs if plugs[node] == plug)
             yield (
-                f"uses the same plug ({plug}) for {nodes} and would fence the wrong node, "
+                f"uses the same plug {plug} for {nodes} and would fence the wrong node, "
                 f"{consequence}"
             )
     is_bmc_agent = any(part in device.agent for part in _BMC_AGENTS)

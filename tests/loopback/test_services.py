@@ -176,7 +176,7 @@ def test_each_command_does_what_it_says_and_each_misuse_is_one_clear_message(
     assert typed("cluster", "cib")[1] == before
 
     status, _, err = typed("store", "set", "view.shared.x", "\udcff")
-    assert status == 1 and "is not UTF-8 text" in err
+    assert status == 1 and "is not valid UTF-8" in err
     with Client(cluster["n1"].socket) as client:
         for plain in (
             {"id": 1, "do": "store-set", "key": 5, "value": "x", "type": "str"},

@@ -28,7 +28,7 @@ configure property SAPHanaSR: hana_ha1_site_srHook_S1=PRIM | 0 |
 configure show type:rsc_defaults | 0 | resource-stickiness=7
 resource locate web | 0 |
 cluster init | 1 | pcsx cluster setup
-options show | 1 | options of each command
+options show | 1 | command-line options instead
 node show | 0 | n1
 verify | 0 |
 script list | 0 | virtual-ip

@@ -28,7 +28,7 @@ no-cluster: The daemon is not running on this node, or the node is not in a clus
 5. Start the daemon with systemctl start pcsx, create a cluster with pcsx cluster setup, or work \
 on a file with -f.
 timed-out: The expected state was not reached before the timeout, but the cluster is still working \
-on it. Exit status 6. Run pcsx status to see the progress.
+on it. Exit status 6. pcsx status shows the progress.
 no-quorum: This partition does not have a majority, or has not elected a leader yet. Exit status \
 7. pcsx quorum explain shows which nodes are missing.
 internal-error: This is a bug in pcsx. Exit status 70. Please report it, and attach the file named \
@@ -212,7 +212,7 @@ not-a-primitive: This command needs a primitive, not a group, clone or bundle.
 not-promotable: A resource can be promoted only if it is in a promotable clone, and its agent \
 supports promote and demote.
 remote-by-create: This command would only partly create a remote or guest node. Use pcsx cluster \
-node add-remote or add-guest instead.
+node add-remote or add-guest.
 resource-inside: The resource is in a clone or bundle, and cannot be moved separately.
 resource-tagged: The resource belongs to a tag. Releases up to 0.2.0 refused to delete tagged \
 resources.

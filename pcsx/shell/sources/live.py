@@ -181,7 +181,7 @@ class LiveSource:
             raise TimedOut(f"this node has no quorum ({reason})", wait_s, hint)
         what = f"the cluster is {waits_for}" if waits_for else "the cluster is still busy"
         raise TimedOut(
-            what, wait_s, "The cluster is still working. Run pcsx status to see the progress."
+            what, wait_s, "The cluster is still working. pcsx status shows the progress."
         )
 
     def _report_migrations(self) -> None:

@@ -106,7 +106,11 @@ FAULTS = [
     (f"{DRBD}pg", {"unit-places pg": "Environment=A=1 PGDATA=/pg"}, "stores its data in /pg,"),
     (POSTGRESQL, {"drbd-configuration": ""}, "write /etc/drbd.d/r0.res"),
     (POSTGRESQL, {"drbd-configuration": DUMP.replace('"n1"', '"a"')}, "between a and n2"),
-    (POSTGRESQL, {"drbd-configuration": DUMP.replace('r="0"', 'r="1"')}, "is /dev/drbd1, not"),
+    (
+        POSTGRESQL,
+        {"drbd-configuration": DUMP.replace('r="0"', 'r="1"')},
+        "uses the device /dev/drbd1, not",
+    ),
     (POSTGRESQL, {"drbd-disk r0": "No valid meta data found"}, "drbdadm create-md r0"),
     (POSTGRESQL, {"drbd-configuration": DUMP.replace(FENCING, "")}, "disk { fencing resource-"),
     (POSTGRESQL, {"drbd-configuration": DUMP.replace(HANDLERS, "")}, "handlers { fence-peer /"),

@@ -143,7 +143,7 @@ def test_what_operators_hold_back_is_not_a_failure(desk):
 
 def test_promote_wants_a_promoted_instance(desk):
     ran = desk("resource promote pair --wait=5")
-    assert ran.status == 1 and "'pair' has not been promoted on any node" in ran.err
+    assert ran.status == 1 and "'pair' is not promoted on any node" in ran.err
     desk.must("node attribute n1 master-copy=5", "resource promote pair --wait=60")
 
 

@@ -86,7 +86,7 @@ def _needs(values: Values, node: MachineFacts) -> Iterator[Unmet]:
 def _advice(values: Values) -> str:
     address = f"{values['host']}:{values['port']}" if values["port"] else values["ip"]
     return (
-        f"HAProxy is listening on {address}. Run pcsx status to see which node is running it. "
+        f"HAProxy is listening on {address}, and pcsx status shows which node is running it. "
         f"After you change {_CONFIG} on all nodes, run this on the active node: systemctl reload "
         "haproxy"
     )

@@ -107,8 +107,8 @@ def _identity(values: Values, node: MachineFacts) -> Values:
 
 def _advice(values: Values) -> str:
     return (
-        f"The primary is listening on {values['host']}:{values['port']}. Run pcsx status to see "
-        "which node is the primary.\nA former primary does not rejoin automatically; rebuild it "
+        f"The primary is listening on {values['host']}:{values['port']}, and pcsx status shows "
+        "which node is running it.\nA former primary does not rejoin automatically; rebuild it "
         "with pg_basebackup. The postgresql recipe does that for you."
     )
 
