@@ -194,7 +194,7 @@ def _ask_interfaces(
 
 def _address_removed_error(vip: VirtualIp, owner: str) -> Finding:
     text = (
-        f"stopping {vip.resource} would remove {vip.address} from {owner}, which needs that address"
+        f"stopping {vip.resource} will remove {vip.address} from {owner}, which needs that address"
     )
     hint = (
         f"To delete {vip.resource} without stopping it:\n"

@@ -89,8 +89,8 @@ def test_stop_of_a_nodes_address_needs_force(live: LiveShell, line: str):
     store(live, f"primitive vip {IP} params ip=192.0.2.2\ngroup site vip")
     live.must("resource create other-service ocf:test:Newer", "resource meta vip priority=1")
     ran = live(line)
-    assert ran.status == 1 and "would remove 192.0.2.2 from node n2" in ran.err
-    assert "removes 192.0.2.2" in live(f"{line} --force").err
+    assert ran.status == 1 and "will remove 192.0.2.2 from node n2" in ran.err
+    assert "will remove 192.0.2.2" in live(f"{line} --force").err
 
 
 @pytest.mark.parametrize(
