@@ -109,11 +109,11 @@ class RootCommand(click.Group):
 
 root = RootCommand(
     "pcsx",
-    help="""pcsx is a high-availability cluster manager. It is both the daemon on every node and
-    the administrator's command line.
+    help="""pcsx is a high-availability cluster manager. It provides both the daemon that runs on
+    every node and the command-line tool for administrators.
 
     \b
-    Example: see what runs where
+    Example: see which resources are running on which nodes
         pcsx status
     Example: a virtual IP, monitored every ten seconds
         pcsx resource create vip ocf:heartbeat:IPaddr2 ip=192.0.2.9 op monitor interval=10s

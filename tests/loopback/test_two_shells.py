@@ -206,7 +206,7 @@ def test_a_commit_reports_what_then_fails_and_can_wait_for_confirmation(world):
     person = world.authors[0].person
     before = LiveSource(60).cib()
     ran = person(f"primitive a ocf:test:logs place={world.place} value=broken\ncommit -y --wait")
-    assert ran.status == 1 and "are committed" in ran.err and not person.pending()
+    assert ran.status == 1 and "have been committed" in ran.err and not person.pending()
     assert "failed" in ran.err
     assert new_failures(before, LiveSource(60).cib()) == ["a: start failed on n1 (why --failed a)"]
     assert person("delete a\ncommit -y --confirmed 1s").status == 0

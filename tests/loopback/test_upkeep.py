@@ -67,7 +67,7 @@ def test_a_drill_moves_services_and_promotions_there_and_back(cluster: Town):
     assert status["last_drill"] == {"at": result["at"], "scope": "moves of web and db-clone"}
     assert home(cluster) == before and not has_scores(cluster) and not status["problems"]
     assert "no change is waiting" in refused(cluster, "confirm")
-    assert "cannot observe its own" in refused(cluster, "drill --fence --node=n1 --yes")
+    assert "cannot fence itself in a drill" in refused(cluster, "drill --fence --node=n1 --yes")
 
 
 def test_a_failed_start_ends_the_drill_with_the_service_at_home(cluster: Town):
@@ -181,7 +181,7 @@ def test_the_turn_of_a_dead_node_stays_until_it_is_removed(cluster: Town):
     update = begun(cluster, "node rolling -- sh -c 'while kill -0 $PPID; do sleep 1; done'", "n3")
     until(lambda: "running its command" in problems(), 60, "n3 has the turn")
     message = refused(cluster, "node rolling -- true", "n3")
-    assert "already running or waiting on this node" in message
+    assert "already running or queued on this node" in message
     update.kill()
     cluster.nodes.strike(cluster["n3"])
     until(lambda: "n3 went offline during" in problems(), 60, "n3 is missed")

@@ -111,7 +111,7 @@ def test_limits_are_raised_and_lowered_without_a_switchover(database: Database):
     events = cluster.run(history)
     refused = database.machines.run("n2", "pcsx postgresql set work_men=1MB", check=False)
     assert refused.status == 1 and "unrecognized configuration parameter" in refused.out
-    assert "restart is needed for max_connections" in run_section(
+    assert "restart is required to apply max_connections" in run_section(
         database, MAIN, "Server parameters"
     )
     assert everywhere(database, "SHOW work_mem") == {"16MB"}

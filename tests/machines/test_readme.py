@@ -29,7 +29,7 @@ def test_readme_makes_a_cluster_and_the_manual_makes_it_again_and_removes_it(deb
         cluster.start()
         cluster.found_by(commands)
         assert cluster.online() == machines.nodes
-        assert "harmless for pcsx" in cluster.run("pcsx cluster check")
+        assert "this does not affect pcsx" in cluster.run("pcsx cluster check")
 
         (_, destroy), *uninstall = readme.page("operate/uninstall")
         cluster.run(destroy)

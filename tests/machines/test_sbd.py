@@ -175,12 +175,12 @@ def test_status_names_a_node_without_a_reader_and_it_is_not_fenced(cluster: Clus
 def test_the_commands_of_the_manual_set_sbd_up(cluster: Cluster):
     before = boots(cluster), starts(cluster.machines)
     setup = f"pcsx stonith sbd device setup device={DISK} watchdog-timeout={WATCHDOG_S} --yes"
-    assert "in use by the readers on n1" in cluster.run(f"! {setup}")
+    assert "in use by the SBD readers on n1" in cluster.run(f"! {setup}")
     cluster.run("pcsx stonith delete pill && pcsx stonith sbd disable")
     cluster.run(setup)
     cluster.run(f"pcsx stonith sbd enable device={DISK} watchdog={WATCHDOG} SBD_STARTMODE=clean")
     cluster.run(f"pcsx stonith create pill fence_sbd devices={DISK} && pcsx stonith test")
-    assert "n2: its reader is running; all disks are readable" in cluster.run(
+    assert "n2: SBD reader is running; all disks are readable" in cluster.run(
         "pcsx stonith sbd status"
     )
     assert "SBD_STARTMODE=clean" in cluster.run("pcsx stonith sbd config")

@@ -63,7 +63,7 @@ def upgrade(cluster: Cluster, deb: Path, took: Took) -> None:
             until(lambda: cluster.online() == machines.nodes, PATIENCE_S, f"{node} is back")
             assert f'"version": "{pcsx.__version__}"' in cluster.run("pcsx status --json", node)
             took("upgrade", f"{node} is upgraded and online", time.monotonic() - began)
-        level = f"Feature level: {FEATURES[1]},"
+        level = f"Feature level: {FEATURES[1]} ("
         until(lambda: level in cluster.run("pcsx ring status"), PATIENCE_S, "the new level starts")
         ended = time.monotonic()
         until(lambda: client.last > ended, 60, "the web service answers")

@@ -94,7 +94,7 @@ def test_debian_package(machine: Callable[[str], str]):
         ls -d /var/lib/pcsx /etc/pcsx /usr/lib/python3/dist-packages/pcsx || echo all gone
         """
     )
-    assert "answered again" in printed
+    assert "service restored" in printed
     assert "still a member of a cluster" in printed and printed.strip().endswith("all gone")
 
 
@@ -117,7 +117,7 @@ def test_make_install(machine: Callable[[str], str]):
         ls -d /opt/pcsx /usr/{,local/}bin/pcsx /etc/systemd/system/pcsx* | grep . || echo all gone
         """
     )
-    assert "answered again" in printed and printed.strip().endswith("all gone")
+    assert "service restored" in printed and printed.strip().endswith("all gone")
     assert "ExecStart=/opt/pcsx/bin/pcsx daemon" in printed
 
 
@@ -134,7 +134,7 @@ def test_one_file(machine: Callable[[str], str]):
         grep -h ^ExecStart /etc/systemd/system/pcsx*.service
         """
     )
-    assert "answered again" in printed
+    assert "service restored" in printed
     assert "ExecStart=/usr/local/bin/pcsx daemon" in printed
 
 
@@ -149,6 +149,6 @@ def test_pip_from_a_git_url(machine: Callable[[str], str]):
         find /tmp/root -type f
         """
     )
-    assert "answered again" in printed
+    assert "service restored" in printed
     for file in ("systemd/system/pcsx.service", "man8/pcsx.8", "completions/pcsx"):
         assert file in printed

@@ -95,8 +95,8 @@ def with_resource(text: str, *, history: str = "") -> Cib:
 
 
 @pytest.mark.parametrize(("resource", "subject", "way"), [
-    (REMOTE, "far", "After: pcsx cluster node add-remote far 192.0.2.9"),
-    (GUEST, "vm", "After: pcsx cluster node add-guest guest vm remote-addr=guest"),
+    (REMOTE, "far", "Afterwards, run: pcsx cluster node add-remote far 192.0.2.9"),
+    (GUEST, "vm", "Afterwards, run: pcsx cluster node add-guest guest vm remote-addr=guest"),
 ])  # fmt: skip
 def test_a_node_with_a_remote_daemon_is_taken_out_first(resource: str, subject: str, way: str):
     (finding,) = compare.check_pacemaker_ready(with_resource(resource))
@@ -112,7 +112,7 @@ def test_a_bundle_is_taken_over_while_it_is_stopped():
     (finding,) = compare.check_pacemaker_ready(with_resource(BUNDLE, history=container))
     assert (finding.code, finding.subject) == ("takeover-remote", "box")
     assert "crm_resource -r box -m -p target-role -v Stopped" in finding.hint
-    assert finding.hint.endswith("After: pcsx resource enable box")
+    assert finding.hint.endswith("Afterwards, run: pcsx resource enable box")
 
 
 def test_constraints_that_pcs_deletes_with_a_remote_node_are_named():
@@ -121,7 +121,10 @@ def test_constraints_that_pcs_deletes_with_a_remote_node_are_named():
     (finding,) = compare.check_pacemaker_ready(
         Cib.from_bytes(text.replace("<constraints/>", where).encode())
     )
-    assert "delete-remote far (pcs also deletes the constraints there). After: " in finding.hint
+    assert (
+        "delete-remote far (pcs also deletes the constraints there). Afterwards, run: "
+        in finding.hint
+    )
 
 
 @pytest.mark.parametrize("value", ["", "false", "true"])
@@ -158,7 +161,7 @@ def test_corosync_conf_names_cluster_nodes_and_links(tmp_path):
         ("n2.example", ("n2.example",)),
     ]
     path.write_text("totem {\n version: 2\n}\n")
-    with pytest.raises(Failed, match="lists no nodes"):
+    with pytest.raises(Failed, match="does not list any nodes"):
         pacemaker.read_cluster_nodes(str(path), {})
 
 

@@ -95,9 +95,9 @@ def parse_permissions(words: Sequence[str]) -> list[Permission]:
             )
         kind, scope, query = rest[0].lower(), rest[1].lower(), rest[2]
         if kind not in KINDS:
-            raise wrong_words(f"'{rest[0]}' is not a permission, use {args.listed(KINDS)}")
+            raise wrong_words(f"'{rest[0]}' is not a valid permission; use {args.listed(KINDS)}")
         if scope not in SCOPES:
-            raise wrong_words(f"'{rest[1]}' is not a scope, use {args.listed(SCOPES)}")
+            raise wrong_words(f"'{rest[1]}' is not a valid scope; use {args.listed(SCOPES)}")
         parsed.append(Permission(kind, scope, query))
         rest = rest[3:]
     return parsed
@@ -219,7 +219,7 @@ def can(run: Run, words: list[str]) -> None:
     control is disabled, every user has full access.
 
     \b
-    Example: can ann change constraints?
+    Example: check whether the user ann can change constraints
         pcsx acl can ann //constraints write
     """
     from pcsx.cib.access import permissions_by_element

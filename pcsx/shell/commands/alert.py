@@ -29,7 +29,7 @@ command = CommandGroup(
     "show",
     usage="",
     options={
-        "output-format": "Print as text, cmd or json.",
+        "output-format": "The output format: text, cmd or json.",
         "show-secrets": "Show passwords in clear text.",
     },
 )
@@ -83,8 +83,8 @@ def _parse_settings(
 def create(run: Run, words: list[str]) -> None:
     """Create an alert, which runs a program when something happens in the cluster.
 
-    Two built-in alerts send one message per incident. path=pcsx:mail takes the options to, from,
-    server, tls, ca_file, user, password, password_file and sendmail. path=pcsx:webhook takes
+    Two built-in alerts send one message per incident. path=pcsx:mail accepts the options to, from,
+    server, tls, ca_file, user, password, password_file and sendmail. path=pcsx:webhook accepts
     secret_url, url_file, format (json, slack or teams), token and ca_file.
 
     \b
@@ -104,7 +104,7 @@ def create(run: Run, words: list[str]) -> None:
     usage="ID [path=PATH] [description=TEXT] [options NAME=VALUE...] [meta NAME=VALUE...]",
 )
 def update(run: Run, words: list[str]) -> None:
-    """Update an alert. Other options are kept, and an empty value removes an option.
+    """Update an alert. Options that you omit are kept, and an empty value removes an option.
 
     \b
     Example:
@@ -195,7 +195,7 @@ def add(run: Run, words: list[str]) -> None:
     usage="ID [value=VALUE] [description=TEXT] [options NAME=VALUE...] [meta NAME=VALUE...]",
 )
 def update_recipient(run: Run, words: list[str]) -> None:
-    """Update a recipient. Other options are kept, and an empty value removes an option.
+    """Update a recipient. Options that you omit are kept, and an empty value removes an option.
 
     \b
     Example:

@@ -48,7 +48,7 @@ def apply(run: Run, words: list[str]) -> None:
         _prune(run, session.workspace, obsolete)
     owners.mark(session.workspace, after)
     if not run.flag("dry-run") and session.changed and not _confirm(run, session):
-        raise Failed("nothing was changed", "Use --yes to apply it without confirmation.")
+        raise Failed("nothing was changed", "Use --yes to apply the changes without confirmation.")
     session.commit()
     run.changed = bool(run.changed)
 
@@ -59,7 +59,9 @@ def _prune(run: Run, workspace: Workspace, names: list[str]) -> None:
     if run.option("owner"):
         run.note(text, code="removed")
     else:
-        run.warn(f"{text}. If you apply several files, give each an --owner", code="removed")
+        run.warn(
+            f"{text}. If you apply several files, use a different --owner for each", code="removed"
+        )
     for note in workspace.delete(names):
         run.note(note, code="also-changed")
 
@@ -116,7 +118,7 @@ def _confirm(run: Run, session: Session) -> bool:
     from pcsx.shell.preview import change
 
     lines = change.difference(session.base, session.document()).lines
-    return yes("\n".join(lines) + "\nApply this? [y/N] ")
+    return yes("\n".join(lines) + "\nApply these changes? [y/N] ")
 
 
 command = changes_command(
@@ -124,12 +126,12 @@ command = changes_command(
     """Make the configuration match a file in crm syntax, XML or JSON (- is standard input).
 
     Objects that the file defines are created or updated, and all others are kept. Resources that an
-    operator has disabled, unmanaged or put into maintenance keep that state, unless the file sets
-    target-role, is-managed or maintenance. --prune deletes objects that an earlier apply created
-    (and marked with a comment) and that are no longer in the file. If you apply several files, give
-    each its own --owner, so that --prune deletes only that owner's objects. --plan shows the diff
-    and the resulting actions without changing anything, and exits with 2 if there is anything to
-    do.
+    operator has disabled, set to unmanaged or put into maintenance keep that state, unless the file
+    sets target-role, is-managed or maintenance. --prune deletes objects that an earlier apply
+    created (and marked with a comment) and that are no longer in the file. If you apply several
+    files, use a different --owner for each, so that --prune deletes only that owner's objects.
+    --plan shows the diff and the resulting actions without changing anything, and exits with status
+    2 if there is anything to do.
 
     \b
     Example:
@@ -140,9 +142,9 @@ command = changes_command(
     body=apply,
     options={
         "plan": "Show what would be done, without changing anything.",
-        "prune": "Delete objects from an earlier apply that are no longer in the file.",
+        "prune": "Delete objects that an earlier apply created and that are no longer in the file.",
         "owner": "Tag the objects with this owner. --prune deletes only that owner's objects.",
         "yes": "Do not ask for confirmation.",
-        "format": "Use this format: crm, xml, cmd or json.",
+        "format": "The file format: crm, xml, cmd or json.",
     },
 )

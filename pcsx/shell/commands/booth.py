@@ -36,8 +36,8 @@ command = CommandGroup(
 )
 DIRECTORY: Final = "/etc/booth"
 FILES: Final = {
-    "booth-conf": "Path of booth's configuration.",
-    "booth-key": "Path of booth's key.",
+    "booth-conf": "The path to the booth configuration file.",
+    "booth-key": "The path to the booth key file.",
     "name": "Name of the booth configuration.",
 }
 KEY_BYTES: Final = 64
@@ -67,7 +67,7 @@ def _read_conf(run: Run) -> BoothConf:
     except Failed as error:
         raise Failed(
             f"cannot load the booth configuration: {error}",
-            error.hint or "To create it: pcsx booth setup sites ADDRESS ADDRESS...",
+            error.hint or "To create it, run: pcsx booth setup sites ADDRESS ADDRESS...",
         ) from error
     return BoothConf.parsed(text, str(path))
 
@@ -129,7 +129,7 @@ def config(run: Run, words: list[str]) -> None:
     """
     if words:
         raise Failed(
-            "only the configuration of this node can be shown", f"ssh {words[0]} pcsx booth config"
+            "only this node's booth configuration can be shown", f"ssh {words[0]} pcsx booth config"
         )
     booth_conf = _read_conf(run)
     run.give(
@@ -285,18 +285,23 @@ _BOOTH_DECIDES: Final = "booth grants and revokes its own tickets"
 unsupported.register(
     command,
     {
-        "status": ("booth reports its own state", "booth status; booth peers; booth list"),
+        "status": (
+            "pcsx does not report the state of booth",
+            "Use booth status, booth peers or booth list."),
         "restart": (
             "booth's resources are restarted like any other resource", "pcsx resource restart ID"),
         "pull": (_NO_COPYING, f"scp NODE:{DIRECTORY}/booth.* {DIRECTORY}/"),
         "sync": (_NO_COPYING, f"scp {DIRECTORY}/booth.* NODE:{DIRECTORY}/"),
         "ticket grant": (_BOOTH_DECIDES,
-            "booth grant -s SITE TICKET; without booth: pcsx ticket grant TICKET"),
+            "Run booth grant -s SITE TICKET. If you do not use booth, run: pcsx ticket grant "
+            "TICKET"),
         "ticket revoke": (
-            _BOOTH_DECIDES, "booth revoke -s SITE TICKET; without booth: pcsx ticket revoke TICKET",
+            _BOOTH_DECIDES,
+                "Run booth revoke -s SITE TICKET. If you do not use booth, run: pcsx ticket "
+                "revoke TICKET",
         ),
         **{
-            verb: ("an arbitrator is a systemd service", f"systemctl {verb} booth@booth")
+            verb: ("a booth arbitrator runs as a systemd service", f"systemctl {verb} booth@booth")
             for verb in ("enable", "disable", "start", "stop")
         },
     },

@@ -126,7 +126,7 @@ def diff(run: Run, words: list[str]) -> None:
 
 @command.verb("commit", usage="[NAME]")
 def commit(run: Run, words: list[str]) -> None:
-    """Commit the changes of a shadow configuration to the cluster, as one change.
+    """Commit a shadow configuration to the cluster as a single change.
 
     Changes that others have committed in the meantime are kept. If one of them conflicts with
     yours, nothing is committed and the conflict is shown. --dry-run shows the diff and the
@@ -182,7 +182,7 @@ def delete(run: Run, words: list[str]) -> None:
 
 @command.verb("import", usage="FILE [NAME]")
 def import_(run: Run, words: list[str]) -> None:
-    """Create a shadow configuration from a file, by default with the name of that file.
+    """Create a shadow configuration from a file. By default, it is named after the file.
 
     A commit applies the differences between the file and the current configuration.
 

@@ -165,9 +165,11 @@ def accept(run: Run, words: list[str]) -> None:
         is_match = yes(f"Does the machine at {line['peer']} show {line['code']}? [y/N] ")
         client.send(AcceptAnswer(line["code"], is_match))
 
-    run.note("Waiting for the setup. On the first node, run: pcsx cluster setup NAME NODE...")
+    run.note(
+        "Waiting for the setup to begin. On the first node, run: pcsx cluster setup NAME NODE..."
+    )
     client.call(Accept(), show_progress, timeout_s=310)
-    run.print("The code is confirmed. The setup continues on the first node.")
+    run.print("The code is confirmed. The setup is continuing on the first node.")
 
 
 def start(run: Run, words: list[str]) -> None:
@@ -190,7 +192,7 @@ def start(run: Run, words: list[str]) -> None:
     if failed:
         name, first = next(iter(failed.items()))
         text = "; ".join(str(result["error"]) for result in failed.values())
-        raise Failed(text, first.get("hint") or f"On {name}: pcsx cluster start")
+        raise Failed(text, first.get("hint") or f"On {name}, run: pcsx cluster start")
     if run.wait_s is not None:
         wait_online(run, run.wait_s, names)
 
@@ -200,7 +202,7 @@ def _all_nodes(client: Client) -> list[str]:
     info = client.call(LobbyInfo())
     if not info["cluster"]:
         raise NoCluster(
-            "this node is not in a cluster", "To create one: pcsx cluster setup NAME NODE..."
+            "this node is not in a cluster", "To create one, run: pcsx cluster setup NAME NODE..."
         )
     return [*(name for name in info["nodes"] if name != info["name"]), str(info["name"])]
 
@@ -317,9 +319,12 @@ def destroy(run: Run, words: list[str]) -> None:
     nodes = "every online node" if run.flag("all") else "this node"
     if not run.acts(f"stop all resources on {nodes}, and delete the cluster {name} there"):
         return
-    if not (words or run.flag("yes") or run.force or typed(name, "to leave it permanently")):
+    if not (
+        words or run.flag("yes") or run.force or typed(name, "to leave the cluster permanently")
+    ):
         raise Failed(
-            "nothing was destroyed", f"Confirm with the cluster's name: pcsx cluster destroy {name}"
+            "nothing was destroyed",
+            f"To confirm, specify the cluster's name: pcsx cluster destroy {name}",
         )
     if run.flag("all"):
         _destroy_others(run, client, name)
@@ -336,8 +341,8 @@ def _destroy_node(run: Run, client: Client, request: Destroy) -> None:
     except Failed as error:
         where = f" on {request.node}" if request.node else ""
         hint = (
-            f"Manually stop whatever is still running{where}, then run this there: pcsx cluster "
-            "destroy"
+            f"Manually stop any resources that are still running{where}, then run this on that "
+            "node: pcsx cluster destroy"
         )
         raise Failed(str(error), error.hint or hint) from None
     run.has_acted = True

@@ -36,13 +36,13 @@ command = CommandGroup(
 
 @command.verb("install", usage="[DIRECTORY]")
 def install(run: Run, words: list[str]) -> None:
-    """Link pcs, crm, crm_mon and the others to pcsx, in /usr/sbin and /usr/local/sbin.
+    """Link pcs, crm, crm_mon and the other tools to pcsx, in /usr/sbin and /usr/local/sbin.
 
-    Hooks, such as those of DRBD and SAP HANA, look in /usr/sbin. If you specify DIRECTORY, the
-    links are created only there. If the original programs are installed, you need --force, because
-    scripts will then call pcsx instead. Programs in /usr/sbin are kept as NAME.distrib until you
-    run `compat remove`, and are left alone while Pacemaker or Corosync is running. Programs in
-    other directories are never replaced.
+    Hooks, such as those of DRBD and SAP HANA, look for these tools in /usr/sbin. If you specify
+    DIRECTORY, the links are created only there. If the original programs are installed, you need
+    --force, because scripts will then call pcsx instead. The original programs in /usr/sbin are
+    renamed to NAME.distrib until you run `compat remove`. They are not replaced while Pacemaker or
+    Corosync is running. Programs in other directories are never replaced.
 
     \b
     Example:
@@ -52,8 +52,8 @@ def install(run: Run, words: list[str]) -> None:
     if (originals := _real_programs(program[0])) and not run.force:
         raise Failed(
             f"the original programs are installed: {', '.join(originals)}",
-            f"Remove their packages, or call pcsx by its own name. --force moves those in {SBIN} "
-            "aside until you run pcsx compat remove.",
+            "Remove their packages, or run pcsx under its own name. With --force, the programs in "
+            f"{SBIN} are moved aside until you run pcsx compat remove.",
         )
     if len(program) > 1:
         raise Failed(
@@ -153,7 +153,7 @@ def _report_write_errors(directory: Path) -> Iterator[None]:
     try:
         yield
     except OSError as error:
-        raise Failed(f"cannot write {directory}: {error.strerror}") from error
+        raise Failed(f"cannot write to {directory}: {error.strerror}") from error
 
 
 def _is_ours(link: Path, program: str) -> bool:

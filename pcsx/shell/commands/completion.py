@@ -20,9 +20,9 @@ def completion(run: Run, words: list[str]) -> None:
     constraints from the running cluster, or from the file given with `-f`.
 
     \b
-    Example: for the current bash session
+    Example: enable completion in the current bash session
         source <(pcsx completion bash)
-    Example: permanently, for fish
+    Example: enable completion permanently in fish
         pcsx completion fish > /etc/fish/completions/pcsx.fish
     """
     from pcsx.shell.completion.reply import replies

@@ -33,7 +33,7 @@ command = CommandGroup(
 @command.verb(
     "show",
     options={
-        "output-format": "Print as text, cmd or json.",
+        "output-format": "The output format: text, cmd or json.",
         "show-secrets": "Show passwords in clear text.",
     },
 )
@@ -105,13 +105,13 @@ def _indent_defaults(lines: list[Any]) -> list[str]:
 
 
 @command.verb(
-    "save", usage="FILE [ID]...", options={"format": "Use this format: crm, xml, cmd or json."}
+    "save", usage="FILE [ID]...", options={"format": "The file format: crm, xml, cmd or json."}
 )
 def save(run: Run, words: list[str]) -> None:
     """Save the configuration, or the specified objects, to a file (- is standard output).
 
-    The format is crm syntax, unless --format or the file extension (.xml, .json) selects another.
-    The file contains passwords, so only you can read it.
+    The default format is crm syntax. To select another, use --format or a file extension (.xml,
+    .json). Because the file contains passwords, it is readable only by you.
 
     \b
     Example:
@@ -144,7 +144,8 @@ def _warn_left_out(run: Run, cib: Cib, form: str) -> None:
 
     for section in omitted_sections(cib, form):
         run.warn(
-            f"omitted {section}, because this format has no commands for them", code="left-out"
+            f"omitted {section}, which cannot be expressed as commands in this format",
+            code="left-out",
         )
 
 
@@ -161,7 +162,7 @@ def _write_output(run: Run, path: str, text: str) -> None:
     options={
         "replace": "Replace the whole configuration.",
         "push": "Same as --replace.",
-        "format": "Use this format: crm, xml, cmd or json.",
+        "format": "The file format: crm, xml, cmd or json.",
     },
 )
 def load(run: Run, words: list[str]) -> None:
@@ -199,7 +200,7 @@ def diff(run: Run, words: list[str]) -> None:
 
 
 @command.verb(
-    "convert", usage="FILE", options={"format": "Use this format: crm, xml, cmd or json."}
+    "convert", usage="FILE", options={"format": "The file format: crm, xml, cmd or json."}
 )
 def convert(run: Run, words: list[str]) -> None:
     """Convert a configuration file to another format: crm, xml, json or cmd.
@@ -245,7 +246,7 @@ def draw(run: Run, configuration: Element, words: list[str]) -> None:
     if extension not in ("svg", "dot"):
         raise Failed(
             f"pcsx cannot write images as .{extension}",
-            "Use FILE.svg or FILE.dot. dot -Tpng converts the latter to PNG.",
+            "Use FILE.svg or FILE.dot. To convert a dot file to PNG, use dot -Tpng.",
         )
     picture = picture_of(configuration)
     _write_output(run, path, svg(picture) if extension == "svg" else dot(picture))
@@ -253,7 +254,7 @@ def draw(run: Run, configuration: Element, words: list[str]) -> None:
 
 @command.verb("backup", usage="[FILE]")
 def backup(run: Run, words: list[str]) -> None:
-    """Write the configuration to an archive. It contains passwords, but no keys.
+    """Write the configuration to an archive, which contains passwords but no keys.
 
     Without a file, the archive is written to standard output.
 
@@ -343,7 +344,7 @@ def list_checkpoints(run: Run, words: list[str]) -> None:
     "view",
     usage="ID",
     options={
-        "format": "Use this format: crm, xml, cmd or json.",
+        "format": "The file format: crm, xml, cmd or json.",
         "show-secrets": "Show passwords in clear text.",
     },
 )

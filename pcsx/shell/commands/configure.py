@@ -35,7 +35,7 @@ _HELP: Final = """Edit the configuration in crm syntax. Without arguments, this 
     Example: a virtual IP and the web server that uses it
         pcsx configure primitive vip IPaddr2 params ip=192.0.2.9 op monitor interval=10s
         pcsx configure group web vip apache
-    Example: the same from a file
+    Example: read the same definitions from a file
         pcsx configure load update web.crm
     """
 
@@ -191,9 +191,9 @@ class ConfigureLevel:
         from pcsx.shell.foreign.crm_words import translate_crm_command
 
         hint = did_you_mean([word], [*READERS, *_COMMANDS])
-        hint = hint or "To list all commands: pcsx configure --help"
+        hint = hint or "To list all commands, run: pcsx configure --help"
         if (other := translate_crm_command(["configure", word])) is not None:
-            hint = f"The pcsx command for this: pcsx {' '.join(other)}"
+            hint = f"Use this command instead: pcsx {' '.join(other)}"
         return Finding.error("syntax", word, f"unknown command or definition {word!r}", hint=hint)
 
     def show(self, words: list[str]) -> None:
@@ -231,13 +231,14 @@ class ConfigureLevel:
         """Print the schema that the configuration is checked against."""
         if words:
             raise NotSupported(
-                "pcsx reads the schemas of Pacemaker 1 to 3, but cannot switch between them",
+                "pcsx can read the schemas of Pacemaker versions 1 to 3, but cannot switch "
+                "between them",
                 "To upgrade to the latest schema, run: pcsx cluster cib-upgrade",
             )
         self.run.print(self.session.document().tree.get("validate-with", ""))
 
     def load(self, words: list[str]) -> None:
-        """Load a file (- is standard input). replace and push discard everything else."""
+        """Load a file (- is standard input). replace and push discard the old configuration."""
         is_xml = bool(words) and words[0] == "xml"
         rest = words[1:] if is_xml else words
         if len(rest) == 1:
@@ -393,7 +394,7 @@ class ConfigureLevel:
             self.run.print(CLUSTER[name].default if value is None else value)
 
     def verify(self, _: list[str]) -> None:
-        """Check the configuration and print all findings. Exit with 1 if there are errors."""
+        """Check the configuration and report any problems. The exit status is 1 on errors."""
         from pcsx.shell.crm.advice import REFUSED
 
         findings = [
@@ -446,7 +447,7 @@ class ConfigureLevel:
         except (PcsxError, KeyboardInterrupt):
             follow(session, quietly=True)
             if was_changed and not session.changed:
-                self.run.note("The changes are committed.")
+                self.run.note("The changes have been committed.")
             raise
         finally:
             self.run.end_progress()
@@ -488,7 +489,7 @@ class ConfigureLevel:
         self.ended = True
 
     def nothing(self, _: list[str]) -> None:
-        """Do nothing. This is accepted because scripts for crm use it."""
+        """Do nothing. This command is accepted for compatibility with crm scripts."""
 
 
 def _usage(word: str) -> Refused:

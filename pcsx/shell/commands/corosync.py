@@ -8,14 +8,16 @@ from pcsx.shell.core.run import Run
 
 
 @click.command("corosync", context_settings={"help_option_names": ["-h", "--help"]})
-@click.option("--allow", multiple=True, metavar="NAME", help="Also allow this user or group.")
+@click.option(
+    "--allow", multiple=True, metavar="NAME", help=("Also allow this user or group to connect.")
+)
 def command(allow: tuple[str, ...]) -> None:
     """Provide Corosync's C APIs for process groups, quorum and configuration on this node.
 
     This lets programs built for Corosync, such as corosync-quorumtool and corosync-cpgtool, run
-    unchanged. It requires libqb (libqb100 on Debian), runs as root until you stop it, and refuses
-    to run alongside Corosync. ocf:pacemaker:controld starts it automatically for the lock manager.
-    For other programs, enable pcsx-corosync.service.
+    unchanged. The command requires libqb (libqb100 on Debian), runs as root until you stop it, and
+    refuses to run alongside Corosync. ocf:pacemaker:controld starts it automatically for the
+    distributed lock manager (DLM). For other programs, enable pcsx-corosync.service.
 
     \b
     Example:

@@ -46,13 +46,13 @@ def command(
     """Watch a cluster survive a node failure. This takes 20 seconds and does not need root.
 
     The demo starts three real daemons on loopback addresses in a temporary directory. They form a
-    cluster, and run a clone and a group with a small web service, which a client requests
-    continuously. The demo then kills every process of the active node. You see the other nodes
-    detect the failure, fence the node and take over, and you see the node rejoin. You can press
-    Ctrl-C at any time to clean everything up.
+    cluster, and run a clone and a group that contains a small web service. A client sends requests
+    to that service continuously. The demo then kills every process on the active node. You can
+    watch the other nodes detect the failure, fence the node and take over, and then watch the node
+    rejoin. You can press Ctrl-C at any time to clean everything up.
 
     --web shows the demo in the web UI. Afterwards you can drag the service to another node, browse
-    the timeline, and ask why a service is where it is.
+    the timeline, and see why a service is running on a particular node.
 
     --keep leaves the cluster running, so that you can kill and restart nodes yourself.
 
@@ -158,7 +158,7 @@ def _next_steps(node: str, socket: str) -> Iterator[str]:
             "why web, first run:"
         )
         yield f"  export PCSX_SOCKET={socket}"
-    yield "Try next:"
+    yield "Things to try next:"
     if not socket:
         yield f"  {pcsx} demo --web        show the demo in the web UI"
         yield f"  {pcsx} demo --keep       keep the cluster running afterwards, and then:"

@@ -16,7 +16,7 @@ from pcsx.shell.core.words import CommandGroup
 
 command = CommandGroup(
     "dr",
-    """Record which cluster takes over if this site is lost.
+    """Record which cluster should take over if this site is lost.
 
     \b
     Example:
@@ -46,14 +46,14 @@ def _read(run: Run) -> dict[str, Any]:
     except OSError as error:
         raise Failed(f"cannot read {path}: {error.strerror}") from error
     except (ValueError, KeyError, TypeError) as error:
-        raise Failed(f"{path} is damaged", "To remove it: pcsx dr destroy") from error
+        raise Failed(f"{path} is damaged", "To remove it, run: pcsx dr destroy") from error
 
 
 @command.verb(
     "config",
     "show",
     usage="",
-    options={"dr-conf": ("Path of the file that records the recovery site.")},
+    options={"dr-conf": "The path to the file that records the recovery site."},
 )
 def config(run: Run, words: list[str]) -> None:
     """Show the role of this site, and the nodes of the other site.
@@ -76,7 +76,7 @@ def config(run: Run, words: list[str]) -> None:
 @command.verb(
     "set-recovery-site",
     usage="NODE...",
-    options={"dr-conf": "Path of the file that records the recovery site."},
+    options={"dr-conf": "The path to the file that records the recovery site."},
 )
 def set_recovery_site(run: Run, words: list[str]) -> None:
     """Record the nodes of the recovery site, which takes over if this site is lost.
@@ -87,7 +87,9 @@ def set_recovery_site(run: Run, words: list[str]) -> None:
     """
     path = _path(run)
     if path.exists():
-        raise Failed("Disaster-recovery is already configured", "To remove it: pcsx dr destroy")
+        raise Failed(
+            "Disaster-recovery is already configured", "To remove it, run: pcsx dr destroy"
+        )
     run.changed = True
     value = {"schema": SCHEMA, "local": "primary", "remote": "recovery", "nodes": words}
     if not run.flag("dry-run"):
@@ -108,9 +110,9 @@ def set_recovery_site(run: Run, words: list[str]) -> None:
     "status",
     usage="",
     options={
-        "full": "Show ids and details too.",
+        "full": "Also show ids and other details.",
         "hide-inactive": "Hide resources that are not running.",
-        "dr-conf": "Path of the file that records the recovery site.",
+        "dr-conf": "The path to the file that records the recovery site.",
     },
 )
 def status(run: Run, words: list[str]) -> None:
@@ -126,14 +128,16 @@ def status(run: Run, words: list[str]) -> None:
     run.print("--- Local cluster - Primary site ---" if not run.as_json else "")
     of_cluster(run, [])
     run.warn(
-        "The state of the recovery site is not shown, because it is another cluster",
+        "The state of the recovery site is not shown, because it is a separate cluster",
         code="elsewhere",
         hint=f"ssh {record['nodes'][0]} pcsx status" if record["nodes"] else "",
     )
 
 
 @command.verb(
-    "destroy", usage="", options={"dr-conf": ("Path of the file that records the recovery site.")}
+    "destroy",
+    usage="",
+    options={"dr-conf": "The path to the file that records the recovery site."},
 )
 def destroy(run: Run, words: list[str]) -> None:
     """Delete this node's record of the recovery site.

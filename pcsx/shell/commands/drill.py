@@ -23,13 +23,13 @@ if TYPE_CHECKING:
 def drill(run: Run, words: list[str]) -> None:
     """Test failover: move each service to each eligible node and back, and report the downtime.
 
-    Each move interrupts the service, so the drill shows its plan and asks for confirmation first.
-    It continues only while the cluster is ready for a failover. At the first failure, it moves the
-    service back and stops. pcsx status shows when the last drill passed.
+    Each move interrupts the service, so the drill first shows its plan and asks for confirmation.
+    The drill continues only while the cluster is ready for a failover. If a step fails, the drill
+    moves the service back and stops. pcsx status shows when a drill last passed.
 
-    With --fence, it also reboots each of the other nodes through its fence device. A drill cannot
-    fence the node that it runs on; to test that node, run the drill elsewhere with --fence
-    --node=NODE.
+    With --fence, the drill also reboots each of the other nodes through its fence device. A drill
+    cannot fence the node that it is running on. To test that node, run the drill on another node
+    with --fence --node=NODE.
 
     --wait=N sets the time limit for a move, or for a fenced node to rejoin, to N seconds (default:
     300).
@@ -37,7 +37,7 @@ def drill(run: Run, words: list[str]) -> None:
     \b
     Example: see the plan
         pcsx drill --dry-run
-    Example: for a timer or CI
+    Example: run unattended, from a timer or in CI
         pcsx drill web --yes --json
     """
     from pcsx.cib.edit.upkeep import with_failed_drill, with_last_drill, with_move_results
@@ -46,7 +46,7 @@ def drill(run: Run, words: list[str]) -> None:
     from pcsx.shell.upkeep.session import UpkeepSession, interruptible, timestamp
 
     if run.option("node") and (words or not run.flag("fence")):
-        raise wrong_words("--node requires --fence, and cannot be combined with a service")
+        raise wrong_words("--node requires --fence, and cannot be used if a service is specified")
     session = UpkeepSession(run)
     work = Drill(session)
     result: dict[str, Any] = {"passed": False, "plan": [], "left_out": [], "steps": work.rows}
@@ -73,7 +73,7 @@ def drill(run: Run, words: list[str]) -> None:
     except KeyboardInterrupt:
         raise Failed(
             "the drill was interrupted, and its constraints have been removed",
-            "The services were not moved back. To see where they are running: pcsx status",
+            "The services were not moved back. To see where they are running, run: pcsx status",
         ) from None
     except PcsxError as error:
         if not work.rows:
@@ -97,8 +97,8 @@ def _plan(session: UpkeepSession, named: Sequence[str]) -> DrillPlan:
     plan = plan_drill(session.cib(), wall, named=named, fenced=fenced, moves=not run.option("node"))
     if fenced and not run.option("node"):
         own_node_note = (
-            f"{me} is running this drill; to fence it, run this on {fenced[0]}: pcsx drill "
-            f"--fence --node={me}"
+            f"{me} is running this drill; to test fencing that node, run this on {fenced[0]}: "
+            f"pcsx drill --fence --node={me}"
         )
         plan = plan._replace(left_out=[*plan.left_out, own_node_note])
     if not plan.steps:
@@ -115,7 +115,7 @@ def _nodes_to_fence(session: UpkeepSession) -> list[str]:
     if not status["cluster"]["fencing"]["required"]:
         raise Failed("fencing is disabled", "pcsx property set stonith-enabled=true")
     if chosen == session.me:
-        raise Failed(f"{chosen} cannot observe its own fencing", "Run this on another node.")
+        raise Failed(f"{chosen} cannot fence itself in a drill", "Run this on another node.")
     if chosen and chosen not in online:
         raise Failed(*unknown("online node", chosen, online))
     return [chosen] if chosen else [name for name in online if name != session.me]
@@ -127,7 +127,7 @@ def _show_plan(run: Run, plan: DrillPlan, result: dict[str, Any]) -> None:
     for number, step in enumerate(plan.steps, 1):
         run.print(f"{number:>3}. {step.text}")
     for text in plan.left_out:
-        run.print(f"Left out: {text}")
+        run.print(f"Not tested: {text}")
     sys.stdout.flush()
 
 
@@ -135,8 +135,10 @@ def _confirm(run: Run) -> None:
     if run.flag("yes"):
         return
     if run.as_json or not sys.stdin.isatty():
-        raise Failed("the drill interrupts services, so it needs --yes or a terminal")
-    if not yes("Each step interrupts its services. Start the drill? [y/N] "):
+        raise Failed(
+            "the drill interrupts services, so you must confirm it on a terminal or use --yes"
+        )
+    if not yes("Each step interrupts the affected services. Start the drill? [y/N] "):
         raise Failed("the drill was not started")
 
 

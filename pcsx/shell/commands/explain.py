@@ -18,7 +18,7 @@ TERMS: Final = {
         ("agent", "The program that starts, stops and monitors one type of resource."),
         ("group", "Resources that run on the same node and start in order."),
         ("clone", "A resource that runs on several nodes at once."),
-        ("constraint", "A rule about where resources run, and in which order they start."),
+        ("constraint", "A rule that controls where resources run, or in which order they start."),
         ("fencing stonith fence",
             "Powering off or isolating a failed node before other nodes take over its services. A "
             "fence device does this, usually a BMC or a switched PDU. See pcsx stonith --help."),
@@ -35,12 +35,14 @@ TERMS: Final = {
             "How strongly a resource prefers a node. INFINITY means always, and -INFINITY means "
             "never."),
         ("stickiness", "How strongly a resource prefers to stay where it is running."),
-        ("view", "The agreed list of nodes that can currently reach each other."),
+        ("view",
+            "The list of nodes that can currently reach each other, as agreed by those nodes."),
         ("ring", "The connections between the nodes. See pcsx ring links."),
         ("lobby", "The state of a node that is waiting to join a cluster."),
         ("witness",
             "A program on a machine outside the cluster that provides a tie-breaking vote."),
-        ("ticket", "The permission for one of several sites to run a service."),
+        ("ticket",
+            "Permission to run a service, which only one of several sites can hold at a time."),
     )
     for name in names.split()
 }  # fmt: skip
@@ -57,7 +59,7 @@ def explain(run: Run, words: list[str]) -> None:
         return
     unknown = [word for word in words if word not in MEANINGS]
     if unknown:
-        hint = "pcsx explain lists all codes."
+        hint = "To list all codes, run: pcsx explain"
         raise Refused(
             [Finding.no_such("unknown", "code", word, MEANINGS, hint) for word in unknown]
         )

@@ -10,8 +10,8 @@ command = changes_command(
 
     Each configuration change is shown with its number, author, node and command, and you can revert
     it with pcsx undo. Specify a number to see what that change did, or a node or resource to see
-    only its events. All nodes store the same history, in which a `gap` line marks a period with
-    missing events. With --json, or if the output is not a terminal, only configuration changes are
+    only its events. All nodes store the same history. A `gap` line marks a period for which events
+    are missing. With --json, or if the output is not a terminal, only configuration changes are
     listed unless you add --all, --since or a name.
 
     \b
@@ -29,9 +29,9 @@ command = changes_command(
     usage="[ID]",
     body=list_changes,
     options={
-        "all": "Show all kinds of events, even in a pipe or with --json.",
+        "all": "Show all kinds of events, even with --json or when the output is piped.",
         "changes": "Show only configuration changes.",
-        "since": "Show what happened since TIME: 2h, 18:30, today, 2026-12-24T18:30.",
+        "since": "Show events since TIME, such as 2h, 18:30, today or 2026-12-24T18:30.",
         "limit": "Show at most N entries.",
     },
 )

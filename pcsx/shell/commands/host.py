@@ -19,14 +19,15 @@ command = CommandGroup(
     """,
 )
 JOIN_HINT: Final = (
-    "To create a cluster: pcsx cluster setup NAME NODE...\nTo add a node: run pcsx cluster token "
-    "here, then pcsx cluster join TOKEN on that node"
+    "To create a cluster, run: pcsx cluster setup NAME NODE...\n"
+    "To add a node, run pcsx cluster token here, then run this on the new node: "
+    "pcsx cluster join TOKEN"
 )
 
 
 @command.verb("auth", usage="[NODE [addr=ADDRESS]]...", options={"u": IGNORED, "p": IGNORED})
 def auth(run: Run, words: list[str]) -> None:
-    """Show whether nodes are authenticated. All members of this cluster are.
+    """Show whether nodes are authenticated. Members of this cluster always are.
 
     \b
     Example:

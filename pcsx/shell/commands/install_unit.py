@@ -28,18 +28,23 @@ UNITS = (
 @click.option(
     "--root", metavar="DIR", default="/", help="Install under DIR, for building an image."
 )
-@click.option("--restart", is_flag=True, help="Only restart a running daemon (see above).")
+@click.option(
+    "--restart",
+    is_flag=True,
+    help=("Only restart the daemon if it is running, without installing anything."),
+)
 @click.pass_obj
 def command(run: Run, remove: bool, root: str, restart: bool) -> None:
-    """Install the systemd units, man pages and completions for pip or the standalone binary.
+    """Install systemd units, man pages and completions for a pip or standalone installation.
 
-    This creates /etc/pcsx/pcsx.toml unless it exists, links the command into /usr/local/bin and
+    This creates /etc/pcsx/pcsx.toml if it does not exist, links the command into /usr/local/bin and
     /usr/bin, and creates the pcsx group and the pcsx-metrics account. Distribution packages already
     do all of this. --remove also undoes `pcsx compat install`, but keeps the settings and the
     cluster state.
 
-    A running daemon is restarted with the installed version. The node is in maintenance for those
-    few seconds, so its resources keep running. A stopped daemon is not started.
+    If the daemon is running, it is restarted with the installed version. The node is in maintenance
+    for those few seconds, so its resources keep running. If the daemon is stopped, it is not
+    started.
 
     \b
     Example: as root, after installing with pip
@@ -52,7 +57,7 @@ def command(run: Run, remove: bool, root: str, restart: bool) -> None:
     if not files:
         raise Failed(
             "this installation does not include unit files",
-            "The package has already installed them. Run: systemctl enable --now pcsx",
+            "The units were already installed by the package. Run: systemctl enable --now pcsx",
         )
     is_this_machine, program = root == "/", installing.program()
     if is_this_machine and os.geteuid() != 0:

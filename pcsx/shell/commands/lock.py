@@ -111,8 +111,9 @@ def hold(run: Run, words: list[str]) -> None:
     """Run a command while holding a lock. PCSX_LOCK_TOKEN contains the token as EPOCH.PLACE.
 
     The exit status is that of the command. The lock is held until the command and its background
-    jobs have exited, but daemons that it started keep running. If the lock is lost, all of the
-    command's processes get SIGTERM, followed by SIGKILL after 0.1 s, and the exit status is 75.
+    jobs have exited. Any daemons that the command started keep running. If the lock is lost, all of
+    the command's processes receive SIGTERM, followed by SIGKILL after 0.1 s, and the exit status is
+    75.
 
     \b
     Example:

@@ -45,7 +45,7 @@ def _unknown_resource_error(cib: Cib, resource: str) -> Failed:
     from pcsx.errors import did_you_mean
 
     ids = [element.get("id", "") for element in cib.tree.iter(*RESOURCES)]
-    hint = did_you_mean([resource], ids) or "For the daemon's own log: journalctl -u pcsx"
+    hint = did_you_mean([resource], ids) or "To see the daemon's own log, run: journalctl -u pcsx"
     return Failed(f"resource '{resource}' does not exist", hint)
 
 
@@ -79,7 +79,7 @@ def _read_journal(run: Run, primitive: Primitive, node: str) -> dict[str, Any] |
     try:
         output = facts_of(node).query(query, source)
         if output.status:
-            raise Failed(output.err.strip() or f"journalctl exited with {output.status}")
+            raise Failed(output.err.strip() or f"journalctl exited with status {output.status}")
     except NoCluster:
         raise
     except PcsxError as error:
@@ -102,7 +102,7 @@ command = changes_command(
     \b
     Example:
         pcsx logs nginx
-    Example: only from one node
+    Example: show the logs from one node only
         pcsx logs nginx n2
     """,
     usage="ID [NODE]",

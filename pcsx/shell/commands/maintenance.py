@@ -16,7 +16,7 @@ command = CommandGroup(
     """Turn maintenance mode on or off. Resources keep running, but are not monitored.
 
     \b
-    Example: for two hours at most
+    Example: turn it on for at most two hours
         pcsx maintenance on --for 2h
     """,
     default="status",
@@ -27,7 +27,7 @@ command = CommandGroup(
     "on",
     usage="",
     options={
-        "for": "End the maintenance after TIME.",
+        "for": "Turn off maintenance mode automatically after TIME.",
         "node": "Apply to this node only.",
         "resource": "Apply to this resource only.",
     },
@@ -35,10 +35,11 @@ command = CommandGroup(
 def turn_on(run: Run, words: list[str]) -> None:
     """Turn on maintenance mode for the cluster, or for one node or resource.
 
-    With --for TIME, it ends automatically after that time unless you run pcsx config keep.
+    With --for TIME, maintenance mode ends automatically after that time, unless you run pcsx config
+    keep.
 
     \b
-    Example: a node, for half an hour
+    Example: put a node in maintenance for half an hour
         pcsx maintenance on --node n2 --for 30m
     """
     if run.option("for"):
@@ -54,9 +55,9 @@ def turn_on(run: Run, words: list[str]) -> None:
 def turn_off(run: Run, words: list[str]) -> None:
     """Turn off maintenance mode for the cluster, or for one node or resource.
 
-    The resources are probed on all nodes first, so the cluster finds a service that you have moved
-    manually. The command lists any nodes or resources that remain in maintenance because of their
-    own settings.
+    The resources are first probed on all nodes, so the cluster detects any service that you have
+    moved manually. The command lists any nodes or resources that remain in maintenance because of
+    their own settings.
 
     \b
     Example:

@@ -18,9 +18,9 @@ if TYPE_CHECKING:
 def metrics(run: Run, words: list[str]) -> None:
     """Print or serve Prometheus metrics.
 
-    The pcsx_* metrics are the full set. The ha_cluster_* metrics repeat some of them under the
+    The pcsx_* metrics are the full set. The ha_cluster_* metrics duplicate some of them under the
     names that Pacemaker dashboards use. If the daemon does not respond, pcsx_up is 0 and the exit
-    status is still 0, so that a collector keeps the sample.
+    status is still 0, so that the collector does not discard the sample.
 
     --listen serves the metrics at http://ADDRESS/metrics until you stop the program, and adds the
     duration of each failover. ADDRESS is an IP address or IP:PORT, and the default port is 9664.
@@ -104,6 +104,6 @@ command: click.Command = Command(
     usage="",
     options={
         "listen": "Serve the metrics over HTTP at this address.",
-        "output": "Atomically replace this file instead of printing.",
+        "output": "Write the metrics to this file atomically, instead of printing them.",
     },
 )

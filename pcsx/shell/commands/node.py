@@ -46,7 +46,7 @@ class AttributeMissing(Failed):
     usage="[NODE [NAME=[VALUE]...]]",
     options={
         "name": "Show only this attribute.",
-        "output-format": "Print as text, cmd or json.",
+        "output-format": "The output format: text, cmd or json.",
         "show-secrets": "Show passwords in clear text.",
     },
 )
@@ -77,7 +77,10 @@ def attribute(run: Run, words: list[str]) -> None:
 @command.verb(
     "utilization",
     usage="[NODE [NAME=[NUMBER]...]]",
-    options={"name": "Show only this attribute.", "output-format": "Print as text, cmd or json."},
+    options={
+        "name": "Show only this attribute.",
+        "output-format": "The output format: text, cmd or json.",
+    },
 )
 def utilization(run: Run, words: list[str]) -> None:
     """Show or set the capacities of a node, as integers.
@@ -216,7 +219,7 @@ def drain(run: Run, words: list[str]) -> None:
         raise Failed(f"still running: {', '.join(remaining)}", "To see why, run: pcsx why RESOURCE")
     for name in dict.fromkeys(words):
         run.print(f"{name} is now in standby, with no resources running on it.")
-    run.print(f"To end the standby: pcsx node unstandby {' '.join(dict.fromkeys(words))}")
+    run.print(f"To end standby mode, run: pcsx node unstandby {' '.join(dict.fromkeys(words))}")
 
 
 rolling_commands.register(command)

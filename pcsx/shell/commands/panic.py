@@ -14,14 +14,12 @@ from pcsx.shell.core.run import Run
     "--file",
     "path",
     metavar="FILE",
-    help="The file with the panic messages. The default is panic_file in pcsx.toml.",
+    help="The file that contains the panic messages. The default is panic_file in pcsx.toml.",
 )
 @click.option(
     "--config", metavar="FILE", help="The settings file. The default is /etc/pcsx/pcsx.toml."
 )
-@click.option(
-    "--force", is_flag=True, help="Send the message even though this is not a crash kernel."
-)
+@click.option("--force", is_flag=True, help="Send the message even if this is not a crash kernel.")
 @click.pass_obj
 def command(run: Run, path: str | None, config: str | None, force: bool) -> None:
     """Report a kernel panic to the other nodes from the crash kernel.

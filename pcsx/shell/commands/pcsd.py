@@ -35,7 +35,7 @@ NOT_ALL_ONLINE: Final = 2
 
 @command.verb("status", usage="[NODE]...")
 def status(run: Run, words: list[str]) -> None:
-    """Show which nodes are online, and exit with 2 if any is not.
+    """Show which nodes are online. The exit status is 2 if any node is not online.
 
     \b
     Example:

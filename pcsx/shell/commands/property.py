@@ -37,7 +37,7 @@ _READ_ONLY: Final = (
 SHOW_OPTIONS = {
     "all": "Include the default values.",
     "defaults": "Show only the default values.",
-    "output-format": "Print as text, cmd or json.",
+    "output-format": "The output format: text, cmd or json.",
     "show-secrets": "Show passwords in clear text.",
     "full": IGNORED,
 }
@@ -45,7 +45,7 @@ SHOW_OPTIONS = {
 
 @command.verb("config", "show", "list", usage="[NAME]...", options=SHOW_OPTIONS)
 def config(run: Run, words: list[str]) -> None:
-    """Show the properties that are set. --all includes the others, with their defaults.
+    """Show the properties that are set. --all also shows the defaults of the other properties.
 
     \b
     Example:
@@ -80,7 +80,7 @@ def config(run: Run, words: list[str]) -> None:
     run.print("\n".join(["Cluster Properties:", *lines]))
 
 
-@command.verb("defaults", usage="[NAME]...", options={"full": "Show advanced properties too."})
+@command.verb("defaults", usage="[NAME]...", options={"full": "Also show advanced properties."})
 def defaults(run: Run, words: list[str]) -> None:
     """Show the default values of cluster properties. --full includes advanced ones.
 
@@ -134,7 +134,10 @@ def _set_properties(run: Run, values: Mapping[str, str]) -> None:
 @command.verb(
     "describe",
     usage="[NAME]...",
-    options={"full": "Show advanced properties too.", "output-format": "Print as text or json."},
+    options={
+        "full": "Also show advanced properties.",
+        "output-format": "The output format: text or json.",
+    },
 )
 def describe(run: Run, words: list[str]) -> None:
     """Describe cluster properties, with their allowed values and defaults.

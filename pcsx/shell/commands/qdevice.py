@@ -40,7 +40,7 @@ unsupported.register(
     command,
     {
         "setup": (
-            "pcsx does not support Corosync's quorum device. It has witnesses instead",
+            "pcsx does not support Corosync's quorum device. Use a witness instead",
             "On the third machine, run pcsx witness and pcsx witness token. Then, on this node, "
             "run pcsx quorum witness add TOKEN.",
         ),

@@ -39,7 +39,7 @@ def _quorum_info(run: Run, *lost: str) -> dict[str, Any]:
 
 @command.verb("status", usage="")
 def status(run: Run, words: list[str]) -> None:
-    """Show whether this node has quorum and why, the votes, and pending takeovers.
+    """Show whether this node has quorum and why, along with the votes and any pending takeovers.
 
     \b
     Example:
@@ -60,9 +60,12 @@ def status(run: Run, words: list[str]) -> None:
     if info["flags"]:
         run.print(f"Flags: {' '.join(info['flags'])}")
     if info["two_node"]:
-        run.print("Two nodes: one can continue alone once the other has been fenced")
+        run.print("Two-node cluster: either node can continue alone once the other has been fenced")
     if info["changing"]:
-        run.print("Voters are changing: quorum needs a majority of both the old and the new voters")
+        run.print(
+            "The set of voters is changing: quorum requires a majority of both the old and the "
+            "new voters"
+        )
     for advice in info.get("address_advice", ()):
         run.print(f"Address: {advice}")
     if info["left_out"]:
@@ -72,7 +75,8 @@ def status(run: Run, words: list[str]) -> None:
         )
     if info["blocked"]:
         run.print(
-            "Blocked: this node is waiting until all voters have been online once (wait_for_all)"
+            "Blocked: this node is waiting until every voter has been online at least once "
+            "(wait_for_all)"
         )
     if info["newer_elsewhere"]:
         run.print(f"Configuration: {info['newer_elsewhere']}")
@@ -90,10 +94,13 @@ def status(run: Run, words: list[str]) -> None:
 
 def _format_takeover_wait(wait: dict[str, Any]) -> str:
     if wait["left_ms"] is None:
-        return f"Takeover: never from {wait['node']}, because {wait['why']}"
+        return (
+            f"Takeover: resources cannot be taken over from {wait['node']}, because {wait['why']}"
+        )
     return (
-        f"Takeover: from {wait['node']} in {wait['left_ms'] / 1000:.1f} s of "
-        f"{wait['wait_ms'] / 1000:.1f} s ({wait['kind']}: {wait['why']}; {wait['row']})"
+        f"Takeover: resources will be taken over from {wait['node']} in "
+        f"{wait['left_ms'] / 1000:.1f} s, after a total wait of {wait['wait_ms'] / 1000:.1f} s "
+        f"({wait['kind']}: {wait['why']}; {wait['row']})"
     )
 
 
@@ -102,7 +109,7 @@ def _format_voter(node: dict[str, Any]) -> str:
     if node.get("must_rejoin"):
         notes.append("excluded by force-new until it runs `pcsx cluster rejoin`")
     elif node["owed"]:
-        notes.append(f"{node['owed']} pending until it has caught up")
+        notes.append(f"{node['owed']} more pending until the node has caught up")
     if node["tie_breaker"]:
         notes.append("tie-breaker")
     more = f" ({', '.join(notes)})" if notes else ""
@@ -167,7 +174,7 @@ def update(run: Run, words: list[str]) -> None:
 def expected_votes(run: Run, words: list[str]) -> None:
     """Lower the expected votes to VOTES. Offline nodes do not count until they return.
 
-    Like every change, this requires quorum, so you cannot use it to regain quorum.
+    Like any other change, this one requires quorum, so you cannot use it to regain quorum.
 
     \b
     Example:
@@ -192,8 +199,8 @@ def unblock(run: Run, words: list[str]) -> None:
     offline nodes. If an offline node is still running a resource, that resource could be started a
     second time, so check those nodes first. The command is recorded in the history.
 
-    On the lone node of a two-node cluster, this is the same as pcsx stonith confirm for the other
-    node.
+    If only one node of a two-node cluster is online, this is the same as running pcsx stonith
+    confirm for the other node.
 
     \b
     Example:
@@ -208,8 +215,8 @@ def unblock(run: Run, words: list[str]) -> None:
             "Offline nodes might still be running resources, so check them first.",
         )
     question = (
-        "If offline nodes are still running resources, those can run twice and corrupt data.\nAre "
-        "you sure that all offline nodes are powered off? [y/N] "
+        "If offline nodes are still running resources, those resources could run twice and "
+        "corrupt data.\nAre you sure that all offline nodes are powered off? [y/N] "
     )
     solo = lone_node.solo_status(run)
     if solo and lone_node.has_started_without(solo, solo["partner"]):
@@ -364,7 +371,7 @@ def device_remove(run: Run, words: list[str]) -> None:
 
 _NO_WITNESS_OPTIONS = (
     "a witness does not support options or heuristics",
-    "pcsx quorum witness remove, then: pcsx quorum witness add TOKEN",
+    "Run pcsx quorum witness remove, and then: pcsx quorum witness add TOKEN",
 )
 unsupported.register(DEVICE, {"update": _NO_WITNESS_OPTIONS, "heuristics": _NO_WITNESS_OPTIONS})
 command.add_command(DEVICE)

@@ -62,7 +62,7 @@ def list_types(run: Run, words: list[str]) -> None:
     agents.agents(run, words)
 
 
-@command.verb("info", "meta", usage="AGENT", options={"full": "Show advanced parameters too."})
+@command.verb("info", "meta", usage="AGENT", options={"full": "Also show advanced parameters."})
 def info(run: Run, words: list[str]) -> None:
     """Show an agent's description, parameters and recommended operations.
 
@@ -78,7 +78,7 @@ def info(run: Run, words: list[str]) -> None:
 
 @command.verb("validate", usage="AGENT [NAME=VALUE]... [node=NODE]")
 def validate(run: Run, words: list[str]) -> None:
-    """Validate parameters with an agent before you create a resource.
+    """Have an agent validate parameters before you create a resource.
 
     \b
     Example:

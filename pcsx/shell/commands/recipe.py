@@ -53,7 +53,7 @@ def list_recipes(run: Run, words: list[str]) -> None:
 
 @command.verb("show", usage="NAME [VALUE=...]...")
 def show(run: Run, words: list[str]) -> None:
-    """Show a recipe's parameters, or the configuration that it creates for given values.
+    """Show a recipe's parameters, or the configuration that it would create from your values.
 
     \b
     Example:
@@ -98,7 +98,7 @@ def show(run: Run, words: list[str]) -> None:
 def run_recipe(run: Run, words: list[str]) -> None:
     """Create the resources of a recipe as one change. --plan only previews it.
 
-    Every node that can run the service is checked first, and must be reachable. --force overrides
+    Every node that can run the service must be reachable, and is checked first. --force overrides
     failed checks. With --wait, the command fails unless the service starts and passes its health
     check.
 

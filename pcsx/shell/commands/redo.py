@@ -6,7 +6,7 @@ from pcsx.shell.changes import changes_command, undo_or_redo
 
 command = changes_command(
     "redo",
-    """Reapply the change that was last undone, or the change ID.
+    """Reapply the change that was last undone, or the change with the specified ID.
 
     \b
     Example:

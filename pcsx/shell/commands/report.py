@@ -50,7 +50,8 @@ def write(run: Run, words: list[str]) -> None:
 
     The default file name contains the node's name and the time. Anything that cannot be read is
     listed in the report, so you can also run this on a node whose daemon is down, or on a file with
-    -f. --from and --to limit the log as in journalctl. By default, it covers the last day.
+    -f. --from and --to limit the time range of the log, as in journalctl. By default, the log
+    covers the last day.
 
     \b
     Example:
@@ -172,7 +173,7 @@ def _readme(run: Run, parts: dict[str, str], missing: list[str]) -> str:
 
     lines = [
         f"pcsx {__version__}, {time.strftime('%Y-%m-%dT%H:%M:%S%z')}, {os.uname().nodename}",
-        "Passwords, and parameters that their agents declare private, are hidden everywhere.", "",
+        "Passwords, and parameters that an agent marks as private, are hidden in all files.", "",
         *sorted(parts), "",
     ]  # fmt: skip
     lines += [f"Missing: {text}" for text in missing]
@@ -208,6 +209,9 @@ command = Command(
         "from": "Include events since TIME.",
         "to": "Include events until TIME.",
         "unpacked": "Write a directory instead of an archive.",
-        "redact": "Also hide the values whose whole name matches the regular expression PATTERN.",
+        "redact": (
+            "Also hide the value of any setting whose entire name matches the regular expression "
+            "PATTERN."
+        ),
     },
 )

@@ -70,16 +70,16 @@ def status(run: Run, words: list[str]) -> None:
     leader = names.get(str(log["leader"]), "none")
     run.print(f"Log: {log['role']}, term {log['term']}, leader {leader}, index {log['commit']}")
     run.print(
-        f"rt: {'yes' if stats['rt'] else 'no'}, doubt {stats.get('doubt', 0)} of 7, "
-        f"{stats['schedmiss']['count']} missed scheduling deadlines")  # fmt: skip
+        f"rt: {'yes' if stats['rt'] else 'no'}, local health penalty {stats.get('doubt', 0)} "
+        f"of 7, {stats['schedmiss']['count']} missed scheduling deadlines")  # fmt: skip
     is_changing = cluster.get("cipher_stage", "settled") != "settled"
     run.print(f"Cipher suite: {suite}{' (a change is in progress)' if is_changing else ''}")
     feature = ring["feature"]
     level, (lowest, highest) = feature["level"], feature["speaks"]
     supported = str(highest) if lowest == highest else f"{lowest} to {highest}"
-    run.print(f"Feature level: {level}, and this pcsx supports {supported}")
+    run.print(f"Feature level: {level} (this version of pcsx supports {supported})")
     for name, text in feature["held_back"].items():
-        run.print(f"  {name} is holding the cluster at this level: it {text}")
+        run.print(f"  {name} is holding the cluster at this level, because it {text}")
     for name, text in ring["held_out"].items():
         run.print(f"  {name} is {text}")
     for name, peer in sorted(peers.items()):
@@ -134,7 +134,9 @@ def links(run: Run, words: list[str]) -> None:
     for row in rows:
         silent = row["silent_ms"]
         heartbeat = "no heartbeat received" if silent is None else f"last heartbeat {silent} ms ago"
-        direction = "both ways" if row["reaches"] else "it is not receiving this node's heartbeats"
+        direction = (
+            "both ways" if row["reaches"] else "the peer is not receiving this node's heartbeats"
+        )
         rtt = "-" if row["rtt_ms"] is None else f"{row['rtt_ms']:.1f} ms"
         host, _, port = row["address"].partition(" ")
         address = f"[{host}]:{port}" if ":" in host else f"{host}:{port}"

@@ -20,7 +20,7 @@ command = CommandGroup(
     "rule",
     """Evaluate rules now or at another time, and find out when their result changes.
 
-    Specify a rule by its id, or write it out as in a constraint.
+    Specify a rule by its id, or as an expression with the same syntax as in a constraint.
 
     \b
     Example:
@@ -51,7 +51,7 @@ def _find_or_parse_rule(run: Run, words: list[str]) -> Rule:
             return stored
         if " " not in words[0]:
             known = [rule.get("id", "") for rule in run.cib().tree.iter("rule")]
-            hint = "To list the rules: pcsx constraint --full"
+            hint = "To list the rules, run: pcsx constraint --full"
             raise Failed(*unknown("rule", words[0], known, hint))
     part = rules.parse(words, agents=True, operations=True, text=True)
     return rules.as_rule(part)
@@ -86,9 +86,10 @@ def _contexts_by_node(run: Run, words: list[str]) -> list[tuple[str, Rule, RuleC
     options={"at": "Evaluate the rule at TIME.", "node": "Evaluate the rule for this node."},
 )
 def check(run: Run, words: list[str]) -> None:
-    """Evaluate a rule now or --at another time, and exit with 2 if it is false on all nodes.
+    """Evaluate a rule now, or at the time specified with --at.
 
-    A rule about node attributes is tested for every node, or only for --node.
+    A rule that uses node attributes is evaluated for every node, or only for the one specified with
+    --node. The exit status is 2 if the rule is false on all nodes.
 
     \b
     Example:

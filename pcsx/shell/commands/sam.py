@@ -18,7 +18,7 @@ _POLICIES = ("quit", "restart")
     "--recovery",
     default="quit",
     show_default=True,
-    help="What to do after a failure, quit or restart.",
+    help="The action to take after a failure: quit or restart.",
 )
 @click.option(
     "--quorum",
@@ -30,7 +30,7 @@ _POLICIES = ("quit", "restart")
 @click.option(
     "--store",
     is_flag=True,
-    help="Write the program's state to the store, at runtime.process.PID.",
+    help="Write the program's state to the key-value store, under runtime.process.PID.",
 )
 @click.option(
     "--health",
@@ -38,18 +38,23 @@ _POLICIES = ("quit", "restart")
     metavar="S",
     help="Require a health report from the program every S seconds.",
 )
-@click.option("--warn", default=5.0, show_default=True, help="Seconds from SIGTERM to SIGKILL.")
+@click.option(
+    "--warn",
+    default=5.0,
+    show_default=True,
+    help=("The number of seconds to wait between SIGTERM and SIGKILL."),
+)
 @click.argument("words", nargs=-1, type=click.UNPROCESSED)
 def command(
     recovery: str, quorum: bool, store: bool, health: float, warn: float, words: tuple[str, ...]
 ) -> None:
     """Run a program, and restart it if it fails or stops reporting that it is healthy.
 
-    The program gets its instance number in PCSX_SAM_INSTANCE, and the previous instance's data in
-    PCSX_SAM_DATA, in hexadecimal. It writes the lines `healthy` and `keep HEX` to PCSX_SAM_FD,
+    The program receives its instance number in PCSX_SAM_INSTANCE, and the previous instance's data
+    (in hexadecimal) in PCSX_SAM_DATA. It writes the lines `healthy` and `keep HEX` to PCSX_SAM_FD,
     where HEX is the data for the next instance. In Python, use pcsx.client.Instance. The program is
-    stopped with SIGTERM, and then SIGKILL. The exit status is that of the last instance, or 1 if it
-    was stopped for being unhealthy or for lack of quorum.
+    stopped with SIGTERM, followed by SIGKILL. The exit status is that of the last instance, or 1 if
+    that instance was stopped because it was unhealthy or the node did not have quorum.
 
     \b
     Example:

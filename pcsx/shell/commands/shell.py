@@ -18,10 +18,10 @@ def shell(run: Run, words: list[str]) -> None:
     """Open the interactive shell, or run commands from a file or standard input.
 
     Commands are organized in levels. Type `resource` and then `status`, or `/resource status` from
-    any level. Tab completes, `?` after any word explains it, and `show | grep web` pipes the
-    output. `configure` collects changes until you `commit` them, and keeps them even if the
-    terminal closes. A script stops at the first command that fails, with that command's exit
-    status.
+    any level. Press Tab to complete a word, or type `?` after a word to get help on it. You can
+    pipe output, as in `show | grep web`. `configure` collects changes until you `commit` them, and
+    keeps them even if the terminal closes. A script stops at the first command that fails, and
+    exits with that command's status.
 
     \b
     Example: edit a file, without a cluster
@@ -63,5 +63,8 @@ def _options(run: Run) -> list[str]:
 
 
 command: click.Command = Command(
-    "shell", shell, usage="[SCRIPT]", options={"level": "Start the script in the level LEVEL."}
+    "shell",
+    shell,
+    usage="[SCRIPT]",
+    options={"level": "Start the script at this level of the shell."},
 )

@@ -35,11 +35,18 @@ TICKET_HELP = "Set a ticket to granted, revoked, standby or active."
 
 
 @click.command("simulate", context_settings={"help_option_names": ["-h", "--help"]})
-@click.option("-x", "--xml-file", metavar="FILE", help="Read the CIB from FILE (-: stdin).")
+@click.option("-x", "--xml-file", metavar="FILE", help="Read the CIB from FILE (use - for stdin).")
 @click.option("-p", "--xml-pipe", is_flag=True, help="Read the CIB from stdin.")
 @click.option("-L", "--live-check", is_flag=True, help="Read the CIB of the running cluster.")
-@click.option("-R", "--run", "run_", is_flag=True, help="Schedule, and show the actions.")
-@click.option("-S", "--simulate", is_flag=True, help="Schedule, and simulate the actions.")
+@click.option(
+    "-R", "--run", "run_", is_flag=True, help=("Run the scheduler, and show the resulting actions.")
+)
+@click.option(
+    "-S",
+    "--simulate",
+    is_flag=True,
+    help=("Run the scheduler, and simulate the resulting actions."),
+)
 @click.option(
     "-X", "--in-place", is_flag=True, help="Like -S, but write the result back to the file."
 )
@@ -57,9 +64,21 @@ TICKET_HELP = "Set a ticket to granted, revoked, standby or active."
     metavar="FILE",
     help="Draw the actions as .svg, .dot or .xml, depending on the extension of FILE.",
 )
-@click.option("-a", "--all-actions", is_flag=True, help="With -D, also draw unneeded actions.")
-@click.option("-I", "--save-input", metavar="FILE", help="Write the CIB before the actions.")
-@click.option("-O", "--save-output", metavar="FILE", help="Write the CIB after the actions.")
+@click.option(
+    "-a",
+    "--all-actions",
+    is_flag=True,
+    help=("With -D, also draw the actions that do not need to run."),
+)
+@click.option(
+    "-I", "--save-input", metavar="FILE", help=("Save the CIB as it is before the actions run.")
+)
+@click.option(
+    "-O",
+    "--save-output",
+    metavar="FILE",
+    help=("Save the CIB as it is after the actions have run."),
+)
 @click.option(
     "-t", "--set-datetime", metavar="TIME", help="Simulate the cluster at TIME (ISO 8601)."
 )
@@ -80,8 +99,12 @@ TICKET_HELP = "Set a ticket to granted, revoked, standby or active."
     metavar="OP",
     help="Make the operation RSC_TASK_MS@NODE=RC fail.",
 )
-@click.option("-q", "--quorum", metavar="BOOL", help="Simulate having or losing quorum.")
-@click.option("-w", "--watchdog", metavar="BOOL", help="Simulate having or lacking a watchdog.")
+@click.option(
+    "-q", "--quorum", metavar="BOOL", help=("Set whether the simulated cluster has quorum.")
+)
+@click.option(
+    "-w", "--watchdog", metavar="BOOL", help=("Set whether the simulated cluster has a watchdog.")
+)
 @click.option("-g", "--ticket-grant", multiple=True, metavar="TICKET", help="Grant a ticket.")
 @click.option("-r", "--ticket-revoke", multiple=True, metavar="TICKET", help="Revoke a ticket.")
 @click.option(
@@ -149,7 +172,9 @@ def command(**options: Any) -> None:
 def _refuse_unsupported(options: dict[str, Any]) -> None:
     """Reject the options of `crm_simulate` that pcsx lacks, and name the alternative."""
     if options["output_as"] not in (None, "text"):
-        raise Usage(f"--output-as {options['output_as']}: use text (the default) or --json")
+        raise Usage(
+            f"--output-as {options['output_as']} is not supported; use text (the default) or --json"
+        )
     if options["output_to"] not in (None, "-"):
         raise Usage("--output-to is not supported; redirect the output with '> FILE' instead")
     if options["profile"] is not None or options["repeat"] is not None:
@@ -249,7 +274,7 @@ def _group_tickets(specs: tuple[str, ...]) -> dict[str, tuple[str, ...]]:
         name, _, state = text.rpartition("=")
         if not name or state not in _TICKET_VERBS:
             raise Usage(
-                f"--ticket {text}: use TICKET=STATE, where STATE is one of "
+                f"invalid value '{text}' for --ticket; use TICKET=STATE, where STATE is one of "
                 f"{', '.join(_TICKET_VERBS)}"
             )
         by_action[_TICKET_VERBS[state]].append(name)
@@ -270,7 +295,10 @@ def _save_outputs(run: Run, options: dict[str, Any], result: ReplayResult) -> No
 
             kind = name.rpartition(".")[2]
             if kind not in RENDERERS:
-                raise Usage(f"--graph {name}: the extension must be one of {', '.join(RENDERERS)}")
+                raise Usage(
+                    f"cannot write the graph to {name}; the extension must be one of "
+                    f"{', '.join(RENDERERS)}"
+                )
             _write(name, lambda: RENDERERS[kind](transition).encode())
     if result.modified is not None:
         _write(options["save_input"], result.modified.to_bytes, 0o600)

@@ -38,7 +38,7 @@ OPTIONS = {
     "full": "Show each resource with its agent and state.",
     "hide-inactive": "Hide resources that are not running.",
     "by-node": IGNORED,
-    "check": "Exit with 0 (OK), 1 (warning), 2 (critical) or 3 (unknown).",
+    "check": "Exit with status 0 (OK), 1 (warning), 2 (critical) or 3 (unknown).",
     "quiet": "With --check, print nothing.",
     "watch": "Update the status whenever it changes.",
 }
@@ -60,9 +60,10 @@ def read_state(run: Run) -> tuple[dict[str, Any], Any]:
 
 @command.verb("cluster-wide", "status", usage="[ID | NODE]", options=OPTIONS)
 def status(run: Run, words: list[str]) -> None:
-    """Show a summary, each problem with the command to run next, the nodes and the resources.
+    """Show a summary, the nodes, the resources, and any problems with suggested next steps.
 
-    With a name, this shows only that resource, or the resources on that node.
+    If you specify a resource, only that resource is shown. If you specify a node, only the
+    resources on that node are shown.
 
     \b
     Example:
@@ -94,14 +95,17 @@ def _show_one(run: Run, name: str) -> None:
     from pcsx.cib.edit import read
 
     if run.flag("check") or run.flag("watch"):
-        raise wrong_words("--check and --watch apply to the whole cluster, and do not take a name")
+        raise wrong_words(
+            "--check and --watch apply to the whole cluster, so you cannot specify a resource or "
+            "node"
+        )
     ids, names = [*read.resource_ids(run.cib()), *read.tags(run.cib())], read.node_names(run.cib())
     if name not in (*ids, *names):
         commands = sorted(
             word for word, subcommand in command.commands.items() if not subcommand.hidden
         )
         hint = did_you_mean([name], [*ids, *names, *commands])
-        text = f"'{name}' is not a resource, a node or a command of 'pcsx status'"
+        text = f"'{name}' is not a resource, a node or a subcommand of 'pcsx status'"
         raise wrong_words(text, hint=hint or f"Available commands: {', '.join(commands)}.")
     resources(run, [name if name in ids else f"node={name}"])
 
@@ -315,7 +319,7 @@ _add_alias("tickets", "Show the tickets of this site.", "ticket", "show")
 
 @command.verb("pcsd", usage="[NODE]...")
 def pcsd(run: Run, words: list[str]) -> None:
-    """Show which nodes are online, and exit with 2 if any is not.
+    """Show which nodes are online. The exit status is 2 if any node is not online.
 
     \b
     Example:
@@ -330,7 +334,8 @@ def pcsd(run: Run, words: list[str]) -> None:
 def wait(run: Run, words: list[str]) -> None:
     """Wait until the cluster has no pending actions.
 
-    A node without quorum first waits for quorum. If it has none after TIME, the exit status is 7.
+    If this node does not have quorum, the command first waits for quorum. If there is still no
+    quorum after TIME, the exit status is 7.
 
     \b
     Example:
@@ -351,7 +356,7 @@ def wait(run: Run, words: list[str]) -> None:
     options={"quiet": "Print nothing, and report the result in the exit status."},
 )
 def query(run: Run, words: list[str]) -> None:
-    """Query a resource, and exit with 0 for yes, 2 for no, or 1 for an error.
+    """Query a resource. The exit status is 0 for true, 2 for false, or 1 for an error.
 
     Queries: exists; is-stonith; is-type TYPE [unique] [promotable]; get-type; is-state STATE
     [on-node NODE] [members all|any|none] [instances all|any|none]; is-in-group, is-in-clone and
@@ -365,7 +370,7 @@ def query(run: Run, words: list[str]) -> None:
 
     if len(words) < 3 or words[0] != "resource":
         raise wrong_words(
-            "missing arguments: the resource and the question", hint=f"Usage: {run.usage}"
+            "missing arguments: the resource and the query", hint=f"Usage: {run.usage}"
         )
     result = answer(run.cib(), words[1], words[2], words[3:])
     run.give(result.value)

@@ -11,10 +11,10 @@ command = CommandGroup(
     "store",
     """Read and write the in-memory key-value store that connected nodes share.
 
-    Keys under view.node.NAME. are writable only on that node, and keys under view.shared. on every
-    node. When partitions merge, view.shared. keeps the values from the side that had quorum. stats.
-    and runtime. describe the local node. All values are lost when the whole cluster stops, so store
-    permanent values in the configuration.
+    Keys under view.node.NAME. can be written only on that node, and keys under view.shared. can be
+    written on any node. When partitions merge, view.shared. keeps the values from the side that had
+    quorum. Keys under stats. and runtime. describe the local node. All values are lost when the
+    whole cluster stops, so store permanent values in the configuration.
 
     \b
     Example:
@@ -38,7 +38,7 @@ def get(run: Run, words: list[str]) -> None:
     entries = run.source.call(StoreGet(words[0]))["entries"]
     match = next((entry for entry in entries if entry[0] == words[0]), None)
     if match is None:
-        raise Failed(*unknown("key", words[0], hint="To list all keys: pcsx store list"))
+        raise Failed(*unknown("key", words[0], hint="To list all keys, run: pcsx store list"))
     run.give({"key": match[0], "type": match[1], "value": match[2]})
     run.print(match[2])
 

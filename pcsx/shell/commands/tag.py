@@ -26,7 +26,7 @@ command = CommandGroup(
     "list",
     "show",
     usage="[TAG]...",
-    options={"output-format": "Print as text, cmd or json."},
+    options={"output-format": "The output format: text, cmd or json."},
 )
 def config(run: Run, words: list[str]) -> None:
     """Show tags and their resources.
@@ -78,8 +78,8 @@ def delete(run: Run, words: list[str]) -> None:
     "update",
     usage="TAG [add ID...] [remove|delete ID...]",
     options={
-        "before": "Place the new ids before this one.",
-        "after": "Place the new ids after this one.",
+        "before": "Place the new ids before this id.",
+        "after": "Place the new ids after this id.",
     },
 )
 def update(run: Run, words: list[str]) -> None:

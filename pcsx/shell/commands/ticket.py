@@ -69,9 +69,14 @@ def _risks(cib: Cib, change: tickets.TicketChange) -> list[Finding]:
         findings.append(Finding.error("ticket-elsewhere", name, text, force="ticket-elsewhere"))
     lost = tickets.is_granted(state) and not tickets.is_granted(new)
     if lost and dependents and not tickets.is_standby(state):
-        text = f"Without the ticket {name}, its loss-policy applies immediately (constraint "
+        text = (
+            f"If this site loses the ticket {name}, its loss-policy applies immediately "
+            "(constraint "
+        )
         text += f"{', '.join(dependents)})"
-        hint = f"To stop them cleanly first, run pcsx ticket standby {name} --wait."
+        hint = (
+            f"To stop the affected resources cleanly first, run pcsx ticket standby {name} --wait."
+        )
         findings.append(Finding.error("ticket-loss", name, text, hint=hint, force="ticket-loss"))
     return findings
 
@@ -89,7 +94,7 @@ def grant(run: Run, words: list[str]) -> None:
 
 @command.verb("revoke", usage="TICKET")
 def revoke(run: Run, words: list[str]) -> None:
-    """Revoke a ticket from this site. The loss-policy decides what happens to its resources.
+    """Revoke a ticket from this site. The loss-policy determines what happens to its resources.
 
     \b
     Example:
@@ -122,7 +127,7 @@ def activate(run: Run, words: list[str]) -> None:
 
 @command.verb("cleanup", "delete", "remove", usage="TICKET")
 def cleanup(run: Run, words: list[str]) -> None:
-    """Delete the state of a ticket, which then counts as not granted.
+    """Delete the state of a ticket. The ticket is then treated as not granted.
 
     \b
     Example:
@@ -133,7 +138,7 @@ def cleanup(run: Run, words: list[str]) -> None:
 
 @command.verb("show", "status", "list", "config", usage="[TICKET]")
 def show(run: Run, words: list[str]) -> None:
-    """Show which tickets this site holds and since when, and the constraints that use them.
+    """Show the tickets, when they were granted to this site, and the constraints that use them.
 
     \b
     Example:

@@ -20,7 +20,7 @@ from pcsx.shell.preview.past_decision import StoredTransition, past_decision
 
 command = CommandGroup(
     "transition",
-    """Show, draw and replay transitions, the decisions of the scheduler.
+    """Show, draw and replay transitions (the scheduler's decisions).
 
     Each node stores its recent transitions on disk, with their input and result. On any node, you
     can see that node's transitions and those of the leader (DC).
@@ -75,7 +75,7 @@ def _format_row(row: dict[str, Any]) -> str:
 def show(run: Run, words: list[str]) -> None:
     """Show the actions of a transition in order, and the reasons for them.
 
-    --full also explains the resources that it did not change.
+    --full also explains the resources that the transition did not change.
 
     \b
     Example:
@@ -130,7 +130,9 @@ def _reasons(transition: Transition, *, everything: bool) -> list[Reason]:
     ]
 
 
-@command.verb("graph", usage="NUMBER [FILE]", options={"format": "Draw as svg, dot or xml."})
+@command.verb(
+    "graph", usage="NUMBER [FILE]", options={"format": "The output format: svg, dot or xml."}
+)
 def graph(run: Run, words: list[str]) -> None:
     """Draw the actions of a transition and their dependencies.
 
@@ -173,14 +175,16 @@ def replay(run: Run, words: list[str]) -> None:
     if past.transition is None:
         run.give({"number": past.number, "same": None, "outcome": past.outcome})
         run.print(
-            f"The scheduler failed at the time ({past.outcome}). It now produces "
+            f"The scheduler originally failed ({past.outcome}). It now produces "
             f"{len(replayed.actions)} actions."
         )
         return
     same = replayed.canonical() == past.transition.canonical()
     run.give({"number": past.number, "same": same, "actions": len(replayed.actions)})
     if same:
-        run.print(f"Transition {past.number}: the same result, {len(replayed.actions)} actions.")
+        run.print(
+            f"Transition {past.number}: the result is identical ({len(replayed.actions)} actions)."
+        )
         return
     before, after = graph_xml(past.transition).splitlines(), graph_xml(replayed).splitlines()
     import difflib

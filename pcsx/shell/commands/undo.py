@@ -6,13 +6,14 @@ from pcsx.shell.changes import changes_command, undo_or_redo
 
 command = changes_command(
     "undo",
-    """Undo the last change that has not been undone yet, or the change ID.
+    """Undo the last change that has not been undone yet, or the change with the specified ID.
 
     Later changes to other objects are kept. If a later change conflicts, nothing is undone and the
-    conflict is shown. The history records both the change and the undo, and pcsx redo brings the
-    change back.
+    conflict is shown. The history records both the change and the undo. To reapply the change, use
+    `pcsx redo`.
 
-    Changes that agents made, such as the state of a replica, are skipped and kept.
+    Changes made by agents, such as updates to the state of a replica, are skipped and stay in
+    effect.
 
     \b
     Example: undo the last change

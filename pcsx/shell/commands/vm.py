@@ -26,14 +26,18 @@ def _parameters(cib: Cib, id: str) -> dict[str, str]:
     """Return the parameters of *id*, which must use the agent `ocf:pcsx:vm`."""
     read.require_resource(cib, id)
     if (agent := read.agent_of(cib, id)) != VM_AGENT:
-        hint = f"To change its agent: pcsx vm convert {id}" if agent == VIRTUAL_DOMAIN else ""
+        hint = (
+            (f"To convert it to that agent, run: pcsx vm convert {id}")
+            if agent == VIRTUAL_DOMAIN
+            else ""
+        )
         raise Failed(f"{id} does not use the agent ocf:pcsx:vm", hint)
     return read.every_parameter(cib, id)
 
 
 @command.verb("show", usage="ID", options={"show-secrets": "Show passwords in clear text."})
 def show(run: Run, words: list[str]) -> None:
-    """Print the domain XML with which a guest is started.
+    """Print the domain XML that is used to start a guest.
 
     \b
     Example:
@@ -50,9 +54,10 @@ def show(run: Run, words: list[str]) -> None:
 
 @command.verb("define", usage="ID FILE")
 def define(run: Run, words: list[str]) -> None:
-    """Replace the domain XML of a guest. This takes effect at its next start.
+    """Replace the domain XML of a guest. The change takes effect the next time the guest starts.
 
-    Every node is checked first. The guest keeps running, and migrations keep its present hardware.
+    Every node is checked first. The guest keeps running, and keeps its current virtual hardware
+    even if it is migrated.
 
     \b
     Example:
@@ -68,8 +73,8 @@ def define(run: Run, words: list[str]) -> None:
     if HIDDEN in xml:
         xml = unmasked_xml(xml, params.get("definition", ""))
     if HIDDEN in xml:
-        hint = f"Start from the output of: pcsx vm show {id} --show-secrets"
-        raise Failed(f"{path} has stars in place of a password", hint)
+        hint = f"To get the definition with its passwords, run: pcsx vm show {id} --show-secrets"
+        raise Failed(f"{path} contains asterisks in place of a password", hint)
     guest_definitions.identify(id, xml, (), "", params.get("uuid", ""))
     guest_definitions.refuse_shared_identity(run.cib(), id, xml)
 
@@ -84,7 +89,10 @@ def define(run: Run, words: list[str]) -> None:
     if run.change(edit):
         if run.is_live and not run.flag("dry-run"):
             _publish_size(run, id, xml)
-        run.done(f"The definition takes effect at the next start: pcsx resource restart {id}")
+        run.done(
+            "The new definition takes effect the next time the guest starts. To restart it now, "
+            f"run: pcsx resource restart {id}"
+        )
 
 
 def _publish_size(run: Run, id: str, xml: str) -> None:
@@ -101,10 +109,10 @@ def _publish_size(run: Run, id: str, xml: str) -> None:
 
 @command.verb("convert", usage="ID...")
 def convert(run: Run, words: list[str]) -> None:
-    """Change VirtualDomain resources to the agent ocf:pcsx:vm. Their guests keep running.
+    """Convert VirtualDomain resources to the ocf:pcsx:vm agent. Their guests keep running.
 
-    The definition is read from the file that the parameter config names, and is stored in the
-    cluster. Constraints, health checks and meta attributes stay as they are.
+    The definition is read from the file specified by the config parameter, and is stored in the
+    cluster. Constraints, health checks and meta attributes are not changed.
 
     \b
     Example:

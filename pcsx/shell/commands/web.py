@@ -33,12 +33,12 @@ ON_PAPER = "--on-paper"
 def command(listen: str, read_only: bool, wall: bool, on_paper: bool) -> None:
     """Start the web UI, which shows services, problems and the history in a browser.
 
-    The command prints a single-use link. Whoever opens it gets your permissions in the cluster. The
-    web UI previews every change and shows the equivalent command. With --json, each event is
+    The command prints a single-use link. Anyone who opens it gets your permissions in the cluster.
+    The web UI previews every change and shows the equivalent command. With --json, each event is
     printed as one JSON object per line.
 
-    --wall serves a read-only wall display, which waits for the daemon and has a permanent link that
-    is stored in a file. pcsx-web.service runs this without root.
+    --wall serves a read-only wall display. It waits for the daemon to start, and uses a permanent
+    link that is stored in a file. pcsx-web.service runs the wall display as an unprivileged user.
 
     \b
     Example:

@@ -20,8 +20,8 @@ from pcsx.shell.preview.past_decision import moment_of_file, past
 
 LONE_NODE: Final = (
     "Without quorum, a node of a two-node cluster keeps its own resources running but does not "
-    "start any others, regardless of no-quorum-policy, because its partner might be running them. "
-    "See pcsx quorum explain."
+    "start any others, because its partner might be running them. This applies regardless of "
+    "no-quorum-policy. See pcsx quorum explain."
 )
 ALL_RESOURCES: Final = "*"
 """The value of `--failed` without a resource, which selects all resources."""
@@ -29,14 +29,19 @@ ALL_RESOURCES: Final = "*"
 
 @click.command("why", context_settings={"help_option_names": ["-h", "--help"]})
 @click.argument("resource", required=False, metavar="[RESOURCE|NODE]")
-@click.option("--on", default="", metavar="NODE", help="Explain only this node.")
-@click.option("--fenced", metavar="NODE", help="Explain why this node is or is not fenced.")
+@click.option("--on", default="", metavar="NODE", help="Limit the explanation to this node.")
+@click.option("--fenced", metavar="NODE", help="Explain why this node was or was not fenced.")
 @click.option("--moved", metavar="RESOURCE", help="Explain why the resource moved or is moving.")
 @click.option(
     "--failed", metavar="[RESOURCE]", is_flag=False, flag_value=ALL_RESOURCES,
     help="Show the failed operations of the resource, or of all resources.",
 )  # fmt: skip
-@click.option("--transition", type=int, metavar="N", help="Explain the past transition N.")
+@click.option(
+    "--transition",
+    type=int,
+    metavar="N",
+    help=("Explain an earlier transition, specified by its number."),
+)
 @click.option("-t", "--at", metavar="TIME", help="Explain the state at this time (ISO 8601).")
 @click.option("--json", "as_json", is_flag=True, help="Print one JSON object.")
 def command(
@@ -51,18 +56,18 @@ def command(
 ) -> None:
     """Explain where a resource is running and why, or why it is stopped and how to fix that.
 
-    With a node name, this explains the state of that node. Without a name, it explains all
-    problems. Each suggestion is first verified in a simulation. --transition N explains a past
-    decision (see pcsx transition list), and -f explains a file.
+    If you specify a node, this explains the state of that node. Without a name, it explains all
+    current problems. Each suggested fix is first verified in a simulation. --transition N explains
+    a past decision (see pcsx transition list), and -f explains the state recorded in a file.
 
     \b
     Example: why is web not running?
         pcsx why web
-    Example: why not on n2?
+    Example: why is it not running on n2?
         pcsx why web --on n2
     Example: why was n3 fenced?
         pcsx why --fenced n3
-    Example: which operations of web failed or hung, and what did they do?
+    Example: which operations of web failed or hung, and what were they doing?
         pcsx why --failed web
     Example: which operations failed in the whole cluster?
         pcsx why --failed
@@ -103,7 +108,7 @@ def command(
         cib = set_properties(cib, {"no-quorum-policy": "freeze"})
     explanation = CibExplanation(cib, wall, sanitized=not run.is_live)
     if number and not transition:
-        run.print(f"In transition {number}, decided {wall:%Y-%m-%d %H:%M:%S}:")
+        run.print(f"In transition {number}, calculated at {wall:%Y-%m-%d %H:%M:%S}:")
     if run.is_live and not number:
         _add_live_facts(run, explanation)
     lines = (

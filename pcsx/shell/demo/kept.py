@@ -47,7 +47,7 @@ def load_nodes() -> Nodes:
         record = json.loads(_record_path().read_text())
         return Nodes(Path(record["place"]), record["addresses"])
     except (OSError, ValueError, KeyError):
-        hint = f"Start one: {program_name()} demo --keep"
+        hint = f"To start one, run: {program_name()} demo --keep"
         raise Failed("no demo is running", hint) from None
 
 
@@ -58,7 +58,7 @@ def kill(nodes: Nodes, name: str) -> None:
     if not node.is_running:
         raise Failed(f"{name} is not running", f"{program_name()} demo start {name}")
     node.kill()
-    print(f"Killed all processes of {name}, as a power failure would.", flush=True)
+    print(f"Killed all processes on {name} to simulate a power failure.", flush=True)
     if others:
         _wait_for_node(others[0], name, online=False)
         _run_pcsx(others[0], "status", "wait", "30", quiet=True)
@@ -76,7 +76,7 @@ def start(nodes: Nodes, name: str) -> None:
     if node.is_running:
         raise Failed(f"{name} is already running")
     nodes.start(node)
-    print(f"Starting the daemon of {name}.", flush=True)
+    print(f"Starting the daemon on {name}.", flush=True)
     _wait_for_node(
         (others or [node])[0], name, online=True, restart=partial(_restart_if_fenced, nodes, node)
     )

@@ -203,7 +203,8 @@ def _find_free_network(count: int) -> str:
             return net
     raise Failed(
         "cannot find free loopback addresses for the demo",
-        "It needs addresses in 127.0.0.0/8 with UDP and TCP port 5450 and TCP port 8080.",
+        "The demo needs addresses in 127.0.0.0/8 on which UDP port 5450 and TCP ports 5450 and "
+        "8080 are free.",
     )
 
 

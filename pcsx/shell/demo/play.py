@@ -120,8 +120,8 @@ class DemoRun:
         where = self._node_running("web")
         self.timeline.print(
             "service",
-            f"group service (web, note) is running on {where}, and sentry on all nodes; a client "
-            f"requests http://{host}:{port}/ every 10 ms",
+            f"group service (web, note) is running on {where}, and sentry is running on all "
+            f"nodes; a client is requesting http://{host}:{port}/ every 10 ms",
             node=where,
         )
 
@@ -132,7 +132,7 @@ class DemoRun:
         text = f"open this link in a browser; {victim} will then be killed: {self.page.link}"
         self.timeline.print("page", text, link=self.page.link)
         if not self.page.wait_until_opened(OPEN_TIMEOUT_S):
-            self.timeline.print("unseen", "the web UI was not opened; the demo continues")
+            self.timeline.print("unseen", "the web UI was not opened; continuing without it")
 
     def _kill_and_await_recovery(self) -> None:
         self._sleep(STEADY_S)
@@ -278,18 +278,18 @@ class DemoRun:
         if not answers:
             return f"           {nodes}"
         ago = time.monotonic() - answers[-1]
-        state = "answered" if ago < 0.1 else f"no response for {ago:.1f} s"
-        return f"           {nodes}   client: {len(answers)} answers, {state}"
+        state = "responding" if ago < 0.1 else f"no response for {ago:.1f} s"
+        return f"           {nodes}   client: {len(answers)} responses, {state}"
 
     def _summary_lines(self) -> list[str]:
         facts = self._results
         return [
-            f"formed in          {facts['formation_s']:.2f} s",
-            f"silence noticed    {facts['detected_s']:.2f} s after the kill",
+            f"cluster formed     {facts['formation_s']:.2f} s",
+            f"failure detected   {facts['detected_s']:.2f} s after the kill",
             f"fenced             {facts['fenced_s']:.2f} s",
-            f"answered again     {facts['recovered_s']:.2f} s, by {facts['survivor']}",
+            f"service restored   {facts['recovered_s']:.2f} s, on {facts['survivor']}",
             f"longest outage     {facts['outage_s']:.2f} s",
-            f"{facts['victim']} back in       {facts['rejoined_s']:.2f} s",
+            f"{facts['victim']} rejoined        {facts['rejoined_s']:.2f} s",
         ]
 
 
@@ -312,7 +312,7 @@ def _parse_stage(line: str, victim: str) -> tuple[str, str] | None:
     if component == "controller" and text.startswith(f"fencing of {victim} done"):
         return "fenced", f"{victim} is fenced"
     if component == "executor" and text.startswith("web start ok"):
-        return "started", "web started here"
+        return "started", "web has started"
     return None
 
 

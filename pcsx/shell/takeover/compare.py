@@ -90,18 +90,23 @@ def _check_remote_nodes(work: WorkingSet, cib: Cib) -> Iterator[Finding]:
             if node.resource in bundles or not any(container.active for container in containers):
                 continue
             bundles.add(node.resource)
-            text = f"{node.resource} runs services in containers, which contain Pacemaker's daemon"
+            text = f"{node.resource} runs services in containers that include Pacemaker's daemon"
             hint = f"Stop it until the takeover is complete: crm_resource -r {node.resource} -m "
-            hint += f"-p target-role -v Stopped. After: pcsx resource enable {node.resource}"
+            hint += (
+                f"-p target-role -v Stopped. Afterwards, run: pcsx resource enable {node.resource}"
+            )
         elif node.kind is NodeKind.GUEST:
-            text = f"{name} is a guest node, which a takeover cannot replace"
-            hint = f"Before: pcs cluster node delete-guest {name}. "
-            hint += f"After: pcsx cluster node add-guest {name} {node.resource} "
+            text = f"{name} is a guest node, which cannot be taken over automatically"
+            hint = f"Before the takeover, run: pcs cluster node delete-guest {name}. "
+            hint += f"Afterwards, run: pcsx cluster node add-guest {name} {node.resource} "
             hint += f"remote-addr={address}"
         else:
-            text = f"{name} is a remote node, which a takeover cannot replace"
-            hint = f"Before: pcs cluster node delete-remote {name}{_lost_constraints(cib, name)}. "
-            hint += f"After: pcsx cluster node add-remote {name} {address}"
+            text = f"{name} is a remote node, which cannot be taken over automatically"
+            hint = (
+                "Before the takeover, run: pcs cluster node delete-remote "
+                f"{name}{_lost_constraints(cib, name)}. "
+            )
+            hint += f"Afterwards, run: pcsx cluster node add-remote {name} {address}"
             if interval := node.params.get("reconnect_interval"):
                 hint += f" reconnect_interval={interval}"
         yield Finding.error("takeover-remote", node.resource, text, hint=hint)
@@ -123,7 +128,10 @@ def _check_lock_managers(work: WorkingSet) -> Iterator[Finding]:
         if any(
             primitive.agent[2] == "controld" and primitive.active for primitive in top.primitives()
         ):
-            text = f"{top.id} runs the lock manager, and its nodes would reset when Corosync stops"
+            text = (
+                f"{top.id} runs the distributed lock manager (DLM), so its nodes would be reset "
+                "when Corosync stops"
+            )
             hint = (
                 "Stop it and its file systems until the takeover is complete: crm_resource -r "
                 f"{top.id} -m "
@@ -138,8 +146,8 @@ def _check_scsi_keys(cib: Cib) -> Iterator[Finding]:
         id = device.get("id", "")
         text = f"{id} derives its keys from node ids, which are different in pcsx"
         hint = (
-            "Configure it to use node names. Pacemaker then restarts the resources that use the "
-            "disks: "
+            "Configure it to use node names instead, which makes Pacemaker restart the resources "
+            "that use the disks: "
         )
         hint += f"crm_resource -r {id} -p key_value -v hash"
         yield Finding.error("takeover-keys", id, text, hint=hint)

@@ -47,7 +47,10 @@ def lost_devices(cib: Cib, installed: Collection[str] | None) -> Iterator[Findin
         ):
             text = f"{id} cannot fence any node, because {type_} is not installed on this node"
             yield _error(
-                "fence-device-unusable", id, text, "Install it on all nodes, or delete it."
+                "fence-device-unusable",
+                id,
+                text,
+                "Install the agent on all nodes, or delete the device.",
             )
 
 
@@ -70,8 +73,8 @@ def running_sbd(cib: Cib, *, runs_here: bool) -> Iterator[Finding]:
             yield _error("fence-device-unusable", devices[0], text, hint)
     elif runs_here or uses_sbd(cib):
         text = (
-            "sbd is diskless, so it stops together with Corosync, and its watchdogs could reset "
-            "the nodes during the takeover"
+            "sbd is running in diskless mode, so it stops when Corosync stops, and its watchdogs "
+            "could reset the nodes during the takeover"
         )
         force = "" if runs_here else "sbd-lost"
         yield Finding.error("sbd-lost", "sbd", text, hint=_DISABLE_SBD_HINT, force=force)
@@ -81,7 +84,10 @@ def missing_readers(cib: Cib, running: Cib | None) -> Iterator[Finding]:
     """Yield an error for each sbd device of *cib*, unless all nodes of *running* have a reader."""
     reports = reader_reports(running) if running is not None else {}
     if not reports or None in reports.values():
-        hint = f"{NO_READER.advice}; then import again. For a file, use --force."
+        hint = (
+            f"{NO_READER.advice}; then repeat the import. If you are importing into a file, use "
+            "--force."
+        )
         for id in sbd_devices(cib):
             yield _error("fence-device-unusable", id, NO_READER.sentence(id), hint)
 
@@ -93,8 +99,9 @@ def imported_sbd(cib: Cib) -> Iterator[Finding]:
             "this configuration relies on the watchdogs of sbd, which does not run without Corosync"
         )
         hint = (
-            f"pcsx feeds watchdogs itself: {_ARM_WATCHDOGS}, restart the daemons, and import "
-            "again. Two nodes also need a witness or a fence device. For a file, use --force."
+            f"pcsx can feed the watchdogs itself. To enable this, {_ARM_WATCHDOGS}, restart the "
+            "daemons, and repeat the import. A two-node cluster also needs a witness or a fence "
+            "device. If you are importing into a file, use --force."
         )
         yield _error("sbd-lost", "sbd", text, hint)
 
@@ -106,12 +113,18 @@ def lost_quorum_device(rows: Iterable[TakeoverRow], *, is_running: bool) -> Iter
     """
     if any(row.what == QUORUM_DEVICE for row in rows):
         text = "the quorum device would stop voting, because it works only with Corosync"
-        witness = "run pcsx witness on its host, then on this node: pcsx quorum witness add TOKEN"
+        witness = (
+            "run pcsx witness on the quorum device's host, and then run this on this node: pcsx "
+            "quorum witness add TOKEN"
+        )
         hint = (
-            f"Before: pcs quorum device remove (crmsh: crm cluster remove --qdevice). "
-            f"After: {witness}"
+            "Before the takeover, run pcs quorum device remove (with crmsh, crm cluster remove "
+            f"--qdevice). Afterwards, {witness}"
             if is_running
-            else f"A witness replaces it: {witness}. Then import again; for a file, use --force."
+            else (
+                f"To replace it with a witness, {witness}. Then repeat the import. If you are "
+                "importing into a file, use --force."
+            )
         )
         yield _error("quorum-device-lost", QUORUM_DEVICE, text, hint)
 

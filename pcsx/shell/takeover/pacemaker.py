@@ -95,7 +95,7 @@ def read_cluster_nodes(path: str, names: Mapping[str, str]) -> tuple[str, tuple[
     nodes = tuple(SetupNode(*node) for node in nodes_of(root, names))
     if not nodes:
         raise Failed(
-            f"{path} lists no nodes",
+            f"{path} does not list any nodes",
             "Create the cluster manually: pcsx cluster setup NAME NODE=ADDRESS...",
         )
     return name, nodes

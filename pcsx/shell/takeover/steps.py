@@ -219,11 +219,11 @@ def _wait_until(condition: Callable[[], bool], limit_s: float, what: str) -> Non
     deadline = time.monotonic() + limit_s
     while not condition():
         if time.monotonic() > deadline:
-            raise Failed(f"waited {limit_s:.0f} s for {what}", ROLLBACK_HINT)
+            raise Failed(f"timed out after {limit_s:.0f} s waiting for {what}", ROLLBACK_HINT)
         time.sleep(0.2)
 
 
-ROLLBACK_HINT: Final = "To return all services to Pacemaker, run: pcsx cluster takeover back"
+ROLLBACK_HINT: Final = "To hand all services back to Pacemaker, run: pcsx cluster takeover back"
 
 STEPS: Final = (
     TakeoverStep(

@@ -69,7 +69,7 @@ def find_readiness_problem(status: Status) -> Blocker | None:
             why = f"the cluster is not ready for a failover. If {node['name']} fails, {node['why']}"
             commands = [node["next"] or "pcsx status"]
             commands += [
-                f"If {id} is meant to run only on that node: pcsx resource meta {id} "
+                f"If {id} is meant to run only on that node, run: pcsx resource meta {id} "
                 "pcsx-reserve=false"
                 for id in node.get("down", ())[:1]
             ]

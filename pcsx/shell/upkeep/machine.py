@@ -41,7 +41,7 @@ def update_lock(*, waits: bool) -> Iterator[None]:
         try:
             fcntl.flock(file, fcntl.LOCK_EX | (0 if waits else fcntl.LOCK_NB))
         except BlockingIOError:
-            raise Failed("a rolling update is already running or waiting on this node") from None
+            raise Failed("a rolling update is already running or queued on this node") from None
         yield
     finally:
         os.close(file)
@@ -59,7 +59,7 @@ def check_prerequisites(command: Sequence[str], *, reboots: bool) -> None:
         raise Failed("the daemon would not start after the reboot", "systemctl enable pcsx")
     if _systemctl("cat", UNIT).returncode:
         raise Failed(
-            f"{UNIT} is not installed, and is needed to finish the update after the reboot",
+            f"{UNIT} is not installed, but is needed to finish the update after the reboot",
             "pcsx install-unit",
         )
 

@@ -87,7 +87,9 @@ class Relocator:
 
     def _repair(self, repair: Repair) -> None:
         call, id = self._session.run.source.call, repair.resource
-        self._session.report(f"Clearing the failure that keeps {id} off all nodes ...")
+        self._session.report(
+            f"Clearing the failure that prevents {id} from running on any node ..."
+        )
         # Without the constraints, the cleanup could start the service on the broken node again.
         with suppress(NotAuthorised):
             self.set_scores(repair.service, repair.scores)

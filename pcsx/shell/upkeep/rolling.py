@@ -106,7 +106,7 @@ class RollingUpdate:
         while isinstance(outcome := self._try_turn(), Blocker):
             if time.monotonic() >= until_s:
                 raise TimedOut(
-                    f"waiting for the turn of {self._me}",
+                    f"waiting for {self._me}'s turn",
                     limit_s,
                     f"{outcome.why}.\n{outcome.next}",
                 )
@@ -199,7 +199,9 @@ class RollingUpdate:
 
         def guarded(cib: Cib) -> Cib:
             if turn_of(cib, self._me) is None:
-                raise Failed(f"the turn of {self._me} was released in the meantime", "pcsx status")
+                raise Failed(
+                    f"{self._me}'s turn was ended by another command in the meantime", "pcsx status"
+                )
             return edit(cib)
 
         self._session.commit(guarded)
@@ -229,8 +231,9 @@ class RollingUpdate:
                 self._restore_services(self._before)
         return Failed(
             text,
-            f"{error.hint}\n{self._me} keeps the turn. Fix the cause and repeat this command, or "
-            f"let the other nodes proceed: pcsx node rolling-release {self._me}".lstrip(),
+            f"{error.hint}\nThe other nodes will not be updated until {self._me} has finished. "
+            "Fix the cause and repeat this command, or let the other nodes proceed: pcsx node "
+            f"rolling-release {self._me}".lstrip(),
         )
 
     def _restore_services(self, before: Status) -> None:
@@ -333,7 +336,7 @@ class RollingUpdate:
         # would be mistaken for a test of the new version, and a reboot would interrupt it.
         if not blockers.node_of(self._session.status(), self._me)["standby"]:
             self._session.report(
-                f"{self._me} left standby during the update; draining it again ..."
+                f"{self._me} was taken out of standby during the update; draining it again ..."
             )
             self._set_standby(on=True)
             self._session.settle(WAIT_S)

@@ -20,17 +20,18 @@ def register(level: CommandGroup) -> None:
 
 
 def rolling(run: Run, words: list[str]) -> None:
-    """Update the nodes one at a time; run this on all nodes at once.
+    """Update the nodes one at a time. Run this command on all nodes at once.
 
-    Each node waits for its turn and for the cluster to be ready for a failover, then goes into
-    standby. Once its services pass their health checks on other nodes, it runs the command after
-    --, and reboots if --reboot is given. It then verifies that it can run the services, leaves
-    standby, and releases the turn to the next node. The first node to be updated also runs each
-    service that has a health check for 15 s. A node that was already in standby stays in standby.
+    Each node waits for its turn and for the cluster to be ready for a failover, and then goes into
+    standby. Once its services pass their health checks on other nodes, the node runs the command
+    after --, and reboots if you specified --reboot. It then verifies that it can run the services,
+    leaves standby, and lets the next node proceed. As a canary, the first node to be updated also
+    runs each service that has a health check, for 15 s. A node that was already in standby stays in
+    standby.
 
-    If the update fails, the node keeps the turn, so that the update cannot break a second node.
-    Repeat the command on that node, or release its turn. With --wait=N, a node waits up to N
-    seconds for its turn instead of one day.
+    If the update fails on a node, the other nodes do not proceed, so the update cannot break a
+    second node. Repeat the command on the failed node, or use pcsx node rolling-release to let the
+    others continue. With --wait=N, a node waits up to N seconds for its turn instead of one day.
 
     \b
     Example:
@@ -52,7 +53,7 @@ def rolling(run: Run, words: list[str]) -> None:
         status = session.status()
         require(lambda: rolling_plan.refusal_reason(status, session.me))
         if blocker := rolling_plan.wait_reason(status, session.me):
-            run.print(f"It would wait first: {blocker.why}.")
+            run.print(f"The update would have to wait first: {blocker.why}.")
         return
     try:
         with interruptible(), machine.update_lock(waits=False):
@@ -63,10 +64,10 @@ def rolling(run: Run, words: list[str]) -> None:
 
 
 def resume(run: Run, words: list[str]) -> None:
-    """Finish this node's rolling update after the reboot, and release its turn.
+    """Finish this node's rolling update after the reboot, and let the next node proceed.
 
-    pcsx-rolling.service runs this at boot. Scripts can also run it to wait for the result; it
-    succeeds if the node no longer holds the turn.
+    pcsx-rolling.service runs this at boot. Scripts can also run it to wait for the result. The
+    command succeeds if this node's turn has ended.
 
     \b
     Example:
@@ -77,7 +78,7 @@ def resume(run: Run, words: list[str]) -> None:
     from pcsx.shell.upkeep.session import interruptible
 
     run.live_only("it waits for the cluster")
-    if run.acts("check this node and release its turn"):
+    if run.acts("check this node and let the next node proceed"):
         with interruptible(), machine.update_lock(waits=True):
             session = await_rejoin(run)
             _report(run, session.me, RollingUpdate(session).resume())
@@ -87,13 +88,13 @@ def _report(run: Run, node: str, state: str) -> None:
     run.give({"node": node, "state": state})
     texts = {
         "done": "has been updated, and the next node can proceed",
-        "idle": "does not hold the turn",
+        "idle": "is not being updated",
     }
     run.print(f"{node} {texts.get(state, f'is {state}')}.")
 
 
 def release(run: Run, words: list[str]) -> None:
-    """Release a node's turn in a rolling update, so that the other nodes can proceed.
+    """End a node's turn in a rolling update, so that the other nodes can proceed.
 
     The node stays in standby until you run `pcsx node unstandby`. If its update command is still
     running, the node will not reboot afterwards.
@@ -106,8 +107,8 @@ def release(run: Run, words: list[str]) -> None:
 
     node = words[0]
     if run.change(lambda base: upkeep.without_turn(base, node)):
-        run.done(f"Released the turn of {node}.")
+        run.done(f"Ended {node}'s turn in the rolling update.")
         if nodes.attributes(run.cib())[node].get("standby") == "on":
-            run.done(f"It remains in standby. To bring it back: pcsx node unstandby {node}")
+            run.done(f"It remains in standby. To bring it back, run: pcsx node unstandby {node}")
     else:
-        run.note(f"{node} does not hold the turn.")
+        run.note(f"{node} is not being updated.")

@@ -16,7 +16,7 @@ def refusal_reason(status: Status, me: str) -> Blocker | None:
     if blocker := blockers.find_active_update({**status, "rolling": failed}, but=me):
         return blocker
     if blockers.node_of(status, me).get("maintenance"):
-        why = f"{me} is in maintenance, so its services cannot move"
+        why = f"{me} is in maintenance, so its services cannot be moved"
         return Blocker(why, f"pcsx node unmaintenance {me}")
     return None
 

@@ -53,7 +53,7 @@ def test_drain_confirms_the_standby_and_says_how_to_end_it(typed, hosts):
     hosts.faults = Faults()
     assert typed(hosts, 2, "node drain n1").out.splitlines() == [
         "n1 is now in standby, with no resources running on it.",
-        "To end the standby: pcsx node unstandby n1",
+        "To end standby mode, run: pcsx node unstandby n1",
     ]
 
 

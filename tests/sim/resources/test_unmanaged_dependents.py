@@ -31,7 +31,10 @@ def test_cluster_stop_is_refused_until_the_dependency_is_unmanaged_too(monkeypat
     other = next(machine.id for machine in cluster.members() if machine.name != name)
     site.edit(lambda tree: set_meta(tree, "primitive", "web", "is-managed", "false"))
     ran = typed(cluster, other, f"cluster stop {name}")
-    assert ran.status == 1 and f"vip cannot stop on {name} while the unmanaged web" in ran.err
+    assert (
+        ran.status == 1
+        and f"vip cannot be stopped on {name} while web is running there unmanaged" in ran.err
+    )
     assert "pcsx resource unmanage vip" in ran.err and len(cluster.members()) == 3
     assert typed(cluster, other, "resource unmanage vip").status == 0
     assert typed(cluster, other, f"cluster stop {name}").status == 0

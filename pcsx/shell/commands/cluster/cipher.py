@@ -14,8 +14,8 @@ from pcsx.shell.core.words import CommandGroup
 WAIT_S: Final = 120
 """How long `set` waits for the change to complete, unless --wait is given."""
 _STAGES: Final = {
-    "prepare": "A change to {target} is in progress. Both suites are accepted.",
-    "overlap": "The change to {target} is not complete. The previous suite is still accepted.",
+    "prepare": "A change to {} is in progress. Both cipher suites are accepted.",
+    "overlap": "The change to {} is not complete. The previous cipher suite is still accepted.",
 }
 
 
@@ -37,10 +37,11 @@ def _connect(run: Run) -> Client:
 def set_suite(run: Run, words: list[str]) -> None:
     """Change the cluster's cipher suite while all services keep running.
 
-    The fips suite uses only P-256, AES-GCM and SHA-256. Change to it before you enable FIPS mode on
-    any machine. All nodes, remote nodes and the witness must be online. The command returns when
-    only the new suite is accepted. If a machine goes down meanwhile, the change waits for it. To
-    cancel a change that is waiting in its first stage, set the previous suite.
+    The fips cipher suite uses only P-256, AES-GCM and SHA-256. Switch to it before you enable FIPS
+    mode on any machine. All nodes, remote nodes and the witness must be online. The command returns
+    once the cluster accepts only the new cipher suite. If a machine goes down in the meantime, the
+    change waits until the machine is back. To cancel a change that is waiting in its first stage,
+    set the previous cipher suite again.
 
     \b
     Example:
@@ -67,7 +68,8 @@ def _wait_until_settled(client: Client, suite: str, limit_s: float) -> dict[str,
             waits = "".join(f"{line} " for line in _describe_waits(status))
         time.sleep(0.3)
     hint = (
-        f"{waits}The change will continue automatically. To follow it: pcsx cluster cipher status"
+        f"{waits}The change will continue automatically. To see its progress, run: pcsx cluster "
+        "cipher status"
     )
     raise TimedOut("changing the cipher suite", limit_s, hint)
 

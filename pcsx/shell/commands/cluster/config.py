@@ -29,7 +29,7 @@ def register(level: CommandGroup) -> None:
         usage="",
         options={
             "corosync_conf": "Use this corosync.conf.",
-            "output-format": "Print as text, cmd or json.",
+            "output-format": "The output format: text, cmd or json.",
         },
     )(show)
     group.verb(
@@ -248,7 +248,7 @@ def _format_pairs(options: Mapping[str, str]) -> str:
 
 
 def update(run: Run, words: list[str]) -> None:
-    """Update a corosync.conf. Other settings are kept, and an empty value removes a setting.
+    """Update a corosync.conf. Settings that you omit are kept, and an empty value removes one.
 
     \b
     Example:

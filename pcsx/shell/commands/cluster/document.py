@@ -87,9 +87,9 @@ def cib_push(run: Run, words: list[str]) -> None:
     """Load a CIB file into the cluster: the whole file, one section, or only your changes.
 
     With diff-against=ORIGINAL, only the differences between the two files are applied, so changes
-    that others have made in the meantime are kept. Without it, the file must not be older than the
-    cluster's CIB. With scope=SECTION, the file can be a whole CIB or only that section, as printed
-    by `cluster cib scope=SECTION`.
+    that others have made in the meantime are kept. Without diff-against, the file must not be older
+    than the cluster's CIB. With scope=SECTION, the file can be a whole CIB or only that section, as
+    printed by `cluster cib scope=SECTION`.
 
     \b
     Example:
@@ -116,8 +116,8 @@ def cib_push(run: Run, words: list[str]) -> None:
         new, base = upgrade.read_document(text), run.cib()
         if new.version < base.version and not run.force:
             raise Failed(
-                f"Unable to push cib: the file is at {new.version}, but the cluster is at "
-                f"{base.version}",
+                f"Unable to push cib: the file has version {new.version}, but the cluster has "
+                f"version {base.version}",
                 "Use diff-against=ORIGINAL or --config.",
             )
         _validate_and_commit(run, lambda base: sections.with_configuration(base, new))
@@ -169,8 +169,9 @@ def edit(run: Run, words: list[str]) -> None:
 def verify(run: Run, words: list[str]) -> None:
     """Check the configuration: schema, references, loops, values, scores and fencing.
 
-    --full also checks it against the locally installed agents, for unknown parameters, values that
-    must be unique, and timeouts below the recommended ones.
+    --full also checks the configuration against the locally installed agents. This finds unknown
+    parameters, duplicates of values that must be unique, and timeouts that are shorter than
+    recommended.
 
     \b
     Example:

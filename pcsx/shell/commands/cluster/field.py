@@ -11,7 +11,7 @@ from pcsx.shell.core.words import IGNORED, CommandGroup
 from pcsx.shell.foreign import unsupported
 
 _RENAME: Final = (
-    "pcsx renames a node everywhere with a single command",
+    "this step is not needed, because pcsx renames a node everywhere with a single command",
     "pcsx cluster node rename NODE NEW_NAME",
 )
 ELSEWHERE: Final = {
@@ -21,15 +21,17 @@ ELSEWHERE: Final = {
     ),
     "kill": (
         "if the daemon is killed, the other nodes fence this node",
-        "To stop it cleanly, run pcsx cluster stop. To kill it, run systemctl kill -s KILL pcsx.",
+        "To stop the daemon cleanly, run pcsx cluster stop. To kill it, run systemctl kill -s "
+        "KILL pcsx.",
     ),
     "corosync": (
         "pcsx does not use corosync.conf; nodes and links are stored in the cluster",
-        "To see them, run pcsx cluster config show. To write such a file, run pcsx cluster setup "
-        "--corosync_conf FILE.",
+        "To see them, run pcsx cluster config show. To generate a corosync.conf, run pcsx cluster "
+        "setup --corosync_conf FILE.",
     ),
     "uidgid": (
-        "the daemon accepts root and members of the pcsx group, and does not read a list of users",
+        "the daemon does not use a list of users; it grants access to root and to members of the "
+        "pcsx group",
         "To restrict a user, run: pcsx acl user create NAME ROLE...",
     ),
     "run": (
@@ -96,11 +98,11 @@ def clear(run: Run, words: list[str]) -> None:
     if run.is_live and name in _members(run):
         raise Failed(
             f"{name} is a node of this cluster",
-            f"To remove it: pcsx cluster node remove {name}",
+            f"To remove it, run: pcsx cluster node remove {name}",
         )
     if name in nodes.remote_names(run.cib()):
         text = f"a resource still uses {name} as a remote or guest node"
-        hint = f"To remove it: pcsx cluster node delete-remote {name} (or delete-guest)"
+        hint = f"To remove it, run: pcsx cluster node delete-remote {name} (or delete-guest)"
         run.judge([Finding.error("in-use", name, text, hint=hint)])
     if not run.change(lambda base: nodes.forget(base, name)):
         run.note(f"The configuration has no entry for node {name}", code="none", subject=name)
@@ -125,7 +127,7 @@ def auth(run: Run, words: list[str]) -> None:
 
 
 def pcsd_status(run: Run, words: list[str]) -> None:
-    """Show which nodes are online, and exit with 2 if any is not.
+    """Show which nodes are online. The exit status is 2 if any node is not online.
 
     \b
     Example:

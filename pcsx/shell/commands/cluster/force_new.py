@@ -25,7 +25,7 @@ def register(level: CommandGroup) -> None:
         "force-new",
         usage="[NODE]...",
         options={
-            "accept-loss": "Accept the loss of changes that only the lost nodes have.",
+            "accept-loss": "Discard any changes that exist only on the lost nodes.",
             "yes": "Do not ask for confirmation.",
         },
     )(force_new)
@@ -35,12 +35,12 @@ def register(level: CommandGroup) -> None:
 def force_new(run: Run, words: list[str]) -> None:
     """Restart the cluster with only this node, after most nodes are permanently lost.
 
-    This overrides quorum. Another part of the cluster may still have quorum, including nodes that
-    joined while this one was offline and that it does not know about. Resources would then run
-    twice and corrupt their data (split brain). First verify that no other machine is running this
-    cluster, and then list every other node on the command line. Changes that only the lost nodes
-    have are discarded. Each listed node is recorded as manually fenced by you, and is rejected
-    until you run pcsx cluster rejoin on it.
+    This overrides quorum. Another part of the cluster may still have quorum. That part could
+    include nodes that this node does not know about, because they joined while it was offline.
+    Resources would then run twice and corrupt their data (split brain). First verify that no other
+    machine is running this cluster, and then list every other node on the command line. Changes
+    that exist only on the lost nodes are discarded. Each listed node is recorded as manually fenced
+    by you, and is rejected until you run pcsx cluster rejoin on it.
 
     \b
     Example:
@@ -54,8 +54,8 @@ def force_new(run: Run, words: list[str]) -> None:
     advice = f"{force_new_advice(others)}."
     if not run.flag("accept-loss"):
         raise Failed(
-            "changes that only the lost nodes have will be lost, and services that are still "
-            "running there will run twice",
+            "changes that exist only on the lost nodes will be discarded, and any services that "
+            "are still running on those nodes will run twice",
             advice,
         )
     run.note(f"{SPLIT_BRAIN_WARNING}.")
@@ -66,13 +66,16 @@ def force_new(run: Run, words: list[str]) -> None:
     if (
         not is_confirmed
         and set(others) <= set(lost)
-        and not typed(name, "to restart it without them")
+        and not typed(name, "to restart the cluster without the lost nodes")
     ):
         raise Failed("nothing was changed", advice)
     answer = client.call(ClusterForceNew(tuple(lost)))
     run.changed = True
     run.give(answer)
-    run.print(f"The cluster {name} is restarting with only {me}, as lineage {answer['lineage']}.")
+    run.print(
+        f"The cluster {name} is restarting with {me} as its only node (new lineage ID "
+        f"{answer['lineage']})."
+    )
     if others:
         run.print(
             f"After you have repaired {' '.join(others)}, run this on each of them: pcsx cluster "
@@ -84,7 +87,7 @@ def rejoin(run: Run, words: list[str]) -> None:
     """Rejoin a cluster that was restarted without this node by force-new.
 
     This node's copy of the configuration is moved to `forgotten` in its state directory, and
-    replaced with the cluster's. The node then votes as before.
+    replaced with the cluster's configuration. The node then regains its vote.
 
     \b
     Example:
@@ -111,4 +114,4 @@ def _confirm_off(node: str) -> bool:
 
 
 def _confirm_discard() -> bool:
-    return sys.stdin.isatty() and yes("Discard changes that only this node has? [y/N] ")
+    return sys.stdin.isatty() and yes("Discard any changes that exist only on this node? [y/N] ")

@@ -53,7 +53,8 @@ def take_over(run: Run, words: list[str]) -> None:
     if words:
         if not progress.done:
             raise Failed(
-                "no takeover was started on this node", "Run this on the node where you started it."
+                "no takeover was started on this node",
+                "Run this command on the node where you started the takeover.",
             )
         run.changed = True
         if not run.flag("dry-run"):
@@ -98,7 +99,7 @@ def _prepare(run: Run, progress: TakeoverProgress) -> Context:
     from pcsx.shell.takeover import compare, fencing, pacemaker, steps
 
     if progress.done:
-        run.note(f"Resuming the takeover after the '{progress.done[-1]}' step")
+        run.note(f"Resuming the takeover (last completed step: {progress.done[-1]})")
         return _context(run, progress.cluster, progress)
     cib = pacemaker.configuration()
     context = _context(run, "", progress, cib)

@@ -36,10 +36,10 @@ def require_quorum(run: Run, client: Client, names: Collection[str]) -> None:
     if forecast["quorate"]:
         return
     text = (
-        f"without {' and '.join(leaving)} the cluster would lose quorum ({forecast['reason']}), "
+        f"without {' and '.join(leaving)}, the cluster would lose quorum ({forecast['reason']}), "
         f"and {_consequence(run, remaining)}"
     )
-    hint = f"To do it anyway: {run.command} --force"
+    hint = f"To proceed anyway, run: {run.command} --force"
     run.judge([Finding.error(QUORUM_LOST, leaving[0], text, hint=hint, force=QUORUM_LOST)])
 
 
@@ -63,7 +63,8 @@ def require_stoppable(run: Run, client: Client, names: Collection[str]) -> None:
         if needed := _primitives(needed_by(cib, unmanaged, managed)):
             dependents = _primitives([id for id in unmanaged if needed_by(cib, [id], managed)])
             text = (
-                f"{needed} cannot stop on {name} while the unmanaged {dependents} is running there"
+                f"{needed} cannot be stopped on {name} while {dependents} is running there "
+                "unmanaged"
             )
             hint = (
                 f"To move both, run pcsx resource manage {dependents}. To leave both running, run "
@@ -96,7 +97,7 @@ def _consequence(run: Run, remaining: list[str]) -> str:
         case "ignore":
             return f"the configuration could not be changed on {who}"
         case "freeze":
-            return f"{who} could not start or recover any resource"
+            return f"{who} would be unable to start or recover any resources"
         case "fence" | "suicide":
             return f"{who} would be fenced"
     what = ", ".join(running) if running else "everything"

@@ -41,15 +41,16 @@ LIVE: Final = {
         "Move or stop all resources, and leave the cluster.\n\nThe daemon keeps running. The node "
         "rejoins at its next boot, or when you run pcsx cluster start on any node. If the other "
         "nodes would lose quorum, you need --force. Resources that are unmanaged or in "
-        "maintenance keep running. The command fails if a node is lost and not known to be down. "
-        "It also fails if a virtual machine cannot migrate; --force restarts it elsewhere.",
+        "maintenance keep running. The command fails if a node is unreachable and not confirmed "
+        "to be down. It also fails if a virtual machine cannot be migrated; with --force, the "
+        "virtual machine is restarted on another node instead.",
     ),
     "destroy": (
         "[CLUSTER]",
         {"all": "Destroy the cluster on all nodes.", "yes": "Do not ask for confirmation."},
         "Permanently remove this node from its cluster, stop its resources and delete its keys.",
     ),
-    "status": ("", {}, "Show a summary, the problems and the nodes."),
+    "status": ("", {}, "Show a summary of the cluster, its nodes and any problems."),
     "info": ("", {}, "Show the state, name and addresses of the daemon on this node."),
 }
 """Subcommands that need a daemon: usage, options, and help text."""

@@ -100,7 +100,7 @@ def _client(run: Run) -> Client:
 
 
 def token(run: Run, words: list[str]) -> None:
-    """Create a single-use token that lets a node join within an hour, or within TIME.
+    """Create a single-use join token that is valid for one hour, or for TIME.
 
     Anyone who has the token can join, so treat it like a password. `list` shows the ids of the
     valid tokens, and `revoke` revokes some or all of them. Removing a node also revokes the tokens
@@ -122,7 +122,7 @@ def token(run: Run, words: list[str]) -> None:
     run.changed = True
     run.give(answer)
     run.note(
-        f"Within {milliseconds // 60000} min, run this on the new node: pcsx cluster join TOKEN"
+        f"Run this on the new node within {milliseconds // 60000} min: pcsx cluster join TOKEN"
     )
     run.print(answer["token"])
 
@@ -130,8 +130,8 @@ def token(run: Run, words: list[str]) -> None:
 def join(run: Run, words: list[str]) -> None:
     """Join a cluster with a token from `pcsx cluster token`.
 
-    ADDRESS is the address at which the other nodes can reach this node; give one for each link. The
-    default is the address from which this node connects to the cluster.
+    ADDRESS is the address at which the other nodes can reach this node. Specify one address for
+    each link. The default is the address from which this node connects to the cluster.
 
     \b
     Example:
@@ -191,7 +191,7 @@ def rename(run: Run, words: list[str]) -> None:
 
 
 def enable(run: Run, words: list[str]) -> None:
-    """Start the daemon at boot on this node, on the specified nodes, or on --all nodes.
+    """Start the daemon at boot on this node, the specified nodes, or all nodes (--all).
 
     \b
     Example:
@@ -201,7 +201,7 @@ def enable(run: Run, words: list[str]) -> None:
 
 
 def disable(run: Run, words: list[str]) -> None:
-    """Do not start the daemon at boot on this node, on the specified nodes, or on --all nodes.
+    """Do not start the daemon at boot on this node, the specified nodes, or all nodes (--all).
 
     \b
     Example:
@@ -231,7 +231,7 @@ def _set_local_autostart(run: Run, word: str) -> None:
             ["systemctl", word, SERVICE], capture_output=True, text=True, timeout=30, check=False
         )
     except (OSError, subprocess.TimeoutExpired) as error:
-        raise Failed(f"cannot call systemctl: {error}", hint) from error
+        raise Failed(f"cannot run systemctl: {error}", hint) from error
     if result.returncode:
         raise Failed(
             f"systemctl {word} {SERVICE}: {result.stderr.strip() or result.returncode}", hint
@@ -265,7 +265,7 @@ def _is_autostart_enabled() -> bool | None:
 
 
 def add(run: Run, words: list[str]) -> None:
-    """Add a node, by printing the join command and token to run on it.
+    """Print the command and token that a new node needs to join the cluster.
 
     Run the printed command on the new node. The token authorizes it to join.
 
@@ -277,16 +277,19 @@ def add(run: Run, words: list[str]) -> None:
     run.changed = True
     run.give(answer)
     newcomer = words[0] if words else "the new node"
-    run.print(f"Within an hour, run this on {newcomer}, with the pcsx daemon running:")
+    run.print(
+        f"Make sure that the pcsx daemon is running on {newcomer}, and run this there within an "
+        "hour:"
+    )
     run.print(f"  pcsx cluster join {answer['token']}")
 
 
 def remove(run: Run, words: list[str]) -> None:
     """Permanently remove a node from the cluster, and move its resources to other nodes.
 
-    The command refuses if the remaining nodes would lose quorum. It revokes the node's key and join
+    The command fails if the remaining nodes would lose quorum. It revokes the node's key and join
     tokens, and rotates the cluster key. A node that cannot be stopped must first be fenced or
-    confirmed to be off. --force confirms that it is off.
+    confirmed to be powered off. With --force, you confirm that it is powered off.
 
     \b
     Example:
@@ -300,7 +303,7 @@ def remove(run: Run, words: list[str]) -> None:
         raise Failed("a node cannot remove itself", "Run this on another node.")
     if node is None:
         known = [member["name"] for member in status["nodes"]]
-        hint = "pcsx status shows the nodes."
+        hint = "To list the nodes, run: pcsx status"
         raise Refused([Finding.no_such("no-such-node", "node", name, known, hint)])
     if node["online"]:
         _retire(run, client, status, name)
@@ -309,7 +312,10 @@ def remove(run: Run, words: list[str]) -> None:
     client.call(NodeRemove(name, run.force))
     run.changed = True
     run.print(f"{name} was removed from the cluster. The cluster key is being rotated.")
-    run.note("It still knows the bootstrap key and the passwords of fence devices and services.")
+    run.note(
+        "The removed node still has the bootstrap key and the passwords of fence devices and "
+        "services."
+    )
 
 
 def _retire(run: Run, client: Client, status: dict[str, Any], name: str) -> None:
@@ -357,7 +363,10 @@ def _check_unmanaged(status: dict[str, Any], name: str) -> Iterator[Finding]:
             f"{name} cannot stop {', '.join(sorted(unmanaged))}, which is unmanaged or in "
             "maintenance"
         )
-        hint = "Turn off maintenance mode first. pcsx maintenance status shows where it is enabled."
+        hint = (
+            "Turn off maintenance mode first. To see where it is enabled, run: pcsx maintenance "
+            "status"
+        )
         yield Finding.error("left-running", name, text, hint=hint, force="left-running")
 
 
@@ -380,7 +389,7 @@ def wait_offline(client: Client, name: str, limit_s: float) -> None:
 def rename_node(run: Run, words: list[str]) -> None:
     """Rename a stopped node, including all references to it in the configuration.
 
-    If its pcsx.toml sets the name, update that too before you start the node.
+    If the node's name is set in its pcsx.toml, update that file too before you start the node.
 
     \b
     Example:
@@ -408,7 +417,8 @@ def _parse_link_arguments(words: list[str]) -> tuple[tuple[tuple[str, str], ...]
         if name == "priority":
             if not value.isdecimal():
                 raise Failed(
-                    f"{value!r} is not a valid priority", "Use 0 to 255. The highest priority wins."
+                    f"{value!r} is not a valid priority",
+                    "Use a number from 0 to 255. The link with the highest priority is preferred.",
                 )
             priority = int(value)
         else:
@@ -418,7 +428,10 @@ def _parse_link_arguments(words: list[str]) -> tuple[tuple[tuple[str, str], ...]
 
 def _parse_link_number(word: str) -> int:
     if not word.isdecimal():
-        raise Failed(f"{word!r} is not a link number", "pcsx cluster link status shows them.")
+        raise Failed(
+            f"{word!r} is not a link number",
+            "To list the link numbers, run: pcsx cluster link status",
+        )
     return int(word)
 
 
@@ -462,12 +475,14 @@ def link_add(run: Run, words: list[str]) -> None:
 def link_update(run: Run, words: list[str]) -> None:
     """Change the addresses of some nodes on a link, or the priority of the link.
 
-    Change one node's address at a time, so that the others can still reach it over another link. A
-    node that is online must already have its new address. If this is its only link, it must also be
-    able to reach the others from that address. --force skips these checks.
+    Change one node's address at a time, so that the other nodes can still reach it over another
+    link. If the node is online, the new address must already be assigned to it. If this is the only
+    link, the node must also be able to reach the other nodes from the new address. --force skips
+    these checks.
 
-    After the whole cluster has moved to another network, run this on any one node with the new
-    addresses of all nodes. If that node has lost its old address, this works without quorum.
+    If the whole cluster has moved to another network, run this command on any one node, with the
+    new addresses of all nodes. If that node no longer has its old address, the command works even
+    without quorum.
 
     \b
     Example:
@@ -492,10 +507,10 @@ def _await_new_addresses(run: Run) -> None:
     while client.call(QuorumInfo())["uncommitted_addresses"]:
         if time.monotonic() > deadline:
             hint = (
-                "This node keeps trying until pcsx is restarted. Check the addresses, and that "
-                "pcsx is running on the other nodes. If it is not listening on the new address "
-                "there, correct `address` in pcsx.toml. If a node is running pcsx 0.3, upgrade it "
-                "and run this command there too."
+                "This node will keep trying until pcsx is restarted. Check that the addresses are "
+                "correct, and that pcsx is running on the other nodes. If a node is not listening "
+                "on its new address, correct `address` in its pcsx.toml. If a node is running "
+                "pcsx 0.3, upgrade it and run this command there too."
             )
             raise TimedOut("storing the new addresses", wait_s, hint)
         time.sleep(0.5)
@@ -515,7 +530,9 @@ def link_remove(run: Run, words: list[str]) -> None:
     if numbers[-1] >= links and run.is_settled(f"link {numbers[-1]} does not exist"):
         return
     if numbers[0] >= links:
-        raise Failed(*unknown("link", str(numbers[0]), hint=f"Links: 0 to {links - 1}."))
+        raise Failed(
+            *unknown("link", str(numbers[0]), hint=(f"The links are numbered 0 to {links - 1}."))
+        )
     if len(numbers) == links:
         raise Failed(
             "cannot remove all links, because at least one must remain",
@@ -547,8 +564,8 @@ def key_rotate(run: Run, words: list[str]) -> None:
 
     With --wait, the command returns once the old key is no longer valid. The rotation waits for
     every online node. It does not wait for a node that is known to be down or has been offline for
-    a minute. Such a node authenticates with its own key when it returns, and receives the new
-    cluster key then.
+    a minute. When such a node returns, it authenticates with its own key and then receives the new
+    cluster key.
 
     \b
     Example:
@@ -606,7 +623,10 @@ def key_status(run: Run, words: list[str]) -> None:
     if answer["waits_for"]:
         run.print(f"Waiting for: {', '.join(answer['waits_for'])}.")
     if answer["later"]:
-        run.print(f"These nodes will get the key when they return: {', '.join(answer['later'])}.")
+        run.print(
+            "These nodes will receive the key when they are back online: "
+            f"{', '.join(answer['later'])}."
+        )
 
 
 # --- check ----------------------------------------------------------------------------------------
@@ -653,7 +673,7 @@ def check(run: Run, words: list[str]) -> None:
     run.give({"checked": checked})
     run.judge(findings)
     if all(finding.severity is Severity.INFO for finding in findings):
-        run.print("No problems were found from this node.")
+        run.print("No problems were found by the checks on this node.")
 
 
 def _check_names(run: Run, nodes: list[dict[str, Any]], me: str) -> Iterator[Finding]:
@@ -688,16 +708,15 @@ def _check_names(run: Run, nodes: list[dict[str, Any]], me: str) -> Iterator[Fin
             and not ipaddress.ip_address(configured[0]).is_loopback
         ):
             text = (
-                f"{name} resolves to the loopback address {loopbacks[0]} here, but the "
-                "cluster uses "
-                f"{configured[0]}"
+                f"{name} resolves to the loopback address {loopbacks[0]} on this node, but the "
+                f"cluster uses {configured[0]}"
             )
             yield Finding.error("loopback", name, text, hint=f"Correct the line in {HOSTS}.")
     if unknown:
-        text = f"cannot resolve {', '.join(unknown)} (harmless for pcsx)"
+        text = f"cannot resolve {', '.join(unknown)} (this does not affect pcsx)"
         hint = (
-            "If your services connect by node name, add the names to /etc/hosts: pcsx cluster "
-            "check --fix"
+            "If your services connect by node name, add the names to /etc/hosts by running: pcsx "
+            "cluster check --fix"
         )
         yield Finding.info("name", unknown[0], text, hint=hint)
 
@@ -743,7 +762,10 @@ def _check_ring(client: Client, nodes: list[dict[str, Any]]) -> Iterator[Finding
             if link["silent_ms"] is not None and link["reaches"] and link["size"] < PACKET_MIN:
                 text = f"packets to {name} on link {number} are limited to {link['size']} bytes"
                 yield Finding.warning(
-                    "mtu", name, text, hint="Check that the whole path has the same MTU."
+                    "mtu",
+                    name,
+                    text,
+                    hint=("Check that the MTU is the same along the whole network path."),
                 )
     if not stats["rt"]:
         text = (

@@ -141,7 +141,8 @@ def delete_remote(run: Run, words: list[str]) -> None:
         raise Failed(f"remote node '{words[0]}' does not appear to exist in configuration")
     if not ids:
         run.note(
-            f"If '{words[0]}' is not its address, run this on the machine: pcsx cluster destroy"
+            f"If '{words[0]}' is not the remote node's address, run this on that machine: pcsx "
+            "cluster destroy"
         )
         return
     params = dict(read.parameters_of_agent(run.cib(), ("ocf", "pacemaker", "remote")))[ids[0]]
@@ -174,7 +175,7 @@ def _find_connections(cib: Cib, name: str) -> list[str]:
 
 
 def add_guest(run: Run, words: list[str]) -> None:
-    """Add a virtual machine that the cluster manages as a guest node.
+    """Add a cluster-managed virtual machine as a guest node.
 
     The resource must be running. The pcsx daemon in the guest must be waiting to join a cluster,
     and must have the same bootstrap key as this node. If the guest stops responding, the cluster

@@ -25,9 +25,9 @@ OPTIONS: Final = {
     "no-keys-sync": "Accepted for compatibility with pcs. Nodes always get new keys.",
     "start": "Accepted for compatibility with pcs. The cluster always starts.",
     "enable": "Start the daemon at boot on all nodes.",
-    "keep": "Keep the nodes in the cluster if setup fails.",
+    "keep": "Do not roll back the nodes if setup fails.",
     "profile": "The timing profile for failure detection: fast, standard, vm or wan.",
-    "cipher": "The cipher suite, default or fips. fips is selected if any node is in FIPS mode.",
+    "cipher": "The cipher suite: default or fips. If any node is in FIPS mode, fips is selected.",
     "name": IGNORED,
 }
 
@@ -44,12 +44,12 @@ def register(level: CommandGroup) -> None:
 
 
 def setup(run: Run, words: list[str]) -> None:
-    """Create a cluster from machines that are waiting to join one.
+    """Create a cluster from machines that are waiting to join a cluster.
 
-    Nodes are located by the given address, by host name or by mDNS, and --wait allows time for
-    nodes that are still booting. They authenticate with a shared bootstrap key, or with codes that
-    you compare. The cluster starts immediately. You can run the same command on all nodes at once.
-    An error or Ctrl-C rolls the setup back.
+    Nodes are located by the specified address, by host name or by mDNS. Use --wait to wait for
+    nodes that are still booting. Nodes authenticate with a shared bootstrap key, or with
+    confirmation codes that you compare. The cluster starts immediately. You can run the same
+    command on all nodes at once. If an error occurs or you press Ctrl-C, the setup is rolled back.
 
     Quorum options are applied. Totem and transport options have no effect, and cause a warning.
     --corosync_conf FILE only writes a file in Corosync's format, without changing any node.

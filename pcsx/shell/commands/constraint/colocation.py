@@ -20,7 +20,10 @@ def register(level: CommandGroup) -> None:
     group.verb(
         "config",
         "show",
-        options={"full": "Show ids too.", "output-format": "Print as text, cmd or json."},
+        options={
+            "full": "Also show ids.",
+            "output-format": "The output format: text, cmd or json.",
+        },
     )(config)
     group.verb("add", usage="[ROLE] RESOURCE with [ROLE] RESOURCE [SCORE] [OPTION=VALUE]...")(add)
     group.verb("set", usage="ID... [OPTION=VALUE]... [set ID...]... [setoptions NAME=VALUE...]")(
@@ -43,7 +46,7 @@ def config(run: Run, words: list[str]) -> None:
 
 
 def add(run: Run, words: list[str]) -> None:
-    """Keep a resource on the same node as another one, or apart from it with a negative score.
+    """Keep a resource on the same node as another. A negative score keeps them apart.
 
     \b
     Example:

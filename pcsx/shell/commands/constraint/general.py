@@ -11,9 +11,9 @@ from pcsx.shell.core.run import Run
 from pcsx.shell.core.words import CommandGroup
 
 SHOW_OPTIONS = {
-    "full": "Show ids too.",
+    "full": "Also show ids.",
     "all": "Include constraints whose rules have expired.",
-    "output-format": "Print as text, cmd or json.",
+    "output-format": "The output format: text, cmd or json.",
 }
 
 

@@ -33,9 +33,9 @@ def register(level: CommandGroup) -> None:
         "show",
         usage="[resources [ID]... | nodes [NODE]...]",
         options={
-            "full": "Show ids too.",
+            "full": "Also show ids.",
             "all": "Include constraints whose rules have expired.",
-            "output-format": "Print as text, cmd or json.",
+            "output-format": "The output format: text, cmd or json.",
         },
     )(config)
     group.verb("add", usage="ID RESOURCE NODE [SCORE] [score=SCORE] [resource-discovery=WHEN]")(add)
@@ -45,9 +45,9 @@ def register(level: CommandGroup) -> None:
         usage="[RESOURCE prefers|avoids NODE[=SCORE]... | "
         "RESOURCE rule [OPTION=VALUE]... EXPRESSION]",
         options={
-            "full": "Show ids too.",
+            "full": "Also show ids.",
             "all": "Include constraints whose rules have expired.",
-            "output-format": "Print as text, cmd or json.",
+            "output-format": "The output format: text, cmd or json.",
         },
     )(set_location)
     level.add_command(group)
@@ -119,7 +119,7 @@ def _check_nodes_exist(run: Run, nodes: Sequence[str]) -> None:
 
 
 def add(run: Run, words: list[str]) -> None:
-    """Add a location constraint with an id of your choice; the default score is INFINITY.
+    """Add a location constraint with an id of your choice. The default score is INFINITY.
 
     \b
     Example:

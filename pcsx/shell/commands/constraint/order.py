@@ -24,7 +24,10 @@ def register(level: CommandGroup) -> None:
     group.verb(
         "config",
         "show",
-        options={"full": "Show ids too.", "output-format": "Print as text, cmd or json."},
+        options={
+            "full": "Also show ids.",
+            "output-format": "The output format: text, cmd or json.",
+        },
     )(config)
     group.verb("set", usage="ID... [OPTION=VALUE]... [set ID...]... [setoptions NAME=VALUE...]")(
         set_
@@ -33,7 +36,10 @@ def register(level: CommandGroup) -> None:
     group.verb(
         "of",
         usage="[[ACTION] RESOURCE then [ACTION] RESOURCE [OPTION=VALUE]...]",
-        options={"full": "Show ids too.", "output-format": "Print as text, cmd or json."},
+        options={
+            "full": "Also show ids.",
+            "output-format": "The output format: text, cmd or json.",
+        },
     )(add_order)
     level.add_command(group)
 
@@ -89,7 +95,7 @@ def _parse_action_and_resource(run: Run, words: Sequence[str]) -> tuple[str, str
 
 
 def set_(run: Run, words: list[str]) -> None:
-    """Order sets of resources.
+    """Set the order in which sets of resources start and stop.
 
     \b
     Example:

@@ -15,7 +15,10 @@ def register(level: CommandGroup) -> None:
     group.verb(
         "config",
         "show",
-        options={"full": "Show ids too.", "output-format": "Print as text, cmd or json."},
+        options={
+            "full": "Also show ids.",
+            "output-format": "The output format: text, cmd or json.",
+        },
     )(config)
     group.verb("add", usage="TICKET [ROLE] RESOURCE [loss-policy=POLICY] [id=ID]")(add)
     group.verb("set", usage="ID... [OPTION=VALUE]... [set ID...]... setoptions ticket=TICKET ...")(

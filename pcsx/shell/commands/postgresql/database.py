@@ -39,7 +39,7 @@ def find_database(cib: Cib, id: str = "") -> Database:
     if not databases:
         raise Failed(
             "the cluster has no PostgreSQL database",
-            "To create one: pcsx recipe run postgresql id=db ip=ADDRESS",
+            "To create one, run: pcsx recipe run postgresql id=db ip=ADDRESS",
         )
     matches = [database for database in databases if not id or id in database]
     ids = [database.id for database in databases]

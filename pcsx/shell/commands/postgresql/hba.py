@@ -15,7 +15,7 @@ def register(level: CommandGroup) -> None:
     """Add this module's subcommands to the command group *level*."""
     hba = CommandGroup(
         "hba",
-        """Change the cluster-wide pg_hba rules, which precede each node's own pg_hba.conf.
+        """Change the cluster-wide pg_hba rules, which apply before each node's own pg_hba.conf.
 
         A RULE is one line of pg_hba.conf, in quotes. PostgreSQL validates the rules on every node
         before they are stored. `pcsx postgresql show` lists them.
@@ -53,7 +53,7 @@ def delete(run: Run, words: list[str]) -> None:
     stored = [*map(normalise_rule, stored_rules(run.cib(), database))]
     text = f"{database.id} does not have this pg_hba rule"
     if not set(rules) <= set(stored) and not run.is_settled(text):
-        raise Failed(text, f"To list its rules: pcsx postgresql show {database.id}")
+        raise Failed(text, f"To list its rules, run: pcsx postgresql show {database.id}")
     _store(run, database, [rule for rule in stored if rule not in rules])
 
 

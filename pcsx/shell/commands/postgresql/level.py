@@ -10,7 +10,8 @@ command = CommandGroup(
     "postgresql",
     """Operate a PostgreSQL database that was created by `pcsx recipe run postgresql`.
 
-    ID is the id that was given to the recipe. It is optional if the cluster has one database.
+    ID is the id that you specified when you ran the recipe. You can omit it if the cluster has only
+    one database.
 
     \b
     Example:

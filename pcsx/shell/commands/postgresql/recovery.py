@@ -59,12 +59,13 @@ def promote(run: Run, words: list[str]) -> None:
     if primary := _primary_of(servers):
         raise Failed(
             f"{primary} is the primary of {database.id}, so there is nothing to force",
-            f"For a switchover: pcsx resource move {database.id} {node} --promoted",
+            f"To switch over, run: pcsx resource move {database.id} {node} --promoted",
         )
     if "excluded from failover" in servers[node].health:
         raise Failed(
             f"{node} is excluded from failover",
-            f"To allow it: pcsx resource update {database.server} nofailover=",
+            f"To allow failover to this node, run: pcsx resource update {database.server} "
+            "nofailover=",
         )
     attribute = f"{database.server}-force"
     previews = {
@@ -92,7 +93,10 @@ def promote(run: Run, words: list[str]) -> None:
     for line in (*describe_positions(servers, record, positions), "", *losses):
         run.print(line)
     if not run.flag("force"):
-        raise Failed(f"{node} was not promoted", "To accept this, run the command with --force")
+        raise Failed(
+            f"{node} was not promoted",
+            "To accept the possible data loss, run the command again with --force",
+        )
     others = [
         name
         for name in read.node_names(run.cib())
@@ -145,22 +149,26 @@ def describe_losses(
     )
     recorded = {record.primary, *record.replicas} if record else set()
     if unknown_nodes := sorted(recorded - set(positions)):
-        yield f"Lost: any later commits on {', '.join(unknown_nodes)}. Their number is unknown."
+        yield (
+            f"Lost: any later commits on {', '.join(unknown_nodes)}. It is not known how many "
+            "there are."
+        )
     for name in sorted(preview.abandoned):
         position = positions.get(name, target)
         is_ahead = position.timeline == target.timeline and position.lsn > target.lsn
         amount = f"{format_size(position.lsn - target.lsn)} of WAL" if is_ahead else "the WAL"
         yield f"Lost: {amount} on {name} that {node} cannot fetch."
     yield (
-        "A node with additional commits will save its diverged WAL or keep its data before it "
-        "rejoins."
+        "Any node that has additional commits will save its diverged WAL, or keep its data, "
+        "before it rejoins."
     )
 
 
 def rejoin(run: Run, words: list[str]) -> None:
-    """Rewind a diverged replica, whose data was kept because it has commits that the primary lacks.
+    """Rewind a diverged replica, discarding the commits that the primary does not have.
 
-    Those commits are removed from the node. Its diverged WAL is saved next to the data directory.
+    The replica's data was kept because of those commits. Its diverged WAL is saved next to the data
+    directory.
 
     \b
     Example:
@@ -186,12 +194,12 @@ def _request_rebuild(run: Run, words: list[str], kind: str) -> None:
     record, primary = _read_record(run, database), _primary_of(servers)
     if not primary or record is None:
         raise Failed(
-            f"{database.id} has no primary to follow", "To see why: pcsx postgresql status"
+            f"{database.id} has no primary to follow", "To see why, run: pcsx postgresql status"
         )
     if node == primary:
         raise Failed(
             f"{node} is the primary of {database.id}",
-            f"First switch over: pcsx resource move {database.id} --promoted",
+            f"Switch over first: pcsx resource move {database.id} --promoted",
         )
     if kind == "rewind" and _KEPT not in servers[node].health:
         if run.is_settled(f"{node} has no diverged data to rewind"):
@@ -223,7 +231,7 @@ def _find_server(run: Run, words: list[str]) -> tuple[str, Database, dict[str, S
     servers = {server.node: server for server in read_servers(run, database)}
     if node not in servers:
         raise Failed(
-            f"{database.id} is not running on {node}", f"To see why: pcsx why {database.id}"
+            f"{database.id} is not running on {node}", f"To see why, run: pcsx why {database.id}"
         )
     return node, database, servers
 

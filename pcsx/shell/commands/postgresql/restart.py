@@ -41,9 +41,10 @@ def register(level: CommandGroup) -> None:
 def restart(run: Run, words: list[str]) -> None:
     """Restart the servers one at a time, without a switchover.
 
-    The replicas go first, then the primary, which keeps its role and its virtual IP. If a limit
-    such as max_connections was lowered, the replicas are restarted again afterwards, because they
-    cannot lower it before the primary. The command stops at the first server that reports an error.
+    The replicas are restarted first, followed by the primary, which keeps its role and its virtual
+    IP. If a limit such as max_connections was lowered, the replicas are restarted again afterwards,
+    because the lower limit must take effect on the primary first. The command stops at the first
+    server that reports an error.
 
     \b
     Example:
@@ -78,14 +79,14 @@ def _require_ready(run: Run, database: Database, nodes: list[str]) -> None:
         if not instance.managed and any(node.name in nodes for node in instance.active):
             raise Failed(f"{database.id} is unmanaged or in maintenance, so it cannot be restarted")
     if other := read.parameters(run.cib(), database.server).get("restart"):
-        text = f"another restart of {database.id} is running on {other.rpartition(':')[0]}"
+        text = f"another restart of {database.id} is in progress on {other.rpartition(':')[0]}"
         run.judge([Finding.error("refused", database.id, text, force="refused")])
     reports = await_reports(run, database, lambda reports: set(nodes) <= set(reports), APPLY_S)
     if silent := [node for node in nodes if node not in reports]:
         raise Failed(
             f"the server on {', '.join(silent)} cannot be restarted now",
-            "It is being reinitialized, is in recovery, or its node is running pcsx 0.3.0. See: "
-            "pcsx postgresql status",
+            "The server is being reinitialized or is in recovery, or its node is running pcsx "
+            "0.3.0. For details, run: pcsx postgresql status",
         )
     # A server that fell back to its previous parameters is exempt, because only a restart clears
     # that error.
@@ -136,10 +137,12 @@ class Restarter:
 
         reports = await_reports(run, database, is_done, run.wait_s or RECOVERY_S)
         if not is_done(reports):
-            raise Failed(f"the server on {node} has not come back", "pcsx postgresql status")
+            raise Failed(f"the server on {node} has not come back up", "pcsx postgresql status")
         for error in reports[node].errors:
             if error.startswith(FELL_BACK):  # the primary would fail the same way
-                raise Failed(f"{node} {error}", "Correct the parameters, and restart again.")
+                raise Failed(
+                    f"{node} {error}", "Correct the parameters, and then retry the restart."
+                )
         self.restarted.append(node)
         run.print(f"Restarted the {'primary' if roles.get(node) else 'replica'} on {node}.")
 

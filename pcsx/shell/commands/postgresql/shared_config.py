@@ -37,7 +37,7 @@ def stored_settings(cib: Cib, database: Database) -> dict[str, str]:
     except ValueError as error:
         raise Failed(
             f"the 'settings' parameter of {database.server} is malformed ({error})",
-            f"To remove it: pcsx resource update {database.server} settings=",
+            f"To remove it, run: pcsx resource update {database.server} settings=",
         ) from None
 
 
@@ -126,13 +126,14 @@ def _report_outcome(run: Run, database: Database) -> None:
         if node not in reports or reports[node].applied != wanted:
             text = f"{node} has not applied the change yet"
             hint = (
-                "The node is busy, in maintenance, or running pcsx 0.3.0. See: pcsx postgresql show"
+                "The node is busy, in maintenance, or running pcsx 0.3.0. For details, run: pcsx "
+                "postgresql show"
             )
             run.warn(text, subject=database.id, hint=hint)
         for error in reports[node].errors if node in reports else ():
             run.warn(f"{node} {error}", subject=database.id)
     if pending := sorted({name for report in reports.values() for name in report.pending}):
         run.print(
-            f"A restart is needed for {', '.join(pending)}. "
-            f"Run: pcsx postgresql restart {database.id}"
+            f"A restart is required to apply {', '.join(pending)}. Run: pcsx postgresql restart "
+            f"{database.id}"
         )

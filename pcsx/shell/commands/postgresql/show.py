@@ -27,8 +27,8 @@ def register(level: CommandGroup) -> None:
 def show(run: Run, words: list[str]) -> None:
     """Show the cluster's server parameters and pg_hba rules, and the state of each server.
 
-    For each server, this shows any pending restart, any configuration error, and the parameters for
-    which its own files differ from the primary's.
+    For each server, this shows any pending restart, any configuration error, and any parameters
+    that are set differently in its own configuration files than in the primary's.
 
     \b
     Example:
@@ -77,5 +77,8 @@ def _summary(server: dict[str, Any]) -> str:
     if server["pending_restart"]:
         parts.append(f"pending restart for {', '.join(server['pending_restart'])}")
     if server["differences"]:
-        parts.append(f"its files differ from the primary's in {', '.join(server['differences'])}")
+        parts.append(
+            "its configuration files differ from the primary's for "
+            f"{', '.join(server['differences'])}"
+        )
     return "; ".join(parts)

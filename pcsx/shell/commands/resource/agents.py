@@ -20,7 +20,7 @@ def register(level: CommandGroup) -> None:
     level.verb("providers")(providers)
     level.verb("agents", usage="[STANDARD[:PROVIDER]]")(agents)
     level.verb("list", usage="[FILTER]", options={"nodesc": "Omit descriptions."})(list_agents)
-    level.verb("describe", usage="AGENT", options={"full": "Show advanced parameters too."})(
+    level.verb("describe", usage="AGENT", options={"full": "Also show advanced parameters."})(
         describe
     )
 
@@ -120,7 +120,10 @@ def describe(run: Run, words: list[str]) -> None:
     except Refused as error:
         if not _is_resource(run, words[0]):
             raise
-        hint = f"{words[0]} is a resource. To show it: pcsx resource config {words[0]}"
+        hint = (
+            f"{words[0]} is a resource, not an agent. To show it, run: pcsx resource config "
+            f"{words[0]}"
+        )
         raise Refused([replace(finding, hint=hint) for finding in error.findings]) from None
     print_agent(run, catalog, name)
 

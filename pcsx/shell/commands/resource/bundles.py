@@ -25,12 +25,12 @@ def register(level: CommandGroup) -> None:
     bundle.verb(
         "create",
         usage=f"ID container KIND NAME=VALUE... {parts}",
-        options={"disabled": "Create the bundle disabled."},
+        options={"disabled": "Create the bundle in the disabled state."},
     )(create)
     bundle.verb(
         "reset",
         usage=f"ID [container NAME=VALUE...] {parts}",
-        options={"disabled": "Create the bundle disabled."},
+        options={"disabled": "Create the bundle in the disabled state."},
     )(reset)
     bundle.verb(
         "update",
@@ -89,7 +89,7 @@ def _parse_draft(
 
 
 def update(run: Run, words: list[str]) -> None:
-    """Update a bundle. Other settings are kept, and an empty value removes a setting.
+    """Update a bundle. Settings that you omit are kept, and an empty value removes a setting.
 
     \b
     Example:

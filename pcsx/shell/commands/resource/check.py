@@ -26,7 +26,7 @@ def register(level: CommandGroup) -> None:
         """Manage health checks, which test that a service responds and its node has connectivity.
 
         A service whose health check fails is restarted or moved, unless the check fails on every
-        node. A network check moves the service to a node where it passes.
+        node. If a network check fails, the service is moved to a node where the check passes.
 
         \b
         Example:
@@ -51,24 +51,24 @@ def add(run: Run, words: list[str]) -> None:
     Service checks run on the node that runs the service:
         http://HOST[:PORT][/PATH], https://…   the status is from 200 to 399
         tcp://HOST:PORT                        the port accepts a connection
-        -- COMMAND                             the command exits with 0
+        -- COMMAND                             the command exits with status 0
     Network checks run on every node:
         link:DEVICE                            the device is up and has a carrier
         ping:HOST                              the host responds
 
     \b
-    Options follow the check, or come before the -- of a command:
-        interval=1s timeout=10s  both are 500ms for network checks
-        misses=3                 consecutive failures before it counts as failed
+    Specify options after the check or, for a command, before the --:
+        interval=1s timeout=10s  both default to 500ms for network checks
+        misses=3                 consecutive misses before the check fails
         start=60s                grace period after the service starts
-        role=Promoted            only in this role (or Unpromoted)
+        role=Promoted            check only in this role (or Unpromoted)
         on-fail=warn             only warn; never restart or move the service
         status=200-399 contains=TEXT verify=false   for HTTP and HTTPS
-        host=NAME                the Host header, and the default of sni
+        host=NAME                the Host header, and the default for sni
         sni=NAME                 the TLS server name
 
     \b
-    Example: a page that must contain a given text
+    Example: a page that must contain a specific string
         pcsx resource check add web http://127.0.0.1/health contains=ok
     Example: a virtual host
         pcsx resource check add web https://127.0.0.1/ host=www.example.com
@@ -125,8 +125,9 @@ def _warn_of_guest_reboots(run: Run, added: ConfiguredCheck) -> None:
     is_guest = read.agent_of(run.cib(), id) in (VM_AGENT, VIRTUAL_DOMAIN)
     if is_guest and (limit_ms := check.misses * check.interval_ms) < _GUEST_REBOOT_MS:
         text = (
-            f"The check can fail after {limit_ms / 1000:g} s, so a reboot from inside {id} may "
-            "get it powered off. To allow 90 s, use interval=10s misses=9."
+            f"The check can fail after {limit_ms / 1000:g} s, so {id} might be powered off if you "
+            "reboot it from inside the guest. To allow 90 s for a reboot, use interval=10s "
+            "misses=9."
         )
         run.warn(text, code="check-too-strict", subject=id)
 
@@ -144,13 +145,14 @@ def _warn_if_failing(run: Run, added: ConfiguredCheck) -> None:
             text = f"The check is currently failing on {result.node}: {result.answer}."
             if not check.is_of_network and not check.is_warning_only:
                 text += (
-                    f" {id} will be restarted unless it passes within {check.start_ms / 1000:g} s."
+                    f" {id} will be restarted unless the check passes within "
+                    f"{check.start_ms / 1000:g} s."
                 )
             run.warn(f"{text} To revert this, run: pcsx undo", code="check-fails", subject=id)
 
 
 def remove(run: Run, words: list[str]) -> None:
-    """Remove a health check, specified as it was added or by its number, or --all of them.
+    """Remove a health check, specified by its definition or its number. --all removes all checks.
 
     \b
     Example:
@@ -172,7 +174,9 @@ def remove(run: Run, words: list[str]) -> None:
             else _matching_checks(selected, _parse_check(run, words))
         )
     if not selected:
-        text = f"{id} has no such check" if words[1:] else f"{id} has no checks"
+        text = (
+            f"{id} does not have this health check" if words[1:] else f"{id} has no health checks"
+        )
         hint = f"pcsx resource check list {id}"
         raise Refused([Finding.error("no-such-check", id, text, hint=hint)])
     if words[1:] and len(owners := dict.fromkeys(entry.resource for entry in selected)) > 1:
@@ -208,7 +212,7 @@ def show(run: Run, words: list[str]) -> None:
         value["options"] = options
         parts = [entry.resource, value["number"], entry.check.label]
         parts += [f"{name}={text}" for name, text in options.items()]
-        for key, label in (("fails", "fails on"), ("unchecked", "is not running on")):
+        for key, label in (("fails", "is failing on"), ("unchecked", "is not running on")):
             parts += [f"({label} {', '.join(value[key])})"] if value[key] else []
         run.print("  ".join(parts))
     run.give(objects)
@@ -233,7 +237,7 @@ def run_once(run: Run, words: list[str]) -> None:
         raise args.misused(run.usage)
     read.require_resource(run.cib(), id)
     if not configured(run.cib(), id):
-        raise Failed(f"{id} has no checks", "pcsx resource check add --help")
+        raise Failed(f"{id} has no health checks", "pcsx resource check add --help")
     if not run.acts(f"run the health checks of {id}"):
         return
     results = try_checks(run, id, options.get("node", ""))

@@ -36,11 +36,13 @@ def register(level: CommandGroup) -> None:
         "[clone [ID] [NAME=VALUE]... | promotable [ID] [NAME=VALUE]... | bundle ID]",
         options={
             "group": "Add the resource to this group.",
-            "before": "Place the resource before this member.",
-            "after": "Place the resource after this member.",
-            "disabled": "Create the resource disabled.",
-            "no-default-ops": "Add only a monitor operation, not the agent's defaults.",
-            "agent-validation": "Let the agent validate the parameters.",
+            "before": "Place the resource before this group member.",
+            "after": "Place the resource after this group member.",
+            "disabled": "Create the resource in the disabled state.",
+            "no-default-ops": (
+                "Add only a monitor operation, instead of the agent's default operations."
+            ),
+            "agent-validation": "Have the agent validate the parameters.",
             "all": IGNORED,
         },
     )(create)
@@ -237,7 +239,8 @@ def validate_with_agent(
 
     if metadata is None or not metadata.has_action("validate-all"):
         raise wrong_words(
-            f"{name} cannot validate parameters, because it has no validate-all action"
+            f"{name} cannot validate parameters, because it does not support the validate-all "
+            "action"
         )
     answer = validate(run, name, dict(params))
     if answer["rc"] or answer["status"]:
@@ -246,14 +249,14 @@ def validate_with_agent(
             dict.fromkeys(_MESSAGE_PREFIX.sub("", line).strip() for line in lines[-5:])
         )
         reason = reason or answer["reason"] or "no reason given"
-        text = f"{name} rejects these parameters on {answer['node']}: {reason}"
+        text = f"{name} rejected these parameters on {answer['node']}: {reason}"
         run.judge([Finding.error("agent-refuses", str(name), text, force="agent-refuses")])
 
 
 def delete(run: Run, words: list[str]) -> None:
     """Delete resources, together with their members and the constraints that refer to them.
 
-    The deletion is a single change, and the cluster stops the resources.
+    The resources are deleted in a single change, and the cluster then stops them.
 
     \b
     Example:

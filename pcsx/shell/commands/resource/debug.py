@@ -24,10 +24,10 @@ def register(level: CommandGroup) -> None:
         level.verb(
             f"debug-{task}",
             usage="ID [node=NODE]",
-            options={"full": "Trace the commands of the agent's shell script."},
+            options={"full": "Trace the commands that the agent's shell script runs."},
         )(_make_debug_command(task))
     level.verb("validate", usage="ID [node=NODE]")(validate)
-    agent = CommandGroup("agent", "Validate parameters with an agent.")
+    agent = CommandGroup("agent", "Have an agent validate parameters.")
     agent.verb("validate", usage="AGENT [NAME=VALUE]... [node=NODE]")(validate_agent)
     level.add_command(agent)
 
@@ -38,8 +38,9 @@ def _make_debug_command(task: str) -> Callable[[Run, list[str]], None]:
 
     body.__doc__ = f"""Run the agent's {task} action manually on any node, and show its output.
 
-    --full traces each step of the agent. Start and promote are refused while the resource is
-    running on another node, because it would be active twice; --force skips this check.
+    --full traces each step of the agent. The start and promote actions are refused while the
+    resource is running on another node, because it would then be active on two nodes. --force skips
+    this check.
 
     \b
     Example:
@@ -141,7 +142,7 @@ def _agent_call_settings(
 
 
 def validate(run: Run, words: list[str]) -> None:
-    """Validate a resource's parameters with its agent, on this or another node.
+    """Have a resource's agent validate its parameters, on this node or another one.
 
     \b
     Example:
@@ -151,7 +152,7 @@ def validate(run: Run, words: list[str]) -> None:
 
 
 def validate_agent(run: Run, words: list[str]) -> None:
-    """Validate parameters with an agent before you create a resource.
+    """Have an agent validate parameters before you create a resource.
 
     \b
     Example:
@@ -171,7 +172,8 @@ def validate_agent(run: Run, words: list[str]) -> None:
         run.judge(check_new_parameters(name, metadata, options, kind="resource"))
         if not metadata.has_action("validate-all"):
             raise wrong_words(
-                f"{name} cannot validate parameters, because it has no validate-all action"
+                f"{name} cannot validate parameters, because it does not support the validate-all "
+                "action"
             )
     elif parse_agent(str(name)) is None:
         raise wrong_words(f"'{names[0]}' is not the name of an agent")

@@ -20,9 +20,9 @@ OVERRIDDEN: Final = (
 )
 SHOW_OPTIONS: Final = {
     "all": "Include sets whose rules have expired.",
-    "full": "Show ids too.",
+    "full": "Also show ids.",
     "no-expire-check": "Do not check whether rules have expired.",
-    "output-format": "Print as text, cmd or json.",
+    "output-format": "The output format: text, cmd or json.",
 }
 
 
@@ -42,11 +42,11 @@ def register_for(level: CommandGroup, *, operations_too: bool) -> None:
     """Add the command `defaults` to *level*, for resources or for operations."""
     kind = edit.OPERATIONS if operations_too else edit.RESOURCES
     what = "operations" if operations_too else "resources"
-    group = _Defaults("defaults", f"Show and set default values of all {what}.", default="config")
+    group = _Defaults("defaults", f"Show and set default values for all {what}.", default="config")
     show = _show_command(kind)
     group.verb("config", usage="[NAME=VALUE]...", options=SHOW_OPTIONS)(show)
     group.verb("update", usage="[NAME=VALUE]...")(_update_command(kind))
-    sets = CommandGroup("set", f"Create, change and delete sets of default values of {what}.")
+    sets = CommandGroup("set", f"Create, change and delete sets of default values for {what}.")
     sets.verb("create", usage="[id=ID] [score=SCORE] [meta NAME=VALUE...] [rule EXPRESSION]")(
         _create_command(kind)
     )
@@ -80,8 +80,8 @@ def _show_command(kind: str) -> VerbBody:
 
     return _with_help(
         show,
-        "Show the default values; with NAME=VALUE, set them.\n\n\b\n"
-        f"Example:\n    pcsx resource {_command_path(kind)} config",
+        "Show the default values, or set them if you specify NAME=VALUE.\n\n\nExample:\n    pcsx "
+        f"resource {_command_path(kind)} config",
     )
 
 

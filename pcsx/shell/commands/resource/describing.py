@@ -16,7 +16,7 @@ def register(level: CommandGroup) -> None:
 
 
 def description(run: Run, words: list[str]) -> None:
-    """Show or set the description of an element; an empty text removes it.
+    """Show or set the description of an element. An empty string removes the description.
 
     \b
     Example:

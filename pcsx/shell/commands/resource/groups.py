@@ -15,14 +15,14 @@ from pcsx.shell.core.words import CommandGroup
 
 def register(level: CommandGroup) -> None:
     """Add this module's subcommands to the command group *level*."""
-    group = CommandGroup("group", "List groups, add resources to them and remove resources.")
+    group = CommandGroup("group", "List groups, and add or remove their members.")
     group.verb("list", usage="")(list_groups)
     group.verb(
         "add",
         usage="GROUP ID...",
         options={
-            "before": "Place the resources before this member.",
-            "after": "Place the resources after this member.",
+            "before": "Place the resources before this group member.",
+            "after": "Place the resources after this group member.",
         },
     )(add)
     group.verb("delete", "remove", usage="GROUP [ID]...")(ungroup)
@@ -69,7 +69,7 @@ def add(run: Run, words: list[str]) -> None:
 
 
 def ungroup(run: Run, words: list[str]) -> None:
-    """Remove the specified resources, or all of them, from a group. They keep running.
+    """Remove some or all resources from a group. The resources keep running.
 
     \b
     Example:
@@ -139,7 +139,8 @@ def check_promotable(run: Run, id: str) -> list[Finding]:
 def unclone(run: Run, words: list[str]) -> None:
     """Convert a clone back into a single resource or group.
 
-    A member of a cloned group leaves that group, and the other members stay cloned.
+    If you specify a member of a cloned group, it is removed from the group, and the other members
+    remain cloned.
 
     \b
     Example:

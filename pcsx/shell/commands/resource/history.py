@@ -108,7 +108,7 @@ def _is_of(id: str, resource: str) -> bool:
 
 
 def reset(run: Run, words: list[str]) -> None:
-    """Clear the failures of one or all operations, so that the cluster tries again.
+    """Clear the failures of one or all operations, so that the cluster retries them.
 
     \b
     Example:
@@ -128,10 +128,10 @@ def reset(run: Run, words: list[str]) -> None:
 
 
 def set_count(run: Run, words: list[str]) -> None:
-    """Set a resource's fail count on a node, by default for the only operation that has failed.
+    """Set a resource's fail count on a node. If only one operation has failed, it is the default.
 
     \b
-    Example: as if the 10 s monitor had failed twice
+    Example: record two failures of the 10 s monitor
         pcsx resource failcount set web n1 2 monitor 10s
     """
     from pcsx.shell.transient import set_transient
@@ -139,9 +139,9 @@ def set_count(run: Run, words: list[str]) -> None:
     run.live_only("it changes the cluster's operation history")
     id, node, count, *operation = words
     if not count.isdecimal() and count != "INFINITY":
-        raise Failed(f"'{count}' is not a valid count, use an integer or INFINITY")
+        raise Failed(f"'{count}' is not a valid count; use an integer or INFINITY")
     if read.require_resource(run.cib(), id) != "primitive":
-        raise Failed(f"only a primitive has a fail count, and {id} is not one")
+        raise Failed(f"{id} is not a primitive, and only primitives have fail counts")
     parse_filters(run, [id, f"node={node}"], "node")
     keys = [
         f"{entry['resource']}#{entry['operation']}_{entry['interval']}"
@@ -179,7 +179,7 @@ def diaries(run: Run, resource: str, node: str = "") -> Iterator[dict[str, Any]]
 
 
 def timing(run: Run, words: list[str]) -> None:
-    """Show how long operations take, their timeouts, and the recommended timeouts.
+    """Show how long operations take, along with their configured and recommended timeouts.
 
     The times cover the last 256 runs of each operation since the node's daemon started.
 

@@ -8,7 +8,7 @@ from pcsx.shell.core.words import CommandGroup
 
 command = CommandGroup(
     "resource",
-    """Create, update, move and delete resources, the services that the cluster runs.
+    """Create, update, move and delete resources (the services that the cluster runs).
 
     \b
     Example: a virtual IP, monitored every ten seconds

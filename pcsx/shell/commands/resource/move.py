@@ -28,7 +28,7 @@ def register(level: CommandGroup) -> None:
         usage="ID [NODE]",
         options={
             **options,
-            "strict": "Refuse if another resource would move or stop.",
+            "strict": "Fail if this would move or stop another resource.",
             "autodelete": IGNORED,
             "keep-constraint": "Keep the constraint that moved the resource.",
         },
@@ -51,8 +51,8 @@ def move(run: Run, words: list[str]) -> None:
     """Move a resource to another node, without leaving a constraint behind.
 
     The move uses a temporary constraint, which is removed when the move finishes or --wait expires,
-    unless you use --keep-constraint. Without --force, the command refuses if the resource could not
-    run on that node or would not stay there.
+    unless you use --keep-constraint. Without --force, the command fails if the resource could not
+    run on the target node or would not stay there.
 
     \b
     Example:
@@ -102,7 +102,7 @@ def move(run: Run, words: list[str]) -> None:
 
 
 def move_with_constraint(run: Run, words: list[str]) -> None:
-    """Move a resource with a constraint that lasts until `pcsx resource clear` or its lifetime.
+    """Move a resource with a constraint that remains until it expires or you clear it.
 
     \b
     Example:
@@ -147,7 +147,8 @@ def ban(run: Run, words: list[str]) -> None:
 def clear(run: Run, words: list[str]) -> None:
     """Remove the constraints that move and ban created.
 
-    --promoted removes only those for the promoted role, and --expired only those that have expired.
+    With --promoted, only constraints for the promoted role are removed. With --expired, only
+    expired constraints are removed.
 
     \b
     Example:

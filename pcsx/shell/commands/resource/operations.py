@@ -64,7 +64,7 @@ def _has_operation(cib: Cib, id: str, operation: Mapping[str, str]) -> bool:
 
 
 def delete(run: Run, words: list[str]) -> None:
-    """Delete an operation, by its id or by all of its options.
+    """Delete an operation, specified by its id or by all of its options.
 
     \b
     Example:

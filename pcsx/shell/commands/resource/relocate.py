@@ -71,7 +71,7 @@ def show(run: Run, words: list[str]) -> None:
 
 
 def dry_run(run: Run, words: list[str]) -> None:
-    """Show what relocate run would move, without moving it.
+    """Show which resources `relocate run` would move, without moving them.
 
     \b
     Example:
@@ -112,7 +112,7 @@ def relocate_now(run: Run, words: list[str]) -> None:
 
 
 def clear(run: Run, words: list[str]) -> None:
-    """Remove the constraints of a relocate run that was interrupted.
+    """Remove the constraints left behind by an interrupted `relocate run`.
 
     \b
     Example:

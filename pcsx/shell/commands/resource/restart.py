@@ -22,7 +22,7 @@ def register(level: CommandGroup) -> None:
 
 
 def restart(run: Run, words: list[str]) -> None:
-    """Restart a resource. For a clone, NODE restarts only the instance on that node.
+    """Restart a resource. For a clone, specify NODE to restart only the instance on that node.
 
     Resources that depend on it are restarted too. The command returns when all of them are running
     again, or when --wait expires. If you specify several resources, they are restarted one at a
@@ -47,7 +47,7 @@ def restart(run: Run, words: list[str]) -> None:
     if node and kind not in ("clone", "master", "bundle"):
         raise Failed(
             f"'{id}' is not a clone or bundle, so it cannot be restarted on one node only",
-            f"To restart all of it, run: pcsx resource restart {id}",
+            f"To restart the whole resource, run: pcsx resource restart {id}",
         )
     before = nodes_running(run, id)
     if not before:  # it may be in the middle of a move

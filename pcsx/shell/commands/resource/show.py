@@ -15,7 +15,7 @@ def register(level: CommandGroup) -> None:
         "show",
         usage="[ID]...",
         options={
-            "output-format": "Print as text, cmd or json.",
+            "output-format": "The output format: text, cmd or json.",
             "full": IGNORED,
             "show-secrets": "Show passwords in clear text.",
         },

@@ -30,8 +30,8 @@ def register(level: CommandGroup) -> None:
         "stop",
         usage="ID...",
         options={
-            "safe": "Refuse if another resource would move or stop.",
-            "no-strict": "Let other resources move, but not stop.",
+            "safe": "Fail if this would move or stop another resource.",
+            "no-strict": "Allow other resources to move, but not to stop.",
             "simulate": "Show what would happen, without changing anything.",
             "brief": "Print only the ids of affected resources.",
         },
@@ -40,7 +40,7 @@ def register(level: CommandGroup) -> None:
         "safe-disable",
         usage="ID...",
         options={
-            "no-strict": "Let other resources move, but not stop.",
+            "no-strict": "Allow other resources to move, but not to stop.",
             "simulate": "Show what would happen, without changing anything.",
             "brief": "Print only the ids of affected resources.",
         },
@@ -48,19 +48,19 @@ def register(level: CommandGroup) -> None:
     level.verb(
         "manage",
         usage="ID...",
-        options={"monitor": "Enable or disable its monitor operations too."},
+        options={"monitor": "Also enable or disable the resource's monitor operations."},
     )(manage)
     level.verb(
         "unmanage",
         usage="ID...",
-        options={"monitor": "Enable or disable its monitor operations too."},
+        options={"monitor": "Also enable or disable the resource's monitor operations."},
     )(unmanage)
     level.verb(
         "cleanup",
         usage=CLEANUP,
         options={
             "node": "Clear failures on this node only.",
-            "strict": "Do not affect the other members of its group or clone.",
+            "strict": "Do not affect the other members of the same group or clone.",
         },
     )(cleanup)
     level.verb(
@@ -68,7 +68,7 @@ def register(level: CommandGroup) -> None:
         usage="[ID] [node=NODE]",
         options={
             "node": "Clear failures on this node only.",
-            "strict": "Do not affect the other members of its group or clone.",
+            "strict": "Do not affect the other members of the same group or clone.",
             "full": IGNORED,
         },
     )(refresh)
@@ -94,13 +94,14 @@ def enable(run: Run, words: list[str]) -> None:
 def disable(run: Run, words: list[str]) -> None:
     """Stop resources and keep them stopped.
 
-    With --safe, the command refuses if other resources would stop, start or move. With --no-strict,
-    they can move, but not stop or be demoted. --simulate only shows the effects.
+    With --safe, the command fails if other resources would stop, start or move. With --no-strict,
+    other resources are allowed to move, but not to stop or be demoted. --simulate only shows the
+    effects.
 
     \b
     Example:
         pcsx resource disable web --wait
-    Example: only if this does not affect other resources
+    Example: disable a resource only if no other resources are affected
         pcsx resource disable web --safe
     """
     if not words:
@@ -167,7 +168,7 @@ def _side_effect_error(step: PlanStep) -> Finding:
     return Finding.error(
         "not-safe", step.resource,
         f"Disabling specified resources would have an effect on other resources: {step.sentence}",
-        hint="Omit --safe to accept this, or disable these resources too.",
+        hint="To proceed anyway, omit --safe. Alternatively, disable those resources too.",
     )  # fmt: skip
 
 
@@ -217,9 +218,9 @@ def unmanage(run: Run, words: list[str]) -> None:
 def cleanup(run: Run, words: list[str]) -> None:
     """Clear failures, so that the cluster tries to start a resource again.
 
-    For a member of a group, clone or bundle, this clears all members unless you use --strict. It
-    also allows a resource to start again after it was blocked for causing a node to be fenced
-    twice.
+    For a member of a group, clone or bundle, this clears the failures of all members unless you use
+    --strict. It also unblocks a resource that was prevented from starting because it caused a node
+    to be fenced twice.
 
     \b
     Example:

@@ -82,7 +82,7 @@ def off(run: Run, words: list[str]) -> None:
 
 
 def show(run: Run, words: list[str]) -> None:
-    """Show traced and failed operations, including what hung operations were waiting for.
+    """Show traced and failed operations, including what any hung operation was waiting for.
 
     \b
     Example:
@@ -100,7 +100,8 @@ def show(run: Run, words: list[str]) -> None:
     run.give(records)
     if not records:
         run.print(
-            f"There are no traced or failed operations of '{names[0]}' since the daemons started."
+            f"No operations of '{names[0]}' have been traced or have failed since the daemons "
+            "started."
         )
     for record in records:
         run.print("\n".join(record_lines(record)))

@@ -25,7 +25,7 @@ def register(level: CommandGroup) -> None:
     level.verb(
         "update",
         usage="ID [NAME=VALUE]... [op (NAME [OPTION=VALUE]...)...]... [meta NAME=VALUE...]",
-        options={"agent-validation": "Let the agent validate the parameters."},
+        options={"agent-validation": "Have the agent validate the parameters."},
     )(update)
     level.verb("meta", usage="ID NAME=VALUE...")(meta)
     level.verb("utilization", usage="[ID [NAME=NUMBER]...]")(utilization)
@@ -34,8 +34,8 @@ def register(level: CommandGroup) -> None:
 def update(run: Run, words: list[str]) -> None:
     """Update the parameters, operations and meta attributes of a resource.
 
-    Other settings are kept, and an empty value removes a setting. New options for an operation
-    replace all options of the first operation with that name.
+    Settings that you omit are kept, and an empty value removes a setting. If you specify options
+    for an operation, they replace all options of the first operation with that name.
 
     \b
     Example:

@@ -20,25 +20,27 @@ def register(level: CommandGroup) -> None:
         usage="ID AGENT [NAME=VALUE]... [op (NAME [OPTION=VALUE]...)...]... [meta NAME=VALUE...]",
         options={
             "group": "Add the device to this group.",
-            "before": "Place the device before this member.",
-            "after": "Place the device after this member.",
-            "disabled": "Create the device disabled.",
-            "no-default-ops": "Add only a monitor operation, not the agent's defaults.",
-            "agent-validation": "Let the agent validate the parameters.",
+            "before": "Place the device before this group member.",
+            "after": "Place the device after this group member.",
+            "disabled": "Create the device in the disabled state.",
+            "no-default-ops": (
+                "Add only a monitor operation, instead of the agent's default operations."
+            ),
+            "agent-validation": "Have the agent validate the parameters.",
             "no-test": IGNORED,
         },
     )(create)
     level.verb(
         "update",
         usage="ID [NAME=VALUE]... [op (NAME [OPTION=VALUE]...)...]... [meta NAME=VALUE...]",
-        options={"agent-validation": "Let the agent validate the parameters."},
+        options={"agent-validation": "Have the agent validate the parameters."},
     )(update)
     level.verb(
         "config",
         "show",
         usage="[ID]...",
         options={
-            "output-format": "Print as text, cmd or json.",
+            "output-format": "The output format: text, cmd or json.",
             "full": IGNORED,
             "show-secrets": "Show passwords in clear text.",
         },
@@ -52,7 +54,7 @@ def register(level: CommandGroup) -> None:
         },
     )(status)
     level.verb("list", usage="[FILTER]", options={"nodesc": "Omit descriptions."})(list_agents)
-    level.verb("describe", usage="AGENT", options={"full": "Show advanced parameters too."})(
+    level.verb("describe", usage="AGENT", options={"full": "Also show advanced parameters."})(
         describe
     )
 

@@ -23,7 +23,7 @@ def register(level: CommandGroup) -> None:
     )(fence)
     level.verb("confirm", usage="NODE")(confirm)
     history = CommandGroup(
-        "history", "Show which nodes were fenced.", default="show", default_takes_words=True
+        "history", "Show which nodes have been fenced.", default="show", default_takes_words=True
     )
     history.verb("show", usage="[NODE]")(show)
     history.verb("cleanup", usage="[NODE]")(cleanup)
@@ -92,8 +92,9 @@ def confirm(run: Run, words: list[str]) -> None:
 
     First make sure that the node is off. If it is still running, data will be corrupted.
 
-    On a node of a two-node cluster that started without its partner, this forces a new cluster,
-    like pcsx cluster force-new. First verify that no other machine is running this cluster.
+    In a two-node cluster, if this node started without its partner, this command forces a new
+    cluster, like pcsx cluster force-new. First verify that no other machine is running this
+    cluster.
 
     \b
     Example:
@@ -135,7 +136,9 @@ def show(run: Run, words: list[str]) -> None:
         run.print("The fencing history is empty.")
     for node in answer.get("unfenced", ()):
         if not words or node == words[0]:
-            run.print(f"{node} is not fenced yet. Repair the device, or {confirm_advice(node)}")
+            run.print(
+                f"{node} has not been fenced yet. Repair the device, or {confirm_advice(node)}"
+            )
 
 
 def cleanup(run: Run, words: list[str]) -> None:
@@ -152,7 +155,7 @@ def cleanup(run: Run, words: list[str]) -> None:
     run.give(answer)
     run.changed = bool(answer["forgotten"])
     scope = f"node {words[0]}" if words else "all nodes"
-    run.print(f"Cleaned up the fencing history of {scope}: {answer['forgotten']} entries")
+    run.print(f"Removed {answer['forgotten']} entries from the fencing history of {scope}")
 
 
 def update(run: Run, words: list[str]) -> None:

@@ -26,7 +26,9 @@ def register(level: CommandGroup) -> None:
         "level", "Configure the order in which devices fence a node.", default="config"
     )
     group.verb(
-        "config", "show", options={"output-format": "Print as text, cmd or json.", "full": IGNORED}
+        "config",
+        "show",
+        options={"output-format": "The output format: text, cmd or json.", "full": IGNORED},
     )(config)
     group.verb("add", usage="LEVEL TARGET DEVICE... [id=ID]")(add)
     group.verb("delete", "remove", usage="LEVEL [[target] TARGET] [[stonith] DEVICE...]")(delete)
@@ -60,7 +62,7 @@ def config(run: Run, words: list[str]) -> None:
 
 
 def add(run: Run, words: list[str]) -> None:
-    """Add a fencing level, whose devices are used together once all lower levels have failed.
+    """Add a fencing level. Its devices are used together if all lower levels have failed.
 
     The target is a node, `regexp%PATTERN` or `attrib%NAME=VALUE`.
 
@@ -197,7 +199,7 @@ def clear(run: Run, words: list[str]) -> None:
 
 
 def verify(run: Run, words: list[str]) -> None:
-    """Check that all devices and nodes of all levels exist.
+    """Check that every device and node that a fencing level refers to exists.
 
     \b
     Example:

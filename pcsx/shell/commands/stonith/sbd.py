@@ -26,21 +26,26 @@ _VARIABLES: Final = (
 
 def register(level: CommandGroup) -> None:
     """Add this module's subcommands to the command group *level*."""
-    sbd = CommandGroup("sbd", "Configure SBD, which fences with shared disks and watchdogs.")
+    sbd = CommandGroup(
+        "sbd", "Configure SBD, which fences nodes by using shared disks and watchdogs."
+    )
     usage = "[device=PATH[@NODE]]... [watchdog=PATH[@NODE]]... [SBD_OPTION=VALUE]..."
     sbd.verb("enable", usage=usage, options={"no-watchdog-validation": IGNORED})(enable)
     sbd.verb("disable", usage="")(disable)
-    sbd.verb("status", options={"full": "Show the headers of the disks too."})(status)
+    sbd.verb("status", options={"full": "Also show the disk headers."})(status)
     sbd.verb("config")(config)
     sbd_disks.register(sbd)
-    watchdog = CommandGroup("watchdog", "Show the watchdogs of this machine.", default="list")
+    watchdog = CommandGroup(
+        "watchdog", "Show the watchdog devices on this machine.", default="list"
+    )
     watchdog.verb("list")(watchdogs)
     unsupported.register(
         watchdog,
         {
             "test": (
                 "testing the watchdog would reset this machine",
-                "To do it yourself: systemctl stop pcsx, then: wdctl; echo 1 > /dev/watchdog",
+                "To test it manually, run systemctl stop pcsx, and then: wdctl; echo 1 > "
+                "/dev/watchdog",
             )
         },
     )
@@ -51,10 +56,10 @@ def register(level: CommandGroup) -> None:
 def enable(run: Run, words: list[str]) -> None:
     """Start the SBD reader on each node for one to three shared disks, and enable it at boot.
 
-    The settings are stored in /etc/default/sbd or /etc/sysconfig/sbd on each node, and those that
-    you do not specify are kept. The options are SBD_STARTMODE, SBD_DELAY_START, SBD_TIMEOUT_ACTION
-    and SBD_WATCHDOG_TIMEOUT, which is overridden by the timeout on the disks. Nothing changes
-    unless all nodes can find their disks and their watchdog. No service is restarted.
+    The settings are stored in /etc/default/sbd or /etc/sysconfig/sbd on each node, and any that you
+    do not specify are kept. The options are SBD_STARTMODE, SBD_DELAY_START, SBD_TIMEOUT_ACTION and
+    SBD_WATCHDOG_TIMEOUT. The timeout stored on the disks overrides SBD_WATCHDOG_TIMEOUT. Nothing is
+    changed unless every node can find its disks and its watchdog. No services are restarted.
 
     \b
     Example: enable SBD, before you create a fence_sbd device
@@ -75,7 +80,7 @@ def enable(run: Run, words: list[str]) -> None:
         run.changed = True
         sbd_nodes.on_nodes("enable", changed)
         sbd_nodes.await_readers(run, nodes)
-        run.print(f"The readers are running on {', '.join(nodes)}.")
+        run.print(f"The SBD readers are running on {', '.join(nodes)}.")
         run.note("To verify that the nodes can fence each other, run: pcsx stonith test")
 
 
@@ -94,7 +99,7 @@ def _all_nodes(run: Run) -> list[str]:
 
     run.live_only("it changes settings on the nodes")
     nodes = run.source.call(GetStatus())["nodes"]
-    hint = "Start it first, or run this command again when it is back."
+    hint = "Start the node first, or run this command again when it is back online."
     run.judge(
         Finding.error("not-asked", name, f"{name} is offline", hint=hint, force="not-asked")
         for name in (node["name"] for node in nodes if not node["online"])
@@ -115,7 +120,7 @@ def _variables_by_node(words: list[str], nodes: list[str]) -> dict[str, dict[str
         if node and node not in nodes:
             raise Failed(*unknown("online node", node, nodes, "pcsx status"))
         if not path.startswith("/") or set(path) & set(",;\n"):
-            raise args.wrong_words(f"{name} needs one absolute path, not '{path}'")
+            raise args.wrong_words(f"{name} must be a single absolute path, not '{path}'")
         paths.setdefault((_PATH_VARIABLES[name], node), []).append(path)
     options = args.filled(others)
     for name, value in options.items():
@@ -142,9 +147,9 @@ def _read_stored_variables(nodes: list[str]) -> dict[str, dict[str, str]]:
 
 
 def disable(run: Run, words: list[str]) -> None:
-    """Stop the SBD readers. Their settings are kept, and no service is restarted.
+    """Stop the SBD readers. Their settings are kept, and no services are restarted.
 
-    This is refused while a fence device needs them, or while fencing relies on watchdogs alone.
+    The command fails if a fence device needs the readers, or if fencing relies on watchdogs alone.
 
     \b
     Example:
@@ -168,7 +173,7 @@ def disable(run: Run, words: list[str]) -> None:
         if run.acts(f"stop the SBD reader on {', '.join(nodes)}"):
             run.changed = True
             sbd_nodes.on_nodes("disable", {node: {} for node in nodes})
-            run.print(f"The readers have stopped on {', '.join(nodes)}.")
+            run.print(f"The SBD readers have been stopped on {', '.join(nodes)}.")
         return
     if cluster_options(run.cib()).watchdog_timeout_ms:
         value = property_of(run.cib(), "stonith-watchdog-timeout")
@@ -199,15 +204,15 @@ def status(run: Run, words: list[str]) -> None:
         name, timeout_ms = node["name"], node.get("watchdog_ms", 0)
         rows.append({"name": name, "watchdog_ms": timeout_ms})
         text = (
-            f"the watchdog resets it after {timeout_ms / 1000:g} s"
+            f"watchdog armed, with a timeout of {timeout_ms / 1000:g} s"
             if timeout_ms
             else "no watchdog is armed"
         )
         if report := reports.get(name):
             rows[-1]["reader"] = {"wait_s": report.wait_s, "fault": report.fault}
-            text = f"its reader is running; {report.fault or 'all disks are readable'}"
+            text = f"SBD reader is running; {report.fault or 'all disks are readable'}"
         elif uses_disks:
-            text = "no reader is running" if node["online"] else "offline"
+            text = "SBD reader is not running" if node["online"] else "offline"
         run.print(f"{name}: {text}")
     run.give(rows)
     if reports.get(answer["cluster"]["me"]):

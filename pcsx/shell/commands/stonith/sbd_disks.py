@@ -42,8 +42,9 @@ def register(level: CommandGroup) -> None:
 def setup(run: Run, words: list[str]) -> None:
     """Initialize shared disks for SBD. This overwrites their first few megabytes.
 
-    The timeouts are watchdog-timeout (5 s), msgwait-timeout (twice that), allocate-timeout and
-    loop-timeout. Without a terminal, you need --yes or --force.
+    You can set watchdog-timeout (default: 5 s), msgwait-timeout (default: twice watchdog-timeout),
+    allocate-timeout and loop-timeout. If you are not running the command on a terminal, you need
+    --yes or --force.
 
     \b
     Example:
@@ -76,7 +77,7 @@ def _timeout_options(words: list[str]) -> list[str]:
             allowed = ", ".join(("device", *_TIMEOUTS))
             raise args.wrong_words(f"invalid option '{name}', allowed options are: {allowed}")
         if not (number := parse_count(text)) or number > 3600:
-            raise args.wrong_words(f"{name} must be 1 to 3600 seconds, not '{text}'")
+            raise args.wrong_words(f"{name} must be between 1 and 3600 seconds, not '{text}'")
         seconds[name] = number
     watchdog_s = seconds.setdefault("watchdog-timeout", _WATCHDOG_S)
     if seconds.setdefault("msgwait-timeout", 2 * watchdog_s) <= watchdog_s:
@@ -89,7 +90,7 @@ def _require_unused(run: Run, path: str) -> None:
     from pcsx.sbd.disk import SbdDisk
 
     if not Path(path).is_block_device():
-        raise Failed(f"{path} is not a block device", "To list the disks: lsblk")
+        raise Failed(f"{path} is not a block device", "To list the disks, run: lsblk")
     try:
         os.close(os.open(path, os.O_RDONLY | os.O_EXCL))
     except OSError as error:
@@ -99,11 +100,11 @@ def _require_unused(run: Run, path: str) -> None:
             readers = [name for name, slot in disk.slots().items() if disk.mark(slot)]
     except OSError as error:
         if error.errno != errno.EINVAL:  # only EINVAL proves that this is not an SBD disk
-            text = f"cannot check whether readers use {path} ({error.strerror})"
+            text = f"cannot check whether any SBD reader is using {path} ({error.strerror})"
             run.judge([Finding.error("not-checked", path, text, force="not-checked")])
         return
     if readers:
-        text = f"{path} is in use by the readers on {', '.join(readers)}"
+        text = f"{path} is in use by the SBD readers on {', '.join(readers)}"
         hint = "Stop them first: pcsx stonith sbd disable"
         run.judge([Finding.error("sbd-lost", path, text, hint=hint, force="sbd-lost")])
 
@@ -111,11 +112,11 @@ def _require_unused(run: Run, path: str) -> None:
 def message(run: Run, words: list[str]) -> None:
     """Write a message into a node's slot: test, reset, off, crashdump, exit or clear.
 
-    A reader clears test and exit messages and keeps running. The cluster is not told about a reset
-    that this command causes, so use stonith fence to fence a node.
+    An SBD reader clears test and exit messages and keeps running. The cluster is not notified of a
+    reset caused by this command, so to fence a node, use pcsx stonith fence instead.
 
     \b
-    Example: let a fenced node start again, with SBD_STARTMODE=clean
+    Example: with SBD_STARTMODE=clean, allow a fenced node to start again
         pcsx stonith sbd device message /dev/disk/by-id/scsi-sbd1 n1 clear
     """
     from pcsx.sbd.program import run_sbd
@@ -127,7 +128,7 @@ def message(run: Run, words: list[str]) -> None:
             f"'{text}' is not a valid message; use one of: {', '.join(_MESSAGES)}"
         )
     if not Path(path).is_block_device():
-        raise Failed(f"{path} is not a block device", "To list the disks: lsblk")
+        raise Failed(f"{path} is not a block device", "To list the disks, run: lsblk")
     if run.acts(f"write {text} for {node} to {path}"):
         run.changed = True
         run_sbd([path], "--", "message", node, text)

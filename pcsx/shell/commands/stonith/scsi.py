@@ -23,7 +23,7 @@ def register(level: CommandGroup) -> None:
 def update(run: Run, words: list[str]) -> None:
     """Change the disks of a SCSI fence device. All nodes are then unfenced again.
 
-    --dry-run shows what else would restart.
+    --dry-run shows which other resources would be restarted.
 
     \b
     Example:
@@ -50,7 +50,7 @@ def update(run: Run, words: list[str]) -> None:
     if missing:
         text = f"'{id}' does not include {', '.join(missing)}"
         raise Refused(
-            [Finding.error("not-there", id, text, hint=f"Its disks: {', '.join(present)}")]
+            [Finding.error("not-there", id, text, hint=f"It has these disks: {', '.join(present)}")]
         )
     disks = replacement or [disk for disk in present if disk not in removed]
     disks = list(dict.fromkeys([*disks, *added]))

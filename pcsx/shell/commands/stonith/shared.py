@@ -18,7 +18,7 @@ def register(level: CommandGroup) -> None:
         usage=state.CLEANUP,
         options={
             "node": "Clear failures on this node only.",
-            "strict": "Do not affect the other members of its group or clone.",
+            "strict": "Do not affect the other members of the same group or clone.",
         },
     )(state.cleanup)
     level.verb(
@@ -26,6 +26,6 @@ def register(level: CommandGroup) -> None:
         usage="[ID] [node=NODE]",
         options={
             "node": "Clear failures on this node only.",
-            "strict": "Do not affect the other members of its group or clone.",
+            "strict": "Do not affect the other members of the same group or clone.",
         },
     )(state.refresh)

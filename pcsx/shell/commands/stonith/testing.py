@@ -26,10 +26,11 @@ def register(level: CommandGroup) -> None:
 
 
 def test(run: Run, words: list[str]) -> None:
-    """Query every device from every node for the power state, without fencing any node.
+    """Check that every node can query every fence device, without fencing any node.
 
-    Each response is shown with its duration and its timeout. The exit status is 1 if a device does
-    not respond or reports an error, or if there is a node that no other node could fence.
+    Each device is asked for the power state, and each response is shown with its duration and its
+    timeout. The exit status is 1 if a device does not respond or reports an error, or if there is a
+    node that no other node could fence.
 
     \b
     Example:
@@ -94,7 +95,7 @@ def _print_results(run: Run, results: list[dict[str, Any]]) -> None:
             results, key=lambda entry: (entry["device"], entry["target"], entry["from"])
         )
     ]
-    headers = ["device", "node", "asked from", "power", "took", "timeout", ""]
+    headers = ["device", "node", "queried from", "power", "took", "timeout", ""]
     run.print(tabulate(rows, headers, tablefmt="plain"))
 
 
@@ -116,7 +117,8 @@ def _evaluate_results(run: Run, results: list[dict[str, Any]], targets: list[str
         ):
             run.exit_status = 1
             run.warn(
-                f"no other node can reach a device for {target}, so it could not be fenced",
+                f"no other node can reach a fence device for {target}, so fencing that node would "
+                "fail",
                 code="cannot-fence",
                 subject=target,
             )
