@@ -27,11 +27,11 @@ if TYPE_CHECKING:
     from pcsx.agents.types import (
         Exit,
         Invocation,
-        Kept,
         OperationStatus,
         Outcome,
+        RecordedOperation,
         Secret,
-        Started,
+        StartRecord,
         UnitTask,
     )
 
@@ -41,7 +41,9 @@ _NAMES_BY_MODULE: Final = {
     "metadata": "AdvisedAction AgentDescription Parameter metadata_from_json parse_metadata",
     "names": "STANDARDS AgentName parse_agent",
     "outcome": "last_words outcome_of plain",
-    "types": "Exit Invocation Kept Outcome Secret Started OperationStatus UnitTask",
+    "types": (
+        "Exit Invocation RecordedOperation Outcome Secret StartRecord OperationStatus UnitTask"
+    ),
 }
 
 
@@ -62,12 +64,12 @@ __all__ = [
     "Host",
     "InstalledAgents",
     "Invocation",
-    "Kept",
     "OperationStatus",
     "Outcome",
     "Parameter",
+    "RecordedOperation",
     "Secret",
-    "Started",
+    "StartRecord",
     "UnitTask",
     "fence_invocation",
     "invocation_of",

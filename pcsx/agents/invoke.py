@@ -18,7 +18,15 @@ from pcsx.agents.bundled import FENCE_AGENTS, HELPERS, OCF_AGENTS, SUBSTITUTES
 from pcsx.agents.metadata import AgentDescription
 from pcsx.agents.names import AgentName, parse_agent
 from pcsx.agents.outcome import INSTALLED
-from pcsx.agents.types import Invocation, Kept, OperationStatus, Outcome, Secret, Started, UnitTask
+from pcsx.agents.types import (
+    Invocation,
+    OperationStatus,
+    Outcome,
+    RecordedOperation,
+    Secret,
+    StartRecord,
+    UnitTask,
+)
 from pcsx.common.fence_kinds import is_plugin, is_sbd
 from pcsx.common.lean import dataclass
 from pcsx.text.redact import secrets_in
@@ -80,7 +88,7 @@ class Host:
     """Variables that the administrator sets for all agents, such as proxies; they override."""
     extra: Pairs = ()
     """More variables, which override all others."""
-    started: tuple[tuple[str, Started], ...] = ()
+    started: tuple[tuple[str, StartRecord], ...] = ()
     """Resources that an earlier run of the daemon left running on this machine."""
 
     def bundled(self, file: str) -> tuple[str, ...]:
@@ -99,9 +107,11 @@ STARTED: Final = "started"
 """The directory below `Host.run_dir` that stores the parameters each resource was started with."""
 
 
-def kept_of(resource: str, started: Started, task: str, host: Host) -> Kept:
+def recorded_operation(
+    resource: str, started: StartRecord, task: str, host: Host
+) -> RecordedOperation:
     """Return the on-disk record of how *resource* was started, which *task* will update."""
-    return Kept(f"{host.run_dir}/{STARTED}/{resource}.json", started, task)
+    return RecordedOperation(f"{host.run_dir}/{STARTED}/{resource}.json", started, task)
 
 
 @dataclass(frozen=True, slots=True)

@@ -33,29 +33,30 @@ class Secret:
 
 
 @dataclass(frozen=True, slots=True)
-class Started:
+class StartRecord:
     """The agent and the parameters with which a resource was started on this node.
 
-    *busy* means that a start or a stop has begun and has not succeeded yet. *tracked* is false
-    once an administrator has deleted the resource's history, to let it run without the cluster.
+    *in_progress* means that a start or a stop has begun and has not succeeded yet. *tracked* is
+    false once an administrator has deleted the resource's history, to let it run without the
+    cluster.
     """
 
     agent: tuple[str, str, str]
     params: tuple[tuple[str, str], ...]
-    busy: bool = False
+    in_progress: bool = False
     tracked: bool = True
 
 
 @dataclass(frozen=True, slots=True)
-class Kept:
+class RecordedOperation:
     """An on-disk record of *started* in *file*, so that a restarted daemon can stop the resource.
 
-    It is written as busy before a start or a stop begins, and as not busy once a start or a probe
-    has found the resource running. A successful stop removes it.
+    It is marked as in progress before a start or a stop begins. The mark is cleared once a start
+    has succeeded or a probe has found the resource running. A successful stop removes it.
     """
 
     file: str
-    started: Started
+    started: StartRecord
     task: str
 
 
@@ -76,7 +77,7 @@ class Invocation:
     """A child process to run: its *argv*, complete environment *env*, *stdin* and timeout.
 
     The values in *hidden* (passwords) are removed from the output, which is stored, shown and
-    logged. *kept* is what the daemon must remember about the resource across a restart.
+    logged. *recorded* is what the daemon must remember about the resource across a restart.
 
     Three fields offer a cheaper way, which is used where possible. With *unit*, the action is sent
     to systemd. With *process*, the child only waits for that process to exit, which the kernel can
@@ -90,7 +91,7 @@ class Invocation:
     unit: UnitTask | None = None
     secrets: tuple[Secret, ...] = ()
     hidden: tuple[str, ...] = ()
-    kept: Kept | None = None
+    recorded: RecordedOperation | None = None
     process: int = 0
     inside: Inside | None = None
 

@@ -2,7 +2,7 @@
 
 In the brain (the daemon's main process), `UpdateWriter` splits a `Situation` (the configuration and
 the nodes' states) into small parts, and omits what has not changed since the last one. In the
-worker, `Draft` applies these parts to a single CIB, which it modifies in place.
+worker, `CibMirror` applies these parts to a single CIB, which it modifies in place.
 """
 
 from __future__ import annotations
@@ -103,7 +103,7 @@ def _node_parts(old: NodeStateRecord | None, new: NodeStateRecord) -> Iterator[N
         yield NodeChanged(without_histories, tuple(changed[begin : begin + PIECE]))
 
 
-class Draft:
+class CibMirror:
     """The worker's copy of the CIB, to which it applies the updates."""
 
     def __init__(self) -> None:
@@ -114,7 +114,7 @@ class Draft:
         self._root_names: set[str] = set()
         """The attributes of the root that the last `StateRoot` has set."""
 
-    def take(self, part: Part) -> None:
+    def apply_update(self, part: Part) -> None:
         """Apply one part to the CIB."""
         match part:
             case Configured(text):
@@ -183,7 +183,7 @@ class Draft:
         if self._changed is not None:
             self._changed.add(part.state.uname)
 
-    def draw(self) -> tuple[Cib, frozenset[str] | None]:
+    def current_cib(self) -> tuple[Cib, frozenset[str] | None]:
         """Return the CIB, and the names of the nodes changed since the last call (None: any).
 
         If only nodes changed, the tree is the same object as last time, modified in place.

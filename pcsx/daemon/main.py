@@ -27,7 +27,7 @@ from pcsx.agents import Host
 from pcsx.daemon.io import journal, process_groups
 from pcsx.daemon.io.fips_mode import usable_suites
 from pcsx.daemon.io.heart import HeartSettings, run_heart
-from pcsx.daemon.io.state import REPAIR, StateDirectory
+from pcsx.daemon.io.state import REPAIR_HINT, StateDirectory
 from pcsx.daemon.io.supervisor import ProcessGroupNames, supervise
 from pcsx.daemon.settings import Settings, read_settings
 from pcsx.errors import PcsxError
@@ -251,7 +251,7 @@ def run_brain(
         return EXIT_SETTINGS
     except OSError as error:
         path = error.filename or settings.state_dir
-        log("main", f"{path} cannot be used: {error.strerror}. {REPAIR}", Priority.ERROR)
+        log("main", f"{path} cannot be used: {error.strerror}. {REPAIR_HINT}", Priority.ERROR)
         return EXIT_SETTINGS
     if stored.seat is not None:
         return _run(world, remote_node(stored.seat), "")
@@ -443,7 +443,7 @@ def _run_witness_command(options: argparse.Namespace) -> int:
             for id in ids:
                 files.use_token(bytes.fromhex(id))
         case "status":
-            rows = witness.described(files)
+            rows = witness.describe_clusters(files)
             if options.json:
                 print(json.dumps({"clusters": rows}))
             for row in () if options.json else rows:

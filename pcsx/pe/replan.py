@@ -97,7 +97,7 @@ class Replanner:
     def __init__(self) -> None:
         self._parsed: _ParsedCib | None = None
         self._cache: _CachedRun | None = None
-        self.local = False
+        self.was_incremental = False
         """Whether the last run scheduled only part of the CIB."""
         self.unmanaged: frozenset[str] = frozenset()
         """The scopes that were unmanaged in the last run. Changing them always causes a full run.
@@ -117,7 +117,7 @@ class Replanner:
         means any change. Everything else in the CIB must be unchanged. *cib* may use the tree of
         the previous CIB, changed in place.
         """
-        parsed, cache, self.local = self._parsed, self._cache, False
+        parsed, cache, self.was_incremental = self._parsed, self._cache, False
         self._parsed = self._cache = None  # so that an exception leaves no stale cache
         if busy:
             work = working_set(cib, wall)
@@ -135,7 +135,7 @@ class Replanner:
             except _NotLocalError:
                 pass
             else:
-                self._parsed, self._cache, self.local = new, cache, True
+                self._parsed, self._cache, self.was_incremental = new, cache, True
                 return transition
         return self._plan_all(cib, wall, new)
 

@@ -32,7 +32,7 @@ from pcsx.cib.status import (
 )
 from pcsx.daemon.effects import PlanTransition, PrepareLoss
 from pcsx.daemon.io.planner import Planner
-from pcsx.daemon.io.worker import LONG_S, WorkerProcess
+from pcsx.daemon.io.worker import SLOW_PLAN_S, WorkerProcess
 from pcsx.pe.state import state_of
 from tests.bench.scheduler import document
 
@@ -95,7 +95,7 @@ async def measure(
     await plan(resting)
     fresh_ms = await plan(without)
     print(f"  scheduled after the loss  {fresh_ms:9.1f} ms")
-    if await plan(resting) < 1000 * LONG_S:
+    if await plan(resting) < 1000 * SLOW_PLAN_S:
         print("  not prepared: a plan takes too little time")
         return
     await asyncio.to_thread(wait_for_first, worker)

@@ -9,7 +9,7 @@ from dataclasses import replace
 import pytest
 
 from pcsx.cib.document import Cib
-from pcsx.cib.planning_updates import PIECE, Configured, Draft, NodeChanged, UpdateWriter
+from pcsx.cib.planning_updates import PIECE, CibMirror, Configured, NodeChanged, UpdateWriter
 from pcsx.cib.status import (
     SET,
     NodeStateRecord,
@@ -34,9 +34,9 @@ def _configuration(name: str) -> Cib:
     return small.cluster(small.primitive(name), nodes="n1 n2")
 
 
-def _carried(written: UpdateWriter, draft: Draft, situation: Situation) -> None:
+def _carried(written: UpdateWriter, mirror: CibMirror, situation: Situation) -> None:
     for part in written.parts(situation):
-        draft.take(pickle.loads(pickle.dumps(part)))
+        mirror.apply_update(pickle.loads(pickle.dumps(part)))
 
 
 def _changed(rng: random.Random, old: Situation) -> Situation:
@@ -75,11 +75,11 @@ def _changed(rng: random.Random, old: Situation) -> Situation:
 def test_a_document_that_is_kept_up_is_the_one_put_together(seed: int) -> None:
     rng = random.Random(seed)
     situation = Situation(_configuration("a"), (_state("1"), _state("2")), (("dc_uuid", "1"),))
-    written, draft = UpdateWriter(), Draft()
+    written, mirror = UpdateWriter(), CibMirror()
     before: dict[str, str] | None = None
     for _ in range(15):
-        _carried(written, draft, situation)
-        cib, changed = draft.draw()
+        _carried(written, mirror, situation)
+        cib, changed = mirror.current_cib()
         assert cib.digest == situation.document().digest
         now = {s.uname: repr(s) for s in situation.states}
         if changed is not None:

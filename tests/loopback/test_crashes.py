@@ -75,7 +75,7 @@ def test_a_daemon_starts_again_after_an_exception_and_stays_down_after_a_loop(cl
     cause = "StopIteration: a fault of this test"
     until(lambda: any(cause in text for text in node_problems(cluster, "n2", "n1")))
     state = cluster["n1"].place / "state"
-    (kept,) = faults.kept(str(state / faults.FILE))
+    (kept,) = faults.load_crashes(str(state / faults.FILE))
     assert kept.cause == cause
     assert "in fails" in kept.trace
     until(lambda: cluster.json("n2", "status")["resources"][0]["nodes"] != [])

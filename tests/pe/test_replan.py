@@ -39,7 +39,7 @@ def _follow(cib: Cib, seed: int, edits: int) -> int:
             cib = Cib(tree)
         wall += timedelta(seconds=rng.choice((0, 1, 50)))
         planned = replanner.plan(cib, wall, changed=changed)
-        local += replanner.local
+        local += replanner.was_incremental
         assert planned.canonical() == schedule(cib, wall).canonical(), (seed, step)
     return local
 
@@ -92,7 +92,7 @@ def _is_local(cib: Cib) -> bool:
     replanner = Replanner()
     replanner.plan(cib, NOON, changed=None)
     replanner.plan(cib, NOON, changed=frozenset("a"))
-    return replanner.local
+    return replanner.was_incremental
 
 
 @pytest.mark.parametrize(

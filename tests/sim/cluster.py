@@ -388,7 +388,7 @@ class Cluster:
             self.at(200 + 50 * turn, partial(self._tell_of_panic, machine, notices))
 
     def _tell_of_panic(self, machine: Machine, notices: heart_port.StoreDeathNotices) -> None:
-        for line in panic.lines_of(notices):
+        for line in panic.packets_of(notices):
             address = Address(line.host, line.port)
             # The node may have moved meanwhile, or have more links than this one.
             sources = self._sources.get(self._addresses.get(address, 0), ())

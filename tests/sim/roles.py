@@ -14,7 +14,7 @@ from typing import Any, Final
 from lxml import etree
 
 from pcsx.agents import Host
-from pcsx.agents.types import Exit, Invocation, Started
+from pcsx.agents.types import Exit, Invocation, StartRecord
 from pcsx.daemon import effects as out
 from tests.sim.cluster import Cluster
 from tests.sim.machine import Machine
@@ -64,7 +64,7 @@ class RoleCluster(Cluster):
         constraints = CONSTRAINTS + more.pop("constraints", "")
         super().__init__(seed, count, resources=resources, constraints=constraints, **more)
         self.role_judge = RoleJudge(self)
-        self._started: dict[int, dict[str, Started]] = {}
+        self._started: dict[int, dict[str, StartRecord]] = {}
         """The files of `daemon/io/started.py` on each machine."""
         self.delays_ms: dict[tuple[int, str, str], int] = {}
         """How much longer the next operation takes, by machine, resource and task."""
@@ -80,7 +80,7 @@ class RoleCluster(Cluster):
         counts = (len(self.promoted()), len(self.active("app")), len(self.active("spare")))
         return counts == (1, 1, spares)
 
-    def _files(self, machine: Machine) -> dict[str, Started]:
+    def _files(self, machine: Machine) -> dict[str, StartRecord]:
         return self._started.setdefault(machine.id, {})
 
     def _host(self, machine: Machine) -> Host:
@@ -96,8 +96,8 @@ class RoleCluster(Cluster):
                 self._files(machine).pop(PurePath(file).stem, None)
             case out.Spawn(child, invocation):
                 self.role_judge.spawned(machine, child)
-                if (kept := invocation.kept) is not None and kept.task != "monitor":
-                    started = replace(kept.started, busy=True, tracked=True)
+                if (kept := invocation.recorded) is not None and kept.task != "monitor":
+                    started = replace(kept.started, in_progress=True, tracked=True)
                     self._files(machine)[PurePath(kept.file).stem] = started
         super()._perform_one(machine, effect)
 
@@ -111,9 +111,9 @@ class RoleCluster(Cluster):
 
     def _ended(self, machine: Machine, child: int, exit: Exit) -> None:
         invocation = machine.children.get(child)
-        if invocation is not None and (kept := invocation.kept) and exit.code in (0, 8):
+        if invocation is not None and (kept := invocation.recorded) and exit.code in (0, 8):
             files, name = self._files(machine), PurePath(kept.file).stem
-            files[name] = replace(kept.started, busy=False, tracked=True)
+            files[name] = replace(kept.started, in_progress=False, tracked=True)
             if kept.task == "stop":
                 del files[name]
         self.role_judge.acted()

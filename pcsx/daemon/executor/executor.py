@@ -27,12 +27,12 @@ from pcsx.agents import (
     Host,
     OperationStatus,
     Outcome,
-    Started,
+    StartRecord,
     fence_invocation,
     invocation_of,
     outcome_of,
 )
-from pcsx.agents.invoke import kept_of, unit_of
+from pcsx.agents.invoke import recorded_operation, unit_of
 from pcsx.agents.outcome import (
     DEGRADED,
     DEGRADED_PROMOTED,
@@ -574,7 +574,7 @@ class Executor:
         elif order.params != started.params:
             steps.append(old)
         # An earlier start or stop was interrupted, so finish with a stop.
-        if started.busy:
+        if started.in_progress:
             steps.append(replace(old, task="stop"))
         return steps
 
@@ -595,20 +595,20 @@ class Executor:
         task = order.task
         if task in _PARAMETER_SETTING_TASKS:
             task = "start"
-            self._started[name] = Started(order.agent, params, busy=True)
+            self._started[name] = StartRecord(order.agent, params, in_progress=True)
         elif task == "stop" and name in self._started:
-            self._started[name] = replace(self._started[name], busy=True)
+            self._started[name] = replace(self._started[name], in_progress=True)
         elif task != "monitor" or self._is_start_recorded(name):
             return prepared
-        started = self._started.get(name) or Started(order.agent, params)
-        return replace(prepared, kept=kept_of(name, started, task, self.host))
+        started = self._started.get(name) or StartRecord(order.agent, params)
+        return replace(prepared, recorded=recorded_operation(name, started, task, self.host))
 
     def _is_start_recorded(self, name: str) -> bool:
         """Return whether the next run of the daemon would know how *name* was started."""
         started = self._started.get(name)
-        return started is not None and (started.tracked or started.busy)
+        return started is not None and (started.tracked or started.in_progress)
 
-    def mark_unprobed(self, name: str) -> Started | None:
+    def mark_unprobed(self, name: str) -> StartRecord | None:
         """Add *name* to `unprobed` if it may run here; return how it was started, or None."""
         if (started := self._started.get(name)) is not None:
             self.unprobed[name] = started
@@ -620,13 +620,13 @@ class Executor:
         A probe that finds the resource running reverts this.
         """
         started = self._started.get(name)
-        if started is None or started.busy or name in self.unprobed:
+        if started is None or started.in_progress or name in self.unprobed:
             return []
         self._started[name] = replace(started, tracked=False)
         return [self._forget_start(name, started)]
 
-    def _forget_start(self, name: str, started: Started) -> ForgetStart:
-        return ForgetStart(kept_of(name, started, "stop", self.host).file)
+    def _forget_start(self, name: str, started: StartRecord) -> ForgetStart:
+        return ForgetStart(recorded_operation(name, started, "stop", self.host).file)
 
     def number(self) -> int:
         """Return the next call id, for an operation record that is created elsewhere."""
@@ -868,7 +868,7 @@ class Executor:
             self.unprobed.pop(name, None)
         if order.task in _PARAMETER_SETTING_TASKS and started is not None:
             if has_succeeded:
-                self._started[name] = replace(started, busy=False)
+                self._started[name] = replace(started, in_progress=False)
             elif outcome.status == OperationStatus.NOT_INSTALLED:
                 del self._started[name]  # the agent never ran
         elif order.task == "monitor" and order.agent[0] != "stonith":
@@ -876,7 +876,7 @@ class Executor:
                 if started is not None and is_successor(order.agent, started.agent):
                     started = None
                 if started is None or not started.tracked:
-                    record = started or Started(order.agent, _lasting_params(order.params))
+                    record = started or StartRecord(order.agent, _lasting_params(order.params))
                     self._started[name] = replace(record, tracked=True)
             elif outcome.rc == NOT_RUNNING and not order.interval_ms:
                 self._started.pop(name, None)

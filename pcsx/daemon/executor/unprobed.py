@@ -12,7 +12,7 @@ from typing import Final
 
 from pcsx.agents import OperationStatus, Outcome
 from pcsx.agents.outcome import UNKNOWN
-from pcsx.agents.types import Started
+from pcsx.agents.types import StartRecord
 from pcsx.cib import Cib
 from pcsx.cib.cluster_options import cluster_options
 from pcsx.cib.edit.read import agent_of, every_parameter
@@ -42,7 +42,7 @@ def unprobed(cib: Cib, known: Collection[str]) -> Iterator[Element]:
 
 
 def probes(
-    cib: Cib, known: Collection[str], started: Iterable[tuple[str, Started]] = ()
+    cib: Cib, known: Collection[str], started: Iterable[tuple[str, StartRecord]] = ()
 ) -> tuple[ActionOrder, ...]:
     """Return a probe for each managed resource of *cib* that is not *known*.
 
@@ -67,7 +67,7 @@ def probes(
     )
 
 
-def deleted(cib: Cib, started: Iterable[tuple[str, Started]]) -> tuple[ActionOrder, ...]:
+def deleted(cib: Cib, started: Iterable[tuple[str, StartRecord]]) -> tuple[ActionOrder, ...]:
     """Return a probe for each of *started* that was deleted from *cib* and must be stopped."""
     if not cluster_options(cib).stop_removed_resources:
         return ()
@@ -83,7 +83,7 @@ def deleted(cib: Cib, started: Iterable[tuple[str, Started]]) -> tuple[ActionOrd
 
 
 def left_running(
-    started: Iterable[tuple[str, Started]], known: Collection[str]
+    started: Iterable[tuple[str, StartRecord]], known: Collection[str]
 ) -> tuple[ActionOrder, ...]:
     """Return a probe for each resource in *started*, unless it is *known*."""
     return tuple(
@@ -93,7 +93,7 @@ def left_running(
     )
 
 
-def unprobed_record(id: str, definition: Started, wall_s: int) -> OpRecord:
+def unprobed_record(id: str, definition: StartRecord, wall_s: int) -> OpRecord:
     """Return a placeholder record, which tells the DC that *id* may be running here."""
     outcome = Outcome(UNKNOWN, OperationStatus.PENDING, UNPROBED)
     order = replace(probe(id, definition.agent, definition.params), transition=0, action=0)

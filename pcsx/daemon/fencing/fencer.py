@@ -68,9 +68,11 @@ from pcsx.values import Now, Tick, count_of, earlier, parse_duration_ms
 STORED_RESULTS_MAX: Final = 500
 """How many results are stored, to repeat them if a case is ordered again."""
 
-POWER_ON_CASES: Final = -(1 << 31)
-"""Case numbers up to this one are reserved for powering a node on. Such requests may be repeated,
-so their results are not stored. Cases of the solo rule count down from -1.
+POWER_ON_CASE_MAX: Final = -(1 << 31)
+"""The highest of the case numbers that are reserved for powering a node on.
+
+Such requests may be repeated, so their results are not stored. Cases of the solo rule count down
+from -1.
 """
 
 DEFAULT_TRIES: Final = 2
@@ -78,16 +80,16 @@ DEFAULT_TRIES: Final = 2
 SILENCE_MS: Final = 6000
 """Default time in ms after which a target that was switched off must be silent."""
 
-LISTEN_MS: Final = 50
-"""How often to check whether the target is silent, in ms."""
+RECHECK_MS: Final = 50
+"""How often a waiting case checks again, for example whether its target is silent, in ms."""
 
-PATTERNS_MS: Final = 1000
+PATTERN_MATCH_TIMEOUT_MS: Final = 1000
 """How long a case waits for the levels' target patterns to be matched, in ms."""
 
-LINGER_MS: Final = 15_000
+AGENT_EXIT_GRACE_MS: Final = 15_000
 """How long an agent may keep running after its target was reported off, in ms."""
 
-STILL_ON_MS: Final = 500
+STATUS_RETRY_MS: Final = 500
 """Pause between status calls while a device that has accepted *off* still reports *on*, in ms."""
 
 CHECK_KILL_MS: Final = 500
@@ -129,7 +131,10 @@ class FenceTarget:
 
 @dataclass(frozen=True, slots=True)
 class CancelFencing:
-    """Cancel the case, with the result `void`, unless an agent has already been called."""
+    """Cancel the case, unless an agent has already been called.
+
+    The result is a failure with the reason `void`, which means cancelled.
+    """
 
     case: int
 
@@ -213,8 +218,10 @@ class _Case:
     """When the target's heartbeats must have stopped, once all devices have powered it off."""
     off_by_ms: int | None = None
     """When the devices of the level must report *off*, in ms, once one has still reported *on*."""
-    on_after_ms: int = 0
-    """When the last *off* order must have taken effect, if its effect cannot be observed."""
+    earliest_power_on_ms: int = 0
+    """The earliest time for *on*: by then, an *off* whose effect cannot be observed has taken
+    effect.
+    """
     is_reported: bool = False
     """Whether success was reported. The steps that are left only switch the target on again."""
     contradiction: str = ""
@@ -224,7 +231,7 @@ class _Case:
     """The reason that is reported with a success."""
     later_boot: int = 0
     """A newer boot of the target that was seen before the power-off; it must fall silent too."""
-    awaited_until_ms: int | None = None
+    rejoin_deadline_ms: int | None = None
     """Until when to wait for that boot to rejoin, which cancels the case."""
     guard: TurnGuard | None = None
     """Set while the case is bound to a turn."""
@@ -237,9 +244,9 @@ class Fencer:
     metadata is read. The callbacks return:
 
     - *sees_lease*: whether this node sees the leader's lease in a term.
-    - *is_heard*: whether heartbeats still arrive from the boot that a case must end.
-    - *is_elsewhere*: whether another member may be fencing the target too. This node then waits.
-    - *is_described_soon*: whether the metadata of an agent is still being read.
+    - *has_heartbeats*: whether heartbeats still arrive from the boot that a case must end.
+    - *is_peer_fencing*: whether another member may be fencing the target too. This node then waits.
+    - *is_metadata_loading*: whether the metadata of an agent is still being read.
     - *later_boot*: the target's newer boot, if one sends heartbeats instead of the lost one, or 0.
     """
 
@@ -250,18 +257,18 @@ class Fencer:
         children: Iterator[int],
         metadata: Metadata,
         sees_lease: Callable[[int, Now], bool] | None = None,
-        is_heard: Callable[[int, str], bool] | None = None,
-        is_elsewhere: Callable[[int, str], bool] | None = None,
-        is_described_soon: Callable[[str], bool] = lambda _agent: False,
+        has_heartbeats: Callable[[int, str], bool] | None = None,
+        is_peer_fencing: Callable[[int, str], bool] | None = None,
+        is_metadata_loading: Callable[[str], bool] = lambda _agent: False,
         later_boot: Callable[[int, str], int] = lambda _case, _target: 0,
     ) -> None:
         self.host = host
         self._children = children
         self.known = KnownDevices(host, children, metadata)
         self._sees_lease = sees_lease
-        self._is_heard = is_heard
-        self._is_elsewhere = is_elsewhere
-        self._is_described_soon = is_described_soon
+        self._has_heartbeats = has_heartbeats
+        self._is_peer_fencing = is_peer_fencing
+        self._is_metadata_loading = is_metadata_loading
         self._later_boot = later_boot
         self.silence_ms = SILENCE_MS
         self._cases: dict[int, _Case] = {}
@@ -315,7 +322,7 @@ class Fencer:
         That is so if a device has reported its power, or if an agent is preloaded and no device has
         failed to respond.
         """
-        if self.power.knows(target):
+        if self.power.has_report(target):
             return True
         return self._preloaded.waits_for(target) and not self.power.has_failed(target)
 
@@ -332,8 +339,8 @@ class Fencer:
         return self._off_watch.has_running_trial(id) or self.poll.is_calling(id) or bool(calls)
 
     def _power_query(self, device: Device, target: str) -> Invocation | None:
-        inquiry = None if device.is_sbd else self.known.inquiry(device.id, target)
-        return None if inquiry is None else inquiry[1]
+        status_call = None if device.is_sbd else self.known.status_call(device.id, target)
+        return None if status_call is None else status_call.invocation
 
     def _off_calls(self, target: str, now: Now) -> Iterator[tuple[Device, Invocation]]:
         """Yield the calls that would switch *target* off, each with its device."""
@@ -373,8 +380,8 @@ class Fencer:
             case LostNodes():
                 effects = [
                     *self._off_watch.end_trials(),
-                    *self.power.lose(event, now),
-                    *self._preloaded.follow(self.power.lost, now),
+                    *self.power.set_lost_nodes(event, now),
+                    *self._preloaded.set_lost_nodes(self.power.lost, now),
                 ]
             case HealthyNodes():
                 effects = [*self.power.check(event, now)]
@@ -385,17 +392,17 @@ class Fencer:
                 if not effects and not self._cases and not self.power.lost:
                     effects += self._off_watch.start_trial(names, now)
             case PollPower():
-                effects = [*self.poll.follow(event)]
+                effects = [*self.poll.set_targets(event)]
             case ChildExited(child, exit) if self.poll.owns(child):
-                self.poll.answered(child, exit, now)
+                self.poll.on_query_exit(child, exit, now)
                 effects = []
             case ChildExited(child, exit) if self._off_watch.owns(child):
-                self._off_watch.answered(child, exit, now)
+                self._off_watch.on_query_exit(child, exit, now)
                 effects = []
             case ChildExited(child, exit) if self.power.owns(child):
-                effects = [*self.power.answered(child, exit, now)]
+                effects = [*self.power.on_query_exit(child, exit, now)]
             case ChildExited(child, exit) if self.known.owns(child):
-                self.known.answered(child, exit, now)
+                self.known.on_query_exit(child, exit, now)
                 effects = []
             case ChildExited(child, exit):
                 effects = self._on_agent_exit(child, exit, now)
@@ -458,7 +465,7 @@ class Fencer:
         agents = [
             agent for case in self._cases.values() if (agent := self._running_power_off(case))
         ]
-        return effects + self._off_watch.follow(agents, now)
+        return effects + self._off_watch.query_due_devices(agents, now)
 
     def _advance(self, number: int, now: Now) -> list[FencerEffect]:
         effects: list[FencerEffect] = []
@@ -488,11 +495,11 @@ class Fencer:
                 effects += self._fail_level(case, case.contradiction)
             elif case.is_unmatched:
                 if self._awaits_patterns(case, now):
-                    case.wake_ms = now.ms + LISTEN_MS
+                    case.wake_ms = now.ms + RECHECK_MS
                     break
             elif case.levels:
                 if self._awaits_power(case, now) or self._awaits_metadata(case):
-                    case.wake_ms = now.ms + LISTEN_MS
+                    case.wake_ms = now.ms + RECHECK_MS
                     break
                 if case.fence.action == "on" and not case.are_levels_selected:
                     self._select_levels_for_on(case)
@@ -519,7 +526,7 @@ class Fencer:
         return SwitchingOff(device, fence.target, fence.boot)
 
     def _confirm_off_early(self, case: _Case, now: Now) -> list[FencerEffect]:
-        """Report success once the device says *off*. The agent then has `LINGER_MS` to exit."""
+        """Report success once the device says *off*, and kill the agent if it runs on too long."""
         if case.is_reported and case.wake_ms is not None and now.ms >= case.wake_ms:
             case.wake_ms = None
             return [Kill(case.child)]
@@ -531,7 +538,7 @@ class Fencer:
         number, device = case.fence.case, case.level[0]
         case.current_step = _Step(device, "off", is_required=False)
         case.steps = [case.current_step, *(step for step in case.steps if not step.is_required)]
-        case.wake_ms = now.ms + LINGER_MS
+        case.wake_ms = now.ms + AGENT_EXIT_GRACE_MS
         text = (
             f"request {number}: {device} reports that {case.fence.target} is off; the fence agent "
             "is still running"
@@ -563,8 +570,12 @@ class Fencer:
         guard.is_watching = False
         if self._has_recent_reply(device, fence, guard.turn, now):
             guard.answered.setdefault(device.id, True)
-        inquiry = self.known.inquiry(device.id, fence.target)
-        if device.id in guard.answered or inquiry is None or not self._can_check(device, inquiry):
+        status_call = self.known.status_call(device.id, fence.target)
+        if (
+            device.id in guard.answered
+            or status_call is None
+            or not self._has_action(device, status_call.action)
+        ):
             return self._call_agent(case, device, step, now)
         guard.check_until_ms = now.ms + guard.turn.check_ms
         if guard.turn.has_pause and device.id == case.level[0]:
@@ -572,8 +583,8 @@ class Fencer:
             spare_ms = guard.turn.order_by_ms - order_ms - CHECK_KILL_MS
             guard.check_until_ms = min(guard.check_until_ms, now.ms + spare_ms)
         case.child, case.current_step, case.tries = next(self._children), step, 0
-        kills = [*self.power.free(device.id, now), *self.poll.free(device.id)]
-        return [*kills, Spawn(case.child, inquiry[1], "fence")]
+        kills = [*self.power.release_device(device.id, now), *self.poll.release_device(device.id)]
+        return [*kills, Spawn(case.child, status_call.invocation, "fence")]
 
     def _has_recent_reply(
         self, device: Device, fence: FenceTarget, turn: FenceTurn, now: Now
@@ -584,10 +595,10 @@ class Fencer:
         # The opening turn needs an answer from after the link broke.
         return self.power.power(device.id, fence.target, fence.boot, now) is Power.ON
 
-    def _can_check(self, device: Device, inquiry: tuple[str, Invocation]) -> bool:
-        """Return whether the agent's metadata is known and lists the action of *inquiry*."""
+    def _has_action(self, device: Device, action: str) -> bool:
+        """Return whether the agent's metadata is known and lists *action*."""
         metadata = self.known.metadata_of(device.id)
-        return metadata is not None and metadata.has_action(inquiry[0])
+        return metadata is not None and metadata.has_action(action)
 
     def _enforce_turn(self, case: _Case, now: Now) -> list[FencerEffect]:
         """Kill the agent of *case* if its time is up, or schedule the next check."""
@@ -675,7 +686,10 @@ class Fencer:
     def _awaits_patterns(self, case: _Case, now: Now) -> bool:
         """Return whether the case waits for the patterns of levels; else set its levels."""
         target = case.fence.target
-        if self.known.devices.is_unmatched(target) and now.ms < case.began_ms + PATTERNS_MS:
+        if (
+            self.known.devices.is_unmatched(target)
+            and now.ms < case.began_ms + PATTERN_MATCH_TIMEOUT_MS
+        ):
             return True
         case.is_unmatched, case.levels = False, self.known.levels(target, now)
         return False
@@ -684,7 +698,7 @@ class Fencer:
         """Return whether the case needs `on` from an agent whose metadata is still being read."""
         action = case.fence.action
         return any(
-            (device := self.known.devices.get(id)) and self._is_described_soon(device.agent)
+            (device := self.known.devices.get(id)) and self._is_metadata_loading(device.agent)
             for level in case.levels
             if action == "on" or (action == "reboot" and len(level) > 1)
             for id in level
@@ -718,16 +732,17 @@ class Fencer:
             ]
             text = f"request {number}: {target} is already off according to {','.join(level)}"
             return [Note("fencer", text)]
-        answering = [
+        responsive_levels = [
             level
             for level in case.levels
             if Power.SILENT not in self._power_states(case, level, now)
         ]
-        case.level = (answering or case.levels)[0]
+        case.level = (responsive_levels or case.levels)[0]
         if case.guard is not None:
             # A level that uses up each turn would keep the others from ever being tried.
             case.level = min(
-                answering + case.levels, key=lambda ids: self._failed_turns[case.fence.boot, ids]
+                responsive_levels + case.levels,
+                key=lambda ids: self._failed_turns[case.fence.boot, ids],
             )
         skipped = case.levels[: case.levels.index(case.level)]
         case.levels.remove(case.level)
@@ -755,18 +770,18 @@ class Fencer:
     def _is_silent(self, case: _Case, now: Now) -> bool:
         """Return whether the target is silent, as it must be once it is off."""
         number, target = case.fence.case, case.fence.target
-        if case.fence.action == "on" or self._is_heard is None:
+        if case.fence.action == "on" or self._has_heartbeats is None:
             return True
         if case.later_boot and self._later_boot(number, target) == case.later_boot:
             return False
-        return not self._is_heard(number, target)
+        return not self._has_heartbeats(number, target)
 
     def _await_silence(self, case: _Case, now: Now) -> list[FencerEffect]:
         """Wait for the target to become silent. If it does not in time, the level has failed."""
         if case.silent_by_ms is None:
             case.silent_by_ms = now.ms + self.silence_ms
         if now.ms < case.silent_by_ms:
-            case.wake_ms = now.ms + LISTEN_MS
+            case.wake_ms = now.ms + RECHECK_MS
             return []
         device_ids = ",".join(case.level)
         # The devices may have switched off another machine, so they first switch it on again.
@@ -800,7 +815,7 @@ class Fencer:
             return self._fail_level(case, f"{device.id}: {unusable.why}")
         can_reach = self.known.reaches(device, target, now)
         if can_reach is None:
-            queries = self.known.ask(
+            queries = self.known.query_reach(
                 device, target, now,
                 lambda dev, action: self._time_budget_ms(case, dev, _Step(dev.id, action), now),
             )  # fmt: skip
@@ -817,18 +832,18 @@ class Fencer:
             if delay_ms:
                 case.wake_ms = now.ms + delay_ms
                 return None
-        if step.action == "on" and now.ms < case.on_after_ms:
-            case.wake_ms = case.on_after_ms
+        if step.action == "on" and now.ms < case.earliest_power_on_ms:
+            case.wake_ms = case.earliest_power_on_ms
             return None
         # Two members that switch one target could interleave: a late `on` from one would undo the
         # `off` that the other has reported as a success.
-        if self._is_elsewhere is not None and self._is_elsewhere(case.fence.case, target):
-            case.wake_ms = now.ms + LISTEN_MS
+        if self._is_peer_fencing is not None and self._is_peer_fencing(case.fence.case, target):
+            case.wake_ms = now.ms + RECHECK_MS
             return None
         if self._is_busy(device):
             return None
         if self._awaits_target(case, now):
-            case.wake_ms = now.ms + LISTEN_MS
+            case.wake_ms = now.ms + RECHECK_MS
             return None
         # An order from a deposed leader may be stale: the new leader may have readmitted the
         # target.
@@ -847,9 +862,9 @@ class Fencer:
         case.later_boot = self._later_boot(fence.case, fence.target)
         if not case.later_boot:
             return False
-        if case.awaited_until_ms is None:
-            case.awaited_until_ms = now.ms + min(self.silence_ms // 2, fence.timeout_ms // 4)
-        return now.ms < case.awaited_until_ms
+        if case.rejoin_deadline_ms is None:
+            case.rejoin_deadline_ms = now.ms + min(self.silence_ms // 2, fence.timeout_ms // 4)
+        return now.ms < case.rejoin_deadline_ms
 
     def _has_valid_lease(self, fence: FenceTarget, now: Now) -> bool:
         if not fence.term or self._sees_lease is None:
@@ -877,11 +892,11 @@ class Fencer:
         case.tries += 1
         case.has_called_agent = True
         if step.action == "off" and self._can_hide_late_order(case, device, now):
-            case.on_after_ms = now.ms + POWER_CUT_MS + MARGIN_MS
+            case.earliest_power_on_ms = now.ms + POWER_CUT_MS + MARGIN_MS
         if self._guard_of(case, step) and case.tries == 1 and device.id == case.level[0]:
             self._failed_turns[case.fence.boot, case.level] += 1  # until a success clears it
         case.child = self._preloaded.take(device.id, case.fence.target)
-        kills = [*self.power.free(device.id, now), *self.poll.free(device.id)]
+        kills = [*self.power.release_device(device.id, now), *self.poll.release_device(device.id)]
         return [*kills, Spawn(case.child, invocation, "fence")]
 
     def _can_hide_late_order(self, case: _Case, device: Device, now: Now) -> bool:
@@ -948,8 +963,8 @@ class Fencer:
             return self._finish_step(case, step)
         why = outcome_of("stonith", step.action, exit).reason
         if step.action == "status" and exit.code == IS_ON:
-            if self._may_still_cut_power(case, step, now):
-                case.wake_ms = now.ms + STILL_ON_MS
+            if self._awaits_power_cut(case, step, now):
+                case.wake_ms = now.ms + STATUS_RETRY_MS
                 return []
             why = "the node is still powered on after the power-off request"
         if self._can_retry(case, step, now):
@@ -966,7 +981,7 @@ class Fencer:
         case.current_step = None
         return []
 
-    def _may_still_cut_power(self, case: _Case, step: _Step, now: Now) -> bool:
+    def _awaits_power_cut(self, case: _Case, step: _Step, now: Now) -> bool:
         """Return whether to wait for a device that has accepted *off* and still reports *on*.
 
         Some agents return before the power is cut. A failure here would send a second *off*, which
@@ -978,7 +993,7 @@ class Fencer:
         if self.known.cuts_storage(device.id):
             return False
         case.off_by_ms = case.off_by_ms or now.ms + POWER_CUT_MS + MARGIN_MS
-        return now.ms + STILL_ON_MS < min(case.off_by_ms, case.until_ms - MIN_CALL_MS)
+        return now.ms + STATUS_RETRY_MS < min(case.off_by_ms, case.until_ms - MIN_CALL_MS)
 
     def _can_retry(self, case: _Case, step: _Step, now: Now) -> bool:
         if case.is_reported and step.action == "off":
@@ -995,9 +1010,10 @@ class Fencer:
         case.levels.clear()
         self._failed_turns.clear()
         for other in self._other_cases_of_target(case):
-            # the solo rule accepts this result as its proof, and cancels its own case
+            # Delay the earlier cases for this target: the solo rule accepts this result as its
+            # proof, and cancels its own case in the meantime.
             if other.fence.case < number:
-                other.wake_ms = max(other.wake_ms or 0, now.ms + LISTEN_MS)
+                other.wake_ms = max(other.wake_ms or 0, now.ms + RECHECK_MS)
         device_ids = ",".join(case.level)
         return self._store_result(
             FenceDone(number, True, case.success_reason, device_ids, now.ms - case.began_ms)
@@ -1015,8 +1031,8 @@ class Fencer:
         if case.has_called_agent:
             return self._cancel_in_turn(case, case.guard, now) if case.guard else []
         status_calls = [Kill(case.child)] if case.child else []
-        void = FenceDone(number, False, "void", "", now.ms - case.began_ms)
-        return [*status_calls, self._close_case(void)]
+        cancelled = FenceDone(number, False, "void", "", now.ms - case.began_ms)
+        return [*status_calls, self._close_case(cancelled)]
 
     def _hand_over(self, number: int, now: Now) -> list[FencerEffect]:
         """Drop the case and kill its agent. The case may be assigned to this node again later."""
@@ -1044,7 +1060,7 @@ class Fencer:
         return self._store_result(done)
 
     def _store_result(self, done: FenceDone) -> FenceDone:
-        if done.case <= POWER_ON_CASES:
+        if done.case <= POWER_ON_CASE_MAX:
             return done
         self._results[done.case] = done
         while len(self._results) > STORED_RESULTS_MAX:

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from pcsx.common.lean import dataclass
 from pcsx.daemon.effects import Effect
-from pcsx.daemon.fencing.fencer import POWER_ON_CASES, FenceDone, Fencer, FenceTarget
+from pcsx.daemon.fencing.fencer import POWER_ON_CASE_MAX, FenceDone, Fencer, FenceTarget
 from pcsx.daemon.fencing.switch_on import RETRY_MS
 from pcsx.daemon.ports.proposals import Proposals
 from pcsx.daemon.state.cluster_state import ClusterState
@@ -24,18 +24,18 @@ from pcsx.values import Now, earlier
 
 @dataclass(slots=True)
 class _Reboot:
-    """A case whose fencer may still have to switch the target on."""
+    """A reboot whose fencing node (*fencer*) may not have powered the target on yet."""
 
     case: Fencing
     until_ms: int
     """The time by which a surviving fencer has powered the target on."""
     fencer: Boot | None = None
     """The boot of the node that carried out the reboot, once known."""
-    is_lost: bool = False
+    is_fencer_lost: bool = False
     """Whether that node was lost or has restarted since."""
-    is_proposed: bool = False
+    is_power_on_requested: bool = False
     """Whether the target is being switched on, or has been."""
-    from_ms: int = 0
+    earliest_power_on_ms: int = 0
     """The earliest time at which a node without quorum switches the target on."""
 
 
@@ -47,7 +47,7 @@ class InterruptedReboots:
         self._reboots: dict[int, _Reboot] = {}
         """The last reboot of each node that succeeded, or that was open when quorum was lost."""
         self.deadline_ms: int | None = None
-        """When `look` must be called again, even if no event arrives."""
+        """When `power_on_targets` must be called again, even if no event arrives."""
 
     def on_case_closed(self, case: Fencing, now: Now) -> None:
         """Start tracking *case*, which has just been closed, if it is a successful reboot."""
@@ -58,7 +58,7 @@ class InterruptedReboots:
         if (case.action, case.verdict) == ("reboot", "done") and case.executor:
             self._reboots[case.target] = _Reboot(case, now.ms + case.limit_ms)
 
-    def look(self, now: Now) -> list[Effect | FenceTarget]:
+    def power_on_targets(self, now: Now) -> list[Effect | FenceTarget]:
         """Power on each node that a lost fencer left off."""
         state, effects = self._cluster_state, list[Effect | FenceTarget]()
         self.deadline_ms = None
@@ -69,7 +69,11 @@ class InterruptedReboots:
                 del self._reboots[target]
                 continue
             self._check_fencer_lost(reboot)
-            if not reboot.is_lost or reboot.is_proposed or state.reaches(target) is Reach.UP:
+            if (
+                not reboot.is_fencer_lost
+                or reboot.is_power_on_requested
+                or state.reaches(target) is Reach.UP
+            ):
                 continue
             if not state.in_charge:
                 continue
@@ -82,10 +86,14 @@ class InterruptedReboots:
     def _track_open_reboots(self, now: Now) -> None:
         """Track the reboots whose result cannot be committed. Their fencer may still be running."""
         for case in self._cluster_state.ledger.open_cases():
-            known = self._reboots.get(case.target)
-            if case.action == "reboot" and (known is None or known.case.case != case.case):
+            tracked_reboot = self._reboots.get(case.target)
+            if case.action == "reboot" and (
+                tracked_reboot is None or tracked_reboot.case.case != case.case
+            ):
                 ends_ms = now.ms + case.limit_ms
-                self._reboots[case.target] = _Reboot(case, ends_ms, is_lost=True, from_ms=ends_ms)
+                self._reboots[case.target] = _Reboot(
+                    case, ends_ms, is_fencer_lost=True, earliest_power_on_ms=ends_ms
+                )
 
     def _is_obsolete(self, reboot: _Reboot, now: Now) -> bool:
         cluster_state, case = self._cluster_state, reboot.case
@@ -93,26 +101,26 @@ class InterruptedReboots:
             return cluster_state.quorum.quorate  # the DC orders it again
         is_back = cluster_state.newest_boot(case.target) > case.boot
         # Without quorum, no case can be opened in time.
-        waits = reboot.is_lost and not cluster_state.quorum.quorate
-        is_late = now.ms > reboot.until_ms and not waits
+        awaits_quorum = reboot.is_fencer_lost and not cluster_state.quorum.quorate
+        is_late = now.ms > reboot.until_ms and not awaits_quorum
         return is_back or is_late or not cluster_state.knows(case.target)
 
     def _check_fencer_lost(self, reboot: _Reboot) -> None:
         """Record whether the fencer was lost. A member's boot is known from its status."""
         fencer = reboot.case.executor
-        known = self._cluster_state.node_table.nodes.get(fencer)
+        node_state = self._cluster_state.node_table.nodes.get(fencer)
         if fencer not in self._cluster_state.members:
-            reboot.is_lost = True
-        elif known is not None and known.present:
-            reboot.fencer = reboot.fencer or known.boot
-            reboot.is_lost |= known.boot != reboot.fencer
+            reboot.is_fencer_lost = True
+        elif node_state is not None and node_state.present:
+            reboot.fencer = reboot.fencer or node_state.boot
+            reboot.is_fencer_lost |= node_state.boot != reboot.fencer
 
     def _propose_power_on(self, reboot: _Reboot, now: Now) -> list[Effect]:
         cluster_state, target = self._cluster_state, reboot.case.target
         name = str(cluster_state.name_of(target))
         if not self._fencer.known.uses_power_devices(name):
             return []  # access to storage is restored only when a node rejoins
-        reboot.is_proposed = True
+        reboot.is_power_on_requested = True
         by, wall_s = f"the cluster, from {cluster_state.name}", int(now.wall.timestamp())
         limit_ms, boot = self._fencer.limit_ms(name, "on"), cluster_state.newest_boot(target)
         intent = FenceIntent(target, boot, "on", limit_ms, True, by, wall_s)
@@ -120,7 +128,7 @@ class InterruptedReboots:
         text = f"powering {name} back on, because {fencer} was lost while rebooting {name}"
 
         def on_proposed(answer: Proposed, _: Now) -> list[Effect]:
-            reboot.is_proposed = bool(answer.index)
+            reboot.is_power_on_requested = bool(answer.index)  # 0 if it was refused
             return []
 
         effects = self._proposals.decide(intent, now, on_proposed)
@@ -143,22 +151,24 @@ class InterruptedReboots:
             config, absent_nodes | {WITNESS}
         ) or not self._fencer.known.uses_power_devices(name):
             return []
-        if now.ms < reboot.from_ms:
-            self.deadline_ms = earlier(self.deadline_ms, reboot.from_ms)
+        if now.ms < reboot.earliest_power_on_ms:
+            self.deadline_ms = earlier(self.deadline_ms, reboot.earliest_power_on_ms)
             return []
-        reboot.is_proposed = True
+        reboot.is_power_on_requested = True
         text = (
             f"powering on {name} without quorum, because its reboot might have been interrupted "
             "after the power-off"
         )
-        order = FenceTarget(POWER_ON_CASES - target, name, "on", self._fencer.limit_ms(name, "on"))
+        order = FenceTarget(
+            POWER_ON_CASE_MAX - target, name, "on", self._fencer.limit_ms(name, "on")
+        )
         return [Note("fencer", text, Priority.NOTICE), order]
 
-    def switched_on(self, done: FenceDone, now: Now) -> list[Note]:
-        """Handle the fencer's result of an order without a case. Retry it after a failure."""
-        target = POWER_ON_CASES - done.case
+    def on_power_on_result(self, done: FenceDone, now: Now) -> list[Note]:
+        """Handle the result of a power-on request made without quorum. Retry it after a failure."""
+        target = POWER_ON_CASE_MAX - done.case
         if done.ok or (reboot := self._reboots.get(target)) is None:
             return []
-        reboot.is_proposed, reboot.from_ms = False, now.ms + RETRY_MS
+        reboot.is_power_on_requested, reboot.earliest_power_on_ms = False, now.ms + RETRY_MS
         name = self._cluster_state.name_of(target)
         return [Note("fencer", f"{name} could not be powered on: {done.reason}", Priority.WARNING)]

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import replace
-from typing import Final
+from typing import Final, NamedTuple
 
 from pcsx.agents import AgentDescription, Exit, Host, Invocation, Outcome, fence_invocation
 from pcsx.agents.bundled import FENCE_AGENTS
@@ -29,7 +29,7 @@ from pcsx.values import Now
 REACH_CACHE_MS: Final = 60_000
 """How long the result of a successful query is cached, in ms."""
 
-FAILED_MS: Final = 1000
+FAILURE_CACHE_MS: Final = 1000
 """How long a failed query is cached before the device is queried again, in ms."""
 
 MIN_CALL_MS: Final = 1000
@@ -54,6 +54,13 @@ class FencingAbility:
     can: bool | None
     devices: tuple[str, ...]
     needs: tuple[str, ...]
+
+
+class StatusCall(NamedTuple):
+    """A call that queries a device: its action (`status` or `monitor`), and how to run it."""
+
+    action: str
+    invocation: Invocation
 
 
 @dataclass(slots=True)
@@ -111,7 +118,7 @@ class KnownDevices:
                 del self._statuses[id, name]
         self._devices = devices
 
-    def follow(self, read: Callable[[], Devices]) -> None:
+    def load_lazily(self, read: Callable[[], Devices]) -> None:
         """Use the devices that *read* returns. It is called only when they are next needed.
 
         The CIB changes far more often than a node is fenced.
@@ -175,8 +182,8 @@ class KnownDevices:
     def _is_sbd(self, id: str) -> bool:
         return (device := self.devices.get(id)) is not None and device.is_sbd
 
-    def inquiry(self, id: str, target: str) -> tuple[str, Invocation] | None:
-        """Return the action and the invocation that query device *id* for the power of *target*.
+    def status_call(self, id: str, target: str) -> StatusCall | None:
+        """Return the call that queries device *id* for the power of *target*.
 
         A device that cannot report a state is only checked with `monitor`. Return None if the
         device does not exist, must not be used here, or does not reach the target.
@@ -188,7 +195,11 @@ class KnownDevices:
         invocation_or_error = self.invocation(
             device, action, self.call_limit_ms(device, action), target
         )
-        return None if isinstance(invocation_or_error, Outcome) else (action, invocation_or_error)
+        return (
+            None
+            if isinstance(invocation_or_error, Outcome)
+            else StatusCall(action, invocation_or_error)
+        )
 
     def can_fence(self, target: str, now: Now) -> FencingAbility:
         """Return whether this node can fence *target*, as far as its devices have answered."""
@@ -232,7 +243,7 @@ class KnownDevices:
             for id in self.candidates(target):
                 device = self.devices.get(id)
                 if device is not None and self.last_known_reach(device, target) is None:
-                    effects += self.ask(device, target, now) or []
+                    effects += self.query_reach(device, target, now) or []
         return effects
 
     def reaches(
@@ -286,7 +297,7 @@ class KnownDevices:
 
     # --- device queries ---
 
-    def ask(
+    def query_reach(
         self,
         device: Device,
         target: str,
@@ -316,7 +327,7 @@ class KnownDevices:
         """Return whether *child* asks a device which nodes it reaches."""
         return child in self._queries
 
-    def answered(self, child: int, exit: Exit, now: Now) -> None:
+    def on_query_exit(self, child: int, exit: Exit, now: Now) -> None:
         """Cache the result of the query *child*."""
         self._cache_answer(self._queries.pop(child), exit, now)
 
@@ -333,7 +344,7 @@ class KnownDevices:
         for id in self.can_fence(target, now).needs:
             device = self.devices.get(id)
             if device is not None:
-                effects += self.ask(device, target, now) or []
+                effects += self.query_reach(device, target, now) or []
         return effects
 
     # --- what an agent can do ---
@@ -359,8 +370,12 @@ class KnownDevices:
         if device.is_sbd or is_plugin(device.agent):
             return True
         metadata = self.metadata_of(id)
-        both = metadata is not None and metadata.has_action("off") and metadata.has_action("on")
-        return self.has_action_or_unknown(id, "reboot") and (not both or self.cuts_storage(id))
+        has_off_and_on = (
+            metadata is not None and metadata.has_action("off") and metadata.has_action("on")
+        )
+        return self.has_action_or_unknown(id, "reboot") and (
+            not has_off_and_on or self.cuts_storage(id)
+        )
 
     def has_action_or_unknown(self, id: str, action: str) -> bool:
         """Return whether the device's agent has *action*; True if its metadata is unknown."""
@@ -428,6 +443,8 @@ def _action_of(device: Device, action: str) -> str:
 
 
 def _unless_expired(cached: _CachedReach | None, now: Now) -> _CachedReach | None:
-    if cached is None or now.ms - cached.at_ms > (FAILED_MS if cached.failed else REACH_CACHE_MS):
+    if cached is None or now.ms - cached.at_ms > (
+        FAILURE_CACHE_MS if cached.failed else REACH_CACHE_MS
+    ):
         return None
     return cached

@@ -50,7 +50,7 @@ class LevelPatterns:
         self.deadline_ms: int | None = None
         """When to retry after a failure."""
 
-    def look(self, now: Now) -> list[Effect]:
+    def refresh_matches(self, now: Now) -> list[Effect]:
         """Start a child process if the patterns or the node names have changed."""
         if self._is_running or now.ms < (self.deadline_ms or 0):
             return []

@@ -60,7 +60,7 @@ class LoadedAgents:
         """Return whether an agent waits to fence *target*."""
         return any(key[1] == target for key in self._loaded)
 
-    def follow(self, lost: Mapping[str, int], now: Now) -> list[LoadAgent | Kill]:
+    def set_lost_nodes(self, lost: Mapping[str, int], now: Now) -> list[LoadAgent | Kill]:
         """Preload agents for newly lost nodes, and kill those of nodes that are no longer lost.
 
         *lost* maps the name of each lost node to its restart counter.

@@ -94,12 +94,12 @@ class MemberFencing(Part):
 
     @property
     def deadline_ms(self) -> int | None:
-        """Return when `look` must be called again, even if no event arrives."""
+        """Return when `after_event` must be called again, even if no event arrives."""
         due_ms = earlier(self._interrupted_reboots.deadline_ms, self._patterns.deadline_ms)
         return earlier(self.pair.deadline_ms(), earlier(due_ms, self._unattended.deadline_ms))
 
     def tick(self, now: Now) -> list[Effect]:
-        """Mark the timers that are due. The work is done in `look`, which follows each event."""
+        """Mark the timers that are due. The work is done in `after_event`."""
         self._unattended.tick(now)
         return []
 
@@ -113,7 +113,7 @@ class MemberFencing(Part):
 
     def read_settings(self, cib: Cib) -> None:
         """Pass the devices of *cib* to the fencer, and tell the ring whether fencing is enabled."""
-        self.fencer.known.follow(partial(devices_of, cib))
+        self.fencer.known.load_lazily(partial(devices_of, cib))
         self._ring.require_fencing(self._cluster_state.fencing)
 
     def executors(self, target: int, action: str) -> list[int]:
@@ -151,7 +151,7 @@ class MemberFencing(Part):
             return unfencers(self.fencer.known, devices, target, candidates)
         return candidates
 
-    def is_heard(self, case: int, target: str) -> bool:
+    def has_heartbeats(self, case: int, target: str) -> bool:
         """Return whether heartbeats still arrive from the boot of *target* that *case* must end."""
         node, record = (
             self._cluster_state.config.named(target),
@@ -163,7 +163,7 @@ class MemberFencing(Part):
         return reach.boot.counter <= record.boot
 
     def later_boot(self, case: int, target: str) -> int:
-        """Return the boot in which the lost *target* of *case* has restarted, or 0."""
+        """Return the new boot counter if the lost *target* of *case* has restarted, or else 0."""
         record = self._cluster_state.ledger.fencings.get(case)
         lost = (record.target, record.boot) if record is not None and record.lost else None
         if self.pair.solo.owns(case):
@@ -173,12 +173,13 @@ class MemberFencing(Part):
             return 0
         return reach.boot.counter if reach.boot.counter > lost[1] else 0
 
-    def is_elsewhere(self, case: int, target: str) -> bool:
+    def is_peer_fencing(self, case: int, target: str) -> bool:
         """Return whether another member may be fencing *target*, for this or an earlier case.
 
-        A member that has rejoined may still have an order from before it was lost. Its first status
-        says so. Cases of the solo rule, with numbers below zero, do not wait for the target's
-        status, but for that of members without a vote.
+        A member that has rejoined may still be carrying out an order from before it was lost. Only
+        its first status report shows that, so the answer is True until all members have reported.
+        Cases of the solo rule, which have negative numbers, do not wait for the target's report,
+        only for those of the other (non-voting) members.
         """
         cluster_state = self._cluster_state
         if case >= 0 and not cluster_state.all_heard:
@@ -200,10 +201,10 @@ class MemberFencing(Part):
         effects: list[Effect] = []
         for case in self._cluster_state.ledger.open_cases():
             if case.lost and case.target == status.node and case.case in self.fencer.cases:
-                effects += self.withdraw(case.case, now)
+                effects += self.cancel_case(case.case, now)
         return effects
 
-    def withdraw(self, case: int, now: Now) -> list[Effect]:
+    def cancel_case(self, case: int, now: Now) -> list[Effect]:
         """Cancel *case*, unless its agent has already been called."""
         return self.step(CancelFencing(case), now)
 
@@ -252,9 +253,9 @@ class MemberFencing(Part):
         for effect in self.fencer.step(event, now):
             match effect:
                 case FenceDone(case) if case == SWITCH_ON:
-                    effects += self.pair.switched_on(effect, now)
+                    effects += self.pair.on_power_on_result(effect, now)
                 case FenceDone(case) if case < SWITCH_ON:
-                    effects += self._interrupted_reboots.switched_on(effect, now)
+                    effects += self._interrupted_reboots.on_power_on_result(effect, now)
                 case FenceDone(case) if self.pair.solo.owns(case):
                     effects += self.apply_solo_effects(self.pair.solo.step(effect, now), now)
                 case FenceDone(case, ok, reason, device, took_ms):
@@ -277,8 +278,8 @@ class MemberFencing(Part):
     def _prove_by_case(self, result: FenceResult, now: Now) -> list[Effect]:
         """Submit a successful case as proof for the solo rule, as a lone node cannot commit it."""
         case = self._cluster_state.ledger.fencings.get(result.case)
-        usable = case is not None and not case.verdict and case.action != "on"
-        if case is None or not usable or self._ring.log.solo.partner != case.target:
+        is_open_power_off = case is not None and not case.verdict and case.action != "on"
+        if case is None or not is_open_power_off or self._ring.log.solo.partner != case.target:
             return []
         fact = FenceClosed(
             case.case, "done", result.reason, result.device, self._cluster_state.me, result.took_ms,
@@ -302,7 +303,7 @@ class MemberFencing(Part):
         if number in self.fencer.cases:
             # The case was closed by another proof while it waited here, and the target may be up
             # again.
-            effects += self.withdraw(number, now)
+            effects += self.cancel_case(number, now)
         if case.verdict == "done" and case.action != "on" and self._cluster_state.leading:
             effects += self._proposals.refuse(case.target, case.boot, now)
         effects += self._drop_closed_cases(now)
@@ -315,7 +316,7 @@ class MemberFencing(Part):
         effects: list[Effect] = []
         fencings = self._cluster_state.ledger.fencings
         for number in [n for n in self.fencer.cases if n in fencings and fencings[n].verdict]:
-            effects += self.withdraw(number, now)
+            effects += self.cancel_case(number, now)
         for number in [n for n in self._waiters if n in fencings and fencings[n].verdict]:
             for answer in self._waiters.pop(number):
                 effects += answer(fencing_of(fencings[number], self._cluster_state), True)
@@ -323,22 +324,22 @@ class MemberFencing(Part):
 
     # --- the solo rule ----------------------------------------------------------------------------
 
-    def look(self, now: Now) -> list[Effect]:
+    def after_event(self, now: Now) -> list[Effect]:
         """Run the checks that follow each event: power, interrupted reboots, the solo rule."""
-        effects = self._patterns.look(now) + self.silent.look(now)
-        for effect in self._interrupted_reboots.look(now):
+        effects = self._patterns.refresh_matches(now) + self.silent.check_power(now)
+        for effect in self._interrupted_reboots.power_on_targets(now):
             effects += self.step(effect, now) if isinstance(effect, FenceTarget) else [effect]
         if self.pair.is_solo_rule_active:
             effects += self._run_solo_rule(now)
-        effects += self._unattended.look(now)
-        polled = frozenset((*self.pair.awaited, *self._unattended.polled))
+        effects += self._unattended.check_power(now)
+        polled = frozenset((*self.pair.nodes_to_poll, *self._unattended.polled))
         if polled != self.fencer.poll.targets:
             effects += self.step(PollPower(polled), now)
         return effects
 
     def _run_solo_rule(self, now: Now) -> list[Effect]:
-        solo_effects = self.pair.solo.step(self.pair.look(now), now)
-        return self.apply_solo_effects([*solo_effects, *self.pair.switch_on(now)], now)
+        solo_effects = self.pair.solo.step(self.pair.gather_inputs(now), now)
+        return self.apply_solo_effects([*solo_effects, *self.pair.power_on_if_needed(now)], now)
 
     def apply_solo_effects(self, solo_effects: list[SoloEffect], now: Now) -> list[Effect]:
         """Carry out the effects of the solo rule."""
@@ -355,7 +356,7 @@ class MemberFencing(Part):
                     proven = self.pair.solo.proven
                     assert proven is not None
                     by = f"the surviving node {self._cluster_state.name}"
-                    effects += self.prove(self.pair.record(proven, by=by), now)
+                    effects += self.prove(self.pair.log_entry(proven, by=by), now)
                 case port.Note():
                     effects.append(effect)
         return effects

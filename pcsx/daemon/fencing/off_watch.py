@@ -134,7 +134,7 @@ class OffWatch:
 
     # --- queries in parallel with an agent ---
 
-    def follow(self, agents: list[SwitchingOff], now: Now) -> list[Spawn | Kill]:
+    def query_due_devices(self, agents: list[SwitchingOff], now: Now) -> list[Spawn | Kill]:
         """Start the queries that are due for the running *agents*, and kill all other queries."""
         effects: list[Spawn | Kill] = []
         for finished in [agent for agent in self._watches if agent not in agents]:
@@ -160,10 +160,14 @@ class OffWatch:
         return now.ms + delay_ms + took_ms * 9 // 8
 
     def _start_query(self, device: Device, target: str) -> list[Spawn]:
-        inquiry = self._known.inquiry(device.id, target)
-        return [] if inquiry is None else [Spawn(next(self._children), inquiry[1], "fence")]
+        status_call = self._known.status_call(device.id, target)
+        return (
+            []
+            if status_call is None
+            else [Spawn(next(self._children), status_call.invocation, "fence")]
+        )
 
-    def answered(self, child: int, exit: Exit, now: Now) -> None:
+    def on_query_exit(self, child: int, exit: Exit, now: Now) -> None:
         """Handle the result of a query. After a failed query, only the agent's result counts."""
         power = parse_power_state(exit)
         for trial in self._trials.values():

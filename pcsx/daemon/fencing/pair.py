@@ -3,7 +3,7 @@
 Under the *solo rule*, the survivor of a pair may continue alone once it has fenced its partner.
 `Pair` gathers the inputs for that from the cluster state, the ring and the fencer: whether the
 partner is lost, and which node fences first (they take *turns* in a fence race). It decides
-nothing. The log determines which *boot* (run of the daemon) of the partner must be fenced, and
+nothing. The Raft log determines which *boot* (run of the daemon) of the partner must be fenced, and
 `SoloFencing` acts on it.
 """
 
@@ -100,22 +100,22 @@ class Pair:
     @property
     def is_solo_rule_active(self) -> bool:
         """Return whether the solo rule applies: the cluster is a pair, or work is unfinished."""
-        is_busy = self.solo.busy or self._race is not None or self._switch_on.is_needed
+        is_busy = self.solo.is_active or self._race is not None or self._switch_on.is_needed
         return is_busy or bool(self._ring.log.solo.partner)
 
     def deadline_ms(self) -> int | None:
-        """Return when `look` must be called again, even if no event arrives."""
+        """Return when the solo rule must be evaluated again, even if no event arrives."""
         if not self.is_solo_rule_active:
             return None
         due = [self.solo.deadline_ms, self._switch_on.deadline_ms]
         target = self._ring.log.solo.target
-        if target is not None and self.solo.deadline_ms is None and not self.solo.busy:
-            seen_ms = max(self._lost_at_ms(target[0]) or 0, self._stall_grace_until_ms)
-            # If `look` already ran after that time, waiting longer changes nothing.
-            due.append(seen_ms if seen_ms > self._last_inputs_ms else None)
+        if target is not None and self.solo.deadline_ms is None and not self.solo.is_active:
+            lost_at_ms = max(self._lost_at_ms(target[0]) or 0, self._stall_grace_until_ms)
+            # If the inputs were already gathered after that time, waiting longer changes nothing.
+            due.append(lost_at_ms if lost_at_ms > self._last_inputs_ms else None)
         return min((moment for moment in due if moment is not None), default=None)
 
-    def look(self, now: Now) -> SoloInputs:
+    def gather_inputs(self, now: Now) -> SoloInputs:
         """Return the current inputs for `SoloFencing`."""
         self._last_inputs_ms = now.ms
         target = self._ring.log.solo.target
@@ -128,31 +128,35 @@ class Pair:
         assert self._race is not None
         action = cluster_options(cib).fencing_action
         lost_at_ms = self._lost_at_ms(partner)
-        able = cluster_options(cib).fencing_enabled and bool(self._fencer.known.candidates(name))
+        has_fence_device = cluster_options(cib).fencing_enabled and bool(
+            self._fencer.known.candidates(name)
+        )
         return SoloInputs(
             target,
             name,
-            ready=lost_at_ms is not None
+            is_target_lost=lost_at_ms is not None
             and now.ms >= lost_at_ms
             and now.ms >= self._stall_grace_until_ms,
-            able=able,
+            has_fence_device=has_fence_device,
             delay_ms=self._delay_ms(self._race, now),
             schedule=self._race.turns.schedule,
             action=action,
             timeout_ms=self._fencer.limit_ms(name, action),
             has_no_power=bool(self._fencer.level_without_power(name, target[1], now))
             or self._fencer.poll.power(name) is Power.OFF,
-            why_not=self._explain_inaction(name, lost_at_ms, able=able, now=now),
+            why_not=self._explain_inaction(
+                name, lost_at_ms, has_fence_device=has_fence_device, now=now
+            ),
         )
 
     @property
-    def awaited(self) -> tuple[str, ...]:
+    def nodes_to_poll(self) -> tuple[str, ...]:
         """Return the partner's name while its power state could end a wait or extend a turn."""
         is_awaited = self.solo.is_waiting or self._fencer.is_near_end_of_turn
         target = self._ring.log.solo.target if is_awaited else None
         return (str(self._cluster_state.name_of(target[0])),) if target is not None else ()
 
-    def switch_on(self, now: Now) -> list[FenceTarget | Note]:
+    def power_on_if_needed(self, now: Now) -> list[FenceTarget | Note]:
         """Power the other node on if an earlier boot of this node may have left it off.
 
         If the other node had continued alone, the newest configuration would no longer be a pair.
@@ -171,17 +175,17 @@ class Pair:
             name
         ):
             return []
-        return self._switch_on.look(
+        return self._switch_on.power_on_if_due(
             name, lost_at_ms=self._lost_at_ms(node),
             timeout_ms=self._fencer.limit_ms(name, "on"), now=now,
         )  # fmt: skip
 
-    def switched_on(self, done: FenceDone, now: Now) -> list[Note]:
-        """Handle the fencer's result for the order of `switch_on`."""
-        return self._switch_on.done(done, now)
+    def on_power_on_result(self, done: FenceDone, now: Now) -> list[Note]:
+        """Handle the fencer's result for the request of `power_on_if_needed`."""
+        return self._switch_on.on_result(done, now)
 
     def _lost_at_ms(self, partner: int) -> int | None:
-        """Return from when *partner* counts as certainly lost; None if it left cleanly."""
+        """Return when *partner* begins to count as certainly lost; None if it left cleanly."""
         down_ms = self._cluster_state.config.timers.down_ms
         reach_state = self._cluster_state.reach.get(partner)
         if reach_state is None:
@@ -217,11 +221,10 @@ class Pair:
             self._legacy_nodes.clear()
         elif partner in self._cluster_state.members:
             for id, features in self._ring.log.spoken.items():
-                (
-                    self._legacy_nodes.discard
-                    if speaks(features, FENCE_TURNS)
-                    else self._legacy_nodes.add
-                )(id)
+                if speaks(features, FENCE_TURNS):
+                    self._legacy_nodes.discard(id)
+                else:
+                    self._legacy_nodes.add(id)
 
     def _begin_race(self, target: tuple[int, int], now: Now) -> _Race:
         state, partner = self._cluster_state, target[0]
@@ -307,13 +310,15 @@ class Pair:
 
     # --- status texts and records ---
 
-    def _explain_inaction(self, name: str, lost_at_ms: int | None, *, able: bool, now: Now) -> str:
+    def _explain_inaction(
+        self, name: str, lost_at_ms: int | None, *, has_fence_device: bool, now: Now
+    ) -> str:
         if lost_at_ms is None:
             return (
                 f"{name} was stopped cleanly, so it will not be fenced. Start it, or confirm that "
                 f"it is off with `pcsx stonith confirm {name}`"
             )
-        if not able:
+        if not has_fence_device:
             return (
                 f"no fence device can fence {name}, and a two-node cluster fails over only when "
                 "the other node is known to be off. Confirm that it is off with `pcsx stonith "
@@ -336,7 +341,7 @@ class Pair:
                 f"this node started while {name} was offline, so it is not allowed to fence that "
                 f"node. Start {name}. {force_new_advice([name])}"
             )
-        self.solo.set_inputs(self.look(now))
+        self.solo.set_inputs(self.gather_inputs(now))
         return self.solo.describe(now)
 
     def status(self, now: Now) -> SoloStatus | None:
@@ -378,7 +383,7 @@ class Pair:
             took_ms=attempt.took_ms, ended_s=attempt.ended_s,
         )  # fmt: skip
 
-    def record(self, proven: ConfirmedFencing, *, by: str) -> FencedAlone:
+    def log_entry(self, proven: ConfirmedFencing, *, by: str) -> FencedAlone:
         """Return the log entry for a fencing that was done without quorum."""
         return FencedAlone(
             proven.node, proven.boot, proven.action, proven.device, self._cluster_state.me,

@@ -85,7 +85,7 @@ class PowerPoll:
         is_off = bool(off) and any({*level} <= off for level in self._known.levels(target, None))
         return Power.OFF if is_off else Power.UNKNOWN
 
-    def follow(self, event: PollPower) -> list[Kill]:
+    def set_targets(self, event: PollPower) -> list[Kill]:
         """Set the nodes to poll, and kill the calls for all others."""
         self.targets = event.targets
         ended = [self._polls.pop(key) for key in list(self._polls) if key[1] not in self.targets]
@@ -101,12 +101,14 @@ class PowerPoll:
         for (id, target), poll in list(self._polls.items()):
             if poll.child or now.ms < poll.due_ms:
                 continue
-            inquiry = self._known.inquiry(id, target) if self._can_report(id, target) else None
-            if inquiry is None:
+            status_call = (
+                self._known.status_call(id, target) if self._can_report(id, target) else None
+            )
+            if status_call is None:
                 poll.power, poll.due_ms = Power.UNKNOWN, now.ms + INTERVAL_MAX_MS
             elif self._watch.is_idle(id):
                 poll.child = next(self._children)
-                effects.append(Spawn(poll.child, inquiry[1], "fence"))
+                effects.append(Spawn(poll.child, status_call.invocation, "fence"))
             else:
                 poll.due_ms = now.ms + BUSY_MS
         return effects
@@ -118,7 +120,7 @@ class PowerPoll:
         # A device with a wrong plug always says off, and would end every wait at once.
         return not device.is_sbd and not self._watch.has_wrong_plug(device, target)
 
-    def free(self, device: str) -> list[Kill]:
+    def release_device(self, device: str) -> list[Kill]:
         """Kill the calls to *device*: it is needed for fencing, and may serve only one caller."""
         effects = []
         for (id, _), poll in self._polls.items():
@@ -127,7 +129,7 @@ class PowerPoll:
                 poll.child = 0
         return effects
 
-    def answered(self, child: int, exit: Exit, now: Now) -> None:
+    def on_query_exit(self, child: int, exit: Exit, now: Now) -> None:
         """Store the result of the call *child*, and schedule the next call."""
         key, poll = next(item for item in self._polls.items() if item[1].child == child)
         power = parse_power_state(exit)

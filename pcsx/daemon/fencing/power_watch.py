@@ -213,7 +213,7 @@ class PowerWatch:
             return False
         return baseline.power in (Power.OFF, Power.UNKNOWN)  # both have the exit status of *off*
 
-    def knows(self, target: str) -> bool:
+    def has_report(self, target: str) -> bool:
         """Return whether a device has reported the power of the lost node *target*."""
         reported = (Power.ON, Power.OFF)
         return any(key[1] == target and power in reported for key, power in self._answers.items())
@@ -284,7 +284,7 @@ class PowerWatch:
 
     # --- event handling ---
 
-    def lose(self, nodes: LostNodes, now: Now) -> list[WatchEffect]:
+    def set_lost_nodes(self, nodes: LostNodes, now: Now) -> list[WatchEffect]:
         """Query the devices of newly lost nodes, and forget the nodes that are no longer lost."""
         lost, effects = dict(nodes.nodes), list[WatchEffect]()
         self._set_absent_nodes(
@@ -380,7 +380,7 @@ class PowerWatch:
         self._queries[child] = _PowerQuery(device, target, boot, now.ms, is_lost)
         return [Spawn(child, call, "fence")]
 
-    def free(self, device: str, now: Now) -> list[WatchEffect]:
+    def release_device(self, device: str, now: Now) -> list[WatchEffect]:
         """Kill all queries to *device*: it is needed for fencing, and may serve only one caller."""
         for query in self._queries.values():
             if query.is_lost and query.device.id == device:
@@ -409,7 +409,7 @@ class PowerWatch:
         baseline = self._baselines.get((device.id, target))
         return baseline is not None and (baseline.device, baseline.on_boot) == (device, boot)
 
-    def answered(self, child: int, exit: Exit, now: Now) -> list[WatchEffect]:
+    def on_query_exit(self, child: int, exit: Exit, now: Now) -> list[WatchEffect]:
         """Handle the result of a query."""
         query = self._queries.pop(child)
         device, target, took_ms = query.device, query.target, now.ms - query.at_ms

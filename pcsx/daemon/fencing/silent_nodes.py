@@ -28,7 +28,9 @@ from pcsx.ring.transport.frames import NoPower, Reach, ReachReason
 from pcsx.values import Now
 
 _MAY_BE_OFF: Final = (ReachReason.SILENCE, ReachReason.DIED)
-"""Reasons for losing contact that leave the node's power state open."""
+"""Reasons for losing contact after which the node may or may not have power."""
+_NO_CASE: Final = 0
+_CASE_PROPOSED: Final = -1
 
 
 class FencesNodes(Protocol):
@@ -60,15 +62,16 @@ class SilentNodes:
         """
         self._reported_faults: tuple[port.View | None, str] = (None, "")
         self._early_cases: dict[str, int] = {}
-        """Nodes that are declared down early because they have no power. The value is 0 at first,
-        -1 once a fencing case was proposed, and then the number of that case.
+        """The nodes that are declared down early because they have no power.
+
+        The value is `_NO_CASE`, then `_CASE_PROPOSED`, and finally the number of the fencing case.
         """
 
     def is_early(self, case: int) -> bool:
         """Return whether *case* was opened while its target was in the view."""
         return case in self._early_cases.values()
 
-    def look(self, now: Now) -> list[Effect]:
+    def check_power(self, now: Now) -> list[Effect]:
         """Query the power state of lost nodes, and that of healthy nodes when due."""
         power, effects = self._fencer.power, list[Effect]()
         if power.check_due_ms is None:
@@ -122,10 +125,12 @@ class SilentNodes:
             if not self._fencer.level_without_power(name, boot, now):
                 continue
             if name not in self._early_cases and reach_state.reach is Reach.SUSPECT:
-                self._early_cases[name] = 0
+                self._early_cases[name] = _NO_CASE
                 effects.append(port.SendFrame(NoPower(node, reach_state.boot)))
             elif (
-                self._early_cases.get(name) == 0 and reach_state.reach is Reach.DOWN and not is_pair
+                self._early_cases.get(name) == _NO_CASE
+                and reach_state.reach is Reach.DOWN
+                and not is_pair
             ):
                 effects += self._open_early_case(node, boot, now)
         return effects
@@ -138,7 +143,7 @@ class SilentNodes:
             or cluster_state.ledger.open_case(node) is not None
         ):
             return []
-        self._early_cases[name] = -1
+        self._early_cases[name] = _CASE_PROPOSED
         action = self._fencer.known.devices.action
         limit_ms = self._fencer.limit_ms(name, action)
         by, wall_s = f"the cluster, from {cluster_state.name}", int(now.wall.timestamp())

@@ -1,9 +1,9 @@
 """The solo rule: the survivor of a two-node cluster fences its partner without quorum.
 
-`SoloFencing` is the daemon's half of the rule (docs/internals/ring.md, section 7). The log's half
-names the node and *boot* (run of its daemon) that must be fenced before this one may continue
-alone. `SoloFencing` waits for its turn, rechecks, has its intent written to disk, orders the fencer
-to act, and hands the proof to the log.
+The Raft log (`ring/log`) decides which node and *boot* (run of its daemon) must be fenced before
+this node may continue alone. `SoloFencing` carries that out: it waits for its turn, checks again,
+has its intent written to disk, orders the fencer to act, and submits the proof to the log. See
+docs/internals/ring.md, section 7.
 
 Safety does not depend on clocks: the delay decides which node fences first, not which one is
 allowed to. If the partner's heartbeats return before an agent was called, nothing is done. After
@@ -31,19 +31,20 @@ ATTEMPTS_MAX: Final = 20
 
 @dataclass(frozen=True, slots=True)
 class SoloInputs:
-    """The inputs of the solo rule, as `Pair` currently sees them.
+    """The inputs of the solo rule, which `pair.py` gathers from the cluster state and the fencer.
 
     - *target*: the node and boot that must be fenced before this node may continue alone, or None.
-    - *ready*: the target is certainly lost, and this node has not just stalled.
-    - *able*: a device that this node can use may reach the target.
+    - *is_target_lost*: the target is certainly lost, and this node has not just stalled.
+    - *has_fence_device*: fencing is enabled, and a device that this node can use may reach the
+      target.
     - *delay_ms*: how long this node must wait before it fences.
     - *schedule*: this node's turns; None if it may fence at any time after the delay.
     """
 
     target: tuple[int, int] | None
     name: str = ""
-    ready: bool = False
-    able: bool = False
+    is_target_lost: bool = False
+    has_fence_device: bool = False
     delay_ms: int = 0
     schedule: Schedule | None = None
     action: str = "reboot"
@@ -60,7 +61,7 @@ SoloEffect = RecordFenceIntent | FenceTarget | CancelFencing | FenceProof | Note
 
 @dataclass(frozen=True, slots=True)
 class ConfirmedFencing:
-    """A fencing that this boot saw confirmed, with the fields of its record."""
+    """A fencing that succeeded during this run of the daemon, with the fields for its log entry."""
 
     node: int
     boot: int
@@ -98,7 +99,8 @@ class _Waiting:
     until_ms: int
     earliest_ms: int
     """When the wait ends if the target has no power."""
-    why: str
+    status_prefix: str
+    """How the status text begins: `will fence` or `will retry fencing`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -146,7 +148,7 @@ class SoloFencing:
         return self._state if isinstance(self._state, SoloAttempt) else None
 
     @property
-    def busy(self) -> bool:
+    def is_active(self) -> bool:
         """Return whether a wait, a write or a fencing is under way."""
         return not isinstance(self._state, _Idle)
 
@@ -169,8 +171,8 @@ class SoloFencing:
         """Return what this node is doing about its partner, as text for users; empty if nothing."""
         name = self._inputs.name
         match self._state:
-            case _Waiting(until_ms=until_ms, why=why):
-                return f"{why} {name} in {max(0, until_ms - now.ms) / 1000:.1f} s"
+            case _Waiting(until_ms=until_ms, status_prefix=status_prefix):
+                return f"{status_prefix} {name} in {max(0, until_ms - now.ms) / 1000:.1f} s"
             case _RecordingIntent():
                 return f"preparing to fence {name}"
             case SoloAttempt():
@@ -192,14 +194,16 @@ class SoloFencing:
             case FenceDone():
                 return self._on_fence_done(event, now)
             case Proposed():
-                if event.index:
+                if event.index:  # the log has committed the proof
                     self.proven, self.failures = None, 0
                 return []
 
     def _evaluate(self, now: Now) -> list[SoloEffect]:
         inputs = self._inputs
         state = self._state
-        fenceable_target = inputs.target if inputs.ready and inputs.able else None
+        fenceable_target = (
+            inputs.target if inputs.is_target_lost and inputs.has_fence_device else None
+        )
         # This also runs during an attempt: the other node starts a new schedule whenever the link
         # breaks again, and turns from the old schedule would overlap with it.
         if inputs.target is None:
@@ -237,12 +241,16 @@ class SoloFencing:
         return max(earliest_ms, self._first_turn_ms, turn.start_ms if turn else 0)
 
     def _wait(
-        self, target: tuple[int, int], earliest_ms: int, why: str, now: Now
+        self, target: tuple[int, int], earliest_ms: int, status_prefix: str, now: Now
     ) -> list[SoloEffect]:
-        self._state = _Waiting(target, self._next_turn_ms(earliest_ms), earliest_ms, why)
+        self._state = _Waiting(target, self._next_turn_ms(earliest_ms), earliest_ms, status_prefix)
         wait_ms = self._state.until_ms - now.ms
         return [
-            Note("solo", f"{why} {self._inputs.name} in {wait_ms} ms, unless its heartbeats resume")
+            Note(
+                "solo",
+                f"{status_prefix} {self._inputs.name} in {wait_ms} ms, "
+                "unless its heartbeats resume",
+            )
         ]
 
     def _record_intent(self, target: tuple[int, int], now: Now) -> list[SoloEffect]:
@@ -257,7 +265,7 @@ class SoloFencing:
         if not isinstance(state, _RecordingIntent) or state.ticket != ticket:
             return []
         # The partner may have returned, or this node stalled, while the intent was being written.
-        if refusal or self._inputs.target != state.target or not self._inputs.ready:
+        if refusal or self._inputs.target != state.target or not self._inputs.is_target_lost:
             self._state = _Idle()
             return []
         case = -self._last_ticket

@@ -10,11 +10,11 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Final
 
-from pcsx.daemon.fencing.fencer import POWER_ON_CASES, FenceDone, FenceTarget
+from pcsx.daemon.fencing.fencer import POWER_ON_CASE_MAX, FenceDone, FenceTarget
 from pcsx.ring.port import Note, SoloIntent
 from pcsx.values import Now
 
-CASE: Final = POWER_ON_CASES
+CASE: Final = POWER_ON_CASE_MAX
 """The case number that the fencer gets for this request."""
 RETRY_MS: Final = 30_000
 
@@ -31,7 +31,7 @@ class SwitchOn:
         """The node that is being switched on."""
         self._retry_ms = 0
         self.deadline_ms: int | None = None
-        """When `look` must be called again, even if no event arrives."""
+        """When `power_on_if_due` must be called again, even if no event arrives."""
 
     @property
     def is_needed(self) -> bool:
@@ -47,7 +47,7 @@ class SwitchOn:
         self._boots = {n: boot for n, boot in self._boots.items() if 0 <= boots.get(n, -1) <= boot}
         return next(iter(self._boots), 0)
 
-    def look(
+    def power_on_if_due(
         self, name: str, *, lost_at_ms: int | None, timeout_ms: int, now: Now
     ) -> list[FenceTarget | Note]:
         """Power the node on once it is certainly lost. *lost_at_ms* is None if it left cleanly."""
@@ -61,7 +61,7 @@ class SwitchOn:
         note = f"powering on {name}, which may have been left off when this node lost power"
         return [Note("solo", note), FenceTarget(CASE, name, "on", timeout_ms)]
 
-    def done(self, result: FenceDone, now: Now) -> list[Note]:
+    def on_result(self, result: FenceDone, now: Now) -> list[Note]:
         """Handle the result. Retry only a failure: later, the node may be off for repair."""
         name, self._running_target = self._running_target, ""
         if result.ok:

@@ -61,11 +61,11 @@ class UnattendedNodes:
     _absences: dict[int, _Absence] = field(default_factory=dict)
 
     def tick(self, now: Now) -> None:
-        """Mark the periodic check as due; `look`, which follows every event, runs it."""
+        """Mark the periodic check as due; `check_power` runs it after the event."""
         if self.deadline_ms is not None and now.ms >= self.deadline_ms:
             self.deadline_ms, self._is_due = now.ms + CHECK_MS, True
 
-    def look(self, now: Now) -> list[Effect]:
+    def check_power(self, now: Now) -> list[Effect]:
         """Report the power state of the unattended nodes, and fence those that are off."""
         state = self.cluster_state
         if self.deadline_ms is not None and not self._is_due:

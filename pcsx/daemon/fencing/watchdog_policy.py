@@ -30,11 +30,11 @@ class WatchdogPolicy:
         """The timeout of the armed watchdog in ms; 0 if it is not armed."""
         self.stops_by_ms: int | None = None
         """When all ordered stops must be done, in ms; None: no stops are under way."""
-        self.lost = False
+        self.has_failed_stop = False
         """Whether a resource that had to be stopped may still be running, so the node must reset.
         """
         self._is_relied_on = False
-        self._is_promised = False
+        self._may_peers_rely = False
         self._last_command: Watch | None = None
 
     def set_fencing_reliance(self, wanted_ms: int, *, pair: bool) -> None:
@@ -43,16 +43,21 @@ class WatchdogPolicy:
         The value 0 means no, and a negative one lets the node choose the timeout. A two-node
         cluster never relies on it: if the link failed, both nodes would reset themselves.
         """
-        long_enough = wanted_ms < 0 or wanted_ms > self.timeout_ms
-        self._is_relied_on = bool(wanted_ms) and not pair and bool(self.timeout_ms) and long_enough
+        is_long_enough = wanted_ms < 0 or wanted_ms > self.timeout_ms
+        self._is_relied_on = (
+            bool(wanted_ms) and not pair and bool(self.timeout_ms) and is_long_enough
+        )
 
-    def promise(self, value: str) -> None:
-        """Record that the attribute *value* is being sent. Others may receive it first."""
-        self._is_promised = self._is_promised or value.endswith(QUORUM_SUFFIX)
+    def on_attribute_sent(self, value: str) -> None:
+        """Record that *value* is being sent as this node's attribute.
 
-    def confirmed(self, value: str) -> None:
+        Other nodes may receive it, and rely on it, before its delivery is confirmed here.
+        """
+        self._may_peers_rely = self._may_peers_rely or value.endswith(QUORUM_SUFFIX)
+
+    def on_attribute_delivered(self, value: str) -> None:
         """Record the attribute *value* that all other nodes have received."""
-        self._is_promised = value.endswith(QUORUM_SUFFIX)
+        self._may_peers_rely = value.endswith(QUORUM_SUFFIX)
 
     @property
     def attribute(self) -> tuple[str, str]:
@@ -60,21 +65,27 @@ class WatchdogPolicy:
         suffix = QUORUM_SUFFIX if self._is_relied_on else ""
         return WATCHDOG, f"{self.timeout_ms}{suffix}" if self.timeout_ms else ""
 
-    def look(self, now: Now, *, quorate: bool) -> list[Guard]:
+    def next_commands(self, now: Now, *, quorate: bool) -> list[Guard]:
         """Return the command for the heart, if it has changed: `PET` feeds, `BITE` resets."""
         is_late = self.stops_by_ms is not None and now.ms >= self.stops_by_ms
-        self.lost = self.lost or is_late
-        if self.stops_by_ms is not None and self.lost:
+        self.has_failed_stop = self.has_failed_stop or is_late
+        if self.stops_by_ms is not None and self.has_failed_stop:
             self.stops_by_ms = None
         # The others rely on the old value until all have received the new one.
-        must_reset = self.lost or ((self._is_relied_on or self._is_promised) and not quorate)
+        must_reset = self.has_failed_stop or (
+            (self._is_relied_on or self._may_peers_rely) and not quorate
+        )
         if must_reset and self.timeout_ms:
             return self._command(Watch.BITE)
         return self._command(Watch.PET) if quorate else []
 
-    def dismiss(self) -> list[Guard]:
+    def disarm(self) -> list[Guard]:
         """Disarm the watchdog, because no resource runs here that others could take over."""
-        return [] if self.lost or self._last_command is None else self._command(Watch.DISARM)
+        return (
+            []
+            if self.has_failed_stop or self._last_command is None
+            else self._command(Watch.DISARM)
+        )
 
     def _command(self, watch: Watch) -> list[Guard]:
         if watch is self._last_command:

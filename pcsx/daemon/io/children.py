@@ -28,7 +28,7 @@ from pathlib import Path
 from typing import Final
 
 from pcsx.agents.invoke import SECRET
-from pcsx.agents.types import Exit, Invocation, Kept, Secret
+from pcsx.agents.types import Exit, Invocation, RecordedOperation, Secret
 from pcsx.common.lean import dataclass
 from pcsx.daemon.io import started
 from pcsx.daemon.io.evidence import evidence_of
@@ -36,7 +36,7 @@ from pcsx.daemon.io.held_input import WITH_PARENT, HeldInput, is_bundled
 from pcsx.system.memory_file import memory_file
 from pcsx.text.redact import without_values
 
-TAIL: Final = 64 << 10
+TAIL_BYTES: Final = 64 << 10
 """How many bytes are kept from the end of each output."""
 
 GRACE_MS: Final = 2000
@@ -51,7 +51,7 @@ STUCK_MS: Final = 5000
 POLL_S: Final = 0.02
 """Interval in seconds between checks of a child, if the kernel has no pidfds."""
 
-DRAIN: Final = 4 << 20
+DRAIN_BYTES_MAX: Final = 4 << 20
 """Maximum bytes read after a child exits. Processes that it left behind may write forever."""
 
 EVIDENCE_FRACTION: Final = 0.8
@@ -76,8 +76,8 @@ class OutputPipe:
     fd: int
     tail: bytearray = field(default_factory=bytearray)
 
-    def take(self, limit: int) -> bool:
-        """Read up to *limit* bytes; return whether more may come later."""
+    def read(self, limit: int) -> bool:
+        """Read up to *limit* bytes into `tail`; return False at end of file or on an error."""
         while limit > 0:
             try:
                 chunk = os.read(self.fd, _CHUNK)
@@ -89,12 +89,12 @@ class OutputPipe:
                 return False
             limit -= len(chunk)
             self.tail += chunk
-            if len(self.tail) > 2 * TAIL:
-                del self.tail[:-TAIL]
+            if len(self.tail) > 2 * TAIL_BYTES:
+                del self.tail[:-TAIL_BYTES]
         return True
 
     def text(self) -> bytes:
-        return bytes(self.tail[-TAIL:])
+        return bytes(self.tail[-TAIL_BYTES:])
 
 
 Program = tuple[tuple[str, ...], tuple[tuple[str, str], ...]]
@@ -114,8 +114,8 @@ class _Child:
     evidence_timer: asyncio.TimerHandle | None = None
     evidence: str = ""
     timed_out: bool = False
-    listening: set[int] = field(default_factory=set)
-    kept: Kept | None = None
+    watched_fds: set[int] = field(default_factory=set)
+    recorded: RecordedOperation | None = None
     input: HeldInput | None = None
     logs_out: bool = False
     """Whether the program reacts to SIGTERM only by closing its session with the device."""
@@ -150,7 +150,7 @@ class Children:
         self._children: dict[int, _Child] = {}
         self._loaded: dict[int, tuple[Program, _Child]] = {}
         """Preloaded agents that are waiting for their options, each with its program."""
-        self._dropped: dict[int, _Child] = {}
+        self._cancelled: dict[int, _Child] = {}
         """Cancelled preloaded agents that may still be logging out, by process id."""
         self._null = os.open(os.devnull, os.O_RDWR | os.O_CLOEXEC)
         _make_descriptors_uninheritable()
@@ -183,20 +183,20 @@ class Children:
         complete, missing = with_secrets(invocation)
         if missing:
             if number in self._loaded:
-                self._drop(self._loaded.pop(number)[1])
+                self._cancel_preloaded(self._loaded.pop(number)[1])
             exit = Exit(secret=missing, began_ms=began_ms)
             self._loop.call_soon(self._exited, number, exit)
             return
-        started.begins(invocation.kept)
+        started.record_begin(invocation.recorded)
         try:
             child = self._take_loaded(number, complete) or self._start(number, complete, began_ms)
         except (OSError, ValueError) as error:
             error_number = error.errno if isinstance(error, OSError) else errno.EINVAL
             exit = Exit(errno=error_number or errno.EINVAL, began_ms=began_ms)
-            started.ended(invocation.kept, exit)
+            started.record_result(invocation.recorded, exit)
             self._loop.call_soon(self._exited, number, exit)
             return
-        child.began_ms, child.kept = began_ms, invocation.kept
+        child.began_ms, child.recorded = began_ms, invocation.recorded
         self._children[number] = child
         limit_s = invocation.timeout_ms / 1000
         child.timer = self._loop.call_later(limit_s, self._on_timeout, child)
@@ -205,7 +205,7 @@ class Children:
         )
         for pipe in child.outputs:
             self._loop.add_reader(pipe.fd, self._on_readable, child, pipe)
-            child.listening.add(pipe.fd)
+            child.watched_fds.add(pipe.fd)
         if child.pidfd >= 0:
             self._loop.add_reader(child.pidfd, self._on_exit, child)
         else:
@@ -238,23 +238,25 @@ class Children:
             return None
         program, child = self._loaded.pop(number)
         assert child.input is not None
-        if program == (invocation.argv, invocation.env) and child.input.give(invocation.stdin):
+        if program == (invocation.argv, invocation.env) and child.input.send_options(
+            invocation.stdin
+        ):
             child.hidden = invocation.hidden
             return child
-        self._drop(child)
+        self._cancel_preloaded(child)
         return None
 
-    def _drop(self, child: _Child) -> None:
+    def _cancel_preloaded(self, child: _Child) -> None:
         """Terminate a preloaded child that never got its options, without reporting its exit."""
         if child.logs_out:
-            self._dropped[child.pid] = child
+            self._cancelled[child.pid] = child
             self._signal(child, signal.SIGTERM)
             self._restart_timer(child, LOGOUT_MS, self._discard)
         else:
             self._discard(child)
 
     def _discard(self, child: _Child) -> None:
-        self._dropped.pop(child.pid, None)
+        self._cancelled.pop(child.pid, None)
         self._signal(child, signal.SIGKILL)
         self._release(child)
         self._reap_later(child.pid)
@@ -265,7 +267,7 @@ class Children:
         A bundled fence agent may log out first, because a BMC allows only a few sessions.
         """
         if number in self._loaded:
-            self._drop(self._loaded.pop(number)[1])
+            self._cancel_preloaded(self._loaded.pop(number)[1])
         child = self._children.get(number)
         if child is None:
             return
@@ -278,7 +280,7 @@ class Children:
     def close(self) -> None:
         """Kill all children without waiting for them, and report no more exits."""
         loaded = [child for _, child in self._loaded.values()]
-        for child in [*self._children.values(), *loaded, *self._dropped.values()]:
+        for child in [*self._children.values(), *loaded, *self._cancelled.values()]:
             self._signal(child, signal.SIGKILL)
             self._release(child)
         if self._null >= 0:
@@ -339,7 +341,7 @@ class Children:
         child = _Child(number, pid, group or pid, pidfd, began_ms, outputs, invocation.hidden)
         child.logs_out = is_bundled(invocation.argv)
         if held is not None:
-            held.begun()
+            held.close_reader()
             child.input = held
         return child
 
@@ -366,12 +368,12 @@ class Children:
     # --- while it runs ---
 
     def _on_readable(self, child: _Child, pipe: OutputPipe) -> None:
-        if not pipe.take(4 * _CHUNK):
+        if not pipe.read(4 * _CHUNK):
             self._stop_reading(child, pipe)
 
     def _stop_reading(self, child: _Child, pipe: OutputPipe) -> None:
-        if pipe.fd in child.listening:
-            child.listening.discard(pipe.fd)
+        if pipe.fd in child.watched_fds:
+            child.watched_fds.discard(pipe.fd)
             self._loop.remove_reader(pipe.fd)
 
     def _record_evidence(self, child: _Child) -> None:
@@ -431,9 +433,9 @@ class Children:
 
     def _finish(self, child: _Child, status: int | None) -> None:
         for pipe in child.outputs:
-            pipe.take(DRAIN)
+            pipe.read(DRAIN_BYTES_MAX)
         exit = self._build_exit(child, status)
-        started.ended(child.kept, exit)
+        started.record_result(child.recorded, exit)
         self._release(child)
         self._exited(child.number, exit)
 

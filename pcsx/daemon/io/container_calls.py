@@ -27,7 +27,7 @@ from pcsx.daemon.io.children import OutputPipe, boottime_ms, with_secrets
 from pcsx.daemon.remote.inside import TOOLS
 from pcsx.text.redact import without_values
 
-DRAIN: Final = 1 << 20
+DRAIN_BYTES_MAX: Final = 1 << 20
 """Maximum bytes read after a call has ended. Services that it started may keep writing."""
 _SUFFIXES: Final = ("in", "out", "err")
 
@@ -71,7 +71,7 @@ class ContainerCalls:
             _remove(name, outputs, directory)
             return False
         for pipe in outputs:
-            loop.add_reader(pipe.fd, pipe.take, DRAIN)
+            loop.add_reader(pipe.fd, pipe.read, DRAIN_BYTES_MAX)
         timeout_timer = loop.call_later(invocation.timeout_ms / 1000, self._on_timeout, name)
         hidden, began_ms = complete.hidden, boottime_ms()
         self._calls[name] = _Call(
@@ -108,7 +108,7 @@ class ContainerCalls:
         call.timeout_timer.cancel()
         for pipe in call.outputs:
             asyncio.get_running_loop().remove_reader(pipe.fd)
-            pipe.take(DRAIN)
+            pipe.read(DRAIN_BYTES_MAX)
         stdout, stderr = (without_values(pipe.text(), call.hidden) for pipe in call.outputs)
         _remove(call.name, call.outputs, call.directory)
         exit = Exit(

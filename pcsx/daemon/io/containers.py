@@ -34,7 +34,9 @@ from pcsx.daemon.remote.inside import PROCESS
 from pcsx.protocol import Tool
 
 PLACE: Final = "containers"
-"""The name of the scripts' directory in the state directory, and of the pipes' in `/run/pcsx`."""
+"""The name of two directories: one in the state directory for the scripts, and one in `/run/pcsx`
+for the pipes.
+"""
 TOOLS: Final = (
     "crm_attribute", "crm_master", "crm_node", "attrd_updater", "crm_resource", "crm_mon",
     "cibadmin",

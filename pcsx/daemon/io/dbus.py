@@ -213,7 +213,7 @@ def encode_call(
     return bytes(header.data + body.data)
 
 
-def decoded(header: bytes, rest: bytes) -> Message:
+def decode_message(header: bytes, rest: bytes) -> Message:
     """Return the message in the fixed *header* (16 bytes) and the *rest* after it."""
     data = header + rest
     reader = _Reader(data, 12)
@@ -263,7 +263,9 @@ class Bus:
         try:
             while True:
                 header = await self._reader.readexactly(16)
-                message = decoded(header, await self._reader.readexactly(remaining_size(header)))
+                message = decode_message(
+                    header, await self._reader.readexactly(remaining_size(header))
+                )
                 waiting = self._waiting.pop(message.reply_to, None)
                 if message.kind == SIGNAL:
                     self._on_signal(message)

@@ -52,8 +52,8 @@ It is deleted when the disk is full, so that this node can still write while it 
 BALLAST_BYTES: Final = 64 * 1024 * 1024
 BALLAST_SHARE: Final = 8
 """On a small disk, the ballast is limited to the free space divided by this number."""
-ROOM: Final = 4 * 1024 * 1024
-"""Bytes that a boot needs besides the next segment and the ballast."""
+HEADROOM_BYTES: Final = 4 * 1024 * 1024
+"""Free bytes that the daemon needs to start, in addition to the next segment and the ballast."""
 _AMNESIAC: Final = "amnesiac"
 _PEERS: Final = "peers.json"
 _BEYOND_ANY_INDEX: Final = 1 << 64
@@ -66,7 +66,7 @@ Answer = Callable[[Persisted | PersistFailed], None]
 # --- creation and recovery ------------------------------------------------------------------------
 
 
-def found(path: Path, snapshot: Snapshot, *, boot: int = 0) -> None:
+def create(path: Path, snapshot: Snapshot, *, boot: int = 0) -> None:
     """Write the initial state of a new cluster into *path*, which must be empty or missing.
 
     The first boot's counter will be above *boot*. The state is written next to *path* and then
@@ -93,7 +93,7 @@ def found(path: Path, snapshot: Snapshot, *, boot: int = 0) -> None:
         raise Failed(f"cannot write {path}: {error.strerror}") from error
 
 
-def unusable(text: str, path: Path, *more: Path) -> Failed:
+def unusable_state_error(text: str, path: Path, *more: Path) -> Failed:
     """Return the error *text* about the state in *path* and the files *more*, with repair steps."""
     steps = "".join(f"rm -f {file}, " for file in more) + f"mv {path} {path.parent}.damaged"
     return Failed(
@@ -115,7 +115,7 @@ def recover(path: Path) -> Recovered:
     if snapshot is None:
         peers = _read_peers(path)
         if peers is None or len(peers.nodes) < 2:
-            raise unusable(f"there is no readable snapshot in {path / 'snap'}", path)
+            raise unusable_state_error(f"there is no readable snapshot in {path / 'snap'}", path)
         snapshot = placeholder_snapshot(peers)
     slot = wal.newest_slot(_read(path / "hard"))
     replayed = _replay(path, slot, (snapshot.index, snapshot.term))
@@ -135,7 +135,7 @@ def _replay(path: Path, slot: wal.Slot | None, snapshot: tuple[int, int]) -> wal
     """Return the log after *snapshot* (index, term), with any damage other than a snapshot's."""
     files = [path / "wal" / name for name in _segments(path)]
     replayed = wal.replay([*map(_read_segment, files)], slot=slot, snapshot=snapshot)
-    is_lost = not files or any(map(_is_truncated, files)) or _has_lost_hard(path)
+    is_lost = not files or any(map(_is_truncated, files)) or _has_lost_hard_state(path)
     if is_lost or (path / _AMNESIAC).exists():
         return replace(replayed, damage=Damage.AMNESIAC)
     return replayed
@@ -149,13 +149,13 @@ def _read_peers(path: Path) -> RingConfig | None:
 
 
 def begin_boot(path: Path) -> Recovered:
-    """Return the stored state, with the counter of a new boot, which is already durable.
+    """Durably increment the boot counter, and return the stored state with the new value.
 
     Raise `Failed` if *path* holds no cluster, and OSError if the disk cannot be written.
     """
     recovered = recover(path)
     counter = recovered.hard.boot_counter + 1
-    if _has_lost_hard(path):
+    if _has_lost_hard_state(path):
         counter += wal.BOOTS_AHEAD
     hard = replace(recovered.hard, boot_counter=counter)
     files = _Files(path)
@@ -166,7 +166,7 @@ def begin_boot(path: Path) -> Recovered:
     return replace(recovered, hard=hard)
 
 
-def disown(path: Path, boot: int) -> None:
+def distrust_log(path: Path, boot: int) -> None:
     """Mark the log in *path* as damaged, and raise the boot counter to at least *boot*.
 
     The marker is written first, because other nodes admit this node as soon as its counter is
@@ -212,7 +212,7 @@ def _read_segment(file: Path) -> bytes:
     return bytes(data + bytes(min(zeros, _READ_BYTES)))
 
 
-def _has_lost_hard(path: Path) -> bool:
+def _has_lost_hard_state(path: Path) -> bool:
     """Return whether the newest term, vote and boot counter may have been lost."""
     data = _read(path / "hard")
     return len(data) < 2 * wal.SLOT_BYTES or wal.newest_slot(data) is None
@@ -316,7 +316,7 @@ def _write_atomically(file: Path, data: bytes) -> None:
 
 
 def _encode_hard_file(slot: wal.Slot) -> bytes:
-    """Return both slots of a new file: the newest in its place, and an older one."""
+    """Return the content of a new `hard` file, whose two slots hold *slot* and its predecessor."""
     blocks = bytearray(2 * wal.SLOT_BYTES)
     for version in (replace(slot, number=slot.number - 1), slot):
         offset = wal.slot_offset(version.number)
@@ -463,7 +463,7 @@ class _Files:
         last = self._wal / f"{self._segments[-1][0]:08}.seg"
         self._fd = os.open(last, os.O_RDWR | os.O_CLOEXEC)
         self._size = os.fstat(self._fd).st_size
-        # only trailing zeros were cut off
+        # The segment is short although the log is intact, so only trailing zeros were cut off.
         if self._size < wal.SEGMENT_BYTES and not self._amnesiac:
             self._size = wal.SEGMENT_BYTES
             os.ftruncate(self._fd, self._size)
@@ -711,7 +711,7 @@ class Disk:
             return
         self._failure = f"{self._path}: {error.strerror or error}"
         if error.errno in (errno.ENOSPC, errno.EDQUOT):
-            self._bytes_needed = wal.SEGMENT_BYTES + ROOM + release_ballast(self._path)
+            self._bytes_needed = wal.SEGMENT_BYTES + HEADROOM_BYTES + release_ballast(self._path)
             self.full = True
 
     def find_hidden_fault(self) -> str:
@@ -719,7 +719,7 @@ class Disk:
         try:
             if not os.listdir(self._path / "wal"):
                 return "gone"
-            return "full" if free_bytes(self._path) < ROOM else ""
+            return "full" if free_bytes(self._path) < HEADROOM_BYTES else ""
         except FileNotFoundError:
             return "gone"
         except OSError:  # the next write reports that

@@ -31,13 +31,13 @@ def read(environment: Mapping[str, str], files: Iterable[str] = FILES) -> Pairs:
     variables = {name: value for name, value in environment.items() if PASSED.fullmatch(name)}
     for file in files:
         try:
-            variables.update(parsed(text_of(Path(file).read_bytes(), file, "surrogateescape")))
+            variables.update(parse(text_of(Path(file).read_bytes(), file, "surrogateescape")))
         except (OSError, Failed):
             continue  # the files are optional, as for systemd
     return tuple(sorted(pair for pair in variables.items() if not pair[0].startswith("PCSX_")))
 
 
-def parsed(text: str) -> dict[str, str]:
+def parse(text: str) -> dict[str, str]:
     """Return the variables in *text*, which has the format of systemd's `EnvironmentFile`."""
     variables: dict[str, str] = {}
     for line in text.replace("\\\n", "").splitlines():

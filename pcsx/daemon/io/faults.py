@@ -29,26 +29,26 @@ FILE = "crashes.json"
 """The name of the file in the state directory that stores crashes."""
 
 
-class Trace:
+class TraceFile:
     """The file in memory to which this process and its children write tracebacks."""
 
     fd = -1
 
 
-def begin() -> None:
+def create_trace_file() -> None:
     """Create a new file for tracebacks. The supervisor calls this before it starts children."""
-    if Trace.fd >= 0:
-        os.close(Trace.fd)
-    Trace.fd = memory_file("pcsx-trace")
+    if TraceFile.fd >= 0:
+        os.close(TraceFile.fd)
+    TraceFile.fd = memory_file("pcsx-trace")
 
 
-def watch() -> None:
+def enable_fault_handler() -> None:
     """Make this process write a traceback if the interpreter itself crashes."""
-    if Trace.fd >= 0:
-        faulthandler.enable(Trace.fd)
+    if TraceFile.fd >= 0:
+        faulthandler.enable(TraceFile.fd)
 
 
-def leave(fault: BaseException) -> None:
+def write_traceback(fault: BaseException) -> None:
     """Write the traceback of *fault* to the journal and to the supervisor's file."""
     while isinstance(fault, BaseExceptionGroup) and len(fault.exceptions) == 1:
         fault = fault.exceptions[0]
@@ -56,9 +56,9 @@ def leave(fault: BaseException) -> None:
     with contextlib.suppress(OSError, ValueError):
         sys.stderr.write(journal.line("crash", text, Priority.ERROR))
         sys.stderr.flush()
-    if Trace.fd >= 0:
+    if TraceFile.fd >= 0:
         with contextlib.suppress(OSError):
-            os.write(Trace.fd, text.encode("utf-8", "replace"))
+            os.write(TraceFile.fd, text.encode("utf-8", "replace"))
 
 
 def is_ours(fault: BaseException) -> bool:
@@ -72,31 +72,31 @@ def is_ours(fault: BaseException) -> bool:
 def exit_with_fault(fault: BaseException) -> NoReturn:
     """Report *fault*, and exit immediately."""
     try:
-        leave(fault)
+        write_traceback(fault)
     finally:
         os._exit(EXIT_BUG)
 
 
-def read() -> str:
-    """Return the traceback that was written since `begin`, or ""."""
-    if Trace.fd < 0:
+def read_traceback() -> str:
+    """Return the traceback that was written since `create_trace_file`, or ""."""
+    if TraceFile.fd < 0:
         return ""
-    size = os.fstat(Trace.fd).st_size
-    return os.pread(Trace.fd, size, 0).decode("utf-8", "replace")
+    size = os.fstat(TraceFile.fd).st_size
+    return os.pread(TraceFile.fd, size, 0).decode("utf-8", "replace")
 
 
-def kept(path: str) -> list[Crash]:
+def load_crashes(path: str) -> list[Crash]:
     """Return the crashes stored in the file *path*, the oldest first."""
     with contextlib.suppress(OSError):
         return crash_records.from_bytes(Path(path).read_bytes())
     return []
 
 
-def keep(path: str, crash: Crash) -> None:
+def store_crash(path: str, crash: Crash) -> None:
     """Add *crash* to the file *path* durably, if the disk allows it."""
     temporary = f"{path}.new"
     with contextlib.suppress(OSError):
-        text = crash_records.to_bytes([*kept(path), crash])
+        text = crash_records.to_bytes([*load_crashes(path), crash])
         fd = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_CLOEXEC, 0o600)
         try:
             os.write(fd, text)

@@ -61,7 +61,7 @@ def _enlarge_buffer(end: socket.socket) -> None:
 class FrameSocket:
     """One end of the socket, without blocking calls.
 
-    Call `flush` when frames are queued (`waits`) and the socket is writable.
+    Call `flush` when frames are queued (`has_backlog`) and the socket is writable.
     """
 
     def __init__(self, end: socket.socket, *, backlog: int = BACKLOG) -> None:
@@ -86,8 +86,8 @@ class FrameSocket:
         return self._end.fileno()
 
     @property
-    def waits(self) -> bool:
-        """Return whether frames are queued until the socket is writable."""
+    def has_backlog(self) -> bool:
+        """Return whether frames are queued, waiting for the socket to become writable."""
         return bool(self._queued)
 
     def send(self, frame: ToBrain | ToHeart) -> bool:

@@ -35,11 +35,11 @@ class Hardware:
         return descriptions
 
     def to_bytes(self) -> bytes:
-        """Return the content of the file that `stored` reads."""
+        """Return the content of the file that `load` reads."""
         return json.dumps({"uuid": self.uuid, "macs": sorted(self.macs)}).encode()
 
 
-def stored(file: Path) -> Hardware:
+def load(file: Path) -> Hardware:
     """Return the hardware in *file*; it is unknown if the file is missing or damaged."""
     try:
         content = json.loads(file.read_bytes())
@@ -48,7 +48,7 @@ def stored(file: Path) -> Hardware:
         return Hardware()
 
 
-def present() -> Hardware:
+def detect() -> Hardware:
     """Return the hardware of this machine, as far as this process can see it.
 
     Bridges, bonds and the interfaces of containers do not count: their addresses may change at each

@@ -69,9 +69,10 @@ PRESSURE_MS: Final = 5000
 WALL_MS: Final = 1000
 BIND_RETRY_MS: Final = 1000
 SPARE_MS: Final = 900
-"""How long unused links stay open if the brain has their sockets too, in ms.
+"""How long the sockets of an unused link stay open if the brain has copies of them, in ms.
 
-The address cannot be bound again until the brain has closed them, but it may still be needed.
+The link may be needed again soon, and its address cannot be bound anew until the brain has closed
+its copies.
 """
 _LINE_MAX: Final = 1024
 
@@ -101,7 +102,7 @@ def run_heart(
         return loop.run()
     except Exception as fault:
         # An unexpected exception is a bug: exit, so that other nodes take over.
-        faults.leave(fault)
+        faults.write_traceback(fault)
         return EXIT_BUG
 
 
@@ -128,7 +129,8 @@ class _Loop:
         self._brain = FrameSocket(brain)
         self._supervisor = supervisor
         self._death_notices = b""
-        """The packets with which the supervisor announces this daemon's death, until it has them.
+        """Death notices that have not been passed to the supervisor yet. It sends them to the peers
+        if this daemon dies.
         """
         if supervisor is not None:
             supervisor.setblocking(False)
@@ -191,8 +193,8 @@ class _Loop:
             brain.flush()
             if not self._is_direct_path_shared:
                 self._share_direct_path()
-            if brain.waits is not self._has_unsent_frames and not brain.closed:
-                self._has_unsent_frames = brain.waits
+            if brain.has_backlog is not self._has_unsent_frames and not brain.closed:
+                self._has_unsent_frames = brain.has_backlog
                 new_mask = select.EPOLLIN | (select.EPOLLOUT if self._has_unsent_frames else 0)
                 self._epoll.modify(brain_fd, new_mask)
         if brain.closed and not self._brain_has_left:

@@ -36,7 +36,7 @@ def is_bundled(argv: tuple[str, ...]) -> bool:
 
 
 class HeldInput:
-    """A stdin that stays empty and open until `give` is called."""
+    """A stdin that stays empty and open until `send_options` is called."""
 
     def __init__(self) -> None:
         self._writer, self._reader = socket.socketpair()
@@ -53,7 +53,7 @@ class HeldInput:
         """Return the descriptor of which the new process gets a copy."""
         return self._writer.fileno()
 
-    def begun(self) -> None:
+    def close_reader(self) -> None:
         """Close our copy of the read end, once the process has started."""
         self._reader.close()
 
@@ -63,7 +63,7 @@ class HeldInput:
             self._login = _login_options(options)
             self._writer.sendall(self._login)
 
-    def give(self, options: bytes) -> bool:
+    def send_options(self, options: bytes) -> bool:
         """Write *options* and end the input.
 
         Return False if the process has ended, or has logged in with other options.

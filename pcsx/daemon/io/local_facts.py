@@ -1,4 +1,4 @@
-"""Answers the readiness checks' `MachineFacts` queries about programs, files and ports here."""
+"""Answers the readiness checks' queries (`MachineFacts`) about local programs, files and ports."""
 
 from __future__ import annotations
 

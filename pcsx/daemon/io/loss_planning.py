@@ -6,7 +6,6 @@ the lowest priority, unless its node has already stopped sending heartbeats.
 
 from __future__ import annotations
 
-import ctypes
 import gc
 import os
 import pickle
@@ -20,28 +19,21 @@ from typing import Any, Final, NamedTuple
 
 from pcsx.cib.planning_updates import NodeChanged
 from pcsx.pe.loss_plans import LossPlans
+from pcsx.system.realtime import die_with_parent
 
-_PR_SET_PDEATHSIG: Final = 1
 _NICE: Final = 19
 _PAUSE_FACTOR: Final = 1.0
 """The pause after each plan, as a multiple of the time that it took."""
 
 PlanResult = tuple[Any, float | None, bool] | None
-"""A plan, until when it is valid in seconds since 1970, and whether it fences the lost node.
+"""A plan, its expiry as a Unix time, and whether it fences the lost node.
 
-None: the scheduler failed.
+None means that the scheduler failed.
 """
 
 
-def end_with(parent: int) -> None:
-    """Make the kernel kill this process when its *parent* exits."""
-    ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, signal.SIGKILL, 0, 0, 0)
-    if os.getppid() != parent:
-        os._exit(1)
-
-
 class _Process(NamedTuple):
-    """A process that plans *loss* since *wall*, and writes the result to *pipe*."""
+    """A process that plans for *loss* as of the time *wall*, and writes the result to *pipe*."""
 
     pid: int
     pipe: int
@@ -58,20 +50,20 @@ class LossPlanning:
     ) -> None:
         self._plans, self._compute_plan = plans, compute_plan
         self._process: _Process | None = None
-        self._due_s = 0.0
+        self._next_start_s = 0.0
         self._is_urgent = False
 
     def restart(self, *, urgent: bool) -> None:
         """Kill the process and start over. *urgent* means that a node may be lost at any moment."""
         self.stop()
-        self._is_urgent, self._due_s = urgent, 0.0
+        self._is_urgent, self._next_start_s = urgent, 0.0
 
     def run_until_readable(self, sock: socket.socket) -> None:
-        """Compute plans until *sock* is readable."""
+        """Compute plans in the background until *sock* becomes readable."""
         while True:
             pause_s: float | None = None
             if self._process is None and (loss := self._plans.next_unplanned_loss()) is not None:
-                pause_s = max(0.0, self._due_s - time.monotonic())
+                pause_s = max(0.0, self._next_start_s - time.monotonic())
                 if not pause_s:
                     self._process, pause_s = self._fork(loss, sock), None
             sources = [sock.fileno()] + ([self._process.pipe] if self._process else [])
@@ -112,7 +104,7 @@ class LossPlanning:
             os.close(writer)
             return _Process(pid, reader, loss, wall, time.monotonic())
         try:
-            end_with(worker)
+            die_with_parent(worker)
             sock.close()
             gc.disable()
             if not self._is_urgent:
@@ -129,7 +121,7 @@ class LossPlanning:
         _, _, loss, wall, began_s = self._process
         self._reap()
         ended_s = time.monotonic()
-        self._due_s = ended_s + _PAUSE_FACTOR * (ended_s - began_s)
+        self._next_start_s = ended_s + _PAUSE_FACTOR * (ended_s - began_s)
         result: PlanResult = pickle.loads(data) if data else None
         plan, until_s, fences = result or (None, None, False)
         self._plans.store_plan(loss, wall, until_s, plan, fences=fences)

@@ -38,7 +38,7 @@ class Unreadable(Exception):
     """The file is missing or invalid. The message is for users."""
 
 
-def lines_of(death_notices: StoreDeathNotices) -> list[PanicPacket]:
+def packets_of(death_notices: StoreDeathNotices) -> list[PanicPacket]:
     """Return the packets to send if the kernel panics while *death_notices* are valid."""
     packets = []
     for notice in death_notices.notices:
@@ -48,7 +48,7 @@ def lines_of(death_notices: StoreDeathNotices) -> list[PanicPacket]:
     return packets
 
 
-def keep(path: str, lines: Iterable[PanicPacket]) -> None:
+def store(path: str, lines: Iterable[PanicPacket]) -> None:
     """Replace the file at *path* by *lines*, durably; raise OSError if that fails.
 
     The old file stays complete until the new one is, because a panic may come at any moment.

@@ -28,11 +28,11 @@ IDLE_S: Final = 5.0
 HANG_S: Final = HANG_MS / 1000
 WATCH_STEP_S: Final = 0.25
 """A job's run time is counted in steps of this length, so that a pause here does not count."""
-_PAIR_S: Final = 0.002
+_TIME_PER_PAIR_S: Final = 0.002
 """Extra time allowed for a job, for each pair of a resource and a node."""
 _DOUBLINGS_MAX: Final = 5
 """The timeout for a plan doubles after each one that hung, at most this many times."""
-STATES_MAX: Final = 16
+STATUS_JOBS_MAX: Final = 16
 """Maximum queued status jobs, since they delay plans. Further clients compute their own status."""
 TRIALS_MAX: Final = 1024
 """Maximum changes queued for a trial run of the scheduler. Further ones are refused."""
@@ -62,14 +62,14 @@ class Planner:
     ) -> None:
         self._worker, self._feed, self._idle_situation, self._log = worker, feed, idle, log
         self._sent_idle = True
-        """Whether the worker knows that the cluster is idle, or there was no plan yet."""
+        """Whether the worker has been told that the cluster is idle. True before the first plan."""
         self._update_writer = UpdateWriter()
         self._orders: asyncio.Queue[_Job | PrepareLoss] = asyncio.Queue()
         self._pending_jobs: list[_Job] = []
         """The unanswered jobs. The worker is running the first."""
         self._has_jobs = asyncio.Event()
         self._began_s = 0.0
-        self._hangs = 0
+        self._plan_timeouts = 0
         """The number of consecutive plans that timed out."""
         self._last_plan_s = 0.0
         self._retried_trial: TryPlan | None = None
@@ -79,7 +79,7 @@ class Planner:
         """Send *order* to the worker. The answer comes as an event; `PrepareLoss` has none."""
         waiting = sum(type(job) is type(order) for job in self._pending_jobs)
         match order:
-            case ComputeStatus() if waiting >= STATES_MAX:
+            case ComputeStatus() if waiting >= STATUS_JOBS_MAX:
                 self._feed(StatusComputed(order.job, None))
             case TryPlan() if waiting >= TRIALS_MAX:
                 self._feed(PlanTried(order.job, "", is_busy=True))
@@ -176,12 +176,12 @@ class Planner:
             job, waited_s, limit_s = self._pending_jobs[0], 0.0, HANG_S
             while self._pending_jobs and self._pending_jobs[0] is job:
                 if (
-                    self._hangs
+                    self._plan_timeouts
                     and sum(isinstance(queued, PlanTransition) for queued in self._pending_jobs) > 1
                 ):
                     raise _WorkerLostError("the plan was superseded by a newer one")
                 if waited_s >= limit_s and waited_s >= (limit_s := self._limit_s(job)):
-                    self._hangs += isinstance(job, PlanTransition)
+                    self._plan_timeouts += isinstance(job, PlanTransition)
                     raise _WorkerLostError(
                         f"the worker process did not respond within {limit_s:.0f} s"
                     )
@@ -191,9 +191,9 @@ class Planner:
     def _limit_s(self, job: _Job) -> float:
         """Return the timeout for *job*. It grows, so that a merely slow plan succeeds later."""
         if not isinstance(job, PlanTransition):
-            return HANG_S + _PAIR_S * _count_pairs(job.cib)
-        limit_s = HANG_S + _PAIR_S * _count_pairs(job.situation.configuration)
-        return max(limit_s * (1 << min(self._hangs, _DOUBLINGS_MAX)), 4 * self._last_plan_s)
+            return HANG_S + _TIME_PER_PAIR_S * _count_pairs(job.cib)
+        limit_s = HANG_S + _TIME_PER_PAIR_S * _count_pairs(job.situation.configuration)
+        return max(limit_s * (1 << min(self._plan_timeouts, _DOUBLINGS_MAX)), 4 * self._last_plan_s)
 
     async def _read(self, reader: asyncio.StreamReader) -> None:
         while True:
@@ -205,7 +205,7 @@ class Planner:
             began_s, self._began_s = self._began_s, time.monotonic()
             if kind == Frame.STATUS:
                 self._feed(StatusComputed(job, answer))
-            elif kind == Frame.TRY:
+            elif kind == Frame.TRIAL:
                 if answer:
                     self._report(answer)
                 self._feed(PlanTried(job, _summary(answer)))
@@ -215,9 +215,9 @@ class Planner:
     def _on_planned(
         self,
         job: int,
-        brief: bytes,
-        read: bytes,
-        decided: bytes,
+        brief_transition: bytes,
+        packed_cib: bytes,
+        packed_decision: bytes,
         unmanaged: frozenset[str],
         failure: str,
         *,
@@ -225,11 +225,20 @@ class Planner:
     ) -> None:
         if failure:
             self._report(failure)
-            self._feed(Planned(job, None, _summary(failure), read))
+            self._feed(Planned(job, None, _summary(failure), packed_cib))
             raise _WorkerLostError  # its copy of the CIB may be damaged
-        self._hangs, self._last_logged_failure = 0, ""
+        self._plan_timeouts, self._last_logged_failure = 0, ""
         self._last_plan_s = max(took_s, self._last_plan_s * 0.9)
-        self._feed(Planned(job, Transition.from_bytes(brief), "", read, decided, unmanaged))
+        self._feed(
+            Planned(
+                job,
+                Transition.from_bytes(brief_transition),
+                "",
+                packed_cib,
+                packed_decision,
+                unmanaged,
+            )
+        )
 
     async def _write(self, writer: asyncio.StreamWriter) -> None:
         """Send the changes of the CIB piece by piece, so that other tasks can run in between."""
@@ -238,7 +247,7 @@ class Planner:
                 case ComputeStatus(job, cib, live, wall, hide_inactive):
                     _send(writer, Frame.STATUS, job, (cib.packed(), live, wall, hide_inactive))
                 case TryPlan(job, cib, before, wall):
-                    _send(writer, Frame.TRY, job, (before.sections, cib.sections, wall))
+                    _send(writer, Frame.TRIAL, job, (before.sections, cib.sections, wall))
                 case PrepareLoss():
                     await self._send_situation(writer, order.situation)
                     _send(writer, Frame.LOSS, 0, (order.node, order.urgent))

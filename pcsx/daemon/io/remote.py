@@ -1,17 +1,18 @@
 """Reads and writes `remote.json`, the file that makes this machine a remote node.
 
-It holds the node's seat: its registration with the cluster.
+The file holds a `RemoteSeat`: the node's registration with the cluster, including its credentials
+and its boot counter.
 """
 
 from __future__ import annotations
 
 from pathlib import Path
 
-from pcsx.daemon.io.state import REMOTE, sync_directories, unusable_remote, write_secret
+from pcsx.daemon.io.state import REMOTE, sync_directories, unusable_remote_error, write_secret
 from pcsx.daemon.remote.seat import RemoteSeat
 
 
-def keep(state_dir: Path, data: bytes) -> None:
+def store(state_dir: Path, data: bytes) -> None:
     """Write *data* durably, or remove the file if *data* is empty."""
     file = state_dir / REMOTE
     if data:
@@ -22,13 +23,13 @@ def keep(state_dir: Path, data: bytes) -> None:
 
 
 def next_seat(state_dir: Path) -> RemoteSeat | None:
-    """Return the stored seat for the next boot, or None if this is not a remote node."""
+    """Increment the stored boot counter and return the registration, or None if there is none."""
     file = state_dir / REMOTE
     if not file.exists():
         return None
     try:
         seat = RemoteSeat.from_bytes(file.read_bytes()).next_boot
     except (ValueError, KeyError, TypeError, AttributeError) as error:
-        raise unusable_remote(f"{file} is damaged: {error}", state_dir) from error
+        raise unusable_remote_error(f"{file} is damaged: {error}", state_dir) from error
     write_secret(file, seat.to_bytes())
     return seat

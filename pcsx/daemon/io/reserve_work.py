@@ -20,20 +20,22 @@ from pcsx.daemon.border import reading_input
 from pcsx.daemon.effects import CheckStarts, Forecast
 from pcsx.daemon.events import Evaluated
 from pcsx.daemon.io.alert_files import find_missing_alert_files
-from pcsx.daemon.io.loss_planning import end_with
 from pcsx.daemon.io.start_checks import check_all
 from pcsx.daemon.io.threads import in_a_thread
 from pcsx.errors import Failed, PcsxError
 from pcsx.pe.reserve.partial_forecast import update_forecast
 from pcsx.pe.reserve.start_checks import start_checks
+from pcsx.system.realtime import die_with_parent
 from pcsx.tools.local.limits import result_of, start_child, wait_for_child
 
-LIMIT_S: Final = 1800
+TIMEOUT_S: Final = 1800
 """The wall-clock timeout of one job, in seconds."""
 CHECKS_MAX: Final = 3
 """The maximum number of check runs at the same time."""
 _NICE: Final = 10
-"""Gives a tenth of a service's CPU share. With less, agents would time out on a busy machine."""
+"""The niceness of a job, which gives it a tenth of a service's CPU share. With a smaller share,
+agents would time out on a busy machine.
+"""
 
 
 class ReserveWork:
@@ -42,7 +44,7 @@ class ReserveWork:
     def __init__(self, ready_dir: str) -> None:
         self._ready_dir = ready_dir
         self._forecasts: set[int] = set()
-        """The processes that compute forecasts. Only the newest is needed."""
+        """The pids of the running forecasts. Only the newest forecast is needed."""
         self._check_slots = asyncio.Semaphore(CHECKS_MAX)
 
     async def run(self, order: Forecast | CheckStarts) -> Evaluated:
@@ -85,7 +87,7 @@ class ReserveWork:
 async def _await_result(child: tuple[int, int]) -> Any:
     data, status = await in_a_thread(partial(wait_for_child, *child))
     if status == -signal.SIGALRM:
-        raise Failed(f"it took more than {LIMIT_S // 60} minutes")
+        raise Failed(f"it took more than {TIMEOUT_S // 60} minutes")
     if status:
         raise Failed(f"its process exited with status {status}")
     return result_of(data, status)
@@ -95,8 +97,8 @@ def _fork(work: Callable[[], Any], nice: int) -> tuple[int, int]:
     parent = os.getpid()
 
     def prepare_child() -> None:
-        end_with(parent)
-        signal.alarm(LIMIT_S)
+        die_with_parent(parent)
+        signal.alarm(TIMEOUT_S)
         os.nice(max(0, nice - os.nice(0)))
         for _ in range(3):  # occupy descriptors 0 to 2, so that no pipe to an agent gets one
             os.open(os.devnull, os.O_RDWR)

@@ -89,7 +89,7 @@ def _health_commands(check: StartCheck) -> Iterator[list[str]]:
 
 
 def _is_runnable(node: MachineFacts, name: str, *, is_script: bool) -> bool:
-    # A shell's builtin is missing on all nodes alike, and so is never reported.
+    # A shell builtin appears to be missing on every node, so it is never reported.
     return node.kind(name) == "file" if is_script else bool(node.program(name))
 
 
@@ -114,7 +114,8 @@ def check_key_pair(certificate: str, key: str) -> Iterator[Unmet]:
     import ssl
 
     unchecked = Unmet(f"its certificate {certificate} was not checked", is_unknown=True)
-    # The server's own test reports a missing file. These contain a variable or name a token.
+    # The server's own configuration test reports missing files. A path that is missing here may
+    # also contain a variable or name a hardware token.
     if not (os.path.isfile(certificate) and os.path.isfile(key)):
         yield unchecked
         return

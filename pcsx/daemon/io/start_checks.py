@@ -74,7 +74,7 @@ from pcsx.text.redact import without_values
 from pcsx.tools.local.run_here import run_here
 
 RESULTS_MAX: Final = 200
-"""Most resources in each part of a report, which must fit into a node's status."""
+"""The maximum number of resources in each part of a report, which must fit into a node's status."""
 _TEXT_MAX: Final = 240
 _FILE_BYTES: Final = 1 << 20
 """Only this many bytes of a file are compared."""
@@ -93,14 +93,19 @@ def check_all(
     checks: Sequence[StartCheck],
     host: Host,
     ready_dir: str,
-    passed: CheckCache,
+    previous: CheckCache,
     activity: Activity | None = None,
 ) -> tuple[dict[str, Any], CheckCache]:
-    """Return this node's report (`pe.reserve.readiness`), and the updated *passed*.
+    """Return this node's report (`pe.reserve.readiness`), and the cache for the next round.
 
-    A check that passed recently is run again only if one of its files has changed.
+    *previous* is the cache from the last round. A check that passed recently is run again only if
+    one of its files has changed.
     """
-    activity, node, stamp = activity or Activity(), facts_of_host(host), cache(_fingerprint_files)
+    activity, node, fingerprint = (
+        activity or Activity(),
+        facts_of_host(host),
+        cache(_fingerprint_files),
+    )
     sections: dict[str, dict[str, Any]] = {kind: {} for kind in (*KINDS, "files", "setups")}
     severities, tested, validated = {}, {}, []
     recent_results, validated_checks, trials, is_run_full = {}, set(), {}, is_run_directory_full()
@@ -108,13 +113,13 @@ def check_all(
         id, check_id = check.resource, checksum_of([repr(check).encode()])
         checker = _Checker(check, host, ready_dir, node)
         key = f"{check_id}+" if check.has_prerequisites and id in activity.active else check_id
-        examination = passed.recent_results.get(key)
-        if examination is None or examination.stamp != stamp(examination.files):
+        examination = previous.recent_results.get(key)
+        if examination is None or examination.stamp != fingerprint(examination.files):
             examination = checker.examine()
         if all(result.kind == UNCHECKED and not result.severity for result in examination.results):
             recent_results[key] = examination
         has_passed = all(result.kind == RISKS for result in examination.results)
-        if has_passed or examination.is_validated or check_id in passed.validated_checks:
+        if has_passed or examination.is_validated or check_id in previous.validated_checks:
             validated_checks.add(check_id)
             validated.append(id)
         results = [*checker.check_network(examination, activity), *examination.results]
@@ -129,7 +134,9 @@ def check_all(
             sections["setups"][id] = examination.setup.to_json()
         if examination.checksums:
             sections["files"][id] = dict(examination.checksums)
-        if trial := update_trial(check, activity, passed.trials.get(id), examination.files, stamp):
+        if trial := update_trial(
+            check, activity, previous.trials.get(id), examination.files, fingerprint
+        ):
             trials[id] = trial
         if tested_s := tested_at(check, activity, trial):
             tested[id] = tested_s
@@ -173,7 +180,7 @@ class _Checker:
         self._setup: ServiceSetup | None = None
 
     def examine(self) -> Examination:
-        """Run the checks that take time."""
+        """Run the slow checks, whose results may be cached."""
         results = tuple(self._collect(self._run_checks))
         files = tuple(
             dict.fromkeys(path for path in self._files if not self._moves_with_service(path))

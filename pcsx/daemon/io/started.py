@@ -1,8 +1,9 @@
 """Records the parameters that each resource was started with, so its stop uses the same ones.
 
-Each resource has a small file in the run directory, which is emptied at reboot. Only root can read
-the files, because parameters may be secret. `Kept` describes an operation and the file for its
-record.
+The records let a restarted daemon stop a resource even if the configuration has changed since. Each
+resource has a small file in the run directory, which is emptied at reboot. Only root can read the
+files, because parameters may be secret. A `RecordedOperation` names an operation, the `StartRecord`
+to store for it, and the file.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ from pathlib import Path
 from typing import Final
 
 from pcsx.agents.invoke import STARTED
-from pcsx.agents.types import Exit, Kept, Started
+from pcsx.agents.types import Exit, RecordedOperation, StartRecord
 from pcsx.daemon.io.process_groups import machine_boot
 
 _SUFFIX: Final = ".json"
@@ -22,28 +23,32 @@ _RUNNING_CODES: Final = frozenset((0, 8, 190, 191))
 """Exit codes of a probe that found the resource running."""
 
 
-def begins(kept: Kept | None) -> None:
-    """Record that a start or stop is beginning."""
-    if kept is not None and kept.task in ("start", "stop"):
+def record_begin(operation: RecordedOperation | None) -> None:
+    """Mark the resource's record as in progress, before a start or stop runs."""
+    if operation is not None and operation.task in ("start", "stop"):
         with contextlib.suppress(OSError):  # the operation continues without the record
-            _write(kept, busy=True)
+            _write(operation, in_progress=True)
 
 
-def ended(kept: Kept | None, exit: Exit) -> None:
-    """Record the result of the operation."""
-    if kept is None:
+def record_result(operation: RecordedOperation | None, exit: Exit) -> None:
+    """Update or delete the resource's record according to the result of *operation*.
+
+    If a start or stop ran but did not succeed, the record stays in progress.
+    """
+    if operation is None:
         return
     with contextlib.suppress(OSError):
-        if exit.errno is not None and kept.task == "start":
-            os.unlink(kept.file)  # the agent never ran
+        if exit.errno is not None and operation.task == "start":
+            os.unlink(operation.file)  # the agent never ran
+        # After a timeout the resource's state is unknown, so the record is left as it is.
         elif exit.timed_out:
             return
-        elif kept.task == "stop" and exit.code == 0:
-            os.unlink(kept.file)
-        elif (kept.task == "start" and exit.code == 0) or (
-            kept.task == "monitor" and exit.code in _RUNNING_CODES
+        elif operation.task == "stop" and exit.code == 0:
+            os.unlink(operation.file)
+        elif (operation.task == "start" and exit.code == 0) or (
+            operation.task == "monitor" and exit.code in _RUNNING_CODES
         ):
-            _write(kept, busy=False)
+            _write(operation, in_progress=False)
 
 
 def forget(file: str) -> None:
@@ -52,9 +57,9 @@ def forget(file: str) -> None:
         os.unlink(file)
 
 
-def read(run_dir: str) -> tuple[tuple[str, Started], ...]:
+def read(run_dir: str) -> tuple[tuple[str, StartRecord], ...]:
     """Return the parameters of the resources started since the machine booted, by resource."""
-    records: list[tuple[str, Started]] = []
+    records: list[tuple[str, StartRecord]] = []
     for file in sorted(Path(run_dir, STARTED).glob(f"*{_SUFFIX}")):
         try:
             record = json.loads(file.read_bytes())
@@ -63,27 +68,28 @@ def read(run_dir: str) -> tuple[tuple[str, Started], ...]:
                 continue
             params = tuple((str(name), str(value)) for name, value in record["params"])
             standard, provider, type_ = map(str, record["agent"])
-            # Release 0.2.0 also kept the files of resources whose history was deleted.
-            busy, tracked = bool(record["busy"]), record.get("tracked") is True
-            started = Started((standard, provider, type_), params, busy, tracked)
+            # Files written by release 0.2.0 lack the key `tracked`. They count as untracked,
+            # because that release also kept the files of resources whose history was deleted.
+            in_progress, tracked = bool(record["busy"]), record.get("tracked") is True
+            started = StartRecord((standard, provider, type_), params, in_progress, tracked)
             records.append((file.name.removesuffix(_SUFFIX), started))
         except (OSError, ValueError, KeyError, TypeError):
             continue
     return tuple(records)
 
 
-def _write(kept: Kept, *, busy: bool) -> None:
+def _write(operation: RecordedOperation, *, in_progress: bool) -> None:
     """Write the record atomically. It need not survive a crash of the machine."""
-    started = kept.started
+    started = operation.started
     record = {
         "boot": machine_boot(),
         "agent": started.agent,
         "params": started.params,
-        "busy": busy,
+        "busy": in_progress,
         "tracked": True,
     }
-    os.makedirs(os.path.dirname(kept.file), mode=0o700, exist_ok=True)
-    temporary = f"{kept.file}.new"
+    os.makedirs(os.path.dirname(operation.file), mode=0o700, exist_ok=True)
+    temporary = f"{operation.file}.new"
     with open(os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600), "w") as file:
         json.dump(record, file)
-    os.rename(temporary, kept.file)
+    os.rename(temporary, operation.file)

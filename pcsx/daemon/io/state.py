@@ -35,7 +35,7 @@ from pcsx.ring.port import Recovered
 from pcsx.ring.transport.frames import Boot
 from pcsx.text.saved_text import text_of
 
-REPAIR: Final = "Repair the disk or free up space, then start pcsx."
+REPAIR_HINT: Final = "Repair the disk or free up space, then start pcsx."
 _MEMBER: Final = "member.json"
 REMOTE: Final = "remote.json"
 """The file that makes this machine a remote node."""
@@ -69,7 +69,7 @@ class StateDirectory:
         except OSError as error:
             hint = "Run it as root, or choose another directory with --state-dir."
             if error.errno in (errno.EROFS, errno.EIO, errno.ENOSPC):
-                hint = REPAIR
+                hint = REPAIR_HINT
             raise Failed(f"cannot store state in {path}: {error.strerror}", hint) from error
         try:
             fcntl.flock(self._lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
@@ -85,11 +85,11 @@ class StateDirectory:
             return key
         fault = "is missing" if key is None else f"is damaged ({len(key)} bytes instead of 32)"
         if cluster := self.cluster():
-            raise disk.unusable(
+            raise disk.unusable_state_error(
                 f"this node's identity key {file} {fault}", self.path / cluster, file
             )
         if (self.path / REMOTE).exists():
-            raise unusable_remote(f"this node's identity key {file} {fault}", self.path)
+            raise unusable_remote_error(f"this node's identity key {file} {fault}", self.path)
         if key is not None:
             raise Failed(f"{file} {fault}", "Restore or remove it.")
         key = os.urandom(32)
@@ -133,7 +133,10 @@ class StateDirectory:
         return any(marker.exists() for marker in self._markers(cluster))
 
     def set_stopped(self, cluster: str, *, on: bool, lasting: bool = True) -> None:
-        """Store whether this node stays out of *cluster*; until a reboot, unless *lasting*."""
+        """Store whether this node stays out of *cluster*.
+
+        If *lasting* is false, the stop applies only until the next reboot.
+        """
         markers = self._markers(cluster)
         if on:
             marker = markers[0] if lasting else markers[-1]
@@ -154,7 +157,7 @@ class StateDirectory:
 
     def last_hardware(self, cluster: str) -> hardware.Hardware:
         """Return the hardware on which this node last ran in *cluster*."""
-        return hardware.stored(self.path / cluster / _HARDWARE)
+        return hardware.load(self.path / cluster / _HARDWARE)
 
     def last_addresses(self, cluster: str) -> tuple[Address, ...]:
         """Return this node's addresses in the newest stored configuration of *cluster*."""
@@ -165,13 +168,13 @@ class StateDirectory:
         """Return the newest stored CIB of *cluster*; None if it cannot be read."""
         return stored_cib(disk.recover(self.path / cluster))
 
-    def found(self, order: StoreNewCluster) -> None:
+    def create_cluster(self, order: StoreNewCluster) -> None:
         """Store a new cluster's state, completely or not at all."""
         if self.cluster():
             raise Failed("this node already has cluster state on disk")
         directory = self.path / order.cluster
         shutil.rmtree(directory, ignore_errors=True)
-        disk.found(directory, order.snapshot, boot=order.boot)
+        disk.create(directory, order.snapshot, boot=order.boot)
         (directory / _FOUNDING).touch()
         member = {"me": order.me, "secrets": {name: value.hex() for name, value in order.secrets}}
         write_secret(directory / _MEMBER, json.dumps(member).encode())
@@ -183,7 +186,7 @@ class StateDirectory:
         """
         cluster = self.cluster()
         if cluster and (self.path / cluster / _FOUNDING).exists():
-            self.forget(cluster)
+            self.discard_cluster(cluster)
 
     def write_keys(self, cluster: str, keys: tuple[bytes, ...]) -> None:
         """Replace the keys of *cluster* durably. The first one is for outgoing connections."""
@@ -192,9 +195,9 @@ class StateDirectory:
         member["secrets"] = {f"psk{number}": key.hex() for number, key in enumerate(keys)}
         write_secret(file, json.dumps(member).encode())
 
-    def disown(self, cluster: str, boot: int) -> None:
+    def distrust_log(self, cluster: str, boot: int) -> None:
         """Mark the log of *cluster* as lost, and raise the next boot's counter above *boot*."""
-        disk.disown(self.path / cluster, boot)
+        disk.distrust_log(self.path / cluster, boot)
 
     def write_decision(self, order: WriteDecision) -> None:
         """Store a scheduler decision, each file atomically, and delete old ones."""
@@ -228,7 +231,7 @@ class StateDirectory:
         except OSError:
             return ""
 
-    def forget(self, cluster: str) -> None:
+    def discard_cluster(self, cluster: str) -> None:
         """Move the state of *cluster* aside, and delete its keys."""
         directory = self.path / cluster
         self.set_stopped(cluster, on=False)
@@ -246,7 +249,7 @@ class StateDirectory:
         if (directory / _FOUNDING).exists():
             (directory / _FOUNDING).unlink()
             sync_directories((directory,))
-        if (machine := hardware.present()) != self.last_hardware(cluster):
+        if (machine := hardware.detect()) != self.last_hardware(cluster):
             with contextlib.suppress(OSError):  # a node must start even with a full disk
                 write_secret(directory / _HARDWARE, machine.to_bytes())
         recovered = disk.begin_boot(directory)
@@ -270,7 +273,7 @@ class StateDirectory:
                 raise ValueError("a key is incomplete")
             return int(member["me"]), psks
         except (ValueError, KeyError, TypeError, AttributeError) as error:
-            raise disk.unusable(f"{file} is damaged: {error}", directory) from error
+            raise disk.unusable_state_error(f"{file} is damaged: {error}", directory) from error
 
 
 def newest_config(recovered: Recovered) -> RingConfig:
@@ -281,7 +284,7 @@ def newest_config(recovered: Recovered) -> RingConfig:
     return entries.voters.newest
 
 
-def unusable_remote(text: str, path: Path) -> Failed:
+def unusable_remote_error(text: str, path: Path) -> Failed:
     """Return the error *text* about a remote node's state in *path*, with repair steps."""
     return Failed(
         text,

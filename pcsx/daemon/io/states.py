@@ -16,14 +16,14 @@ from pcsx.errors import PcsxError
 from pcsx.ring.codec import Malformed
 
 
-async def written(snapshot: LedgerSnapshot) -> bytes:
+async def encode(snapshot: LedgerSnapshot) -> bytes:
     """Return *snapshot* as bytes."""
     for _ in snapshot.slices():
         await asyncio.sleep(0)
     return await in_a_thread(snapshot.to_bytes)
 
 
-async def read(state: bytes) -> Ledger | None:
+async def decode(state: bytes) -> Ledger | None:
     """Return the ledger in *state*, or None if it is invalid."""
     try:
         return await in_a_thread(partial(Ledger.restored, state))

@@ -24,8 +24,9 @@ from pcsx.ring.transport.primitives import require_suite
 class StoredNode:
     """The stored role of this machine. At most one of the first three fields is set.
 
-    *seat* holds a remote node's credentials, *boot_record* the state with which a member starts,
-    and *away* the last configuration of a stopped node.
+    - *seat*: the registration and credentials of a remote node.
+    - *boot_record*: the state with which a cluster member starts.
+    - *away*: the last cluster configuration of a node that is stopped.
     """
 
     seat: RemoteSeat | None = None
@@ -45,7 +46,7 @@ def read(state: StateDirectory, log: Callable[[str, str, Priority], None]) -> St
     cluster = state.cluster()
     if not cluster:
         for file in state.missing_member_files():
-            error = disk.unusable(
+            error = disk.unusable_state_error(
                 f"{file} is missing, so this node is not in a cluster", file.parent
             )
             log("main", f"{error}. {error.hint}", Priority.ERROR)
@@ -63,7 +64,7 @@ def read(state: StateDirectory, log: Callable[[str, str, Priority], None]) -> St
             f"this node's identity key {file} does not match the one that is registered in the "
             "cluster"
         )
-        raise disk.unusable(text, state.path / cluster)
+        raise disk.unusable_state_error(text, state.path / cluster)
     if not boot_record.recovered.snapshot.index:
         text = (
             f"there is no readable snapshot in {state.path / cluster / 'snap'}, so this node will "
@@ -76,7 +77,7 @@ def read(state: StateDirectory, log: Callable[[str, str, Priority], None]) -> St
 
 def _detect_copy(state: StateDirectory, cluster: str) -> str:
     """Return why this machine seems to be a clone of the node; empty if it does not."""
-    differences = hardware.present().differences(state.last_hardware(cluster))
+    differences = hardware.detect().differences(state.last_hardware(cluster))
     if len(differences) == 1:
         hosts = [address.host for address in state.last_addresses(cluster)]
         if hosts and not any(map(has_address, hosts)):

@@ -21,10 +21,12 @@ from pcsx.protocol import HEADER
 
 MAX_MESSAGE: Final = 64 << 20
 STRANGERS_MAX: Final = 128
-"""Maximum streams of strangers. One more closes the oldest from the address with the most."""
+"""The maximum number of strangers' streams. Beyond it, the oldest stream from the address with the
+most streams is closed.
+"""
 STRANGER_MESSAGES_MAX: Final = 8
 """The maximum messages from a stranger on one stream: a handshake and a refused request."""
-KNOWN_MAX: Final = 512
+TRUSTED_MAX: Final = 512
 """The maximum authenticated streams from one address. Further ones count as strangers."""
 IDLE_S: Final = 300.0
 FIRST_MESSAGE_S: Final = 20.0
@@ -50,7 +52,7 @@ class Streams:
         self._writers: dict[int, asyncio.StreamWriter] = {}
         self._strangers: dict[int, str] = {}
         """The address of each stranger by its stream, the oldest first."""
-        self._known: dict[int, str] = {}
+        self._trusted: dict[int, str] = {}
         """The peer's address for each authenticated incoming stream."""
         self._tasks: set[asyncio.Task[None]] = set()
         self._server: asyncio.Server | None = None
@@ -92,8 +94,8 @@ class Streams:
                         self._abort(stream)  # the other end is not reading
             case TrustStream(stream):
                 host = self._strangers.get(stream)
-                if host is not None and Counter(self._known.values())[host] < KNOWN_MAX:
-                    self._known[stream] = self._strangers.pop(stream)
+                if host is not None and Counter(self._trusted.values())[host] < TRUSTED_MAX:
+                    self._trusted[stream] = self._strangers.pop(stream)
             case CloseStream(stream):
                 if (writer := self._writers.pop(stream, None)) is not None:
                     writer.close()
@@ -145,7 +147,7 @@ class Streams:
             for number in count(1):
                 async with asyncio.timeout(idle_s):
                     (length,) = HEADER.unpack(await reader.readexactly(HEADER.size))
-                    is_stranger = incoming and stream not in self._known
+                    is_stranger = incoming and stream not in self._trusted
                     reserved = length if is_stranger and length > SMALL else 0
                     if is_stranger and number > STRANGER_MESSAGES_MAX:
                         reason = "EACCES"
@@ -168,7 +170,7 @@ class Streams:
         except OSError as error:  # such as an unreachable host
             reason = errno.errorcode.get(error.errno or 0, "")
         finally:
-            for streams in (self._writers, self._strangers, self._known):
+            for streams in (self._writers, self._strangers, self._trusted):
                 streams.pop(stream, None)
             writer.close()
             with contextlib.suppress(RuntimeError):

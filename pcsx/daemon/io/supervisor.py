@@ -43,10 +43,10 @@ EXIT_CANNOT_RUN: Final = 2
 EXIT_BUG: Final = faults.EXIT_BUG
 """The heart or the brain exited with an exception.
 
-As the daemon's own status: this happened so often that the daemon stays down.
+If the daemon itself exits with this status, that happened too often to keep restarting.
 """
 EXIT_TOO_OFTEN: Final = 71
-"""The heart or the brain crashed in another way, so often that the daemon stays down."""
+"""The heart or the brain crashed without an exception, too often to keep restarting."""
 EXIT_STUCK: Final = 72
 """An operation cannot be killed, so no new boot begins and no death notice is sent."""
 
@@ -166,10 +166,10 @@ def supervise(
                 _log("not restarting the daemon, because it cannot run on this node")
                 return code
             if code != EXIT_RESTART:
-                crash = Crash(int(time.time()), code, faults.read(), too_many)
+                crash = Crash(int(time.time()), code, faults.read_traceback(), too_many)
                 _log(f"crash {len(crash_times)} of {crash_records.CRASHES_MAX}: {crash.cause}")
                 if crash_file:
-                    faults.keep(crash_file, crash)
+                    faults.store_crash(crash_file, crash)
                 if too_many:
                     _log(
                         f"not restarting the daemon after {len(crash_times)} crashes within "
@@ -177,7 +177,7 @@ def supervise(
                         "pcsx report FILE. To try again, run systemctl start pcsx"
                     )
                     return EXIT_BUG if code == EXIT_BUG else EXIT_TOO_OFTEN
-            if signals.stopping or signals.stops_within(pause_s):
+            if signals.stopping or signals.wait_for_stop(pause_s):
                 _log("stop requested, so not restarting the daemon", Priority.NOTICE)
                 return EXIT_BUG if code == EXIT_BUG else EXIT_TOO_OFTEN
             if _installed_version() != version:
@@ -214,7 +214,7 @@ def _exec_new_version() -> int:
 
 def _start_boot(run_heart: RunHeart, run_brain: RunBrain, signals: _Signals) -> _Boot:
     """Start heart and brain, with a socket between them and one from each to the supervisor."""
-    faults.begin()
+    faults.create_trace_file()
     heart_end, brain_end = frame_socket.pair()
     notices, heart_notices = _pair()
     groups, brain_groups = _pair()
@@ -267,8 +267,8 @@ def _run_child(
     code = EXIT_BUG
     try:
         die_with_parent(parent)
-        signals.forget()
-        faults.watch()
+        signals.reset_in_child()
+        faults.enable_fault_handler()
         for index, end in enumerate(sockets):
             if index not in kept_indexes:
                 end.close()
@@ -276,7 +276,7 @@ def _run_child(
     except SystemExit as error:
         code = error.code if isinstance(error.code, int) else EXIT_BUG
     except BaseException as fault:
-        faults.leave(fault)
+        faults.write_traceback(fault)
     finally:
         with contextlib.suppress(OSError, ValueError):
             sys.stdout.flush()
@@ -298,11 +298,11 @@ def _wait_for_exit(boot: _Boot, signals: _Signals, panic_writer: _PanicFileWrite
             elif not _read_messages(boot, sources[fd]):
                 poll.unregister(fd)
                 del sources[fd]
-        if signals.stop_asked and boot.brain not in boot.statuses:
-            signals.stop_asked = False
+        if signals.must_stop_brain and boot.brain not in boot.statuses:
+            signals.must_stop_brain = False
             os.kill(boot.brain, signal.SIGTERM)
         _reap(boot)
-        panic_writer.keep(boot)
+        panic_writer.update(boot)
         if boot.brain in boot.statuses:
             code = boot.statuses[boot.brain]
             if code == 0:
@@ -361,7 +361,7 @@ class _PanicFileWriter:
         """The death notices in the file, or those being written."""
         self._writer = 0
 
-    def keep(self, boot: _Boot) -> None:
+    def update(self, boot: _Boot) -> None:
         """Store the newest death notices of *boot*. Call this again whenever a child exits."""
         if not self._path:
             return
@@ -373,7 +373,7 @@ class _PanicFileWriter:
 
         def write() -> int:
             try:
-                panic.keep(self._path, panic.lines_of(DEATH_NOTICES.decode(boot.death_notices)))
+                panic.store(self._path, panic.packets_of(DEATH_NOTICES.decode(boot.death_notices)))
             except (OSError, Malformed) as error:
                 _log(f"cannot write the panic message for the crash kernel: {error}")
             return 0
@@ -459,7 +459,7 @@ class _Signals:
     def __init__(self) -> None:
         self.stopping = False
         """Whether SIGTERM or SIGINT has ever been received."""
-        self.stop_asked = False
+        self.must_stop_brain = False
         """Whether the brain must still be asked to stop."""
         self.wakeup, self._writer = os.pipe2(os.O_NONBLOCK | os.O_CLOEXEC)
         self._previous_handlers = {number: signal.getsignal(number) for number in self.WATCHED}
@@ -472,9 +472,9 @@ class _Signals:
         with contextlib.suppress(BlockingIOError):
             for number in os.read(self.wakeup, 4096):
                 if number in (signal.SIGTERM, signal.SIGINT):
-                    self.stopping = self.stop_asked = True
+                    self.stopping = self.must_stop_brain = True
 
-    def stops_within(self, seconds: float) -> bool:
+    def wait_for_stop(self, seconds: float) -> bool:
         """Wait for *seconds*, or until a signal asks to stop; return whether one did."""
         deadline = time.monotonic() + seconds
         while not self.stopping and (left := deadline - time.monotonic()) > 0:
@@ -482,7 +482,7 @@ class _Signals:
                 self.drain()
         return self.stopping
 
-    def forget(self) -> None:
+    def reset_in_child(self) -> None:
         """Restore the default handlers in a child, but ignore the terminal's interrupt."""
         signal.set_wakeup_fd(-1)
         for number in self.WATCHED:

@@ -43,7 +43,7 @@ _OLD_DROP_IN: Final = "50-pcsx.conf"
 """The drop-in of a unit that release 0.3 or an earlier one started."""
 PCSX_UNIT: Final = "pcsx.service"
 ORDER: Final = f"[Unit]\nBefore={PCSX_UNIT}\n"
-"""The part of a drop-in by which systemd stops the unit after this daemon."""
+"""The part of a drop-in that makes systemd stop the unit only after this daemon."""
 
 RUNNING: Final = frozenset(("active", "reloading", "refreshing"))
 CHANGING: Final = frozenset(("activating", "deactivating", "maintenance"))
@@ -98,8 +98,8 @@ class Units:
         self._paths: dict[str, str] = {}
         """Unit names by object path, of all units that were used."""
         self._states: dict[str, str] = {}
-        self._busy: dict[str, int] = {}
-        """Units that this daemon is changing, so their changes are expected."""
+        self._changing_units: dict[str, int] = {}
+        """The units that this daemon is starting or stopping, whose state changes are expected."""
         self._locks: dict[str, asyncio.Lock] = {}
         self._reload: asyncio.Future[DbusError | Disconnected | None] | None = None
 
@@ -135,7 +135,7 @@ class Units:
                 del self._tasks[number]
                 self._fallback(number, invocation)
                 return
-            started.begins(invocation.kept)
+            started.record_begin(invocation.recorded)
             async with asyncio.timeout(invocation.timeout_ms / 1000):
                 code, reason = await self._perform(bus, unit_task)
             text = f"ocf-exit-reason:{reason}\n".encode() if reason else b""
@@ -153,7 +153,7 @@ class Units:
             self._tasks.pop(number, None)
             self._killed.discard(number)
         took_ms = max(0, self._clock_ms() - began_ms)
-        started.ended(invocation.kept, exit)
+        started.record_result(invocation.recorded, exit)
         self._exited(
             number,
             Exit(exit.code, exit.signal, exit.timed_out, stderr=exit.stderr, began_ms=began_ms,
@@ -191,9 +191,9 @@ class Units:
     async def _start(self, bus: Bus, unit: str) -> tuple[int, str]:
         async with self._changing(unit):
             path = await self._load_unit(bus, unit)
-            loaded = str(await bus.property(path, UNIT, "LoadState"))
-            if loaded in _UNUSABLE:
-                return INSTALLED, f"{unit} cannot be started: its unit file is {loaded}"
+            load_state = str(await bus.property(path, UNIT, "LoadState"))
+            if load_state in _UNUSABLE:
+                return INSTALLED, f"{unit} cannot be started: its unit file is {load_state}"
             if self._write_drop_in(unit, _controlled_drop_in(unit)):
                 await self._reload_manager(bus)
             code, reason = await self._run_job(bus, "StartUnit", unit)
@@ -222,7 +222,7 @@ class Units:
             while state == "failed" and (pids := await self._surviving_pids(bus, path, unit)):
                 self._states[unit] = f"failed, with processes {pids} still running"
                 await asyncio.sleep(POLL_S)
-        self._begin_task(self._release(bus, unit))
+        self._begin_task(self._remove_drop_in(bus, unit))
         return OK, ""
 
     async def _surviving_pids(self, bus: Bus, path: str, unit: str) -> str:
@@ -243,11 +243,11 @@ class Units:
         state = await self._wait_until_settled(bus, path, unit)
         if state in RUNNING:
             if not self._has_drop_in(unit):
-                self._begin_task(self._adopt(bus, unit))
+                self._begin_task(self._add_stop_ordering(bus, unit))
             return OK, ""
-        loaded = str(await bus.property(path, UNIT, "LoadState"))
-        if loaded in _UNUSABLE:
-            return NOT_RUNNING, f"{unit} is {state}, and its unit file is {loaded}"
+        load_state = str(await bus.property(path, UNIT, "LoadState"))
+        if load_state in _UNUSABLE:
+            return NOT_RUNNING, f"{unit} is {state}, and its unit file is {load_state}"
         detail = await self._describe_result(bus, path) if state == "failed" else ""
         return NOT_RUNNING, f"{unit} is {state}{detail}" if detail else ""
 
@@ -318,7 +318,7 @@ class Units:
             waiting = self._jobs.get(job)
             if waiting is not None and not waiting.done():
                 waiting.set_result(result)
-            elif self._busy:
+            elif self._changing_units:
                 self._early_results[job] = result
             return
         unit = self._paths.get(message.path)
@@ -328,7 +328,7 @@ class Units:
         if not isinstance(state, str) or state == self._states.get(unit):
             return
         self._states[unit] = state
-        if unit not in self._busy and state not in CHANGING:
+        if unit not in self._changing_units and state not in CHANGING:
             self._changed(UnitChanged(unit, state))
 
     # --- the manager ------------------------------------------------------------------------------
@@ -362,12 +362,12 @@ class Units:
     async def _changing(self, unit: str) -> Any:
         """Lock *unit* for a change, and treat its signals meanwhile as expected."""
         async with self._locks.setdefault(unit, asyncio.Lock()):
-            self._busy[unit] = self._busy.get(unit, 0) + 1
+            self._changing_units[unit] = self._changing_units.get(unit, 0) + 1
             try:
                 yield
             finally:
-                del self._busy[unit]
-                if not self._busy:
+                del self._changing_units[unit]
+                if not self._changing_units:
                     self._early_results.clear()
 
     # --- the drop-in ------------------------------------------------------------------------------
@@ -391,7 +391,7 @@ class Units:
             raise DbusError("pcsx.DropIn", f"cannot write {path}: {error.strerror}") from error
         return True
 
-    async def _adopt(self, bus: Bus, unit: str) -> None:
+    async def _add_stop_ordering(self, bus: Bus, unit: str) -> None:
         """Add only the stop ordering to a unit that was found running: it may be unmanaged."""
         async with self._locks.setdefault(unit, asyncio.Lock()):
             if self._states.get(unit) in RUNNING and not self._has_drop_in(unit):
@@ -399,7 +399,7 @@ class Units:
                     self._write_drop_in(unit, ORDER)
                     await self._reload_manager(bus)
 
-    async def _release(self, bus: Bus, unit: str) -> None:
+    async def _remove_drop_in(self, bus: Bus, unit: str) -> None:
         """Remove the drop-in of *unit*, unless the unit was started again in the meantime."""
         async with self._locks.setdefault(unit, asyncio.Lock()):
             if self._states.get(unit) in RUNNING:

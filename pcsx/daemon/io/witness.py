@@ -1,9 +1,9 @@
-"""The witness daemon's I/O: its event loop, and its files for identity, seats and tokens.
+"""The witness daemon's I/O: its event loop, and its files for identity, votes and tokens.
 
-A witness is a tie-breaking voter that runs no resources. Its seat in a cluster holds its term and
-vote there. The state directory contains `identity.key`, `seats/UUID.json` and `tokens.json`. A seat
-is synced to disk before any message that depends on it is sent. The logic is in
-`daemon/witness/witness.py`.
+A witness is a tie-breaking voter that runs no resources. For each cluster that it serves, it stores
+a `Seat`: the cluster's configuration, and the witness's term and vote there. The state directory
+contains `identity.key`, `seats/UUID.json` and `tokens.json`. A seat is synced to disk before any
+message that depends on it is sent. The logic is in `daemon/witness/witness.py`.
 """
 
 from __future__ import annotations
@@ -66,7 +66,7 @@ class Files:
     def __init__(self, path: str) -> None:
         self.path = Path(path)
 
-    def make(self) -> None:
+    def create_directories(self) -> None:
         """Create the directories; raise `Failed` if that is not possible."""
         try:
             (self.path / "seats").mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -99,7 +99,7 @@ class Files:
         if (current.st_uid, current.st_gid) != (owner.st_uid, owner.st_gid) and os.geteuid() == 0:
             os.lchown(file, owner.st_uid, owner.st_gid)
 
-    def keep(self, cluster: str, data: bytes) -> None:
+    def write_seat(self, cluster: str, data: bytes) -> None:
         """Write the seat of *cluster* durably and atomically."""
         write_secret(self.path / "seats" / f"{cluster}.json", data)
 
@@ -178,7 +178,7 @@ class WitnessDaemon:
     def __init__(self, settings: WitnessSettings) -> None:
         self._settings = settings
         self.files = Files(settings.state_dir)
-        self.files.make()
+        self.files.create_directories()
         self._state = StateDirectory(settings.state_dir)
         seats, key = self.files.seats(), self.files.path / "identity.key"
         if seats and not key.exists():
@@ -195,7 +195,7 @@ class WitnessDaemon:
             read_ms(),
             usable_suites(),
         )
-        self._used: set[bytes] = set()
+        self._used_tokens: set[bytes] = set()
         """Tokens used since the start. They are no longer valid, even if the disk has failed."""
         self._queue: deque[WitnessEvent] = deque()
         self._wake: asyncio.Event | None = None
@@ -204,7 +204,7 @@ class WitnessDaemon:
 
     def _token_secret(self, id: bytes) -> bytes | None:
         """Return the secret of a valid token, or None. A disk error does not stop the daemon."""
-        if id in self._used:
+        if id in self._used_tokens:
             return None
         try:
             return self.files.token_secret(id)
@@ -217,7 +217,7 @@ class WitnessDaemon:
         if self._wake is not None:
             self._wake.set()
 
-    def _end(self) -> None:
+    def _request_stop(self) -> None:
         self._is_stopping = True
         if self._wake is not None:
             self._wake.set()
@@ -227,7 +227,7 @@ class WitnessDaemon:
         self._wake = asyncio.Event()
         loop = asyncio.get_running_loop()
         for number in (signal.SIGTERM, signal.SIGINT):
-            loop.add_signal_handler(number, self._end)
+            loop.add_signal_handler(number, self._request_stop)
         streams = Streams(self._feed, message_max=MESSAGE_MAX)
         await streams.listen(self._settings.address, self._settings.port)
         log(
@@ -252,11 +252,11 @@ class WitnessDaemon:
             case SendStream() | TrustStream() | CloseStream():
                 streams.perform(effect)
             case WriteSeat():
-                task = asyncio.get_running_loop().create_task(self._keep(effect))
+                task = asyncio.get_running_loop().create_task(self._write_seat(effect))
                 self._writes.add(task)
                 task.add_done_callback(self._writes.discard)
             case UseToken(id):
-                self._used.add(id)
+                self._used_tokens.add(id)
                 try:
                     self.files.use_token(id)
                 except OSError as error:
@@ -267,17 +267,17 @@ class WitnessDaemon:
             case Note(who, text, priority):
                 log(who, text, priority)
 
-    async def _keep(self, order: WriteSeat) -> None:
+    async def _write_seat(self, order: WriteSeat) -> None:
         failure = ""
         try:
-            await asyncio.to_thread(self.files.keep, order.cluster, order.data)
+            await asyncio.to_thread(self.files.write_seat, order.cluster, order.data)
         except OSError as error:
             failure = error.strerror or str(error)
         self._feed(SeatWritten(order.cluster, failure))
 
 
-def described(files: Files) -> list[dict[str, Any]]:
-    """Return the clusters with a seat here, for `pcsx witness status`."""
+def describe_clusters(files: Files) -> list[dict[str, Any]]:
+    """Describe the clusters that this witness serves, for `pcsx witness status`."""
     return [
         {
             "cluster": seat.config.name,

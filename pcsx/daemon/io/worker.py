@@ -1,9 +1,10 @@
 """The worker process, which runs the scheduler so that a long plan does not block the daemon.
 
-It is forked from the *brain*, the daemon's main process, and runs one job at a time. `planner.py`
-sends the jobs, and replaces the worker if it fails or hangs. The worker keeps a copy of the CIB and
-receives changes over a socket pair (`cib/planning_updates.py`). A status job brings its own CIB,
-because the user may not be allowed to read everything.
+It is forked from the *brain*, the daemon's main process, and runs one job at a time: a plan, a
+status for a client, or a trial run for a proposed change. `planner.py` sends the jobs, and replaces
+the worker if it fails or hangs. The worker keeps a copy of the CIB and receives changes over a
+socket pair (`cib/planning_updates.py`). A status job brings its own CIB, because the user may not
+be allowed to read everything.
 
 If planning is slow in this cluster, the worker uses idle time to plan for the loss of each node
 (`loss_planning.py`).
@@ -25,23 +26,24 @@ import warnings
 from collections.abc import Callable
 from datetime import datetime
 from enum import IntEnum
-from typing import Any, Final, NoReturn
+from typing import Any, Final, NamedTuple, NoReturn
 
 from pcsx.cib import Cib
 from pcsx.cib.compression import CibCompressor
 from pcsx.cib.excerpts import Sections
-from pcsx.cib.planning_updates import Draft, NodeChanged
+from pcsx.cib.planning_updates import CibMirror, NodeChanged
 from pcsx.daemon.controller.past_decisions import packed
-from pcsx.daemon.io.loss_planning import LossPlanning, PlanResult, end_with
+from pcsx.daemon.io.loss_planning import LossPlanning, PlanResult
 from pcsx.daemon.state.crash_records import Crash
 from pcsx.pe import Transition, transition_lines
 from pcsx.pe.loss_plans import LossPlans
 from pcsx.pe.replan import Replanner
 from pcsx.pe.trial import try_plan
+from pcsx.system.realtime import die_with_parent
 
 HEADER: Final = struct.Struct(">BQI")
 """A `Frame`, the number of the job, and the length of the pickled value that follows."""
-LONG_S: Final = 0.25
+SLOW_PLAN_S: Final = 0.25
 """If a plan takes this long, the loss of each node is planned whenever the cluster is idle.
 
 Faster plans are computed only once a node misses heartbeats (`controller/loss_planner.py`).
@@ -52,9 +54,23 @@ _EXIT_POLLS: Final = 100
 _LINE_MAX: Final = 200
 _FRAMES_MAX: Final = 20
 
-StateOf = Callable[..., dict[str, Any]]
-_Answer = tuple[bytes, bytes, bytes, frozenset[str], str]
-"""The brief transition, the CIB and full decision to store, the unmanaged scopes, and a failure."""
+StatusFunction = Callable[..., dict[str, Any]]
+"""Computes the cluster status from a CIB, for a status job."""
+
+
+class _PlanReply(NamedTuple):
+    """The result of a plan. `Planner._on_planned` takes the fields in this order."""
+
+    brief_transition: bytes
+    """The transition, with only the reasons that its log lines need."""
+    packed_cib: bytes
+    """The scheduler's input, compressed for storage; empty if the plan has no actions."""
+    packed_decision: bytes
+    """The transition with all reasons, compressed for storage; empty if it has no actions."""
+    unmanaged: frozenset[str]
+    """The *scopes* (resources, nodes or the whole cluster) that the plan left unmanaged."""
+    failure: str = ""
+    """The scheduler's exception with its traceback; empty on success."""
 
 
 class Frame(IntEnum):
@@ -63,13 +79,16 @@ class Frame(IntEnum):
     PART = 0
     """A part of the CIB, without a job."""
     PLAN = 1
+    """Compute the next transition for the CIB that the preceding parts describe."""
     STATUS = 2
+    """Compute the cluster status for a client."""
     IDLE = 3
     """The preceding parts describe an idle cluster. There is no reply."""
     LOSS = 4
     """A node may soon be lost in the cluster that the preceding parts describe. There is no reply.
     """
-    TRY = 5
+    TRIAL = 5
+    """Schedule a proposed change, so that it can be rejected if the scheduler raises."""
     FAILED = 6
     """The worker's last message: the failure that terminates it."""
 
@@ -81,7 +100,7 @@ class WorkerProcess:
     held; then it hangs, and is replaced like any other.
     """
 
-    def __init__(self, state_of: StateOf) -> None:
+    def __init__(self, state_of: StatusFunction) -> None:
         self._state_of = state_of
         self.start()
 
@@ -107,11 +126,11 @@ class WorkerProcess:
         return "killed"
 
 
-def _become_worker(sock: socket.socket, brain: int, state_of: StateOf) -> NoReturn:
+def _become_worker(sock: socket.socket, brain: int, state_of: StatusFunction) -> NoReturn:
     """Serve the brain until it exits. Any exception is sent to the brain, and is fatal."""
     status = 1
     try:
-        end_with(brain)
+        die_with_parent(brain)
         signal.set_wakeup_fd(-1)
         signal.signal(signal.SIGINT, signal.SIG_IGN)
         signal.signal(signal.SIGTERM, signal.SIG_DFL)
@@ -143,20 +162,26 @@ def _reply(sock: socket.socket, kind: int, job: int, value: Any) -> None:
     sock.sendall(HEADER.pack(kind, job, len(body)) + body)
 
 
-def _serve(sock: socket.socket, state_of: StateOf) -> None:
-    draft, replanner, packer, collector = Draft(), Replanner(), CibCompressor(), _GarbageCollector()
-    plans: LossPlans[_Answer] = LossPlans()
+def _serve(sock: socket.socket, state_of: StatusFunction) -> None:
+    """Handle the brain's messages until it closes *sock*, and precompute plans in between."""
+    mirror, replanner, compressor, collector = (
+        CibMirror(),
+        Replanner(),
+        CibCompressor(),
+        _GarbageCollector(),
+    )
+    plans: LossPlans[_PlanReply] = LossPlans()
 
     def plan_loss(loss: NodeChanged, wall: datetime) -> PlanResult:
-        draft.take(loss)
-        answer, until_s = _compute_plan(draft, replanner, packer, wall, ())
-        if answer[-1]:
+        mirror.apply_update(loss)
+        answer, until_s = _compute_plan(mirror, replanner, compressor, wall, ())
+        if answer.failure:
             return None
-        actions, name = Transition.from_bytes(answer[0]).actions, loss.state.uname
+        actions, name = Transition.from_bytes(answer.brief_transition).actions, loss.state.uname
         fences = any(action.task == "stonith" and action.node == name for action in actions)
         return answer, until_s, fences
 
-    planning, took_s = LossPlanning(plans, plan_loss), 0.0
+    planning, full_plan_s = LossPlanning(plans, plan_loss), 0.0
     while True:
         planning.run_until_readable(sock)
         if (header := _receive_exactly(sock, HEADER.size)) is None:
@@ -167,13 +192,13 @@ def _serve(sock: socket.socket, state_of: StateOf) -> None:
             return
         value = pickle.loads(body)
         if kind == Frame.PART:
-            draft.take(value)
+            mirror.apply_update(value)
             plans.record_change(value)
             planning.cancel_if_outdated()
             continue
         if kind == Frame.IDLE:
             planning.restart(urgent=False)
-            if took_s >= LONG_S:
+            if full_plan_s >= SLOW_PLAN_S:
                 plans.mark_idle()
             continue
         if kind == Frame.LOSS:
@@ -181,25 +206,27 @@ def _serve(sock: socket.socket, state_of: StateOf) -> None:
             planning.restart(urgent=urgent)
             plans.mark_idle(only=node)
             continue
-        if kind == Frame.TRY:
+        if kind == Frame.TRIAL:
             answer: Any = _run_trial(*value)
         elif kind == Frame.PLAN:
-            wall, busy = value
-            if busy:
+            wall, running_operations = value
+            # The precomputed plans assume that no operation is in progress.
+            if running_operations:
                 planning.stop()
             else:
                 planning.complete()
-            answer = None if busy else plans.find_plan(wall)
-            plans.mark_busy()
+            answer = None if running_operations else plans.find_plan(wall)
+            plans.mark_busy()  # the cluster is no longer idle, so they are now out of date
             if answer is None:
                 began_s = time.process_time()
-                answer, _ = _compute_plan(draft, replanner, packer, wall, busy)
-                if not replanner.local:
-                    took_s = time.process_time() - began_s
+                answer, _ = _compute_plan(mirror, replanner, compressor, wall, running_operations)
+                if not replanner.was_incremental:  # only a full plan shows how slow planning is
+                    full_plan_s = time.process_time() - began_s
         else:
             answer = _compute_status(state_of, *value)
         _reply(sock, kind, job, answer)
-        if kind != Frame.PLAN or not replanner.local:
+        # An incremental plan is too short a job to be followed by a garbage collection.
+        if kind != Frame.PLAN or not replanner.was_incremental:
             collector.collect_if_due()
 
 
@@ -226,28 +253,29 @@ class _GarbageCollector:
 
 
 def _compute_plan(
-    draft: Draft,
+    mirror: CibMirror,
     replanner: Replanner,
-    packer: CibCompressor,
+    compressor: CibCompressor,
     wall: datetime,
-    busy: tuple[tuple[str, str], ...],
-) -> tuple[_Answer, float | None]:
-    """Return the answer, and until when it is valid in seconds since 1970 (None: for ever).
+    running_operations: tuple[tuple[str, str], ...],
+) -> tuple[_PlanReply, float | None]:
+    """Return the reply, and its expiry as a Unix time (None if it does not expire).
 
+    *running_operations* are (resource, node) pairs; actions that may depend on them are left out.
     The worker compresses the stored data, because that takes long for a large CIB.
     """
-    cib, changed = draft.draw()
-    packer.changed(changed)
+    cib, changed = mirror.current_cib()
+    compressor.changed(changed)
     try:
-        transition = replanner.plan(cib, wall, changed=changed, busy=busy)
+        transition = replanner.plan(cib, wall, changed=changed, busy=running_operations)
     except Exception as error:  # a scheduler bug must not bring down the cluster
-        return (b"", packer.pack(cib), b"", frozenset(), _format_failure(error)), None
+        return _PlanReply(b"", compressor.pack(cib), b"", frozenset(), _format_failure(error)), None
     until_s = transition.recheck_at_s
     brief = transition_lines.brief(transition).to_bytes()
     if not transition.actions:
-        return (brief, b"", b"", replanner.unmanaged, ""), until_s
+        return _PlanReply(brief, b"", b"", replanner.unmanaged), until_s
     decided = packed(transition.to_bytes())
-    return (brief, packer.pack(cib), decided, replanner.unmanaged, ""), until_s
+    return _PlanReply(brief, compressor.pack(cib), decided, replanner.unmanaged), until_s
 
 
 def _run_trial(before: Sections, after: Sections, wall: datetime) -> str:
@@ -260,7 +288,7 @@ def _run_trial(before: Sections, after: Sections, wall: datetime) -> str:
 
 
 def _compute_status(
-    state_of: StateOf, text: bytes, live: dict[str, Any], wall: datetime, hide_inactive: bool
+    state_of: StatusFunction, text: bytes, live: dict[str, Any], wall: datetime, hide_inactive: bool
 ) -> Any:
     """Return the state of the cluster in the CIB *text*, or None if the scheduler fails."""
     try:

@@ -72,7 +72,9 @@ heartbeats. It is shorter than the time after which an unresponsive brain is lef
 membership.
 """
 TIMER_KEPT_MS: Final = 50
-"""A timer that would fire early is not reset if it is within this many ms of now or the goal."""
+"""A timer that would fire early is kept if it fires within this many ms of now or of the new
+deadline.
+"""
 TURN_MS: Final = 50
 """How long one turn may handle events, in ms. Their messages are sent together."""
 LOAD_MS: Final = 5000
@@ -82,14 +84,14 @@ FREE_SPACE_CHECKS: Final = 4
 
 Several failed restarts in a short time would count as a crash loop.
 """
-CRASHED_S: Final = 3600
-"""Time in seconds for which a crash is reported."""
+CRASH_REPORTED_S: Final = 3600
+"""How long after a crash it is still reported, in seconds."""
 HEART_GONE: Final = 1
 """The brain's exit status when the heart has exited. Both are then restarted."""
 
 
 def read_now() -> Now:
-    """Return the boot time and the wall clock."""
+    """Return the current CLOCK_BOOTTIME and wall-clock time."""
     return Now(time.clock_gettime_ns(time.CLOCK_BOOTTIME) // 1_000_000, datetime.now(UTC))
 
 
@@ -121,10 +123,10 @@ class World:
         self._fail, self._remote_node = fail, remote_node
         self._settings, self._state = settings, state
         self._heart = FrameSocket(heart)
-        self._writing = False
+        self._is_awaiting_writable = False
         self._now = read_now()
         self._sent_ms = 0
-        self._has_sent = False
+        self._has_unflushed_frames = False
         """Whether frames were queued for the heart since the last flush."""
         self._persists: list[Persist] = []
         """Items for the disk, held until the end of the turn so that its thread delays no message.
@@ -169,7 +171,7 @@ class World:
         self._timer: asyncio.TimerHandle | None = None
         self._timer_ms = 0
         self._ended: asyncio.Future[None] | None = None
-        self._status: int | None = None
+        self._exit_status: int | None = None
         self._tasks: asyncio.TaskGroup | None = None
         self._background: set[asyncio.Task[None]] = set()
 
@@ -246,7 +248,7 @@ class World:
         finally:
             loop.remove_reader(self._heart.fileno())
             self._direct.close()
-        return self._status or 0
+        return self._exit_status or 0
 
     def _callback_failed(self, _: asyncio.AbstractEventLoop, context: dict[str, Any]) -> None:
         """Handle an exception in a callback of the loop. A bug in pcsx terminates the daemon.
@@ -294,8 +296,8 @@ class World:
 
     def _report_crashes(self) -> None:
         """Report the crashes of the last hour to the node."""
-        since_s = time.time() - CRASHED_S
-        crashes = faults.kept(str(self._state.path / faults.FILE))
+        since_s = time.time() - CRASH_REPORTED_S
+        crashes = faults.load_crashes(str(self._state.path / faults.FILE))
         if recent := [crash for crash in crashes if crash.at_s > since_s]:
             self._queue.append(events.Crashed(len(recent), recent[-1].cause))
 
@@ -319,7 +321,7 @@ class World:
         except BaseException as fault:
             self._fail(fault)
             return
-        if self._status is not None:
+        if self._exit_status is not None:
             self._ended.set_result(None)
 
     def _take_turn(self, node: Brain | RemoteNode) -> None:
@@ -343,7 +345,7 @@ class World:
             self._due_ms = node.deadline_ms
         if now.ms - self._sent_ms >= PULSE_MS * 9 // 10:
             self._send_to_heart(Pulse())
-            self._flush()
+            self._flush_heart()
         if now.ms - self._load_ms >= LOAD_MS:
             self._load_ms = now.ms
             self.feed(read_load())
@@ -367,8 +369,8 @@ class World:
     def _flush_output(self) -> None:
         """Send all queued answers and frames, then pass the queued items to the disk."""
         self._listener.flush()  # before the heart, which takes this core as soon as it gets a frame
-        if self._has_sent:
-            self._flush()
+        if self._has_unflushed_frames:
+            self._flush_heart()
         if self._persists:
             self._persist()
 
@@ -441,13 +443,13 @@ class World:
             case out.PlanTransition() | out.PrepareLoss() | out.ComputeStatus() | out.TryPlan():
                 self._planner.submit(effect)
             case out.WriteState():
-                self._spawn_task(self._write_state(effect))
+                self._spawn_task(self._encode_snapshot(effect))
             case out.ReadState():
-                self._spawn_task(self._read_state(effect))
+                self._spawn_task(self._decode_snapshot(effect))
             case out.WriteDecision():
-                self._spawn_task(self._keep_decision(effect))
+                self._spawn_task(self._write_decision(effect))
             case out.WriteFenceEvidence(text):
-                self._spawn_task(self._keep_fence_evidence(text))
+                self._spawn_task(self._write_fence_evidence(text))
             case Note(who, text, priority):
                 log(who, text, priority)
             case out.OpenStream() | out.SendStream() | out.TrustStream() | out.CloseStream():
@@ -468,9 +470,9 @@ class World:
             case out.LeaveContainer(container):
                 self._spawn_task(self._container_pipes.remove(container))
             case out.WriteIdentity():
-                self._spawn_task(self._keep_identity(effect))
+                self._spawn_task(self._write_identity(effect))
             case out.WriteKeys():
-                self._spawn_task(self._keep_keys(effect))
+                self._spawn_task(self._write_keys(effect))
             case out.ReadKey(ticket):
                 self._spawn_task(self._read_key(ticket))
             case out.Resolve():
@@ -494,7 +496,7 @@ class World:
             case out.BeginRemote(status):
                 self._spawn_task(self._begin_remote(status))
             case out.ExitDaemon(status):
-                self._status = status
+                self._exit_status = status
 
     def _spawn_task(self, work: Coroutine[Any, Any, None] | Awaitable[None]) -> asyncio.Task[None]:
         assert self._tasks is not None
@@ -514,7 +516,7 @@ class World:
 
     def _send_to_heart(self, frame: ToHeart) -> None:
         """Queue *frame* for the heart until the end of the turn."""
-        self._sent_ms, self._has_sent = boottime_ms(), True
+        self._sent_ms, self._has_unflushed_frames = boottime_ms(), True
         if not self._heart.put(frame):
             log(
                 "world",
@@ -522,19 +524,19 @@ class World:
                 Priority.WARNING,
             )
 
-    def _flush(self) -> None:
-        self._has_sent = False
+    def _flush_heart(self) -> None:
+        self._has_unflushed_frames = False
         self._heart.flush()
         self._update_write_watch()
 
     def _update_write_watch(self) -> None:
         """Watch the socket for writability exactly while frames wait."""
-        if self._heart.waits == self._writing:
+        if self._heart.has_backlog == self._is_awaiting_writable:
             return
-        self._writing = self._heart.waits
+        self._is_awaiting_writable = self._heart.has_backlog
         loop = asyncio.get_running_loop()
-        if self._writing:
-            loop.add_writer(self._heart.fileno(), self._flush)
+        if self._is_awaiting_writable:
+            loop.add_writer(self._heart.fileno(), self._flush_heart)
         else:
             loop.remove_writer(self._heart.fileno())
 
@@ -552,7 +554,7 @@ class World:
                 self._queue.append(events.HeartSays(frame))  # type: ignore[arg-type]
         if self._heart.closed:
             log("world", "the heart process has exited", Priority.ERROR)
-            self._status = HEART_GONE
+            self._exit_status = HEART_GONE
             asyncio.get_running_loop().remove_reader(self._heart.fileno())
         self._turn()
 
@@ -566,7 +568,7 @@ class World:
         self._free_space_checks = self._free_space_checks + 1 if has_room else 0
         if self._free_space_checks >= FREE_SPACE_CHECKS:
             log("world", "the disk has free space again; restarting the daemon")
-            self._status = EXIT_REFUSED
+            self._exit_status = EXIT_REFUSED
             self._turn_soon()
 
     # --- the disk ---------------------------------------------------------------------------------
@@ -610,19 +612,20 @@ class World:
         try:
             match order:
                 case out.StoreNewCluster():
-                    await asyncio.to_thread(self._state.found, order)
+                    await asyncio.to_thread(self._state.create_cluster, order)
                 case out.DiscardClusterState(_, cluster):
                     await self._close_disk()
-                    await asyncio.to_thread(self._state.forget, cluster)
+                    await asyncio.to_thread(self._state.discard_cluster, cluster)
                 case out.DistrustLog(_, cluster, boot):
                     await self._close_disk()
-                    await asyncio.to_thread(self._state.disown, cluster, boot)
+                    await asyncio.to_thread(self._state.distrust_log, cluster, boot)
                 case out.StartNewBoot(_, cluster):
                     await self._close_disk()
                     await asyncio.to_thread(self._state.set_stopped, cluster, on=False)
                     boot_record = await asyncio.to_thread(self._state.open, cluster)
                     boot_record = replace(
-                        boot_record, ledger=await states.read(boot_record.recovered.snapshot.state)
+                        boot_record,
+                        ledger=await states.decode(boot_record.recovered.snapshot.state),
                     )
                     self._open_disk(cluster)
         except PcsxError as error:
@@ -635,7 +638,7 @@ class World:
         failure = ""
         async with self._state_lock:
             try:
-                await asyncio.to_thread(remote.keep, self._state.path, order.seat)
+                await asyncio.to_thread(remote.store, self._state.path, order.seat)
             except OSError as error:
                 failure = f"{error}"
         self.feed(events.Stored(order.ticket, None, failure))
@@ -651,7 +654,7 @@ class World:
             with contextlib.suppress(OSError, PcsxError):
                 seat = await asyncio.to_thread(remote.next_seat, self._state.path)
         if seat is None or len(self._children):
-            self._status = status
+            self._exit_status = status
             self._turn_soon()
             return
         self._streams.hang_up()  # drop the requests that were sent before the switch
@@ -670,7 +673,7 @@ class World:
             failure = f"{error}"
         self.feed(events.Stored(order.ticket, None, failure))
 
-    async def _keep_identity(self, order: out.WriteIdentity) -> None:
+    async def _write_identity(self, order: out.WriteIdentity) -> None:
         failure = ""
         async with self._keys_lock:
             try:
@@ -679,7 +682,7 @@ class World:
                 failure = f"{error}" or type(error).__name__
         self.feed(events.IdentityWritten(order.coming, failure))
 
-    async def _keep_keys(self, order: out.WriteKeys) -> None:
+    async def _write_keys(self, order: out.WriteKeys) -> None:
         failure = ""
         async with self._keys_lock:
             try:
@@ -694,13 +697,13 @@ class World:
     async def _search(self, order: out.Search) -> None:
         self.feed(await self._searches.run(order))
 
-    async def _write_state(self, order: out.WriteState) -> None:
-        self.feed(events.StateWritten(order.job, await states.written(order.still)))
+    async def _encode_snapshot(self, order: out.WriteState) -> None:
+        self.feed(events.StateWritten(order.job, await states.encode(order.still)))
 
-    async def _read_state(self, order: out.ReadState) -> None:
-        self.feed(events.StateRead(order.job, await states.read(order.state)))
+    async def _decode_snapshot(self, order: out.ReadState) -> None:
+        self.feed(events.StateRead(order.job, await states.decode(order.state)))
 
-    async def _keep_decision(self, order: out.WriteDecision) -> None:
+    async def _write_decision(self, order: out.WriteDecision) -> None:
         async with self._decisions_lock:
             try:
                 await asyncio.to_thread(self._state.write_decision, order)
@@ -711,7 +714,7 @@ class World:
                     Priority.WARNING,
                 )
 
-    async def _keep_fence_evidence(self, text: str) -> None:
+    async def _write_fence_evidence(self, text: str) -> None:
         async with self._decisions_lock:  # in order, or an older report could replace a failed test
             try:
                 await asyncio.to_thread(self._state.write_fence_evidence, text)

@@ -209,10 +209,10 @@ class Member:
             children=job_ids(self._fence_agent_exited),
             metadata=metadata,
             sees_lease=ring.log.sees_lease,
-            is_heard=lambda case, target: self.fences.is_heard(case, target),
-            is_elsewhere=lambda case, target: self.fences.is_elsewhere(case, target),
+            has_heartbeats=lambda case, target: self.fences.has_heartbeats(case, target),
+            is_peer_fencing=lambda case, target: self.fences.is_peer_fencing(case, target),
             later_boot=lambda case, target: self.fences.later_boot(case, target),
-            is_described_soon=lambda agent: self.metadata_reader.is_pending_metadata(
+            is_metadata_loading=lambda agent: self.metadata_reader.is_pending_metadata(
                 ("stonith", "", agent)
             ),
         )
@@ -389,7 +389,7 @@ class Member:
             effects += self.cib_members.follow(now)
             effects += self.bundle_nodes.follow(now, at_rest=self.controller.at_rest)
         if not (self.shutdown.leaving or self.cluster_state.diverged):
-            effects += self.fences.look(now)
+            effects += self.fences.after_event(now)
             self.state_writer.set_solo(self.fences.pair.status(now))
             effects += self.loss_planner.plan_if_due(now)
         return effects

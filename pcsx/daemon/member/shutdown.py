@@ -426,7 +426,9 @@ class Shutdown(Part):
         self.failed = failed
         had_deadline = self.watchdog_policy.stops_by_ms is not None
         self.watchdog_policy.stops_by_ms = None
-        self.watchdog_policy.lost = self.watchdog_policy.lost or (had_deadline and bool(failed))
+        self.watchdog_policy.has_failed_stop = self.watchdog_policy.has_failed_stop or (
+            had_deadline and bool(failed)
+        )
         effects: list[Effect] = [note, *self.guard(now)]
         if not failed:
             effects += self.dismiss_watchdog()
@@ -462,12 +464,12 @@ class Shutdown(Part):
             self._fencer.known.devices.watchdog_ms(self._cluster_state.name) if is_relevant else 0
         )
         watchdog_policy.set_fencing_reliance(wanted_ms, pair=bool(self._ring.log.solo.partner))
-        guards = watchdog_policy.look(now, quorate=self._cluster_state.quorum.quorate)
+        guards = watchdog_policy.next_commands(now, quorate=self._cluster_state.quorum.quorate)
         effects: list[Effect] = [SendToHeart(guard) for guard in guards]
         name, value = watchdog_policy.attribute
         if self._local.attributes.get(name, "") != value:
             self._local.set(((name, value),))
-            watchdog_policy.promise(value)
+            watchdog_policy.on_attribute_sent(value)
             if self._cluster_state.view is not None:
                 changed = messages.AttributesChanged(self._cluster_state.me, ((name, value),))
                 effects += self._member_port.multicast(changed, now)
@@ -475,7 +477,7 @@ class Shutdown(Part):
 
     def _on_status(self, status: StatusStored, _now: Now) -> list[Effect]:
         if status.node == self._cluster_state.me:
-            self.watchdog_policy.confirmed(dict(status.attributes).get(WATCHDOG, ""))
+            self.watchdog_policy.on_attribute_delivered(dict(status.attributes).get(WATCHDOG, ""))
         return []
 
     def _on_attributes(
@@ -483,9 +485,9 @@ class Shutdown(Part):
     ) -> list[Effect]:
         is_own = changed.node == sender == self._cluster_state.me
         if is_own and WATCHDOG in (attributes := dict(changed.attributes)):
-            self.watchdog_policy.confirmed(attributes[WATCHDOG])
+            self.watchdog_policy.on_attribute_delivered(attributes[WATCHDOG])
         return []
 
     def dismiss_watchdog(self) -> list[Effect]:
         """Disarm the watchdog, unless only a reset can stop a resource that is still running."""
-        return [SendToHeart(guard) for guard in self.watchdog_policy.dismiss()]
+        return [SendToHeart(guard) for guard in self.watchdog_policy.disarm()]

@@ -90,7 +90,7 @@ def call_inside(
     can_export = all(_VARIABLE.fullmatch(name) for name in names)
     return replace(
         invocation, argv=_engine_argv(engine, "exec", *_env_options(names), container, *argv),
-        env=tuple(sorted(env.items())), kept=None, inside=direct if can_export else None,
+        env=tuple(sorted(env.items())), recorded=None, inside=direct if can_export else None,
     )  # fmt: skip
 
 

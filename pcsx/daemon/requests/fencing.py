@@ -133,7 +133,7 @@ def _confirm_alone(context: RequestContext, request: ConfirmFence, now: Now) -> 
 
     return list(
         member.fences.prove(
-            member.fences.pair.record(confirmation, by=context.user), now, on_proposed
+            member.fences.pair.log_entry(confirmation, by=context.user), now, on_proposed
         )
     )
 
@@ -194,7 +194,7 @@ def probe(context: RequestContext, request: ProbeDevices, now: Now) -> list[Effe
         waiting: dict[str, deque[tuple[str, str, Invocation]]] = {}
         for id in selected_ids:
             for node in member.cluster_state.config.nodes:
-                inquiry = member.fences.fencer.known.inquiry(id, node.name)
+                inquiry = member.fences.fencer.known.status_call(id, node.name)
                 if inquiry is not None:
                     waiting.setdefault(id, deque()).append((str(node.name), *inquiry))
         results: list[dict[str, Any]] = []

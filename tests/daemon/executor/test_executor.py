@@ -13,7 +13,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from pcsx.agents import AgentDescription, Exit, Host, OperationStatus, Started, parse_metadata
+from pcsx.agents import AgentDescription, Exit, Host, OperationStatus, StartRecord, parse_metadata
 from pcsx.daemon.effects import ForgetStart, Kill, Spawn
 from pcsx.daemon.events import ChildExited
 from pcsx.daemon.executor.executor import (
@@ -739,7 +739,7 @@ def called(rig: Rig) -> tuple[str, str]:
 def left(*, busy: bool = False, agent: tuple[str, str, str] = AGENT) -> Rig:
     """Return an executor whose former life left the resource `r` running, started with IP."""
     rig = Rig()
-    host = replace(HOST, started=(("r", Started(agent, IP, busy=busy)),))
+    host = replace(HOST, started=(("r", StartRecord(agent, IP, in_progress=busy)),))
     rig.executor = Executor(host, children=count(1), sees_lease=lambda term, now: True, metadata={})
     return rig
 
@@ -849,7 +849,7 @@ def test_a_probe_tracks_a_resource_again_whose_history_was_deleted():
     rig.end(rig.spawned()[-1])
     (forgotten,) = rig.executor.untrack("r")
     rig.obey("monitor", params=IP)
-    kept = [each for each in rig.effects if isinstance(each, Spawn)][-1].invocation.kept
+    kept = [each for each in rig.effects if isinstance(each, Spawn)][-1].invocation.recorded
     assert (kept.file, kept.started.params) == (forgotten.file, IP)
 
 

@@ -15,8 +15,8 @@ from pcsx.cib.fencing import Device, DeviceLevel, Devices
 from pcsx.daemon.effects import Kill, Spawn
 from pcsx.daemon.events import ChildExited
 from pcsx.daemon.fencing.fencer import (
-    LISTEN_MS,
-    POWER_ON_CASES,
+    POWER_ON_CASE_MAX,
+    RECHECK_MS,
     AskDevices,
     CancelFencing,
     FenceDone,
@@ -26,7 +26,7 @@ from pcsx.daemon.fencing.fencer import (
     FenceTarget,
     HandOverFencing,
 )
-from pcsx.daemon.fencing.known_devices import FAILED_MS, REACH_CACHE_MS
+from pcsx.daemon.fencing.known_devices import FAILURE_CACHE_MS, REACH_CACHE_MS
 from pcsx.daemon.state.messages import CEDED
 from pcsx.values import Now, Tick
 
@@ -75,8 +75,8 @@ class Rig:
             children=count(1),
             metadata=known,
             sees_lease=lambda term, now: self.leased,
-            is_heard=lambda case, target: self.heard,
-            is_elsewhere=lambda case, target: self.elsewhere,
+            has_heartbeats=lambda case, target: self.heard,
+            is_peer_fencing=lambda case, target: self.elsewhere,
             later_boot=lambda case, target: self.later_boot,
         )
         self.fencer.known.devices = Devices(devices, levels, timeout_ms=timeout_ms)
@@ -297,7 +297,7 @@ def test_the_solo_rule_waits_for_a_case_that_has_begun_and_can_withdraw_after_it
     assert rig.spawned == []
     rig.end(0, child=first)
     assert ([done.case for done in rig.done], rig.spawned) == ([7], [])
-    rig.ms += LISTEN_MS
+    rig.ms += RECHECK_MS
     rig.step(Tick())
     assert len(rig.spawned) == 1
 
@@ -376,7 +376,7 @@ def test_a_device_that_could_not_be_asked_is_asked_again_soon():
     rig.end(1)
     assert [done.ok for done in rig.done] == [False]
     assert rig.fencer.known.candidates("b") == ("d",)
-    rig.ms += FAILED_MS + 1
+    rig.ms += FAILURE_CACHE_MS + 1
     rig.fence(case=8)
     assert rig.options == {"action": "list"}
     rig.end(0, stdout=b"b\n")
@@ -517,9 +517,9 @@ def test_nothing_is_begun_at_a_target_while_another_is_at_it():
     rig = Rig(device("d"))
     rig.elsewhere = True
     rig.fence()
-    assert rig.spawned == [] and rig.fencer.deadline_ms == rig.ms + LISTEN_MS
+    assert rig.spawned == [] and rig.fencer.deadline_ms == rig.ms + RECHECK_MS
     rig.elsewhere = False
-    rig.ms += LISTEN_MS
+    rig.ms += RECHECK_MS
     rig.step(Tick())
     assert len(rig.spawned) == 1
 
@@ -630,7 +630,7 @@ def test_a_new_boot_that_does_not_join_is_fenced_and_must_fall_silent():
     rig.end(0)
     assert not rig.done
     rig.later_boot = 3
-    rig.ms += LISTEN_MS
+    rig.ms += RECHECK_MS
     rig.step(Tick())
     assert rig.done[0].ok
 
@@ -638,7 +638,7 @@ def test_a_new_boot_that_does_not_join_is_fenced_and_must_fall_silent():
 def test_an_order_to_switch_on_that_failed_is_tried_again():
     rig = Rig(device("d", pcmk_on_retries="1"))
     for code in (1, 0):
-        rig.fence(action="on", case=POWER_ON_CASES)
+        rig.fence(action="on", case=POWER_ON_CASE_MAX)
         rig.end(code)
         assert rig.done[0].ok == (code == 0)
 

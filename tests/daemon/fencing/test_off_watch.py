@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 
 from pcsx.daemon.effects import Kill
-from pcsx.daemon.fencing.fencer import LINGER_MS, FenceDone
+from pcsx.daemon.fencing.fencer import AGENT_EXIT_GRACE_MS, FenceDone
 from pcsx.daemon.fencing.off_watch import QUERIES_MAX
 from pcsx.daemon.fencing.power_watch import HealthyNodes, LostNodes
 from pcsx.values import Tick
@@ -120,8 +120,8 @@ def test_node_is_switched_on_only_after_the_agent_has_ended(code: int):
 def test_agent_that_hangs_after_the_node_is_off_is_ended():
     rig = watched("reboot")
     rig.end(**OFF)
-    assert rig.fencer.deadline_ms == rig.ms + LINGER_MS
-    rig.wait(LINGER_MS)
+    assert rig.fencer.deadline_ms == rig.ms + AGENT_EXIT_GRACE_MS
+    rig.wait(AGENT_EXIT_GRACE_MS)
     assert rig.effects == [Kill(rig.agent)]
     rig.end(None, child=rig.agent, signal=9)
     assert rig.options["action"] == "on"

@@ -10,7 +10,7 @@ from pcsx.daemon.fencing.solo_fencing import SoloFencing, SoloInputs
 from pcsx.ring.port import FenceIntentRecorded, FenceProof, Note, Proposed, RecordFenceIntent
 from pcsx.values import Now, Tick
 
-LOST = SoloInputs((2, 7), "b", ready=True, able=True, timeout_ms=9000)
+LOST = SoloInputs((2, 7), "b", is_target_lost=True, has_fence_device=True, timeout_ms=9000)
 
 
 def at(ms: int) -> Now:
@@ -50,8 +50,12 @@ def test_a_handicap_is_waited_out_and_then_it_looks_again():
 
 
 def test_one_that_doubts_itself_or_has_no_device_does_nothing():
-    for look in (replace(LOST, ready=False), replace(LOST, able=False), SoloInputs(None)):
-        assert acts(SoloFencing().step(look, at(0))) == []
+    for inputs in (
+        replace(LOST, is_target_lost=False),
+        replace(LOST, has_fence_device=False),
+        SoloInputs(None),
+    ):
+        assert acts(SoloFencing().step(inputs, at(0))) == []
 
 
 def test_an_intent_that_comes_too_late_is_dropped():
@@ -66,7 +70,7 @@ def test_success_is_a_proof_of_the_life_that_was_meant():
     assert acts(solo.step(FenceDone(-1, True, "", "power", 80), at(90))) == [FenceProof(0, 2, 7)]
     assert solo.proven is not None and solo.proven.device == "power"
     solo.step(Proposed(5, 12), at(99))
-    assert solo.proven is None and not solo.busy
+    assert solo.proven is None and not solo.is_active
 
 
 def test_success_after_the_other_was_heard_again_is_a_proof_all_the_same():
@@ -78,7 +82,7 @@ def test_success_after_the_other_was_heard_again_is_a_proof_all_the_same():
 def test_what_was_withdrawn_in_time_proves_nothing():
     solo = fencing()
     assert acts(solo.step(FenceDone(-1, False, "void", "", 3), at(50))) == []
-    assert solo.proven is None and not solo.busy
+    assert solo.proven is None and not solo.is_active
 
 
 def test_a_failure_is_tried_again_later_and_later():
@@ -95,4 +99,4 @@ def test_a_failure_is_tried_again_later_and_later():
 def test_the_result_of_a_case_of_the_log_is_not_its_business():
     solo = fencing()
     assert solo.step(FenceDone(4, True, "", "power", 80), at(90)) == []
-    assert solo.busy and not solo.owns(4) and solo.owns(-1)
+    assert solo.is_active and not solo.owns(4) and solo.owns(-1)

@@ -8,7 +8,7 @@ import pytest
 
 from pcsx.agents import parse_metadata
 from pcsx.cib.fencing import DeviceLevel
-from pcsx.daemon.fencing.fencer import LISTEN_MS
+from pcsx.daemon.fencing.fencer import RECHECK_MS
 from pcsx.daemon.fencing.unfencing import unfencers
 from pcsx.values import Tick
 from tests.daemon.fencing.test_fencer import Rig, device
@@ -87,12 +87,12 @@ def test_a_node_outside_of_the_cluster_gets_its_power_and_no_key():
 )
 def test_no_agent_is_told_on_before_it_is_described(target, action, wanted):
     rig = rig_with("power", "disk", levels="power,disk", described=False)
-    rig.fencer._is_described_soon = lambda _agent: True
+    rig.fencer._is_metadata_loading = lambda _agent: True
     rig.fence(target, action, is_member=target == "a")
     assert not rig.spawned and not rig.done
     describe(rig)
-    rig.fencer._is_described_soon = lambda _agent: False
-    rig.ms += LISTEN_MS
+    rig.fencer._is_metadata_loading = lambda _agent: False
+    rig.ms += RECHECK_MS
     rig.step(Tick())
     assert calls(rig) == (wanted, True)
 

@@ -18,22 +18,22 @@ def withdrawn(*, was_received: bool) -> WatchdogPolicy:
     policy = WatchdogPolicy()
     policy.timeout_ms = 5000
     policy.set_fencing_reliance(-1, pair=False)
-    policy.promise(policy.attribute[1])
+    policy.on_attribute_sent(policy.attribute[1])
     if was_received:
-        policy.confirmed(policy.attribute[1])
-    assert policy.look(NOW, quorate=True) == [Guard(Watch.PET)]
+        policy.on_attribute_delivered(policy.attribute[1])
+    assert policy.next_commands(NOW, quorate=True) == [Guard(Watch.PET)]
     policy.set_fencing_reliance(0, pair=False)
-    policy.promise(policy.attribute[1])
+    policy.on_attribute_sent(policy.attribute[1])
     return policy
 
 
 @pytest.mark.parametrize("was_received", [False, True])
 def test_loss_of_quorum_resets_a_node_while_others_may_rely_on_that(was_received: bool):
     policy = withdrawn(was_received=was_received)
-    assert policy.look(NOW, quorate=False) == [Guard(Watch.BITE)]
+    assert policy.next_commands(NOW, quorate=False) == [Guard(Watch.BITE)]
 
 
 def test_loss_of_quorum_resets_no_node_once_all_know_that():
     policy = withdrawn(was_received=True)
-    policy.confirmed(policy.attribute[1])
-    assert policy.look(NOW, quorate=False) == []
+    policy.on_attribute_delivered(policy.attribute[1])
+    assert policy.next_commands(NOW, quorate=False) == []

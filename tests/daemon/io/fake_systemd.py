@@ -6,7 +6,15 @@ import asyncio
 import struct
 from typing import Any
 
-from pcsx.daemon.io.dbus import ERROR, RETURN, SIGNAL, _Writer, decoded, remaining_size, split
+from pcsx.daemon.io.dbus import (
+    ERROR,
+    RETURN,
+    SIGNAL,
+    _Writer,
+    decode_message,
+    remaining_size,
+    split,
+)
 
 ROOT = "/org/freedesktop/systemd1"
 
@@ -92,7 +100,7 @@ class FakeManager:
             while True:
                 head = await reader.readexactly(16)
                 serial = struct.unpack_from("<I", head, 8)[0]
-                message = decoded(head, await reader.readexactly(remaining_size(head)))
+                message = decode_message(head, await reader.readexactly(remaining_size(head)))
                 self._answer(writer, serial, message.member, message.path, message.body)
         except (asyncio.IncompleteReadError, ConnectionError):
             writer.close()

@@ -19,7 +19,7 @@ import pytest
 
 from pcsx.agents import Exit, Invocation, OperationStatus, Secret, outcome_of
 from pcsx.agents.invoke import Host, fence_invocation
-from pcsx.daemon.io.children import TAIL, Children
+from pcsx.daemon.io.children import TAIL_BYTES, Children
 from tests.waiting import in_time
 
 ENV = (("PATH", "/usr/bin:/bin"),)
@@ -209,14 +209,14 @@ def test_a_service_left_behind_keeps_running_and_is_not_waited_for():
 def test_a_service_that_floods_the_pipe_for_ever_does_not_hold_its_starter():
     [exit] = run(shell("yes & echo $! >&2; exit 0"))
     assert exit.code == 0
-    assert len(exit.stdout) <= TAIL
+    assert len(exit.stdout) <= TAIL_BYTES
     assert wait_gone(int(exit.stderr))  # the pipe it writes to is closed
 
 
 def test_of_much_output_the_last_of_it_is_kept():
     [exit] = run(shell("head -c 104857600 /dev/zero | tr '\\0' x; echo; echo last"))
     assert exit.code == 0
-    assert len(exit.stdout) == TAIL
+    assert len(exit.stdout) == TAIL_BYTES
     assert exit.stdout.endswith(b"x\nlast\n")
 
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from pcsx.daemon.io.dbus import _Reader, _Writer, decoded, encode_call, remaining_size, split
+from pcsx.daemon.io.dbus import _Reader, _Writer, decode_message, encode_call, remaining_size, split
 
 
 @pytest.mark.parametrize(
@@ -26,7 +26,7 @@ def test_a_call_is_a_message_with_its_path_member_and_values():
     data = encode_call(9, "/a/b", "i.f", "Do", "ss", ("one", "two"), destination="org.x")
     head, rest = data[:16], data[16:]
     assert remaining_size(head) == len(rest)
-    message = decoded(head, rest)
+    message = decode_message(head, rest)
     assert (message.path, message.interface, message.member) == ("/a/b", "i.f", "Do")
     assert message.body == ("one", "two")
 

@@ -56,7 +56,7 @@ class Running:
 @pytest.fixture
 def place(tmp_path: Path) -> Path:
     path = tmp_path / "cluster"
-    disk.found(path, FOUNDING)
+    disk.create(path, FOUNDING)
     return path
 
 
@@ -95,7 +95,7 @@ def test_what_lies_behind_a_long_stretch_of_zeros_is_judged(place: Path) -> None
 
 def test_a_place_that_is_taken_is_not_founded_again(place: Path) -> None:
     with pytest.raises(Failed):
-        disk.found(place, FOUNDING)
+        disk.create(place, FOUNDING)
 
 
 def test_a_half_written_founding_is_as_none(tmp_path: Path) -> None:
@@ -103,7 +103,7 @@ def test_a_half_written_founding_is_as_none(tmp_path: Path) -> None:
     (tmp_path / "cluster.new" / "wal").mkdir(parents=True)
     with pytest.raises(Failed):
         disk.recover(path)
-    disk.found(path, FOUNDING)
+    disk.create(path, FOUNDING)
     assert disk.recover(path).damage is Damage.CLEAN
 
 
@@ -313,7 +313,7 @@ def test_whatever_call_fails_what_was_answered_is_there_and_nothing_is_answered_
     number, struck = 0, True
     while struck:
         place = tmp_path / f"{number}"
-        disk.found(place, FOUNDING)
+        disk.create(place, FOUNDING)
         faulty = FaultyOs(number, code, lacks)
         monkeypatch.setattr(disk, "os", faulty)
         running = Running(place)
@@ -373,7 +373,7 @@ def test_a_place_without_a_cluster_answers_every_wish_with_a_failure(tmp_path: P
 
 
 def test_a_fencing_that_was_meant_is_found_by_the_next_life(tmp_path: Path):
-    disk.found(tmp_path / "c", FOUNDING)
+    disk.create(tmp_path / "c", FOUNDING)
     disk.begin_boot(tmp_path / "c")
     running = Running(tmp_path / "c")
     running.perform(Persist(1, intents=(SoloIntent(2, 7, 1),)))
@@ -385,14 +385,14 @@ def test_a_log_that_is_disowned_is_one_with_a_loss_and_lives_go_on_far_above(pla
     running = Running(place)
     running.perform(Persist(1, HardState(term=3, boot_counter=2), entries=app(2, 4)))
     running.close()
-    disk.disown(place, 500)
+    disk.distrust_log(place, 500)
     recovered = disk.begin_boot(place)
     assert recovered.damage is Damage.AMNESIAC and recovered.entries == ()
     assert recovered.hard.boot_counter == 501 and recovered.hard.term == 3
 
 
 def test_the_first_life_is_above_the_lives_that_a_founding_names(tmp_path: Path):
-    disk.found(tmp_path / "again", FOUNDING, boot=7)
+    disk.create(tmp_path / "again", FOUNDING, boot=7)
     assert disk.begin_boot(tmp_path / "again").hard.boot_counter == 8
 
 

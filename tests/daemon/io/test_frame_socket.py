@@ -29,7 +29,7 @@ def test_frames_of_any_size_arrive_whole_and_in_order() -> None:
         got += two.receive()
         one.flush()
     assert got == sent
-    assert not one.waits
+    assert not one.has_backlog
 
 
 def test_what_does_not_fit_is_dropped_whole_and_counted_and_nobody_waits() -> None:
@@ -63,7 +63,7 @@ def test_speaking_to_nobody_raises_nothing() -> None:
     one, two = map(FrameSocket, pair())
     two.close()
     one.send(Pulse())
-    assert not one.waits
+    assert not one.has_backlog
     assert one.receive() == []
     assert one.closed
 
@@ -90,7 +90,7 @@ def test_small_frames_of_one_turn_travel_together_and_in_order() -> None:
     with pytest.raises(BlockingIOError):
         theirs.recv(1, socket.MSG_PEEK)
     one.flush()
-    assert not one.waits
+    assert not one.has_backlog
     assert FrameSocket(theirs).receive() == sent
 
 

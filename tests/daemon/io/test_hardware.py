@@ -94,4 +94,4 @@ def test_a_copy_gives_the_reason_and_the_one_command_that_makes_it_the_node(stat
 def test_a_damaged_record_of_the_hardware_is_replaced(state: StateDirectory, content: bytes):
     (state.path / CLUSTER / "hardware.json").write_bytes(content)
     install("uuid-2", "c d")
-    assert read(state).boot_record and state.last_hardware(CLUSTER) == hardware.present()
+    assert read(state).boot_record and state.last_hardware(CLUSTER) == hardware.detect()

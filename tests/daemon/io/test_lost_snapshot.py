@@ -31,7 +31,7 @@ ENTRIES = (
 def place(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     monkeypatch.setattr(wal, "SEGMENT_BYTES", 8192)
     monkeypatch.setattr(disk, "BALLAST_BYTES", 4096)
-    disk.found(tmp_path / "cluster", Snapshot(1, 1, FOUNDED, b"founded"))
+    disk.create(tmp_path / "cluster", Snapshot(1, 1, FOUNDED, b"founded"))
     write(tmp_path / "cluster", Persist(1, entries=ENTRIES))
     return tmp_path / "cluster"
 
@@ -62,7 +62,7 @@ def test_snapshots_can_be_put_back_after_a_start_without_them(place: Path):
 
 
 def test_node_whose_log_was_empty_is_an_amnesiac_too(place: Path):
-    disk.found(joined := place.with_name("joined"), Snapshot(9, 2, CURRENT, b"joined"))
+    disk.create(joined := place.with_name("joined"), Snapshot(9, 2, CURRENT, b"joined"))
     disk.begin_boot(joined)
     delete(joined, "snap")
     assert disk.begin_boot(joined).damage is Damage.AMNESIAC

@@ -35,7 +35,7 @@ LEFT = StoreDeathNotices(
 
 
 def test_a_packet_for_every_address_is_sealed_with_a_key_for_this_alone() -> None:
-    lines = panic.lines_of(LEFT)
+    lines = panic.packets_of(LEFT)
     assert [(line.host, line.port) for line in lines] == [
         ("127.0.0.1", 5450), ("::1", 5451), ("127.0.0.2", 5450),
     ]  # fmt: skip
@@ -44,11 +44,11 @@ def test_a_packet_for_every_address_is_sealed_with_a_key_for_this_alone() -> Non
 
 def test_the_file_is_roots_comes_back_as_it_was_and_is_replaced_whole(tmp_path: Path) -> None:
     path = tmp_path / "panic"
-    panic.keep(str(path), panic.lines_of(LEFT))
+    panic.store(str(path), panic.packets_of(LEFT))
     assert path.stat().st_mode & 0o777 == 0o600
-    assert panic.read(str(path)) == panic.lines_of(LEFT)
+    assert panic.read(str(path)) == panic.packets_of(LEFT)
     (tmp_path / "panic.new").write_text("left by a panic in the midst of writing")
-    panic.keep(str(path), panic.lines_of(LEFT)[:1])
+    panic.store(str(path), panic.packets_of(LEFT)[:1])
     assert len(panic.read(str(path))) == 1
     assert os.listdir(tmp_path) == ["panic"]
     assert bytes(range(32)).hex() not in path.read_text(), "no key lies on the disk"
@@ -80,7 +80,7 @@ def test_the_script_for_kdump_sends_what_the_command_sends(
     lines = [panic.PanicPacket(host, port, packet) for packet in packets]
     nobody = panic.PanicPacket("192.0.2.999", 1, b"x")
     path = tmp_path / "panic"
-    panic.keep(str(path), [nobody, *lines])
+    panic.store(str(path), [nobody, *lines])
     environment = {**os.environ, "PCSX_PANIC_FILE": str(path)}
     ran = subprocess.run([SCRIPT, "--force"], env=environment, capture_output=True, check=False)
     assert (ran.returncode, ran.stdout, ran.stderr) == (0, b"", b"")

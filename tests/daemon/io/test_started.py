@@ -5,18 +5,18 @@ from pathlib import Path
 
 import pytest
 
-from pcsx.agents.invoke import Host, kept_of
-from pcsx.agents.types import Exit, Started
+from pcsx.agents.invoke import Host, recorded_operation
+from pcsx.agents.types import Exit, StartRecord
 from pcsx.daemon.io import started
 from tests.daemon.io.test_children import run, shell
 
-WEB = Started(("ocf", "heartbeat", "nginx"), (("conf", "/etc/ä b"), ("password", "x")))
+WEB = StartRecord(("ocf", "heartbeat", "nginx"), (("conf", "/etc/ä b"), ("password", "x")))
 
 
 def do(place: Path, task: str, script: str, resource: str = "web:0") -> Exit:
     """Run *script* as the operation *task*."""
     host = Host(run_dir=str(place))
-    made = replace(shell(script), kept=kept_of(resource, WEB, task, host))
+    made = replace(shell(script), recorded=recorded_operation(resource, WEB, task, host))
     return run(made)[0]
 
 
@@ -33,7 +33,7 @@ def test_a_start_is_on_record_before_it_begins_and_a_stop_ends_that(tmp_path: Pa
 @pytest.mark.parametrize("task", ["start", "stop"])
 def test_what_did_not_succeed_may_be_half_done(tmp_path: Path, task: str):
     do(tmp_path, task, "exit 1")
-    assert started.read(str(tmp_path)) == (("web:0", replace(WEB, busy=True)),)
+    assert started.read(str(tmp_path)) == (("web:0", replace(WEB, in_progress=True)),)
 
 
 def test_a_probe_that_finds_the_resource_puts_it_on_record(tmp_path: Path):
@@ -45,7 +45,9 @@ def test_a_probe_that_finds_the_resource_puts_it_on_record(tmp_path: Path):
 
 def test_an_agent_that_does_not_exist_has_started_nothing(tmp_path: Path):
     made = replace(
-        shell(""), argv=("/nowhere",), kept=kept_of("r", WEB, "start", Host(run_dir=str(tmp_path)))
+        shell(""),
+        argv=("/nowhere",),
+        recorded=recorded_operation("r", WEB, "start", Host(run_dir=str(tmp_path))),
     )
     assert run(made)[0].errno
     assert started.read(str(tmp_path)) == ()

@@ -29,14 +29,14 @@ def state(tmp_path: Path) -> Iterator[StateDirectory]:
 def test_a_cluster_that_was_stored_and_never_begun_is_forgotten_at_the_next_start(
     state: StateDirectory,
 ):
-    state.found(STORE)
+    state.create_cluster(STORE)
     assert state.cluster() == CLUSTER
     state.discard_incomplete_setup()
     assert state.cluster() == ""
 
 
 def test_a_cluster_that_was_begun_is_there_at_the_next_start(state: StateDirectory):
-    state.found(STORE)
+    state.create_cluster(STORE)
     state.open(CLUSTER)
     state.discard_incomplete_setup()
     assert state.cluster() == CLUSTER
@@ -45,14 +45,14 @@ def test_a_cluster_that_was_begun_is_there_at_the_next_start(state: StateDirecto
 
 def test_fence_evidence_is_there_at_the_next_start(state: StateDirectory):
     state.write_fence_evidence("without a cluster")
-    state.found(STORE)
+    state.create_cluster(STORE)
     assert state.open(CLUSTER).fence_evidence == ""
     state.write_fence_evidence("{}")
     assert state.open(CLUSTER).fence_evidence == "{}"
 
 
 def test_decisions_are_there_at_the_next_start_as_they_were_last_kept(state: StateDirectory):
-    state.found(STORE)
+    state.create_cluster(STORE)
     for number in (8, 9, 10):
         state.write_decision(WriteDecision(number, b"running", bytes([number]) * 100_000))
     state.write_decision(WriteDecision(9, b"complete", None))
@@ -68,7 +68,7 @@ def test_decisions_are_there_at_the_next_start_as_they_were_last_kept(state: Sta
 def test_a_stopped_node_stays_out_until_the_machine_boots(tmp_path: Path):
     run = tmp_path / "run"
     state = StateDirectory(str(tmp_path / "state"), str(run))
-    state.found(STORE)
+    state.create_cluster(STORE)
     state.set_stopped(CLUSTER, on=True, lasting=False)
     assert state.is_stopped(CLUSTER), "the daemon alone was restarted"
     shutil.rmtree(run)
@@ -78,7 +78,7 @@ def test_a_stopped_node_stays_out_until_the_machine_boots(tmp_path: Path):
 def test_a_node_left_out_for_good_stays_out_after_a_boot_until_it_is_started(tmp_path: Path):
     run = tmp_path / "run"
     state = StateDirectory(str(tmp_path / "state"), str(run))
-    state.found(STORE)
+    state.create_cluster(STORE)
     state.set_stopped(CLUSTER, on=True, lasting=True)
     shutil.rmtree(run, ignore_errors=True)
     assert state.is_stopped(CLUSTER)

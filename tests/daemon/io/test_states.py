@@ -47,7 +47,7 @@ def test_others_have_their_turn_between_slices_and_while_bytes_are_made() -> Non
 
     async def main() -> bytes:
         beside = asyncio.create_task(others())
-        state = await states.written(still)
+        state = await states.encode(still)
         beside.cancel()
         return state
 
@@ -71,7 +71,7 @@ def test_what_is_written_is_what_there_was_when_it_was_asked_for() -> None:
 
 def test_what_is_written_is_read_in_a_thread_and_goes_on_as_it_was() -> None:
     whole = ledger()
-    read = asyncio.run(states.read(whole.snapshot()))
+    read = asyncio.run(states.decode(whole.snapshot()))
     assert read is not None and read.snapshot() == whole.snapshot()
     edited = read.replica.cib.edited(lambda tree: tree.set("epoch", "9"))
     assert edited.version.epoch == 9
@@ -79,4 +79,4 @@ def test_what_is_written_is_read_in_a_thread_and_goes_on_as_it_was() -> None:
 
 @pytest.mark.parametrize("state", [b"", b"{}", b"\xff123", packed(b'{"replica": 7}'), b"[1]"])
 def test_what_cannot_be_read_is_told(state: bytes) -> None:
-    assert asyncio.run(states.read(state)) is None
+    assert asyncio.run(states.decode(state)) is None

@@ -40,7 +40,7 @@ def state(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> StateDirectory:
     made = StateDirectory(str(tmp_path / "state"))
     node = RingNode(1, NodeName("a"), (Address("127.0.0.1", 5450),), public_of(made.identity()))
     snapshot = Snapshot(1, 1, RingConfig(CLUSTER, "test", 7, (node,)), b"founded")
-    made.found(StoreNewCluster(1, CLUSTER, 1, (("psk", bytes(32)),), snapshot))
+    made.create_cluster(StoreNewCluster(1, CLUSTER, 1, (("psk", bytes(32)),), snapshot))
     made.open(CLUSTER)
     batches = (Persist(1, entries=(entry,)) for entry in ENTRIES)
     write(made.path / CLUSTER, Persist(1, HardState(term=1, boot_counter=1)), *batches)

@@ -170,7 +170,7 @@ def test_a_loop_of_killed_brains_keeps_the_daemon_down(story: Story) -> None:
     story.begin(heart_of(story), brain)
     assert story.status() == EXIT_TOO_OFTEN
     assert len(story.lines("brain")) == CRASHES_MAX
-    kept = faults.kept(story.crashes)
+    kept = faults.load_crashes(story.crashes)
     assert [crash.cause for crash in kept] == ["killed by SIGKILL"] * CRASHES_MAX
 
 
@@ -189,7 +189,7 @@ def test_an_exception_is_kept_and_only_a_loop_of_them_keeps_the_daemon_down(
         story.begin(fails, idle(story))
     assert story.status() == EXIT_BUG
     assert len(story.lines(victim)) == CRASHES_MAX
-    kept = faults.kept(story.crashes)
+    kept = faults.load_crashes(story.crashes)
     assert [crash.cause for crash in kept] == ["KeyError: 'this cannot be'"] * CRASHES_MAX
     assert [crash.final for crash in kept] == [False] * (CRASHES_MAX - 1) + [True]
     assert "in fails" in kept[0].trace
@@ -206,7 +206,7 @@ def test_lives_that_were_ended_by_others_are_followed_by_any_number_of_new_ones(
     story.begin(heart_of(story), brain)
     assert story.status() == 0
     assert len(story.lines("brain")) == 12
-    assert faults.kept(story.crashes) == []
+    assert faults.load_crashes(story.crashes) == []
 
 
 def test_a_program_that_was_replaced_is_started_in_place_of_the_old_one(
@@ -238,7 +238,7 @@ def test_a_stop_during_the_pause_after_a_crash_ends_the_daemon(
         raise AssertionError("this cannot be")
 
     story.begin(heart_of(story), brain)
-    wait_for(lambda: bool(faults.kept(story.crashes)))
+    wait_for(lambda: bool(faults.load_crashes(story.crashes)))
     os.kill(story.pid, signal.SIGTERM)
     assert story.status() == EXIT_BUG
     assert len(story.lines("brain")) == 1

@@ -39,7 +39,7 @@ STEPS = {
 def work(path: Path) -> None:
     """Write everything once. Each answer is marked by a system call in the thread that gives it."""
     wal.SEGMENT_BYTES = 1 << 16
-    disk.found(path, FOUNDING)
+    disk.create(path, FOUNDING)
     os.access(f"{MARK}founding", os.F_OK)
     disk.begin_boot(path)
     os.access(f"{MARK}boot", os.F_OK)

@@ -21,7 +21,7 @@ IDENTITY = bytes(range(32))
 @pytest.fixture
 def files(tmp_path: Path) -> Files:
     made = Files(str(tmp_path / "witness"))
-    made.make()
+    made.create_directories()
     return made
 
 
@@ -61,7 +61,7 @@ def test_unreadable_tokens_do_not_end_the_daemon(files: Files, capfd: pytest.Cap
 
 
 def test_a_witness_with_seats_does_not_make_a_lost_identity_anew(files: Files):
-    files.keep("0" * 32, Seat(5, config_of(2)).to_bytes())
+    files.write_seat("0" * 32, Seat(5, config_of(2)).to_bytes())
     with pytest.raises(Failed, match=r"identity\.key is missing"):
         WitnessDaemon(WitnessSettings(str(files.path), "127.0.0.1", 5451))
     assert not (files.path / "identity.key").exists()

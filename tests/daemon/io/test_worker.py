@@ -21,7 +21,7 @@ from pcsx.daemon.effects import ComputeStatus, PlanTransition, PrepareLoss, TryP
 from pcsx.daemon.events import PlanTried, StatusComputed
 from pcsx.daemon.io import planner as brains_end
 from pcsx.daemon.io import worker
-from pcsx.daemon.io.planner import STATES_MAX, TRIALS_MAX, Planner
+from pcsx.daemon.io.planner import STATUS_JOBS_MAX, TRIALS_MAX, Planner
 from pcsx.daemon.io.worker import WorkerProcess
 from pcsx.pe import Transition
 from pcsx.pe.loss_plans import LossPlans
@@ -269,7 +269,7 @@ def test_the_loss_of_a_node_is_planned_before_it_happens(
             return found
 
     monkeypatch.setattr(worker, "LossPlans", Logged)
-    monkeypatch.setattr(worker, "LONG_S", 0)
+    monkeypatch.setattr(worker, "SLOW_PLAN_S", 0)
     monkeypatch.setattr(brains_end, "IDLE_S", 0.1)
     idle = _situation()
 
@@ -328,9 +328,12 @@ def test_the_successor_of_the_dc_waits_for_the_plan_that_was_begun(
 def test_states_and_trials_beyond_the_limits_are_answered_at_once() -> None:
     answers: list[Any] = []
     planner, cib = Planner(None, answers.append), _situation().configuration
-    for job in range(STATES_MAX + 1):
+    for job in range(STATUS_JOBS_MAX + 1):
         planner.submit(ComputeStatus(job, cib, {}, NOON, False))
     for job in range(TRIALS_MAX + 1):
         planner.submit(TryPlan(job, cib, cib, NOON))
     planner.submit(PlanTransition(1, _situation(), NOON))
-    assert answers == [StatusComputed(STATES_MAX, None), PlanTried(TRIALS_MAX, "", is_busy=True)]
+    assert answers == [
+        StatusComputed(STATUS_JOBS_MAX, None),
+        PlanTried(TRIALS_MAX, "", is_busy=True),
+    ]

@@ -24,7 +24,7 @@ def failed(act: Callable[[World], Any]) -> list[BaseException]:
 
     async def run() -> None:
         world = World.__new__(World)
-        world._is_turn_scheduled, world._status, world._node = False, None, object()  # type: ignore[assignment]
+        world._is_turn_scheduled, world._exit_status, world._node = False, None, object()  # type: ignore[assignment]
         world._fail = found.append
         world._background = set()
         loop = asyncio.get_running_loop()

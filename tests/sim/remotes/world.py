@@ -10,7 +10,7 @@ from typing import Any, Final
 from lxml import etree
 
 from pcsx.agents import Host
-from pcsx.agents.types import Exit, Invocation, Started
+from pcsx.agents.types import Exit, Invocation, StartRecord
 from pcsx.daemon import effects as out
 from pcsx.daemon import events
 from pcsx.daemon.ports.dialogue import LocalEndpoint
@@ -78,7 +78,7 @@ class RemoteCluster(Cluster):
         """Return the host with the records of what runs, which real daemons read from /run."""
         agents = {False: ("ocf", "pcsx", "dummy"), True: ("ocf", "heartbeat", "podman")}
         names = [name for name in machine.services if "/" not in name]
-        started = tuple((name, Started(agents["-podman-" in name], ())) for name in names)
+        started = tuple((name, StartRecord(agents["-podman-" in name], ())) for name in names)
         return replace(super()._host(machine), started=started)
 
     def _start(self, machine: Machine) -> None:
