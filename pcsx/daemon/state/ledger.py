@@ -419,7 +419,8 @@ class Ledger:
         )
         for case in self.open_cases():
             if case.target == fact.target and case.boot <= fact.boot and case.action != "on":
-                reason = f"completed by fencing request {index}"
+                # This text is replicated state, so nodes of all releases must produce the same.
+                reason = f"done by case {index}"
                 self._close_case(
                     FenceClosed(
                         case.case, "done", reason, fact.device, fact.executor, 0, fact.ended_s
