@@ -388,7 +388,7 @@ class LifeCycle:
 
     def _leave(self, now: Now) -> list[Effect]:
         assert self.life.member is not None
-        return self.life.member.shutdown.go(now)
+        return self.life.member.shutdown.begin(now)
 
     def disk_returned(self, _effect: Effect, _now: Now) -> list[Effect]:
         """Restart after the disk has recovered, to vote again, unless this node is leaving."""

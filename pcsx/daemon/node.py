@@ -144,7 +144,7 @@ class Brain:
         self.life_cycle.now = now
         member = self.member
         if member is not None:
-            member.wake(now)
+            member.set_time(now)
             member.ring.out.batching = more and event.__class__ is not Tick
         effects = self._apply_internal_effects(self._dispatch(event, now), now)
         self._update_name()
@@ -227,7 +227,11 @@ class Brain:
         member = self.member
         if member is None or not member.cluster_state.in_charge or not member.controller.at_rest:
             return None
-        return None if member.cluster_state.gather() else member.cluster_state.situation()
+        return (
+            None
+            if member.cluster_state.encode_some_histories()
+            else member.cluster_state.situation()
+        )
 
     # --- the observer of the life cycle -----------------------------------------------------------
 

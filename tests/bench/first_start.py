@@ -86,7 +86,7 @@ class Timed(Cluster):
         assert machine.node is not None and machine.node.member is not None
         member, stopped = machine.node.member, Outcome(7, OperationStatus.DONE)
         for probe in member.local.own_probes(member.ledger.replica.cib):
-            call = member.local.executor.number()
+            call = member.local.executor.next_call_id()
             record = record_of(probe, stopped, None, call=call, changed_s=1, exec_ms=5, queue_ms=0)
             member.local.history.take(record)
 

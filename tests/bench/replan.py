@@ -89,7 +89,7 @@ class Daemon:
         self.job = 0
 
     def gather(self) -> bool:
-        """Do what `Scene.gather` does."""
+        """Do what `ClusterState.encode_some_histories` does."""
         left = HISTORIES_PER_TURN
         for n, name in self.names.items():
             left -= self.node_table.nodes[n].history.prepare(NodeName(name), _CLUSTER, left)
@@ -108,7 +108,7 @@ class Daemon:
             states.append(state)
         self.job += 1
         wall = datetime.now(UTC)
-        self.decisions.asked(self.job, wall)
+        self.decisions.record_job(self.job, wall)
         attributes = (("have_quorum", "1"), ("dc_uuid", "1"))
         return PlanTransition(
             self.job, Situation(self.configuration, tuple(states), attributes), wall
@@ -213,7 +213,7 @@ async def measure(
             planner.submit(daemon.order())
             planned = await answers.get()
             assert planned.transition is not None, planned.failure
-            daemon.decisions.decided(planned, after=0)
+            daemon.decisions.store_decision(planned, after=0)
             TransitionRun(planned.transition)
             await asyncio.sleep(0)
             took, mine, longest = cpu_s_of(worker) - before, turns.all_s, turns.longest_s

@@ -176,7 +176,7 @@ class Contacts:
                 ):
                     pass  # the request was sent before this node forced a new cluster
                 case MembershipEnded(verdict, reason):
-                    effects += member.shutdown.refused(verdict, reason, now)
+                    effects += member.shutdown.on_rejected(verdict, reason, now)
                 case ReportedAddresses():
                     effects += self.move(member, outcome.newer_than(member.config_index))
                 case MoveNotAccepted(reason) if reason != member.cluster_state.left_out:
@@ -186,7 +186,7 @@ class Contacts:
                 case MoveNotAccepted():
                     pass
                 case PeerConfig(index, config):
-                    effects += member.learn(index, config, now)
+                    effects += member.use_missed_config(index, config, now)
                 case _:
                     effects.append(outcome)
         return effects
@@ -200,7 +200,10 @@ class Contacts:
         for result in self._unknown_callers.step(event, keys):
             if isinstance(result, PeerConfig):
                 note = "an unknown node has a newer configuration of this cluster"
-                effects += [Note("node", note), *member.learn(result.index, result.config, now)]
+                effects += [
+                    Note("node", note),
+                    *member.use_missed_config(result.index, result.config, now),
+                ]
             else:
                 effects.append(result)
         return effects
@@ -361,7 +364,7 @@ class Contacts:
             elif member is not None and result.host:
                 reason = f"another machine at {result.host} is the node {member.cluster_state.name}"
                 effects += member.step_ring(MarkDiverged(), now)  # it must not lead while it stops
-                effects += member.shutdown.refused("COPY", reason, now)
+                effects += member.shutdown.on_rejected("COPY", reason, now)
             elif member is not None:
                 missing = member.cluster_state.missing_addresses
                 self._recovery.set_lost_links(tuple(missing), member.boot.nonce)

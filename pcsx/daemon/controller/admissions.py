@@ -11,7 +11,7 @@ from pcsx.daemon.controller.leased_tickets import revocations
 from pcsx.daemon.ports.controller import CommitFact
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.ledger import LEFT, Admitted, BootEnded, TicketDecided
-from pcsx.daemon.state.left_running import LeftRunning, covers, ended, read, recorded
+from pcsx.daemon.state.left_running import LeftRunning, covers, creation_entry, deletion_entry, read
 from pcsx.ring.transport.frames import ReachReason
 from pcsx.values import Now
 
@@ -87,7 +87,7 @@ class Admissions:
             record for record in node_state.history.records() if record.resource in running_ids
         ]
         by, wall_s = f"the cluster, from {self._cluster_state.name}", int(now.wall.timestamp())
-        return recorded(id, node_state.boot, records, by=by, wall_s=wall_s)
+        return creation_entry(id, node_state.boot, records, by=by, wall_s=wall_s)
 
     def _clear_left_running(self, record: LeftRunning, now: Now, at_rest: bool) -> list[CommitFact]:
         """Delete *record* if its node's boot is over, or if the node is back and was probed."""
@@ -107,4 +107,4 @@ class Admissions:
             return []
         self._clearing_records.add(id)
         by, wall_s = f"the cluster, from {cluster_state.name}", int(now.wall.timestamp())
-        return [CommitFact(ended(id, by=by, wall_s=wall_s))]
+        return [CommitFact(deletion_entry(id, by=by, wall_s=wall_s))]

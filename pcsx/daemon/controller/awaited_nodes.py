@@ -15,7 +15,7 @@ from pcsx.ring.config import RingNode
 from pcsx.ring.transport.frames import Reach, ReachReason
 from pcsx.values import Now
 
-FOR_EVER_MS: Final = 1 << 40
+FOREVER_MS: Final = 1 << 40
 REJOIN_MS: Final = 20_000
 """How long a daemon that is sending heartbeats again may take to rejoin."""
 
@@ -24,7 +24,7 @@ class AwaitedNodes:
     """Computes until when scheduling must wait, and for which node."""
 
     def __init__(self, cluster_state: ClusterState, waits: UnfencedTakeover) -> None:
-        self._cluster_state, self._waits = cluster_state, waits
+        self._cluster_state, self._takeover_waits = cluster_state, waits
         self._fenced_since_ms: dict[int, int] = {}
         """Since when each fenced node has stayed in the view. If it stays too long, it is fenced
         again.
@@ -67,16 +67,16 @@ class AwaitedNodes:
 
     def _wait_for_absent(self, node: RingNode, now: Now) -> tuple[int, str] | None:
         """Return the wait for a node that is unseen, was just fenced, or may rejoin at once."""
-        cluster_state, began_ms = self._cluster_state, self._waits.began_ms
+        cluster_state, began_ms = self._cluster_state, self._takeover_waits.began_ms
         assert began_ms is not None
         node_state = cluster_state.node_table.nodes.get(node.id)
         down_ms = cluster_state.config.timers.down_ms
         if not cluster_state.is_ghost(node.id):
             self._fenced_since_ms.pop(node.id, None)
         if cluster_state.is_unseen(node.id) and cluster_state.quorum.quorate:
-            takeover_wait = self._waits.of(node.id)
+            takeover_wait = self._takeover_waits.wait_and_end(node.id)
             end_ms = (
-                FOR_EVER_MS
+                FOREVER_MS
                 if takeover_wait is not None and takeover_wait[1] is None
                 else cluster_state.options.dc_deadtime_ms
             )

@@ -87,11 +87,11 @@ from pcsx.values import TIMER_MS_MAX, Now, Tick, earlier
 PLAN_GAP_MS: Final = 50
 """Minimum time between the starts of two plans, in ms, while the CIB keeps changing.
 
-After a plan the next one also waits as long as the plan took, and up to three times as long if it
-was short (`PLAN_REST_MS`), so that the changes themselves are not held up. The first change is
-planned at once, and so is every change of a node.
+After a plan, the next one also waits for as long as that plan took, so that the changes themselves
+are not held up. After a short plan it waits three times as long, up to `PLAN_PAUSE_MAX_MS`. The
+first change is planned at once, and so is every change of a node.
 """
-PLAN_REST_MS: Final = 500
+PLAN_PAUSE_MAX_MS: Final = 500
 """Upper limit in ms of the threefold wait after a short plan."""
 STALE_PLANS_MAX: Final = 3
 """How many outdated plans in a row are discarded. The next one is carried out in any case."""
@@ -150,8 +150,8 @@ class Controller:
         """The nodes to release once their left-running record is committed, with that record."""
         self._ordered: dict[int, tuple[int, int]] = {}
         """For each ordered action of the run, the node that executes it and that node's boot."""
-        self.waits = UnfencedTakeover(cluster_state, takeover)
-        self._awaited = AwaitedNodes(cluster_state, self.waits)
+        self.takeover_waits = UnfencedTakeover(cluster_state, takeover)
+        self._awaited = AwaitedNodes(cluster_state, self.takeover_waits)
         self.blocked: tuple[tuple[str, str], ...] = ()
         self.notices: tuple[str, ...] = ()
         self.at_rest = False
@@ -175,7 +175,7 @@ class Controller:
             moments.append(self.run.leave_ms)
         if self._slow.deadline_ms is not None:
             moments.append(self._slow.deadline_ms)
-        moments += [end_ms for end_ms in self.waits.ends() if end_ms is not None]
+        moments += [end_ms for end_ms in self.takeover_waits.end_times_ms() if end_ms is not None]
         if self._recheck_ms is not None and self.run is None and not self._planning:
             moments.append(self._recheck_ms)
         return min(moments, default=None)
@@ -188,7 +188,7 @@ class Controller:
     @property
     def waits_for(self) -> str:
         """Return what the controller is waiting for, as text for users; empty if nothing."""
-        waits = self._fencing.waits
+        waits = self._fencing.wait_texts
         if self._needs_plan and self._delay_reason:
             waits.append(self._delay_reason)
         waits.append(self._repeats.text)
@@ -212,9 +212,9 @@ class Controller:
             # answered.
             self._reset()
             self._term_and_quorum = term_and_quorum
-        is_new_dc = self.waits.began_ms is None
+        is_new_dc = self.takeover_waits.began_ms is None
         if is_new_dc:
-            self.waits.began_ms, self._needs_plan = now.ms, True
+            self.takeover_waits.began_ms, self._needs_plan = now.ms, True
             effects += probe_migration_targets(self.cluster_state)
             effects.append(Note("controller", f"acting as DC, term {self.cluster_state.term}"))
         match event:
@@ -240,9 +240,9 @@ class Controller:
             case ActionAnswered():
                 effects += self._on_action_answered(event, now)
             case CaseOpened(case):
-                self._fencing.opened(case)
+                self._fencing.on_case_opened(case)
             case CaseClosed(case):
-                effects += self._apply_fencing_steps(self._fencing.closed(case, now), now)
+                effects += self._apply_fencing_steps(self._fencing.on_case_closed(case, now), now)
             case FenceReported(node, result):
                 effects += self._cases.handle_result(node, result, now)
             case Planned():
@@ -250,11 +250,11 @@ class Controller:
             case Tick():
                 effects += self._tick(now)
         if is_new_dc or isinstance(event, ReplanNeeded | MembershipChanged | Planned):
-            effects += self._reprobes.follow(now)
+            effects += self._reprobes.update_scopes(now)
         effects += self._admissions.entries_to_commit(now, at_rest=self.at_rest)
         effects += self._release_recorded_nodes()
         effects += self._resume_waiting_actions(now)
-        effects += self.waits.take_over(now)
+        effects += self.takeover_waits.take_over(now)
         if self._can_fence:
             effects += self._cases.advance(now)
         effects += self._abandon_slow_run(now)
@@ -263,14 +263,14 @@ class Controller:
 
     def _reset(self) -> None:
         """Clear all state that is valid only while this node is in charge."""
-        if self.waits.began_ms is None:
+        if self.takeover_waits.began_ms is None:
             return
         self.run, self._planning, self._needs_plan = None, False, False
         self._repeats.clear()
         self._reprobes.clear()
         self.faults.clear()
         self._delayed_until_ms, self._recheck_ms, self.at_rest = 0, None, False
-        self.waits.end()
+        self.takeover_waits.clear()
         self._cases.clear()
         self._fencing.clear()
         self._admissions.clear()
@@ -302,8 +302,8 @@ class Controller:
     def _start_planning(self, now: Now) -> list[ControllerEffect]:
         if not self._can_plan:
             return []
-        assert self.waits.began_ms is not None
-        is_first = self._plan_began_ms < self.waits.began_ms
+        assert self.takeover_waits.began_ms is not None
+        is_first = self._plan_began_ms < self.takeover_waits.began_ms
         self._delayed_until_ms, self._delay_reason = self._awaited.scheduling_delay(
             now, is_first=is_first
         )
@@ -319,7 +319,7 @@ class Controller:
             self._delayed_until_ms = max(self._delayed_until_ms, self._repeats.until_ms)
         if self._is_rate_limited and self._next_plan_ms > now.ms:
             self._delayed_until_ms = max(self._delayed_until_ms, self._next_plan_ms)
-        if not self._delayed_until_ms and self.cluster_state.gather():
+        if not self._delayed_until_ms and self.cluster_state.encode_some_histories():
             # Encode the remaining histories in the next event loop iterations, without delay.
             self._delayed_until_ms = now.ms
         if self._delayed_until_ms:
@@ -328,11 +328,11 @@ class Controller:
         self._is_rate_limited, self._plan_began_ms = False, now.ms
         self._next_plan_ms = now.ms + PLAN_GAP_MS
         self._job += 1
-        self.faults.asked()
-        self.decisions.asked(self._job, now.wall)
+        self.faults.record_start()
+        self.decisions.record_job(self._job, now.wall)
         self._slow.inherit(self.cluster_state, now)
         owed = self._send_owed_notifications(now)
-        busy = tuple(dict.fromkeys((*self._slow.busy, *moving(self.cluster_state))))
+        busy = tuple(dict.fromkeys((*self._slow.busy_pairs, *moving(self.cluster_state))))
         situation = self._reprobes.annotate(self.cluster_state.situation(), is_busy=bool(busy))
         situation = with_migration_policy(situation, self.cluster_state)
         return [*owed, PlanTransition(self._job, situation, now.wall, busy)]
@@ -342,14 +342,14 @@ class Controller:
             return []
         self._planning = False
         took_ms = now.ms - self._plan_began_ms
-        rest_ms = max(took_ms, min(3 * took_ms, PLAN_REST_MS))
-        self._next_plan_ms = max(self._next_plan_ms, now.ms + rest_ms)
+        pause_ms = max(took_ms, min(3 * took_ms, PLAN_PAUSE_MAX_MS))
+        self._next_plan_ms = max(self._next_plan_ms, now.ms + pause_ms)
         if event.transition is None:
             is_new = event.failure != self.faults.failure and bool(event.read)
-            reported = self.faults.failed(event.failure)
+            reported = self.faults.record_failure(event.failure)
             self._recheck_ms, self._next_plan_ms = now.ms + self.faults.retry_ms, now.ms
             self.at_rest = False
-            return [*reported, *(self.decisions.failed(event) if is_new else ())]
+            return [*reported, *(self.decisions.store_failure(event) if is_new else ())]
         # The state changed during planning. A plan for an old view is never run, because it may
         # start resources that a lost node is still running.
         if self._needs_plan and (self._view_changed or self._stale_plans < STALE_PLANS_MAX):
@@ -365,7 +365,7 @@ class Controller:
         self._stale_plans = 0
         transition = with_safe_orders(with_target_stops_first(event.transition, self.cluster_state))
         last = self.cluster_state.last_transition
-        self.number, decision_effects = self.decisions.decided(event, after=last)
+        self.number, decision_effects = self.decisions.store_decision(event, after=last)
         self.blocked, self.notices = transition.blocked, transition.notices
         self._recheck_ms = _recheck_ms(
             transition, now, self.cluster_state.options.recheck_interval_ms
@@ -376,9 +376,12 @@ class Controller:
             # The actions that this transition omits follow in the next one.
             self._needs_plan, self._is_rate_limited, self.at_rest = True, False, False
         was_repeating = self._repeats.text
-        self._repeats.begun(transition, now)
+        self._repeats.record_transition(transition, now)
         count = sum(1 for action in transition.actions if action.kind != "pseudo_event")
-        effects: list[ControllerEffect] = [*decision_effects, *self.faults.planned(transition)]
+        effects: list[ControllerEffect] = [
+            *decision_effects,
+            *self.faults.record_success(transition),
+        ]
         if count:
             effects.append(Note("controller", f"transition {self.number} actions={count}"))
             started = {step.resource or "" for step in transition.actions if step.task == "start"}
@@ -425,7 +428,7 @@ class Controller:
             f"{unfinished} actions were blocked and could not run" if unfinished else ""
         )
         self._forget_actions()
-        effects: list[ControllerEffect] = [*self.decisions.ended(self.number, outcome)]
+        effects: list[ControllerEffect] = [*self.decisions.store_outcome(self.number, outcome)]
         if aborted:
             self._needs_plan = True
             text = f"transition {self.number} stopped: {aborted}"
@@ -490,7 +493,7 @@ class Controller:
             order = replace(owed.order, term=state.order_term)
             is_sent = self._slow.has((order.term, order.transition), order.action)
             if owed.member in state.members and not is_sent:
-                self._slow.sent(OpenOrder(owed.target, order, now.ms), state)
+                self._slow.add_order(OpenOrder(owed.target, order, now.ms), state)
                 effects.append(
                     MulticastOrder(Orders(order.term, state.view.id, owed.member, (order,)))
                 )
@@ -500,7 +503,7 @@ class Controller:
         effects: list[ControllerEffect] = []
         if self.run is not None:
             effects += self._apply_run_effects(self.run.step(Tick(), now), now)
-        for operation in self._slow.lost(now):
+        for operation in self._slow.pop_overdue(now):
             effects += self._request_replan(
                 f"{operation.text}: timed out waiting for the result", now
             )
@@ -660,7 +663,7 @@ class Controller:
             return self._apply_run_effects(self.run.step(Fail(record.action, why), now), now)
         transition_id = (record.term, record.transition)
         why = f"{record.key} on {self.cluster_state.name_of(node)} rc={record.rc}"
-        self._slow.answered(transition_id, record.action)
+        self._slow.remove(transition_id, record.action)
         return self._request_replan(why, now)
 
     def _on_action_answered(self, event: ActionAnswered, now: Now) -> list[ControllerEffect]:
@@ -669,7 +672,7 @@ class Controller:
             self._reprobes.finish(*transition_id, event.action)
             event = replace(event, failure="")
         if not self._is_in_current_run(*transition_id, event.action):
-            was_slow = self._slow.answered(transition_id, event.action)
+            was_slow = self._slow.remove(transition_id, event.action)
             why = event.failure or "a slow operation has finished"
             return self._request_replan(why, now) if was_slow else []
         assert self.run is not None
@@ -760,7 +763,7 @@ class Controller:
         for action, (node, boot) in list(self._ordered.items()):
             is_valid = is_same_boot(node, boot) and not view
             if self.run is not None and action in self.run.in_flight and not is_valid:
-                why = f"{self.cluster_state.name_of(node)} is gone"
+                why = f"{self.cluster_state.name_of(node)} was lost, or the membership changed"
                 effects += self._apply_run_effects(self.run.step(Fail(action, why), now), now)
         return effects
 

@@ -30,7 +30,7 @@ class FencingBackoff:
     def __init__(self) -> None:
         self._pauses: dict[int, _Pause] = {}
 
-    def failed(self, target: int, reason: str, now: Now, *, attempts_max: int) -> None:
+    def record_failure(self, target: int, reason: str, now: Now, *, attempts_max: int) -> None:
         """Count a failed fencing of *target*, and set the delay before the next attempt."""
         previous = self._pauses.get(target)
         failures = previous.failures + 1 if previous is not None else 1
@@ -38,7 +38,7 @@ class FencingBackoff:
         wait_ms = GIVEN_UP_MS if given_up else min(FIRST_MS * failures, LONGEST_MS)
         self._pauses[target] = _Pause(failures, now.ms + wait_ms, reason, given_up)
 
-    def done(self, target: int) -> None:
+    def reset(self, target: int) -> None:
         """Reset the backoff of *target*, which has been fenced."""
         self._pauses.pop(target, None)
 

@@ -80,7 +80,7 @@ class FencingActions:
         return [self.backoff.until_ms(target) for target in self._targets_in_backoff()]
 
     @property
-    def waits(self) -> list[str]:
+    def wait_texts(self) -> list[str]:
         """Return a text for users about each fencing that waits after a failure."""
         return [
             self.backoff.wait_text(id, self._cluster_state.name_of(id))
@@ -140,7 +140,7 @@ class FencingActions:
             return [intent]
         return [CommitFact(cause), intent]
 
-    def opened(self, number: int) -> None:
+    def on_case_opened(self, number: int) -> None:
         """Note that the intent of case *number* is committed."""
         self._proposed_targets.discard(self._cluster_state.ledger.fencings[number].target)
 
@@ -155,11 +155,13 @@ class FencingActions:
             elif not self.backoff.is_delayed(target, now):
                 yield from self._propose_case(self._waiting[target][0], target, now)
 
-    def closed(self, number: int, now: Now) -> Iterator[FencingStep]:
+    def on_case_closed(self, number: int, now: Now) -> Iterator[FencingStep]:
         """End the actions that waited for case *number*, which the log has closed."""
         state = self._cluster_state
         case = state.ledger.fencings[number]
-        text = f"fencing of {state.name_of(case.target)} {case.verdict} {case.reason}".rstrip()
+        verdict = "cancelled" if case.verdict == "void" else case.verdict
+        reason = f": {case.reason}" if case.reason else ""
+        text = f"fencing of {state.name_of(case.target)} {verdict}{reason}"
         yield Note("controller", text)
         # A case that unfences a node does not complete an action that fences it, and vice versa.
         waiting, is_on = self._waiting.pop(case.target, []), case.action == "on"
@@ -168,12 +170,12 @@ class FencingActions:
             self._waiting[case.target] = others
             yield from self._propose_case(others[0], case.target, now)
         if case.verdict == "done":
-            self.backoff.done(case.target)
+            self.backoff.reset(case.target)
             if is_on and ended:
                 yield _unfencing_attributes(case.target, ended[0], now)
         elif case.verdict == "failed":
             attempts_max = state.options.fencing_attempts_max
-            self.backoff.failed(case.target, case.reason, now, attempts_max=attempts_max)
+            self.backoff.record_failure(case.target, case.reason, now, attempts_max=attempts_max)
         if self._postponed or state.ledger.failure_fencings.kept_off:
             # Replan before a resource starts that has now reached its fencing limit.
             yield ReplanNeeded(text)
@@ -212,8 +214,8 @@ class _CaseProgress:
     tried: set[int] = field(default_factory=set)
     reset_deadline_ms: int = 0
     """When the target's own watchdog will have reset it, in ms; 0: not waiting for that."""
-    ordered_in: ViewId | None = None
-    """The view in which all members were last reminded who the executor is."""
+    announced_in: ViewId | None = None
+    """The view in which the executor was last announced to all members."""
     view: ViewId | None = None
     """The view in which the executor was last known to have the case."""
 
@@ -245,9 +247,9 @@ class FencingCases:
     def remember_success(self, node: int, result: FenceResult) -> None:
         """Store a success, so that the target is not fenced again if this node becomes the DC."""
         fencings = self._cluster_state.ledger.fencings
-        overheard = self._early_successes | ({result.case: (node, result)} if result.ok else {})
+        successes = self._early_successes | ({result.case: (node, result)} if result.ok else {})
         self._early_successes = {
-            n: overheard[n] for n in overheard if n in fencings and not fencings[n].verdict
+            n: successes[n] for n in successes if n in fencings and not fencings[n].verdict
         }
 
     def advance(self, now: Now) -> list[CaseEffect]:
@@ -375,9 +377,9 @@ class FencingCases:
         its fence agent.
         """
         view = self._cluster_state.view
-        if len(running_on) < 2 or view is None or progress.ordered_in == view.id:
+        if len(running_on) < 2 or view is None or progress.announced_in == view.id:
             return []
-        progress.ordered_in = view.id
+        progress.announced_in = view.id
         order = self._order(case, progress.executor)
         name = self._cluster_state.name_of(progress.executor)
         return [

@@ -46,8 +46,8 @@ def needs_next_plan(transition: Transition) -> bool:
 def moving(cluster_state: ClusterState) -> Iterator[tuple[str, str]]:
     """Yield a `(resource, node)` pair for both ends of each running migration.
 
-    The format is that of `SlowOperations.busy`. The pairs include migrations that were ordered
-    before the membership or the leader changed, and the stops in `NodeHistory.stops`.
+    The format is that of `SlowOperations.busy_pairs`. The pairs include migrations that were
+    ordered before the membership or the leader changed, and the stops in `NodeHistory.stops`.
     """
     for id, node in cluster_state.node_table.nodes.items():
         if not node.present:

@@ -23,7 +23,7 @@ from pcsx.values import Now
 MIN_RESOURCES: Final = 100
 """With fewer resources, scheduling is so fast that nothing is precomputed."""
 LARGE_FROM_PAIRS: Final = 3000
-"""From this product of resources and nodes on, scheduling takes a quarter of a second or more."""
+"""If resources times nodes is at least this, scheduling takes a quarter of a second or more."""
 CHECK_INTERVAL_MS: Final = 5000
 """How often to check whether the cluster state has changed."""
 
@@ -55,7 +55,7 @@ class LossPlanner(Part):
             self._due_ms = now.ms + CHECK_INTERVAL_MS
         if now.ms < self._due_ms and not fell_silent:
             return []
-        if cluster_state.gather():
+        if cluster_state.encode_some_histories():
             self._due_ms = now.ms  # encode the remaining histories without delay
             return []
         self._due_ms = now.ms + CHECK_INTERVAL_MS

@@ -115,21 +115,21 @@ class Decisions:
         self._job_times: dict[int, datetime] = {}
         self._number = self.kept[-1].number if self.kept else 0
 
-    def asked(self, job: int, wall: datetime) -> None:
+    def record_job(self, job: int, wall: datetime) -> None:
         """Record the wall time for which *job* schedules."""
         self._job_times = {job: wall}
 
-    def failed(self, planned: Planned) -> list[WriteDecision]:
+    def store_failure(self, planned: Planned) -> list[WriteDecision]:
         """Store the input of a scheduler run that failed, so that the bug can be reproduced."""
         self._number += 1
         return self._store(planned, planned.failure)
 
-    def decided(self, planned: Planned, *, after: int) -> tuple[int, list[WriteDecision]]:
+    def store_decision(self, planned: Planned, *, after: int) -> tuple[int, list[WriteDecision]]:
         """Store the decision if it has any action; return its number, which is above *after*."""
         self._number = max(self._number, after) + 1
         return self._number, self._store(planned, "")
 
-    def ended(self, number: int, aborted: str) -> list[WriteDecision]:
+    def store_outcome(self, number: int, aborted: str) -> list[WriteDecision]:
         """Store how the transition of decision *number* ended."""
         for decision in reversed(self.kept):
             if decision.number == number:

@@ -38,7 +38,7 @@ class RepeatedTransitions:
         self._recent.clear()
         self._count = self._pause_ms = self.until_ms = 0
 
-    def begun(self, transition: Transition, now: Now) -> None:
+    def record_transition(self, transition: Transition, now: Now) -> None:
         """Count *transition*, which begins at *now*, and set the delay."""
         actions = frozenset(
             f"{action.key or action.task} on {action.node}"

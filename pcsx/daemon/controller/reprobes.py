@@ -35,7 +35,7 @@ class Reprobes:
         self._unverified: set[str] = set()
         """The scopes that are unmanaged, or were and have not been probed since."""
         self._due: set[str] = set()
-        """Those of them that are managed again."""
+        """The unverified scopes that are managed again, and so must be probed."""
         self._done: set[str] = set()
         """`NODE/RESOURCE` of the probes that have ended since the last scope became due."""
         self._ordered: dict[tuple[int, int, int], str] = {}
@@ -59,7 +59,7 @@ class Reprobes:
         """Read the nodes' attributes again, because a node that has joined may know more scopes."""
         self._stored.clear()
 
-    def follow(self, now: Now) -> list[MulticastOrder]:
+    def update_scopes(self, now: Now) -> list[MulticastOrder]:
         """Track changes of the unmanaged scopes, and store the scopes on all nodes."""
         # Plans alone would miss a maintenance that begins and ends between two of them.
         seen = self._configured_scopes(now) | self._transient_scopes()

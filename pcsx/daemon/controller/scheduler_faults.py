@@ -47,7 +47,7 @@ class SchedulerFaults:
         """Forget the failures, because another node is in charge."""
         self.failure, self._failures = "", 0
 
-    def asked(self) -> None:
+    def record_start(self) -> None:
         """Record that a scheduler run for the current configuration begins."""
         self._planned_for = self._cluster_state.ledger.replica.cib
 
@@ -62,12 +62,12 @@ class SchedulerFaults:
         """Return the delay before the next scheduler run after a failure."""
         return RETRY_MS[min(self._failures, len(RETRY_MS)) - 1]
 
-    def failed(self, failure: str) -> list[MulticastOrder | Note]:
+    def record_failure(self, failure: str) -> list[MulticastOrder | Note]:
         """Record that a scheduler run failed."""
         self.failure, self._failures = failure, self._failures + 1
         return self._report(SCHEDULER_CRASHED + failure)
 
-    def planned(self, transition: Transition) -> list[MulticastOrder | Note]:
+    def record_success(self, transition: Transition) -> list[MulticastOrder | Note]:
         """Record that a scheduler run produced *transition*."""
         self.clear()
         for reason in (IN_A_LOOP, NEVER_RUNS):

@@ -120,7 +120,7 @@ class SlowOperations:
         return self._running.values()
 
     @property
-    def busy(self) -> tuple[tuple[str, str], ...]:
+    def busy_pairs(self) -> tuple[tuple[str, str], ...]:
         """Return the resource of each operation with every node that the operation concerns.
 
         The nodes of migrations are also there with an empty resource
@@ -160,7 +160,7 @@ class SlowOperations:
             if operation.action in ordered:
                 self._ordered[transition, operation.action] = ordered[operation.action]
 
-    def sent(self, open_order: OpenOrder, cluster_state: ClusterState) -> None:
+    def add_order(self, open_order: OpenOrder, cluster_state: ClusterState) -> None:
         """Add an order that was just sent outside of a transition."""
         order, boot = open_order.order, cluster_state.node_table.nodes[open_order.node].boot.counter
         operation, ordered = (
@@ -175,7 +175,7 @@ class SlowOperations:
         Call this only between two transitions.
         """
         for key in self._inherited:
-            self.answered(*key)
+            self.remove(*key)
         self._inherited.clear()
         for open_order in cluster_state.open_orders.orders:
             order = open_order.order
@@ -188,11 +188,11 @@ class SlowOperations:
                     self._inherited.append(key)
 
     def has(self, transition: tuple[int, int], action: int) -> bool:
-        """Return whether the operation is one of these."""
+        """Return whether the operation is being tracked."""
         return (transition, action) in self._running
 
-    def answered(self, transition: tuple[int, int], action: int) -> bool:
-        """Remove an operation that has ended; return whether it was one of these."""
+    def remove(self, transition: tuple[int, int], action: int) -> bool:
+        """Remove an operation that has ended; return whether it was being tracked."""
         self._ordered.pop((transition, action), None)
         return self._running.pop((transition, action), None) is not None
 
@@ -202,9 +202,9 @@ class SlowOperations:
         *is_same_boot* returns whether a node is present with the given restart counter.
         """
         for key in [key for key, ordered in self._ordered.items() if not is_same_boot(*ordered)]:
-            self.answered(*key)
+            self.remove(*key)
 
-    def lost(self, now: Now) -> list[SlowOperation]:
+    def pop_overdue(self, now: Now) -> list[SlowOperation]:
         """Remove and return the operations whose result is overdue."""
         lost = {
             key: operation
@@ -212,7 +212,7 @@ class SlowOperations:
             if operation.lost_ms <= now.ms
         }
         for key in lost:
-            self.answered(*key)
+            self.remove(*key)
         return list(lost.values())
 
     def clear(self) -> None:

@@ -31,13 +31,13 @@ class UnfencedTakeover:
         self._proposed_ends: set[tuple[int, int]] = set()
         """Nodes and boots whose end was already proposed to the log."""
 
-    def end(self) -> None:
+    def clear(self) -> None:
         """Clear all state, because another node is in charge now."""
         self.began_ms = None
         self._cached_waits.clear()
         self._proposed_ends.clear()
 
-    def of(self, id: int) -> tuple[Wait, int | None] | None:
+    def wait_and_end(self, id: int) -> tuple[Wait, int | None] | None:
         """Return the wait for the lost node *id*, and when it ends (None: never).
 
         Return None if there is no wait: the node is a member, known to be down, or must be fenced.
@@ -82,14 +82,14 @@ class UnfencedTakeover:
             self._cached_waits[id] = cached
         return cached[1]
 
-    def known(self, id: int) -> Wait | None:
+    def wait_of(self, id: int) -> Wait | None:
         """Return the wait for the lost node *id*, even if another node is the DC."""
         if not self._cluster_state.is_held(id):
             return None
         node_state = self._cluster_state.node_table.nodes.get(id)
         return self._wait_for(id, node_state, self._cluster_state.config.timers.beat_ms)
 
-    def ends(self) -> list[int | None]:
+    def end_times_ms(self) -> list[int | None]:
         """Return when each wait ends (None: never)."""
         if (
             self._cluster_state.fencing
@@ -98,7 +98,7 @@ class UnfencedTakeover:
         ):
             return []
         waits = [
-            (node.id, self.of(node.id))
+            (node.id, self.wait_and_end(node.id))
             for node in self._cluster_state.config.nodes
             if not self._is_end_proposed(node.id)
         ]
@@ -117,7 +117,7 @@ class UnfencedTakeover:
         ):
             return effects
         for node in self._cluster_state.config.nodes:
-            if (entry := self.of(node.id)) is None:
+            if (entry := self.wait_and_end(node.id)) is None:
                 continue
             wait, end_ms = entry
             if end_ms is None or now.ms < end_ms or self._is_end_proposed(node.id):

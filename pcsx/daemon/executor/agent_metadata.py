@@ -26,7 +26,7 @@ from pcsx.ring.port import Note
 from pcsx.values import Now, Tick
 
 PARALLEL: Final = 2
-AGAIN_MS: Final = 5 * 60_000
+RETRY_MS: Final = 5 * 60_000
 """How long after a failure an agent is called again, in ms."""
 
 _STANDARDS_WITH_METADATA: Final = frozenset(("ocf", "stonith"))
@@ -61,7 +61,7 @@ class MetadataReader:
         """Return whether a call for *key* is running or queued, and none has failed before."""
         return key not in self._failures and (key in self._wanted or key in self._running.values())
 
-    def want(self, agents: Iterable[Key], now: Now) -> list[MetadataEffect]:
+    def set_wanted(self, agents: Iterable[Key], now: Now) -> list[MetadataEffect]:
         """Queue those of *agents* whose metadata is unknown, and cancel all other queued calls."""
         wanted = [
             key
@@ -92,7 +92,7 @@ class MetadataReader:
         return []
 
     def _retry_later(self, key: Key, why: str, now: Now) -> list[MetadataEffect]:
-        self._wanted[key] = now.ms + AGAIN_MS
+        self._wanted[key] = now.ms + RETRY_MS
         self._failures.add(key)
         return [Note("describer", f"{AgentName(*key)} has no valid metadata: {why}")]
 

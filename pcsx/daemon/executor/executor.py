@@ -628,7 +628,7 @@ class Executor:
     def _forget_start(self, name: str, started: StartRecord) -> ForgetStart:
         return ForgetStart(recorded_operation(name, started, "stop", self.host).file)
 
-    def number(self) -> int:
+    def next_call_id(self) -> int:
         """Return the next call id, for an operation record that is created elsewhere."""
         self._calls += 1
         return self._calls
@@ -772,7 +772,7 @@ class Executor:
             # The cluster does not adopt what a search finds, so it must not stop it later either.
             record = self._record(operation, outcome, took_ms, _epoch_s(now))
             return [self._remember_answer(order, ProbedAgain(purpose, record))]
-        outcome = self._roles.take(order, outcome)
+        outcome = self._roles.update(order, outcome)
         started = self._started.get(order.resource)
         self._update_known_state(operation.current_order, outcome)
         if operation.recurring is not None:
@@ -852,8 +852,9 @@ class Executor:
         untracked = self.untrack(order.resource)
         started = self._started.get(order.resource)
         is_handed_over = started is not None and is_successor(order.agent, started.agent)
-        # A DC of release 0.2.0 does not probe first, and a replacement agent is probed only
-        # afterwards.
+        # Keep the start record if the resource may still be running. A DC of release 0.2.0 deletes
+        # the history without probing first, and a replacement agent is probed only after the
+        # deletion.
         if order.resource not in self.unprobed and not is_handed_over:
             self._started.pop(order.resource, None)
         if not resource.queue:

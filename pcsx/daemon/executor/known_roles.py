@@ -32,7 +32,7 @@ class KnownRoles:
         """Return whether the last operation that shows the role of *resource* left it promoted."""
         return resource in self._promoted
 
-    def take(self, order: ActionOrder, outcome: Outcome) -> Outcome:
+    def update(self, order: ActionOrder, outcome: Outcome) -> Outcome:
         """Update the role from the *outcome* of *order*, and return the outcome.
 
         For a stop of an instance that may be promoted, its reason says so.

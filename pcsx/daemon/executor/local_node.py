@@ -94,7 +94,7 @@ class LocalNode:
         for effect in self.executor.step(event, now):
             match effect:
                 case AgentCallEnded(order, exit, outcome, traced):
-                    self.operation_log.take(order, exit, outcome, now, traced=traced)
+                    self.operation_log.record_call(order, exit, outcome, now, traced=traced)
                 case OperationReport(record):
                     effects += self._record_result(record)
                 case ProbedAgain(purpose, record) if purpose == PARTING:
@@ -246,7 +246,7 @@ class LocalNode:
             )
             failure = replace(
                 newest, key=f"{id}_{REPORTED}_0", task=REPORTED, interval_ms=0,
-                call=self.executor.number(), rc=1, status=DONE, target_rc=0,
+                call=self.executor.next_call_id(), rc=1, status=DONE, target_rc=0,
                 reason=reason or "reported as failed", changed_s=int(now.wall.timestamp()),
                 exec_ms=0, queue_ms=0,
             )  # fmt: skip
@@ -259,7 +259,7 @@ class LocalNode:
         effects: list[LocalEffect] = []
         for record in self._failed_probes():
             as_running = replace(
-                record, call=self.executor.number(), rc=0, status=DONE, target_rc=0,
+                record, call=self.executor.next_call_id(), rc=0, status=DONE, target_rc=0,
                 reason="its probe could not run", changed_s=int(now.wall.timestamp()),
             )  # fmt: skip
             effects += self._record_result(as_running)
@@ -267,7 +267,7 @@ class LocalNode:
             if id not in self.history.resources:
                 as_running = OpRecord(
                     resource=id, agent=order.agent, key=f"{id}_monitor_0", task="monitor",
-                    interval_ms=0, call=self.executor.number(), rc=0, status=DONE,
+                    interval_ms=0, call=self.executor.next_call_id(), rc=0, status=DONE,
                     reason=(
                         "its operation history was deleted"
                     ), term=0, transition=0, action=0, target_rc=0,
@@ -280,7 +280,8 @@ class LocalNode:
         """Record that the probe *order* has found its resource running, with the exit code *rc*."""
         record = record_of(
             replace(order, target_rc=rc), Outcome(rc, OperationStatus.DONE, why), None,
-            call=self.executor.number(), changed_s=int(now.wall.timestamp()), exec_ms=0, queue_ms=0,
+            call=self.executor.next_call_id(), changed_s=int(now.wall.timestamp()), exec_ms=0,
+            queue_ms=0,
         )  # fmt: skip
         return self._record_result(record)
 

@@ -66,7 +66,7 @@ class OperationLog:
         self._times: dict[Key, _Times] = {}
         self._outputs: dict[Key, OperationOutput] = {}
 
-    def take(
+    def record_call(
         self, order: ActionOrder, exit: Exit, outcome: Outcome, now: Now, *, traced: bool = False
     ) -> None:
         """Record the result of an agent call. The output of a *traced* call is always kept."""

@@ -54,7 +54,7 @@ class PartingProbes:
         if missing and now.ms < self._until_ms:
             # A membership change drops queued orders, so the missing probes are ordered again.
             for order in () if executor.has_probes(scopes.PARTING) else missing:
-                numbered = replace(order, term=executor.term, action=executor.number())
+                numbered = replace(order, term=executor.term, action=executor.next_call_id())
                 effects += local.step(ExecuteOrder(numbered), now)
             return effects
         for order in self._orders:

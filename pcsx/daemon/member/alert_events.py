@@ -151,9 +151,9 @@ class AlertEvents(Part):
         event = alerts.attribute_event(self._cluster_state.name_of(node), node, name, value)
         return self.send(event, now)
 
-    def _on_fencing_ended(self, on_delivery_exit: FencingEnded, now: Now) -> list[Effect]:
+    def _on_fencing_ended(self, ended: FencingEnded, now: Now) -> list[Effect]:
         """Send alerts for the end of a fencing."""
-        case = self._cluster_state.ledger.fencings.get(on_delivery_exit.case)
+        case = self._cluster_state.ledger.fencings.get(ended.case)
         if case is None or not self.is_cluster_reporter or case.verdict == "void":
             return []
         names = {node.id: str(node.name) for node in self._cluster_state.config.nodes}

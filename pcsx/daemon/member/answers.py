@@ -136,7 +136,7 @@ def recovery_of(
     for node in cluster_state.config.nodes:
         node_state, wait = (
             cluster_state.node_table.nodes.get(node.id),
-            controller.waits.known(node.id),
+            controller.takeover_waits.wait_of(node.id),
         )
         recovery[str(node.name)] = {
             "left_running": node_state.left_running if node_state is not None else [],

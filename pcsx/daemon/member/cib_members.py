@@ -41,7 +41,7 @@ class CibMembers:
         self._boot, self._next_change_number = boot, next_change_number
         self._last_compared: tuple[RingConfig | None, object] = (None, None)
 
-    def follow(self, now: Now) -> list[Effect]:
+    def reconcile(self, now: Now) -> list[Effect]:
         """Propose a change if the CIB's members differ from those of the ring."""
         config, tip = self._cluster_state.config, self._cluster_state.ledger.replica.tip
         nodes = tip.sections.get("nodes")
@@ -60,7 +60,7 @@ class CibMembers:
         """Propose a CIB change on behalf of the cluster itself, after a change of the ring.
 
         Only a leader that has applied all entries of earlier terms may validate a change. If this
-        node is no longer the leader, `follow` makes the change later.
+        node is no longer the leader, `reconcile` makes the change later.
         """
         if not self._cluster_state.leading:
             return []
@@ -74,7 +74,7 @@ class CibMembers:
         )  # fmt: skip
         try:
             validated = replica.judge(proposal)
-        except PcsxError as error:  # `follow` tries again with the next configuration
+        except PcsxError as error:  # `reconcile` tries again with the next configuration
             return [Note("node", f"cannot update the node list in the CIB: {error}")]
         if not isinstance(validated, Change):
             return []

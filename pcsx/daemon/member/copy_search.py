@@ -101,7 +101,7 @@ class CopySearch(Part):
         """Return the handler of the replies. Unrecorded probes are reported as `Declined`."""
         return {Declined: self._on_probe_reply}
 
-    def ask(self, answer: Answerer, now: Now) -> list[Effect]:
+    def request_search(self, answer: Answerer, now: Now) -> list[Effect]:
         """Start a search now, and pass its report to *answer*."""
         self._waiting.append(answer)
         self._due_ms = now.ms

@@ -62,7 +62,7 @@ class DecidedFacts(Part):
         self._state_writer, self._cluster_state = state_writer, state_writer.cluster_state
         self._proposals, self._member_port = proposals, member_port
         self._readers, self._logged_index = readers, logged_index
-        self.moved = False
+        self._has_pending_change = False
         """Whether the CIB has changed and the parts have not been notified yet."""
         self._read_settings()
 
@@ -80,14 +80,14 @@ class DecidedFacts(Part):
             if isinstance(fact, FenceClosed)
             else None
         )
-        effects = [] if isinstance(fact, CibChange) else self.follow_configuration(now)
+        effects = [] if isinstance(fact, CibChange) else self.publish_pending_change(now)
         try:
             self._state_writer.apply(index, fact)
         except Exception as error:  # `Diverged`, or an unforeseen error
             return [*effects, *self._member_port.publish(EntryFailed(index, term, error), now)]
         match fact:
             case CibChange():
-                self.moved = True
+                self._has_pending_change = True
                 change = self._cluster_state.ledger.history.find("last").change
                 effects.append(port.Note("cib", _journal_line(change, now), port.Priority.NOTICE))
             case tokens.KeyPrepared() | tokens.KeyActive() | tokens.KeyRetired():
@@ -133,13 +133,13 @@ class DecidedFacts(Part):
     @property
     def deadline_ms(self) -> int | None:
         """Return 0 (at once) if the parts must be notified of a configuration change."""
-        return 0 if self.moved else None
+        return 0 if self._has_pending_change else None
 
-    def follow_configuration(self, now: Now) -> list[Effect]:
+    def publish_pending_change(self, now: Now) -> list[Effect]:
         """Notify the parts of the current configuration; once for several changes in a row."""
-        if not self.moved:
+        if not self._has_pending_change:
             return []
-        self.moved = False
+        self._has_pending_change = False
         return self._publish_cib_change(
             dc.ReplanNeeded("the configuration changed", paced=True, anew=True), now
         )
@@ -163,7 +163,8 @@ class DecidedFacts(Part):
                 *self._member_port.control(dc.ReplanNeeded(text, anew=True), now),
             ]
         pairs = " ".join(f"{name}={value}" for name, value in fact.put)
-        change = "is forgotten" if fact.forgotten else pairs or f"loses {' '.join(fact.dropped)}"
+        removal = f"no longer has {' '.join(fact.dropped)}"
+        change = "state was deleted" if fact.forgotten else pairs or removal
         text = f"ticket {fact.ticket} {change}"
         replan = self._member_port.control(dc.ReplanNeeded(text, anew=True), now)
         return [port.Note("cib", f"{fact.by}: {text}"), *replan]

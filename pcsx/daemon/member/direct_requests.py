@@ -56,7 +56,7 @@ class DirectRequests:
         """Stop repeating the request with *ticket*."""
         self._sent.pop(ticket, None)
 
-    def again(self, now: Now) -> list[tuple[int, DirectRequest]]:
+    def due_retries(self, now: Now) -> list[tuple[int, DirectRequest]]:
         """Return the requests to repeat now, each with its receiver."""
         due = [sent for sent in self._sent.values() if sent.due_ms <= now.ms]
         for sent in due:
@@ -74,11 +74,11 @@ class DirectRequests:
             self._served.popitem(last=False)
         return True
 
-    def answer_to(self, node: int, request: DirectRequest) -> DirectReply | None:
+    def cached_reply(self, node: int, request: DirectRequest) -> DirectReply | None:
         """Return the cached reply to *request*, or None."""
         return self._served.get((node, request.boot, request.ticket))
 
-    def keep(self, node: int, reply: DirectReply) -> None:
+    def cache_reply(self, node: int, reply: DirectReply) -> None:
         """Cache the *reply* to *node*, which may repeat its request."""
         key = (node, reply.boot, reply.ticket)
         if key in self._served:

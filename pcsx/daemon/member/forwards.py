@@ -69,7 +69,7 @@ class Forwards(Part):
     def tick(self, now: Now) -> list[Effect]:
         """Repeat the unanswered requests, and send those that were waiting for a leader."""
         effects: list[Effect] = self.to_leader.tick(now)
-        for to, direct in self._direct_requests.again(now):
+        for to, direct in self._direct_requests.due_retries(now):
             effects += self._member_port.step_ring(port.SendTo(to, messages.encode(direct)), now)
         return effects
 
@@ -105,7 +105,7 @@ class Forwards(Part):
         """Serve a direct request of *sender* once. Answer a repeated one with the first answer."""
         if self._direct_requests.begin(sender, direct):
             return [ServeForward(sender, direct)]
-        if (cached := self._direct_requests.answer_to(sender, direct)) is not None:
+        if (cached := self._direct_requests.cached_reply(sender, direct)) is not None:
             return self._member_port.step_ring(port.SendTo(sender, messages.encode(cached)), now)
         return []
 
@@ -121,7 +121,8 @@ class Forwards(Part):
     ) -> list[Effect]:
         """Forward a client's request to the member *to*, and pass its replies to *answer*.
 
-        *straight*: the request has one answer and bypasses the total order.
+        If *straight* is set, the request is sent as a `DirectRequest`. It then has only one reply,
+        and bypasses the total order of messages.
         """
         self._ticket += 1
         if straight:
@@ -159,7 +160,7 @@ class Forwards(Part):
                     direct_reply, reply=json.dumps({"error": error.to_json()}).encode()
                 )
                 payload = messages.encode(direct_reply)
-            self._direct_requests.keep(node, direct_reply)
+            self._direct_requests.cache_reply(node, direct_reply)
             return self._member_port.step_ring(port.SendTo(node, payload), now)
         answer = messages.ForwardReply(
             node, request.ticket, text, self._cluster_state.ledger.index, last
@@ -192,7 +193,7 @@ class Forwards(Part):
             effects += answer(error, True)
         return effects
 
-    def lost(self, now: Now, apart: Collection[int] = ()) -> list[Effect]:
+    def fail_lost_requests(self, now: Now, apart: Collection[int] = ()) -> list[Effect]:
         """Fail the requests to members that have left the view or restarted.
 
         The members in *apart* came from another view, so ordered messages of this node's last view

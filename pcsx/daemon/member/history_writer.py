@@ -46,7 +46,10 @@ BATCH_MAX: Final = 200
 UNWRITTEN_MAX: Final = 4000
 FLAPS_MAX: Final = 12
 FLAPPING_MS: Final = 60_000
-"""Delay for the events of a resource that has over `FLAPS_MAX` events in ten times this period."""
+"""How long the events of a flapping resource are held back.
+
+A resource is flapping if it has more than `FLAPS_MAX` events within ten times this period.
+"""
 NO_QUORUM_MS: Final = 5000
 """A shorter time without quorum, such as an election, is not recorded."""
 
@@ -165,7 +168,7 @@ class HistoryWriter(Part):
     def _on_remote_gone(self, _sender: int, gone: messages.RemoteGone, now: Now) -> list[Effect]:
         node_state = self._cluster_state.node_table.nodes.get(gone.node)
         if node_state is not None and gone.why is not ReachReason.HEARD:
-            self._node_events.lost(gone.node, node_state.boot.counter, gone.why, now)
+            self._node_events.record_loss(gone.node, node_state.boot.counter, gone.why, now)
         return self._check_soon(now)
 
     def _on_shared(self, _sender: int, shared: messages.HistoryShared, now: Now) -> list[Effect]:
@@ -179,12 +182,12 @@ class HistoryWriter(Part):
 
     def _on_view(self, regular: port.Regular, now: Now) -> list[Effect]:
         for gone in regular.left:
-            self._node_events.lost(gone.node, gone.boot.counter, gone.why, now)
+            self._node_events.record_loss(gone.node, gone.boot.counter, gone.why, now)
         self._must_share |= bool(regular.joined)
         return self._check_soon(now)
 
     def _on_status(self, stored: StatusStored, now: Now) -> list[Effect]:
-        self._node_events.heard(stored.node)
+        self._node_events.on_status(stored.node)
         return self._check_soon(now)
 
     def _on_quorum(self, quorum: port.Quorum, now: Now) -> list[Effect]:
@@ -205,7 +208,7 @@ class HistoryWriter(Part):
         return []
 
     def _on_fencing_cause(self, cause: FencingCause, _now: Now) -> list[Effect]:
-        self._node_events.caused(cause)
+        self._node_events.record_cause(cause)
         return []
 
     def _on_fence_intent(self, intent: FenceIntent, now: Now) -> list[Effect]:
@@ -221,7 +224,7 @@ class HistoryWriter(Part):
         if case is None or case.action == "on":
             return []
         if case.verdict == "done" and state.is_ghost(case.target):
-            self._node_events.lost(case.target, case.boot, ReachReason.SILENCE, now)
+            self._node_events.record_loss(case.target, case.boot, ReachReason.SILENCE, now)
         self._collect(self._node_events.result_event(case, self.story, now), now)
         return self._check_soon(now)
 

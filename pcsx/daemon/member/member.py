@@ -227,7 +227,7 @@ class Member:
         )
         reader = MetadataReader(host, children=job_ids(self._read_metadata), metadata=metadata)
         self.metadata_reader = parts.add_machine(reader, self._read_metadata)
-        parts.follow(CibApplied, lambda _, now: self._want_metadata(now))
+        parts.subscribe(CibApplied, lambda _, now: self._want_metadata(now))
 
     def _add_parts(
         self,
@@ -354,7 +354,7 @@ class Member:
         self.shutdown.began_ms = now.ms
         effects: list[Effect] = [SendToHeart(self.ring.heart_config(self.cluster_state.config))]
         effects += self.keys.configured(now)
-        effects += [*self.timed_undo.follow(now), *self._want_metadata(now)]
+        effects += [*self.timed_undo.sync_deadlines(now), *self._want_metadata(now)]
         return effects + self.step_ring(Tick(), now)
 
     @property
@@ -362,7 +362,7 @@ class Member:
         """Return when the next part wants a `Tick`."""
         return earlier(self.ring.deadline_ms, self.parts.deadline_ms)
 
-    def wake(self, now: Now) -> None:
+    def set_time(self, now: Now) -> None:
         """Record the current time at the start of a step."""
         self._now = now
 
@@ -376,17 +376,17 @@ class Member:
             return []
         # Ring events may commit many changes in a row; the parts are notified once, at the end.
         is_ring_event = event.__class__ in _RING_EVENTS
-        effects = [] if is_ring_event else self.follow(now)
+        effects = [] if is_ring_event else self.publish_cib_changes(now)
         effects += handler(event, now)
         if not is_ring_event:
-            effects += self.follow(now)
+            effects += self.publish_cib_changes(now)
         locks = self.services.locks
         if locks.table.count() and self.cluster_state.leading:
             can_grant, ended_boots = self.cluster_state.can_grant_locks()
             effects += locks.arbitrate(now, may_grant=can_grant, over=ended_boots)
         if self.cluster_state.leading and not self.shutdown.leaving:
             effects += self.keys.lead(now)
-            effects += self.cib_members.follow(now)
+            effects += self.cib_members.reconcile(now)
             effects += self.bundle_nodes.follow(now, at_rest=self.controller.at_rest)
         if not (self.shutdown.leaving or self.cluster_state.diverged):
             effects += self.fences.after_event(now)
@@ -394,12 +394,12 @@ class Member:
             effects += self.loss_planner.plan_if_due(now)
         return effects
 
-    def follow(self, now: Now) -> list[Effect]:
+    def publish_cib_changes(self, now: Now) -> list[Effect]:
         """Notify the parts of configuration changes that the log has applied.
 
-        Otherwise a `Tick`, which is due at once, does it later, so that replies are sent first.
+        If this is not called, an immediate `Tick` does it, after the replies have been sent.
         """
-        return self.decided_facts.follow_configuration(now)
+        return self.decided_facts.publish_pending_change(now)
 
     def _step(self, event: events.Event, now: Now) -> list[Effect]:
         match event:
@@ -410,7 +410,7 @@ class Member:
                 return []
             case events.HeartSays(Armed(timeout_ms)):
                 self.shutdown.watchdog_policy.timeout_ms = timeout_ms
-                return self.shutdown.guard(now)
+                return self.shutdown.update_watchdog(now)
             case events.HeartSays(HeartStats(text=text)):
                 stats = json.loads(text)
                 return [*self.local_faults.check_links(stats, now), *self._publish_stats(stats)]
@@ -458,7 +458,7 @@ class Member:
         """Pass *event* to the ring's state machine, and carry out its effects."""
         return self._apply_ring_effects(self.ring.step(event, now), now)
 
-    def learn(self, index: int, config: RingConfig, now: Now) -> list[Effect]:
+    def use_missed_config(self, index: int, config: RingConfig, now: Now) -> list[Effect]:
         """Use the *config* that the cluster committed at *index* while this node was offline."""
         return self._apply_ring_effects(self.ring.use_config(index, config, now), now)
 
@@ -502,21 +502,21 @@ class Member:
                 case port.Committed() | port.Proposed() | port.ReadBarrierResult():
                     pass
                 case _:
-                    effects += self.follow(now)
+                    effects += self.publish_cib_changes(now)
             self.idle_waiters.changes.schedule_check()
             match effect:
                 case port.TakeSnapshot() if self.cluster_state.diverged:
                     pass
                 case port.TakeSnapshot(index):
-                    effects += self.states.write(partial(self._snapshot_taken, index))
+                    effects += self.states.encode(partial(self._snapshot_taken, index))
                 case port.ValidateSnapshot(snapshot):
                     effects += self.snapshot_fetched(snapshot.index, snapshot, now)
                 case port.Restore(_, state):
                     effects += self.decided_facts.restore(self.states.restored(state), now)
                 case port.Transitional(together):
-                    self.received_orders.view_ends, self._transitional_members = True, together
+                    self.received_orders.is_view_ending, self._transitional_members = True, together
                 case port.Regular():
-                    self.received_orders.view_ends = False
+                    self.received_orders.is_view_ending = False
                     effects += self._on_view(effect, now)
                 case port.Deliver(_, place, sender, payload):
                     effects += self.message_dispatch.deliver(sender, payload, place, now)
@@ -546,7 +546,7 @@ class Member:
                     self.state_writer.set_reach(effect)
                     effects += self.parts.publish(effect, now)
                 case port.Verdict(kind, reason):
-                    effects += self.shutdown.refused(kind, reason, now)
+                    effects += self.shutdown.on_rejected(kind, reason, now)
                 case port.DiskTrouble():
                     effects += self.state_repair.disk_changed(effect, now)
                 case port.Left():
@@ -573,7 +573,7 @@ class Member:
                 port.SnapshotFetched(index, snapshot if is_valid else None), later
             )
 
-        return self.states.read(snapshot.state, on_decoded)
+        return self.states.decode(snapshot.state, on_decoded)
 
     def _snapshot_taken(self, index: int, state: bytes, now: Now) -> list[Effect]:
         return self.step_ring(port.SnapshotTaken(index, state), now)
@@ -584,9 +584,9 @@ class Member:
             return []
 
         def on_decoded(is_valid: bool, later: Now) -> list[Effect]:
-            return self.state_repair.take(snapshot, later) if is_valid else []
+            return self.state_repair.install_snapshot(snapshot, later) if is_valid else []
 
-        return self.states.read(snapshot.state, on_decoded)
+        return self.states.decode(snapshot.state, on_decoded)
 
     def take_snapshot(self, callback: Callable[[port.Snapshot, Now], list[Effect]]) -> list[Effect]:
         """Call *callback* with a snapshot of the applied state, for a node that fetches the log.
@@ -602,7 +602,7 @@ class Member:
             self._snapshot_waiters.append(callback)
             return []
         snapshot = log.snapshots.of(index, b"")
-        return self.states.write(
+        return self.states.encode(
             lambda state, later: callback(replace(snapshot, state=state), later)
         )
 
@@ -621,7 +621,7 @@ class Member:
         effects = self.parts.publish(regular, now)
         separated = {*old_members, *regular.view.nodes} - {*self._transitional_members, self.me}
         if old_members and separated:
-            effects += self.forwards.lost(now, separated)
+            effects += self.forwards.fail_lost_requests(now, separated)
         effects += self.run(executor.DropPendingOrders(), now)
         effects += self.state_repair.report_log(now)
         self.state_writer.disconnect_remotes({gone.node for gone in regular.left})
@@ -681,7 +681,7 @@ class Member:
         name = cluster_state.name_of(leader) if leader else "nobody"
         priority = port.Priority.NOTICE if leader else port.Priority.INFO
         effects: list[Effect] = [port.Note("node", f"term {term}, leader {name}", priority)]
-        effects += self.forwards.lost(now)
+        effects += self.forwards.fail_lost_requests(now)
         effects += self.proposals.next_edit(now)
         if is_leader:
             effects += self.parts.publish(BecameLeader(), now)
@@ -705,32 +705,32 @@ class Member:
                 if before.quorate
                 else self.shutdown.quorum_gained(now)
             )
-            effects += self.shutdown.guard(now)
+            effects += self.shutdown.update_watchdog(now)
             self.keys.rotation.quorum_changed(quorate=quorum.quorate, now=now)
         return effects + self.control(dc.MembershipChanged("quorum changed"), now)
 
     def _on_config_committed(self, config: RingConfig, now: Now) -> list[Effect]:
         if not config.has(self.me):
             text = f"this node was removed from {config.name}"
-            return self.shutdown.refused("REMOVED", text, now)
+            return self.shutdown.on_rejected("REMOVED", text, now)
         before = self.cluster_state.config
         self.state_writer.set_config(config)
         self.fences.fencer.silence_ms = 2 * config.timers.down_ms
         self._use_name(str(config.node(self.me).name))
         self.takeover.set_quorum_timeout(keep_ms(config.timers))
         effects = self.keys.configured(now) + self.fence_evidence.schedule_report(config, now)
-        effects += [*self.proposals.next_edit(now), *self.shutdown.guard(now)]
+        effects += [*self.proposals.next_edit(now), *self.shutdown.update_watchdog(now)]
         last_ended_boot = config.node(self.me).over
         # this node's state was copied or restored from before that boot
         if last_ended_boot > self.boot.counter:
-            effects += self.shutdown.refused(
+            effects += self.shutdown.on_rejected(
                 "CLONED",
                 f"its state on disk is older than run {last_ended_boot} of its daemon, which has "
                 "already ended",
                 now,
             )
         elif last_ended_boot == self.boot.counter:
-            effects += self.shutdown.refused(
+            effects += self.shutdown.on_rejected(
                 "FENCED", "the cluster has recorded this node as fenced", now
             )
         if _without_ended_boots(config) == _without_ended_boots(before):
@@ -839,7 +839,7 @@ class Member:
         return self.fences.step(event, now) + self.fence_evidence.schedule_report(event, now)
 
     def _want_metadata(self, now: Now) -> list[Effect]:
-        return list(self.metadata_reader.want(agents_of(self.ledger.replica.cib), now))
+        return list(self.metadata_reader.set_wanted(agents_of(self.ledger.replica.cib), now))
 
     def _read_metadata(self, event: Any, now: Now) -> list[Effect]:
         return list(self.metadata_reader.step(event, now))
@@ -870,9 +870,9 @@ class Member:
 
     def control(self, event: dc.ControllerEvent, now: Now) -> list[Effect]:
         """Pass *event* to the DC's controller, and carry out its effects."""
-        self.state_writer.keep_time(now)
+        self.state_writer.correct_clock_jump(now)
         if isinstance(event, dc.ReplanNeeded | dc.MembershipChanged):
-            self.state_writer.recall()
+            self.state_writer.restore_left_running()
         effects: list[Effect] = []
         for effect in self.controller.step(event, now):
             match effect:

@@ -64,7 +64,7 @@ class NodeEvents:
         elif reach.reach is Reach.DOWN and reach.why is ReachReason.SILENCE:
             self._silent_ms.setdefault(reach.node, wall_ms(now) - timers.down_ms)
 
-    def lost(self, node: int, boot: int, why: ReachReason, now: Now) -> None:
+    def record_loss(self, node: int, boot: int, why: ReachReason, now: Now) -> None:
         """Record that the *boot* of *node* was lost or fenced. Only the first report counts."""
         if self._loss_of(node, boot) is not None:
             return
@@ -77,7 +77,7 @@ class NodeEvents:
             )  # fmt: skip
         self._losses[node] = (boot, event)
 
-    def heard(self, node: int) -> None:
+    def on_status(self, node: int) -> None:
         """Handle a status from *node*. It may have rejoined, or explain another's exclusion."""
         state = self._cluster_state
         for id, (boot, event) in self._losses.items():
@@ -151,7 +151,7 @@ class NodeEvents:
 
     # --- fencing ----------------------------------------------------------------------------------
 
-    def caused(self, cause: FencingCause) -> None:
+    def record_cause(self, cause: FencingCause) -> None:
         """Record the resource failures for which a node is about to be fenced."""
         self._causes[cause.node] = cause
 

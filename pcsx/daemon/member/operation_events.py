@@ -26,7 +26,7 @@ _TASKS: Final = {
 
 
 def recorded(text: str) -> str:
-    """Return a user's or agent's *text* as the history stores it: one line, without secrets."""
+    """Return *text*, from a user or an agent, as the history stores it: one line, no secrets."""
     line = one_line(redacted(text[: 8 * REASON_MAX]))
     return line if len(line) <= REASON_MAX else f"{line[: REASON_MAX - 3]}..."
 

@@ -40,7 +40,7 @@ class Parts:
         for kind, handler in part.message_handlers().items():
             self._message_handlers.setdefault(kind, []).append(handler)
         for kind, subscriber in part.news_handlers().items():
-            self.follow(kind, subscriber)
+            self.subscribe(kind, subscriber)
         return part
 
     def add_machine(self, machine: _T, handler: Take) -> _T:
@@ -48,7 +48,7 @@ class Parts:
         self._timers.append((machine, lambda now: handler(Tick(), now)))
         return machine
 
-    def follow(self, kind: type, handler: NewsHandler) -> None:
+    def subscribe(self, kind: type, handler: NewsHandler) -> None:
         """Subscribe *handler* to the news of class *kind*."""
         self._news_handlers.setdefault(kind, []).append(handler)
 

@@ -68,7 +68,7 @@ def waits_of(cluster_state: ClusterState, controller: Controller, now: Now) -> l
     """Return the waits for lost nodes that cannot be fenced: kind, length, end and reason."""
     waits = []
     for node in cluster_state.config.nodes:
-        entry = controller.waits.of(node.id) if cluster_state.in_charge else None
+        entry = controller.takeover_waits.wait_and_end(node.id) if cluster_state.in_charge else None
         if entry is None:
             continue
         wait, end_ms = entry

@@ -110,7 +110,7 @@ class ReadinessChecks(Part):
             # A resource that keeps restarting must not postpone the hourly round.
             self._due_ms = min(now.ms + SETTLE_MS, max(self._full_round_ms, now.ms))
 
-    def ask(self, answer: Answerer, now: Now) -> list[Effect]:
+    def request_round(self, answer: Answerer, now: Now) -> list[Effect]:
         """Repeat all checks, and pass the report to *answer*."""
         self._next_round_clients.append(answer)
         self._due_ms = self._full_round_ms = now.ms

@@ -37,7 +37,7 @@ class ReceivedOrders(Part):
     ) -> None:
         self._state_writer, self._cluster_state = state_writer, state_writer.cluster_state
         self._local, self._remotes, self._member_port = local, remotes, member_port
-        self.view_ends = False
+        self.is_view_ending = False
         """Whether the current view is ending, and the next one has not begun."""
 
     def message_handlers(self) -> Mapping[type, MessageHandler]:
@@ -100,7 +100,7 @@ class ReceivedOrders(Part):
         has_other_leader = state.quorum.quorate and state.leader not in (0, sender)
         for order in orders:
             if (has_other_leader and order.term <= state.term) or (
-                self.view_ends and order.task in STARTS
+                self.is_view_ending and order.task in STARTS
             ):
                 declined = messages.Declined(order.term, order.transition, order.action, "STALE")
                 effects += self._member_port.multicast(declined, now)

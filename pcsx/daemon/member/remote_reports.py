@@ -46,7 +46,7 @@ class RemoteReports(Part):
             return []  # resent in a new view by a member that does not know the newer boot
         self._takeover.record_status(node, up_to_date=True)
         self._state_writer.store_remote_status(sender, node, status, now)
-        why = f"status of {self._cluster_state.name_of(node)}"
+        why = f"received the status of {self._cluster_state.name_of(node)}"
         return self._member_port.control(dc.MembershipChanged(why), now)
 
     def gone(self, sender: int, gone: messages.RemoteGone, now: Now) -> list[Effect]:

@@ -112,7 +112,7 @@ class Shutdown(Part):
 
     def news_handlers(self) -> Mapping[type, NewsHandler]:
         """Return the handlers that keep the watchdog and its attribute up to date."""
-        return {CibApplied: lambda _, now: self.guard(now), StatusStored: self._on_status}
+        return {CibApplied: lambda _, now: self.update_watchdog(now), StatusStored: self._on_status}
 
     def read_settings(self, cib: Cib) -> None:
         """Read how resources are stopped without quorum, if other nodes rely on that."""
@@ -160,7 +160,7 @@ class Shutdown(Part):
         effects: list[Effect] = []
         stops_due_ms = self.watchdog_policy.stops_by_ms
         if stops_due_ms is not None and stops_due_ms <= now.ms:
-            effects += self.guard(now)
+            effects += self.update_watchdog(now)
         if self._leave_at_ms is not None and self._leave_at_ms <= now.ms:
             self._leave_at_ms = None
             effects += self.leave(now)
@@ -190,7 +190,7 @@ class Shutdown(Part):
     def _on_stop_requested(
         self, _sender: int, request: messages.StopRequested, now: Now
     ) -> list[Effect]:
-        return self.go(now) if request.node == self._cluster_state.me else []
+        return self.begin(now) if request.node == self._cluster_state.me else []
 
     def _on_released(self, _sender: int, consent: messages.NodeReleased, now: Now) -> list[Effect]:
         """Leave with the DC's consent. Ignore a late consent that was meant for an earlier boot."""
@@ -200,7 +200,7 @@ class Shutdown(Part):
             else []
         )
 
-    def go(self, now: Now) -> list[Effect]:
+    def begin(self, now: Now) -> list[Effect]:
         """Begin the shutdown: the DC moves this node's resources away, and then releases it."""
         if self._shutdown_since_ms is not None or self._probe_check_ms is not None:
             return []
@@ -219,7 +219,7 @@ class Shutdown(Part):
             self._probe_check_ms = now.ms + CHECK_MS
             return []
         state = self._cluster_state
-        # otherwise the executor accepts no orders
+        # The executor accepts no orders, and so no probes, while it is stopping all resources.
         if not (self._stopping or state.stops_resources):
             probing = self._parting_probes.advance(state.ledger.replica.cib, now)
             if probing is not None:
@@ -403,7 +403,7 @@ class Shutdown(Part):
             stop_ms = self._takeover.stop_ms(me, self._cluster_state.node_table.nodes.get(me))
             self.watchdog_policy.stops_by_ms = now.ms + stop_ms
 
-    def refused(self, kind: str, reason: str, now: Now) -> list[Effect]:
+    def on_rejected(self, kind: str, reason: str, now: Now) -> list[Effect]:
         """Stop all resources and end this boot, because the other nodes reject it."""
         note = port.Note("node", f"rejected by the other nodes: {kind} {reason}")
         if kind in ("EXCLUDED", "LINEAGE"):
@@ -416,12 +416,12 @@ class Shutdown(Part):
             return [note, ResetMachine(f"this node was fenced but is still running: {reason}")]
         self._set_stop_deadline(now)
         why = f"the other nodes have rejected this node: {kind}"
-        return [note, *self._stop_all(why, now), *self.guard(now)]
+        return [note, *self._stop_all(why, now), *self.update_watchdog(now)]
 
     def all_stopped(self, failed: tuple[str, ...], now: Now) -> list[Effect]:
         """Continue after all resources were stopped. Those in *failed* may still be running."""
         note: Effect = port.Note(
-            "node", "all stopped" + (f", except {' '.join(failed)}" if failed else "")
+            "node", "all resources stopped" + (f", except {' '.join(failed)}" if failed else "")
         )
         self.failed = failed
         had_deadline = self.watchdog_policy.stops_by_ms is not None
@@ -429,7 +429,7 @@ class Shutdown(Part):
         self.watchdog_policy.has_failed_stop = self.watchdog_policy.has_failed_stop or (
             had_deadline and bool(failed)
         )
-        effects: list[Effect] = [note, *self.guard(now)]
+        effects: list[Effect] = [note, *self.update_watchdog(now)]
         if not failed:
             effects += self.dismiss_watchdog()
         if self.verdict == "FENCED" and failed:
@@ -455,7 +455,7 @@ class Shutdown(Part):
 
     # --- the watchdog -----------------------------------------------------------------------------
 
-    def guard(self, now: Now) -> list[Effect]:
+    def update_watchdog(self, now: Now) -> list[Effect]:
         """Arm or disarm the watchdog as needed, and report its state to the other members."""
         watchdog_policy = self.watchdog_policy
         # Reading the fencing settings after a change costs time: do it only with an armed watchdog.

@@ -33,12 +33,12 @@ class LedgerCodec:
         self._cluster_state, self._new_job = cluster_state, new_job
         self._decoded: tuple[bytes, Ledger] | None = (state, cluster_state.ledger)
 
-    def write(self, callback: EncodedCallback) -> list[Effect]:
+    def encode(self, callback: EncodedCallback) -> list[Effect]:
         """Encode the current ledger, and pass the bytes to *callback*."""
         job = self._new_job(lambda event, now: callback(event.state, now))
         return [WriteState(job, self._cluster_state.ledger.still())]
 
-    def read(self, state: bytes, callback: DecodedCallback) -> list[Effect]:
+    def decode(self, state: bytes, callback: DecodedCallback) -> list[Effect]:
         """Decode *state*, then call *callback* with whether that succeeded."""
 
         def on_decoded(event: StateRead, now: Now) -> list[Effect]:
@@ -50,7 +50,7 @@ class LedgerCodec:
         return [ReadState(self._new_job(on_decoded), state)]
 
     def restored(self, state: bytes) -> Ledger:
-        """Return the ledger in *state*, decoded beforehand by `read` if possible."""
+        """Return the ledger in *state*, decoded beforehand by `decode` if possible."""
         decoded, self._decoded = self._decoded, None
         if decoded is not None and decoded[0] == state:
             return decoded[1]

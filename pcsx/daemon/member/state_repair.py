@@ -125,7 +125,7 @@ class StateRepair(Part):
         note = port.Note("cib", f"this node {self._skipped_text}")
         return [note, *self._member_port.step_ring(port.RepairState(snapshot), now)]
 
-    def take(self, snapshot: port.Snapshot | None, now: Now) -> list[Effect]:
+    def install_snapshot(self, snapshot: port.Snapshot | None, now: Now) -> list[Effect]:
         """Use the fetched state, unless it is older than the entry that could not be applied."""
         if (
             not self._cluster_state.diverged

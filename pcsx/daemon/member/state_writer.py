@@ -104,9 +104,9 @@ class StateWriter:
         """Store whether this node stops its resources for lack of quorum."""
         self.cluster_state.stops_resources = stops
 
-    def keep_time(self, now: Now) -> None:
+    def correct_clock_jump(self, now: Now) -> None:
         """Correct all stored times if this machine's clock has jumped."""
-        self.cluster_state.node_table.keep_time(now)
+        self.cluster_state.node_table.correct_clock_jump(now)
 
     # --- the log ----------------------------------------------------------------------------------
 
@@ -134,7 +134,7 @@ class StateWriter:
         """Delete the state of *node*'s boots up to *boot*, which the log records as ended."""
         self.cluster_state.node_table.over(node, boot, fenced=fenced)
 
-    def recall(self) -> None:
+    def restore_left_running(self) -> None:
         """Restore from the log the resources that stopped daemons have left running."""
         state = self.cluster_state
         for record in read(state.ledger.tickets):
@@ -155,7 +155,7 @@ class StateWriter:
     def add_orders(self, node: int, orders: tuple[ActionOrder, ...], now: Now) -> None:
         """Store that the DC has sent *orders* to *node*."""
         self.cluster_state.open_orders.add(node, orders, now)
-        self.cluster_state.owed_notifications.ordered(orders)
+        self.cluster_state.owed_notifications.drop_sent(orders)
         if (node_state := self.cluster_state.node_table.nodes.get(node)) is not None:
             node_state.remember_orders(orders)
 
@@ -180,7 +180,7 @@ class StateWriter:
         """Store the status of the member *sender*. A *short* one keeps the known records."""
         state, table = self.cluster_state, self.cluster_state.node_table
         (table.store_short_status if short else table.take)(sender, status, _wall_s(now))
-        state.open_orders.reported(sender, status, table.nodes[sender].history, now)
+        state.open_orders.sync_with_status(sender, status, table.nodes[sender].history, now)
         self._add_cases(
             sender, (case for case, executor in state.ordered.items() if executor == sender)
         )
@@ -237,7 +237,7 @@ class StateWriter:
         if (node_state := state.node_table.nodes.get(host)) is not None:
             state.attended_by[node] = node_state.boot
         state.node_table.take(node, status, _wall_s(now))
-        state.open_orders.reported(node, status, state.node_table.nodes[node].history, now)
+        state.open_orders.sync_with_status(node, status, state.node_table.nodes[node].history, now)
 
     def remote_gone(self, node: int, boot: Boot, why: ReachReason, now: Now) -> None:
         """Mark the *boot* of the remote *node* as lost, left or disconnected."""

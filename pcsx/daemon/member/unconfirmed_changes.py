@@ -33,7 +33,7 @@ from pcsx.ring.port import Note, Proposed, Regular
 from pcsx.values import Now
 
 AUTHOR: Final = "pcsx"
-AGAIN_MS: Final = 2000
+RETRY_MS: Final = 2000
 """Delay in ms before a failed undo (no quorum, another leader) is tried again."""
 
 
@@ -48,7 +48,7 @@ class UnconfirmedChanges:
         """Return when the next change is due."""
         return min(self._due_ms.values(), default=None)
 
-    def follow(self, trials: Mapping[str, int], now: Now) -> None:
+    def sync_deadlines(self, trials: Mapping[str, int], now: Now) -> None:
         """Synchronise with the ledger's *trials*: deadlines in seconds since the epoch, by name."""
         self._due_ms = {
             name: self._due_ms.get(name, _to_monotonic_ms(until_s, now))
@@ -60,10 +60,10 @@ class UnconfirmedChanges:
         self._due_ms[name] = now.ms
 
     def due(self, now: Now) -> list[str]:
-        """Return the changes to undo now. Each is returned again after `AGAIN_MS`."""
+        """Return the changes to undo now. Each is returned again after `RETRY_MS`."""
         names = sorted(name for name, at_ms in self._due_ms.items() if at_ms <= now.ms)
         for name in names:
-            self._due_ms[name] = now.ms + AGAIN_MS
+            self._due_ms[name] = now.ms + RETRY_MS
         return names
 
 
@@ -81,7 +81,9 @@ class TimedUndo(Part):
 
     def news_handlers(self) -> Mapping[type, NewsHandler]:
         """Return the handlers of new or confirmed changes, and of a lost member."""
-        changes = dict.fromkeys((CibApplied, ChangeConfirmed), lambda _, now: self.follow(now))
+        changes = dict.fromkeys(
+            (CibApplied, ChangeConfirmed), lambda _, now: self.sync_deadlines(now)
+        )
         return {**changes, Regular: lambda view, now: self._end_drill(now) if view.left else []}
 
     def message_handlers(self) -> Mapping[type, MessageHandler]:
@@ -114,9 +116,9 @@ class TimedUndo(Part):
                     self._changes.expire(name, now)
         return []
 
-    def follow(self, now: Now) -> list[Effect]:
+    def sync_deadlines(self, now: Now) -> list[Effect]:
         """Synchronise with the unconfirmed changes in the ledger."""
-        self._changes.follow(self._cluster_state.ledger.trials, now)
+        self._changes.sync_deadlines(self._cluster_state.ledger.trials, now)
         return []
 
     def tick(self, now: Now) -> list[Effect]:

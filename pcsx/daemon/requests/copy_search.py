@@ -13,7 +13,7 @@ def search(context: RequestContext, request: SearchCopies, now: Now) -> list[Eff
     """Ask the DC to probe services where they should not be running, and reply with the result."""
     member = context.member
     if member.cluster_state.config.level < REPROBES:  # an older DC does not know the request
-        return member.copy_search.ask(context.answer, now)
+        return member.copy_search.request_search(context.answer, now)
     return context.on_leader(
-        lambda dc: dc.copy_search.ask(context.answer, now), now, dc=True, repeatable=True
+        lambda dc: dc.copy_search.request_search(context.answer, now), now, dc=True, repeatable=True
     )

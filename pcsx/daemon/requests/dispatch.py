@@ -164,7 +164,7 @@ class RequestDispatch:
         self, event: events.Requested, request: GroupSend, member: Member, now: Now
     ) -> list[Effect]:
         """Serve a process group message, which needs no `RequestContext`."""
-        answer, effects = answerer_of(event), member.follow(now)
+        answer, effects = answerer_of(event), member.publish_cib_changes(now)
         subject = Subject.of_account(event.caller.user, event.caller.groups)
 
         def send(_: Now) -> list[Effect]:
@@ -262,7 +262,7 @@ class RequestDispatch:
             with reading_input():
                 request = parse(message) if isinstance(message, dict) else message
             if (member := self._life_cycle.member) is not None:
-                effects += member.follow(now)
+                effects += member.publish_cib_changes(now)
             context.request = request
             with reading_input():
                 right = self._right_for(request, context.subject)

@@ -24,7 +24,7 @@ def check(context: RequestContext, request: CheckReadiness, now: Now) -> list[Ef
 
     def serve(member: Member) -> list[Effect]:
         if not request.cib:
-            return member.readiness_checks.ask(context.answer, now)
+            return member.readiness_checks.request_round(context.answer, now)
         read = partial(Cib.from_bytes, request.cib.encode())
         job = context.life_cycle.owners.number(on_checked)
         host, active = member.local.executor.host, member.readiness_checks.runs.activity().active

@@ -69,10 +69,12 @@ class ClusterState:
     term: int = 0
     leader: int = 0
     leading: bool = False
+    """Whether this node is the leader of the replicated log."""
     quorum: Quorum = field(
         default_factory=lambda: Quorum(False, 0, 0, 0, "the membership has not formed yet")
     )
     reach: dict[int, PeerReach] = field(default_factory=dict)
+    """The failure detector's verdict on each peer: up, suspect or down, and why."""
     committed: dict[int, int] = field(default_factory=dict)
     """The newest log index that each member had applied when it entered the view."""
     order_terms: dict[int, int] = field(default_factory=dict)
@@ -358,7 +360,7 @@ class ClusterState:
             situation = replace(situation, configuration=committed)
         return situation.document(self._history_cache)
 
-    def gather(self) -> bool:
+    def encode_some_histories(self) -> bool:
         """Encode a batch of histories for `situation` in advance; return whether more remain.
 
         A new DC of a large cluster has to encode the histories of all nodes, which would block the

@@ -80,7 +80,7 @@ class FailureFencings:
     def apply(self, fact: FencingCause | CausesForgotten) -> None:
         """Apply a committed *fact*."""
         if isinstance(fact, CausesForgotten):
-            self.keep(self._counts.keys() - set(fact.resources))
+            self.retain_only(self._counts.keys() - set(fact.resources))
             return
         for id, action in fact.failures:
             until_s = fact.wall_s + (STOP_COUNTS_S if action == "stop" else OTHER_COUNTS_S)
@@ -106,8 +106,8 @@ class FailureFencings:
         """Delete the counts that have expired at *wall_s*, unless their resource is kept off."""
         for id in self._counts.keys() - self.kept_off.keys():
             self._counts[id] = [count for count in self._counts[id] if count.until_s > wall_s]
-        self.keep([id for id, counts in self._counts.items() if counts])
+        self.retain_only([id for id, counts in self._counts.items() if counts])
 
-    def keep(self, resources: Collection[str]) -> None:
+    def retain_only(self, resources: Collection[str]) -> None:
         """Delete the counts of all but *resources*."""
         self._counts = {id: counts for id, counts in self._counts.items() if id in resources}

@@ -344,6 +344,7 @@ class Ledger:
         """Cases by number: the open ones, and the newest `HISTORY_MAX` closed ones."""
         self.failure_fencings = FailureFencings()
         self.story = EventHistory()
+        """The event history, which `pcsx history` shows. `history` holds the CIB's changes."""
         self.incidents = Incidents()
 
     def apply(self, index: int, fact: Fact) -> None:
@@ -401,7 +402,7 @@ class Ledger:
 
     def _forget_deleted_resources(self) -> None:
         if self.failure_fencings.resources:
-            self.failure_fencings.keep(history_ids(self.replica.cib))
+            self.failure_fencings.retain_only(history_ids(self.replica.cib))
 
     def _change_ticket(self, fact: TicketDecided) -> None:
         new = fact.change.applied(self.tickets.get(fact.ticket), fact.wall_s)

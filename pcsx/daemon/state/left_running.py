@@ -41,7 +41,7 @@ def is_record(ticket: str) -> bool:
     return ticket.startswith(_TICKET_PREFIX)
 
 
-def recorded(
+def creation_entry(
     node: int, boot: Boot, records: Iterable[OpRecord], *, by: str, wall_s: int
 ) -> TicketDecided:
     """Return the log entry that records which resources *node* leaves running."""
@@ -59,7 +59,7 @@ def recorded(
     return TicketDecided(f"{_TICKET_PREFIX}{node}", attributes, (), False, by, wall_s)
 
 
-def ended(node: int, *, by: str, wall_s: int) -> TicketDecided:
+def deletion_entry(node: int, *, by: str, wall_s: int) -> TicketDecided:
     """Return the log entry that deletes the record of *node*."""
     return TicketDecided(f"{_TICKET_PREFIX}{node}", (), (), True, by, wall_s)
 

@@ -41,7 +41,7 @@ def record_of(
             task = "monitor"
         key = f"{order.resource}_{task}_0"
     meta = dict(order.meta)
-    # A monitor has them if it is a probe after a failed migration.
+    # A monitor has a migration source and target if it is a probe after a failed migration.
     has_migration_ends = order.task in MOVES or order.task == "monitor"
     compared = compared_parameters(
         dict(order.params), interval_ms=order.interval_ms, timeout_ms=order.timeout_ms

@@ -502,7 +502,9 @@ class NodeStatusTable:
     """The reason why the node is not present; `HEARD` means that no failure was detected."""
     since_s: int = 0
     fencing: tuple[int, ...] = ()
+    """The numbers of the fencing requests that the node is carrying out."""
     devices: tuple[str, ...] = ()
+    """The ids of the fence devices that are started on the node."""
     earlier: tuple[OpRecord, ...] = ()
     """Records of an earlier boot whose resources may run until this boot has probed them."""
     sent_away: tuple[OpRecord, ...] = ()
@@ -644,7 +646,7 @@ class NodeTable:
         self._booted_s: int | None = None
         """When this machine booted, according to the wall clock that dated the stored records."""
 
-    def keep_time(self, now: Now) -> None:
+    def correct_clock_jump(self, now: Now) -> None:
         """Correct all stored times if this machine's clock has jumped."""
         booted_s = int(now.wall.timestamp()) - now.ms // 1000
         if self._booted_s is None:

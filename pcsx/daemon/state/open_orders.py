@@ -70,7 +70,9 @@ class OpenOrders:
         if self._open.pop((term, transition, action), None) is not None:
             self._answered_ms = now.ms
 
-    def reported(self, node: int, status: NodeStatus, history: NodeHistory, now: Now) -> None:
+    def sync_with_status(
+        self, node: int, status: NodeStatus, history: NodeHistory, now: Now
+    ) -> None:
         """Replace the orders of *node* by the running operations that its *status* lists.
 
         A node of release 0.2.0 does not list them, so those that are pending in *history* stay.

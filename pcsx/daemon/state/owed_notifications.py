@@ -50,7 +50,7 @@ class OwedNotifications:
             }
         self._owed[order.transition, order.action] = owed
 
-    def ordered(self, orders: Iterable[ActionOrder]) -> None:
+    def drop_sent(self, orders: Iterable[ActionOrder]) -> None:
         """Drop the notifications among *orders*, which a DC has sent."""
         for order in orders:
             self._owed.pop((order.transition, order.action), None)

@@ -20,7 +20,7 @@ def test_each_failure_makes_the_pause_longer_up_to_a_limit():
     pauses = FencingBackoff()
     lengths = []
     for _ in range(40):
-        pauses.failed(2, "no answer", at(0), attempts_max=100)
+        pauses.record_failure(2, "no answer", at(0), attempts_max=100)
         lengths.append(pauses.until_ms(2))
     assert lengths[0] == FIRST_MS
     assert lengths == sorted(lengths)
@@ -31,7 +31,7 @@ def test_each_failure_makes_the_pause_longer_up_to_a_limit():
 def test_after_too_many_failures_it_is_given_up_and_said_so():
     pauses = FencingBackoff()
     for _ in range(3):
-        pauses.failed(2, "no answer", at(0), attempts_max=3)
+        pauses.record_failure(2, "no answer", at(0), attempts_max=3)
     assert pauses.until_ms(2) == GIVEN_UP_MS
     text = pauses.wait_text(2, "n2")
     assert text.startswith(
@@ -41,9 +41,9 @@ def test_after_too_many_failures_it_is_given_up_and_said_so():
 
 def test_success_and_a_new_configuration_begin_anew():
     pauses = FencingBackoff()
-    pauses.failed(2, "x", at(0), attempts_max=9)
-    pauses.failed(3, "x", at(0), attempts_max=9)
-    pauses.done(2)
+    pauses.record_failure(2, "x", at(0), attempts_max=9)
+    pauses.record_failure(3, "x", at(0), attempts_max=9)
+    pauses.reset(2)
     assert not pauses.is_delayed(2, at(0)) and pauses.is_delayed(3, at(0))
     pauses.clear()
     assert not pauses.is_delayed(3, at(0))

@@ -20,8 +20,8 @@ CIB = cluster(
 
 def kept() -> Decisions:
     decisions = Decisions()
-    decisions.asked(1, NOON)
-    decisions.decided(planned_of(1, CIB, NOON), after=0)
+    decisions.record_job(1, NOON)
+    decisions.store_decision(planned_of(1, CIB, NOON), after=0)
     return decisions
 
 
@@ -45,8 +45,8 @@ def test_a_decision_names_what_it_fences_and_what_it_changes() -> None:
 def test_the_oldest_go_when_there_are_too_many() -> None:
     decisions = Decisions()
     for job in range(KEPT_MAX + 5):
-        decisions.asked(job, NOON)
-        decisions.decided(replace(_SAME, job=job), after=job)
+        decisions.record_job(job, NOON)
+        decisions.store_decision(replace(_SAME, job=job), after=job)
     assert len(decisions.kept) == KEPT_MAX
     assert decisions.kept[-1].number == KEPT_MAX + 5
 
@@ -67,28 +67,28 @@ def test_what_the_disk_kept_is_there_after_a_restart_and_numbers_go_on() -> None
     disk: dict[int, tuple[bytes, bytes]] = {}
     decisions = Decisions()
     for job in range(KEPT_MAX + 2):
-        decisions.asked(job, NOON)
-        number, orders = decisions.decided(replace(_SAME, job=job), after=0)
+        decisions.record_job(job, NOON)
+        number, orders = decisions.store_decision(replace(_SAME, job=job), after=0)
         _stored(disk, orders)
-        _stored(disk, decisions.ended(number, "" if job % 2 else "a node was lost"))
+        _stored(disk, decisions.store_outcome(number, "" if job % 2 else "a node was lost"))
     again = Decisions(disk.values())
     assert again.kept == decisions.kept
-    again.asked(1, NOON)
-    assert again.decided(replace(_SAME, job=1), after=0)[0] == KEPT_MAX + 3
+    again.record_job(1, NOON)
+    assert again.store_decision(replace(_SAME, job=1), after=0)[0] == KEPT_MAX + 3
 
 
 def test_a_decision_that_ran_when_the_daemon_ended_was_interrupted() -> None:
     decisions = Decisions()
-    decisions.asked(0, NOON)
-    _, orders = decisions.decided(_SAME, after=0)
+    decisions.record_job(0, NOON)
+    _, orders = decisions.store_decision(_SAME, after=0)
     assert orders[0].body is not None
     assert Decisions([(orders[0].head, orders[0].body)]).kept[0].outcome == INTERRUPTED
 
 
 def test_what_the_disk_kept_in_pieces_is_passed_over() -> None:
     decisions = Decisions()
-    decisions.asked(0, NOON)
-    _, [order] = decisions.decided(_SAME, after=0)
+    decisions.record_job(0, NOON)
+    _, [order] = decisions.store_decision(_SAME, after=0)
     assert order.body is not None
     broken = [
         (order.head, order.body[:-1]),
@@ -101,7 +101,7 @@ def test_what_the_disk_kept_in_pieces_is_passed_over() -> None:
 
 def test_a_run_that_broke_off_is_kept_with_what_it_read() -> None:
     decisions = Decisions()
-    decisions.asked(3, NOON)
-    decisions.failed(Planned(3, None, "ValueError: x", packed(CIB.packed())))
+    decisions.record_job(3, NOON)
+    decisions.store_failure(Planned(3, None, "ValueError: x", packed(CIB.packed())))
     assert decisions.kept[0].document() == CIB.packed().decode()
     assert decisions.kept[0].transition_bytes() == b""

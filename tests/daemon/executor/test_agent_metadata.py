@@ -10,7 +10,7 @@ from pcsx.cib import Cib
 from pcsx.cib.agents import agents_of
 from pcsx.daemon.effects import Spawn
 from pcsx.daemon.events import ChildExited
-from pcsx.daemon.executor.agent_metadata import AGAIN_MS, MetadataEffect, MetadataReader
+from pcsx.daemon.executor.agent_metadata import RETRY_MS, MetadataEffect, MetadataReader
 from pcsx.values import Now, Tick
 
 A, B, C = (("ocf", "heartbeat", name) for name in "ABC")
@@ -32,34 +32,34 @@ def asked(effects: list[MetadataEffect]) -> list[str]:
 
 def test_two_are_asked_at_a_time_and_each_once():
     reader, known = metadata_reader()
-    assert asked(reader.want((A, B, C), at(0))) == ["A", "B"]
-    assert reader.want((A, B, C), at(1)) == []
+    assert asked(reader.set_wanted((A, B, C), at(0))) == ["A", "B"]
+    assert reader.set_wanted((A, B, C), at(1)) == []
     assert asked(reader.step(ChildExited(1, Exit(code=0, stdout=XML)), at(2))) == ["C"]
     assert A in known
-    assert reader.want((A, B, C), at(3)) == []
+    assert reader.set_wanted((A, B, C), at(3)) == []
 
 
 def test_who_does_not_answer_is_asked_again_later():
     reader, known = metadata_reader()
-    reader.want((A,), at(0))
+    reader.set_wanted((A,), at(0))
     for exit in (Exit(code=1), Exit(errno=2), Exit(code=0, stdout=b"?"), Exit(code=0)):
         [note] = reader.step(ChildExited(1, exit), at(10))
         assert "has no valid metadata" in str(note)
-        assert reader.deadline_ms == 10 + AGAIN_MS
-        reader.want((), at(10))
+        assert reader.deadline_ms == 10 + RETRY_MS
+        reader.set_wanted((), at(10))
         reader, known = metadata_reader()
-        reader.want((A,), at(0))
+        reader.set_wanted((A,), at(0))
     reader.step(ChildExited(1, Exit(code=1)), at(10))
-    assert reader.step(Tick(), at(AGAIN_MS)) == []
-    assert asked(reader.step(Tick(), at(AGAIN_MS + 10))) == ["A"]
+    assert reader.step(Tick(), at(RETRY_MS)) == []
+    assert asked(reader.step(Tick(), at(RETRY_MS + 10))) == ["A"]
     assert known == {}
 
 
 def test_units_and_what_is_not_wanted_any_more_are_not_asked():
     reader, _ = metadata_reader()
-    assert reader.want((("systemd", "", "x"),), at(0)) == []
-    reader.want((A, B, C), at(0))
-    reader.want((A, B), at(0))
+    assert reader.set_wanted((("systemd", "", "x"),), at(0)) == []
+    reader.set_wanted((A, B, C), at(0))
+    reader.set_wanted((A, B), at(0))
     assert reader.step(ChildExited(1, Exit(code=0, stdout=XML)), at(1)) == []
 
 

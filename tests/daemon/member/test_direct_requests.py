@@ -31,8 +31,8 @@ def test_each_errand_is_done_once_and_answered_though_packets_are_lost(seed: int
             return
         if server.begin(1, sent):
             done.append(sent.ticket)
-            server.keep(1, DirectReply(sent.boot, sent.ticket, b"ok", 7))
-        answer = server.answer_to(1, sent)
+            server.cache_reply(1, DirectReply(sent.boot, sent.ticket, b"ok", 7))
+        answer = server.cached_reply(1, sent)
         assert answer is not None and answer.reply == b"ok"
         if chance.random() > 0.5:
             asker.end(answer.ticket)
@@ -45,7 +45,7 @@ def test_each_errand_is_done_once_and_answered_though_packets_are_lost(seed: int
         due_ms = asker.deadline_ms
         if due_ms is None:
             break
-        for to, sent in asker.again(at(due_ms)):
+        for to, sent in asker.due_retries(at(due_ms)):
             assert to == 2
             serve(sent)
     assert not waits and asker.deadline_ms is None
@@ -55,7 +55,7 @@ def test_each_errand_is_done_once_and_answered_though_packets_are_lost(seed: int
 def test_what_is_worked_on_is_not_begun_twice_and_has_no_answer_yet() -> None:
     server = DirectRequests()
     assert server.begin(1, errand(1))
-    assert not server.begin(1, errand(1)) and server.answer_to(1, errand(1)) is None
+    assert not server.begin(1, errand(1)) and server.cached_reply(1, errand(1)) is None
 
 
 def test_another_life_of_a_node_has_errands_of_its_own() -> None:
@@ -67,6 +67,6 @@ def test_what_is_remembered_of_others_is_bounded() -> None:
     server = DirectRequests()
     for ticket in range(2 * CACHED_MAX):
         assert server.begin(1, errand(ticket))
-    server.keep(1, DirectReply(1, 0, b"late", 0))
-    assert server.answer_to(1, errand(0)) is None
+    server.cache_reply(1, DirectReply(1, 0, b"late", 0))
+    assert server.cached_reply(1, errand(0)) is None
     assert not server.begin(1, errand(2 * CACHED_MAX - 1))

@@ -6,7 +6,7 @@ from datetime import UTC, datetime, timedelta
 
 from pcsx.cib import Cib
 from pcsx.cib.replica import Change, Replica, propose
-from pcsx.daemon.member.unconfirmed_changes import AGAIN_MS, UnconfirmedChanges, undo_trial
+from pcsx.daemon.member.unconfirmed_changes import RETRY_MS, UnconfirmedChanges, undo_trial
 from pcsx.daemon.state.ledger import ChangeConfirmed, CibChange, Ledger, decode, encode
 from pcsx.values import Now
 
@@ -38,12 +38,12 @@ def on_trial(until: float = 60) -> Ledger:
 
 def test_a_trial_is_due_at_its_time_and_a_while_later_again() -> None:
     trials = UnconfirmedChanges()
-    trials.follow(on_trial().trials, at(0))
+    trials.sync_deadlines(on_trial().trials, at(0))
     assert trials.deadline_ms == 60_000
     assert trials.due(at(59)) == []
     assert trials.due(at(60)) == ["0.2"]
     assert trials.due(at(60)) == []
-    assert trials.deadline_ms == 60_000 + AGAIN_MS
+    assert trials.deadline_ms == 60_000 + RETRY_MS
 
 
 def test_what_nobody_confirmed_is_taken_back() -> None:
@@ -60,7 +60,7 @@ def test_what_was_confirmed_stays() -> None:
     ledger = on_trial()
     ledger.apply(2, decode(encode(ChangeConfirmed("0.2", "confirmed by u"))))
     trials = UnconfirmedChanges()
-    trials.follow(ledger.trials, at(0))
+    trials.sync_deadlines(ledger.trials, at(0))
     assert trials.deadline_ms is None
 
 

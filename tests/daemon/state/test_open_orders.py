@@ -33,7 +33,7 @@ def open_after(*attributes):
         [record_of(WEB, outcome, None, call=1, changed_s=0, exec_ms=0, queue_ms=0)]
     )
     status = NodeStatus(Boot(1, 1), 0, attributes, (), (), (), (), (), 0, 0, 0)
-    orders.reported(1, status, history, NOW)
+    orders.sync_with_status(1, status, history, NOW)
     return {each.order.resource: each.began_ms for each in orders.orders}
 
 

@@ -80,7 +80,7 @@ def test_an_answer_for_a_member_that_has_left_the_ring_is_dropped() -> None:
         written.append(state)
         return []
 
-    (first,), (second,) = member.states.write(then), member.states.write(then)
+    (first,), (second,) = member.states.encode(then), member.states.encode(then)
     assert isinstance(first, out.WriteState) and isinstance(second, out.WriteState)
     node.step(StateWritten(first.job, b"1"), now)
     node.life_cycle.drop()

@@ -423,7 +423,7 @@ class RemoteNode:
             return []
         self.rules = RemoteRules.from_json(received["rules"])
         self.local.executor.traced = frozenset(self.rules.traced)
-        effects: list[Effect] = [*self.metadata_reader.want(self.rules.agents, now)]
+        effects: list[Effect] = [*self.metadata_reader.set_wanted(self.rules.agents, now)]
         seat = replace(self.seat, fencing=self.rules.fencing, left_running=False)
         if seat != self.seat and self._after_stop is None:
             self.seat = seat
