@@ -37,7 +37,7 @@ group send builders hello | Sent to builders | -
 quorum status | Needed: 2 | flags
 quorum explain | has quorum | -
 quorum simulate n2 n2 | Without n2: n1 n3 would continue | sentence
-quorum simulate n1 n2 n3 | no node would be left here | sentence
+quorum simulate n1 n2 n3 | no node would be left in this partition | sentence
 quorum expected-votes 3 | Expected votes: 3 | expected
 quorum unblock --force | is not waiting | -
 quorum update wait_for_all=1 | Changed: wait_for_all | updated
