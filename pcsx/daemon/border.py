@@ -23,7 +23,7 @@ def reading_input() -> Iterator[None]:
     except RecursionError:
         raise Failed("the request is nested too deeply; nothing was changed") from None
     except MemoryError:
-        raise Failed("the request needs too much memory; nothing was changed") from None
+        raise Failed("the request requires too much memory; nothing was changed") from None
     except Exception as bug:
         # The exception's text is left out, because it may quote a secret.
         locations = [

@@ -262,7 +262,9 @@ class LifeCycle:
             note = Note("node", f"{self.life.reason}. {CLONE_HINT}", Priority.ERROR)
             return [note, NotifyServiceManager(self.life.reason, True)]
         text = (
-            f"stopped, in cluster {self.stopped}" if self.stopped else ("waiting to join a cluster")
+            f"stopped (member of cluster {self.stopped})"
+            if self.stopped
+            else ("waiting to join a cluster")
         )
         return [
             *self.announce(on=not self.stopped),
@@ -319,7 +321,7 @@ class LifeCycle:
             return [*entered, *answer({"started": self.own.me.name}, True)]
 
         if not self._transition(NodeTrigger.LOAD_STATE):
-            return report_failure("this node is busy with another start or stop")
+            return report_failure("another start or stop is in progress on this node")
         return [StartNewBoot(self.owners.number(on_loaded), cluster)]
 
     def _enter(self, boot_record: events.BootRecord, now: Now) -> list[Effect]:
@@ -346,7 +348,7 @@ class LifeCycle:
             NodeTrigger.STATE_LOADED, NodeLife(self.life.phase, config.cluster, member)
         )
         self._observer.entered(config.name)
-        text = f"member of {config.name}, boot {boot_record.boot.counter}"
+        text = f"member of cluster {config.name}, incarnation {boot_record.boot.counter}"
         entering = [*self.announce(on=False), Note("node", text), NotifyServiceManager(text, True)]
         return entering + member.begin(now)
 
@@ -471,7 +473,10 @@ class LifeCycle:
                 reason = f"{name} rejected this node: {member.shutdown.reason}"
                 effects = [Note("node", reason), NotifyServiceManager(reason)]
             case _:
-                return [RememberStopped(True), NotifyServiceManager(f"stopped, in {name}")]
+                return [
+                    RememberStopped(True),
+                    NotifyServiceManager(f"stopped (member of cluster {name})"),
+                ]
         self.life = replace(self.life, verdict=verdict, reason=reason)
         return effects
 
@@ -483,15 +488,18 @@ class LifeCycle:
         """
 
         def on_distrusted(stored: events.Stored, _now: Now) -> list[Effect]:
-            text = stored.failure or "its log is no longer trusted, and will be fetched again"
-            note = Note("node", f"other nodes have seen a later boot of this node; {text}")
+            text = stored.failure or (
+                "this node's log is no longer trusted, and will be fetched again"
+            )
+            note = Note("node", f"other nodes have seen a later incarnation of this node; {text}")
             return [note, ExitDaemon(EXIT_REFUSED)]
 
         if verdict != "CLONED":
             return [
                 Note(
                     "node",
-                    f"restarting the daemon, because the other nodes rejected it ({verdict})",
+                    "restarting the daemon, because the other nodes rejected this node "
+                    f"({verdict})",
                 ),
                 ExitDaemon(EXIT_REFUSED),
             ]
@@ -513,8 +521,8 @@ class LifeCycle:
             effects = [*self._answer_destroys(failure), *self._observer.forgotten(failure)]
             if not was_asked:
                 removal_text = (
-                    f"removed from {name}; its state was moved aside, and it is waiting to join a "
-                    "cluster"
+                    f"removed from cluster {name}; this node's state was moved aside, and the "
+                    "node is waiting to join a cluster"
                 )
                 text = f"{removal_text} {failure}".rstrip()
                 effects += [Note("node", text), *self.announce(on=True), NotifyServiceManager(text)]
@@ -543,4 +551,4 @@ class LifeCycle:
 
 
 def _clone_reason(reason: str) -> str:
-    return f"{reason}: this machine is a clone, and will not join"
+    return f"{reason}, so this machine is a clone and will not join the cluster"

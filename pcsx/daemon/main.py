@@ -48,23 +48,23 @@ TEST_WATCHDOG_VARIABLE = "PCSX_TEST_WATCHDOG"
 
 _HELP = {
     "name": "this node's name (default: the host name up to its first dot)",
-    "state_dir": "the directory for the identity, the keys and the log",
-    "run_dir": "the directory for the local socket and the agents' state",
+    "state_dir": "the directory for the node's identity, keys and replicated log",
+    "run_dir": "the directory for the local socket and agent state",
     "socket": "the local socket (default: pcsx.sock in the run directory)",
     "address": "the address to listen on while waiting to join a cluster (default: all)",
     "port": "the UDP and TCP port of the first link (default: 5450)",
     "bootstrap_key": "the file with the 32-byte key that authenticates a cluster setup",
     "watchdog": "the watchdog device to feed (default: none)",
     "watchdog_timeout": "the watchdog timeout in seconds (default: 10)",
-    "panic_file": "a file for `pcsx panic` that the crash kernel can read (default: none)",
+    "panic_file": (
+        "the file used by `pcsx panic`; the crash kernel must be able to read it (default: none)"
+    ),
     "discovery": "announce this node and discover others by mDNS (yes or no)",
     "group": "the group whose members can open the local socket",
-    "realtime": (
-        "request real-time priority and locked memory for the heartbeat process (yes or no)"
-    ),
-    "requests_max": "the maximum number of waiting requests (default: 4096)",
-    "ready_dir": "the directory for your own readiness checks (default: /etc/pcsx/ready)",
-    "agents_root": "the directory of the OCF agents (default: /usr/lib/ocf)",
+    "realtime": ("use real-time priority and locked memory for the heartbeat process (yes or no)"),
+    "requests_max": "the maximum number of pending requests (default: 4096)",
+    "ready_dir": "the directory for custom readiness checks (default: /etc/pcsx/ready)",
+    "agents_root": "the root directory for OCF agents (default: /usr/lib/ocf)",
 }
 
 
@@ -174,15 +174,15 @@ def report_panic(path: str | None, config: str | None, *, force: bool) -> tuple[
         )
     if not force and not os.path.exists(panic.CRASHED):
         raise Failed(
-            f"this is not a crash kernel ({panic.CRASHED} does not exist), so the other nodes "
-            "would fence a running node",
+            f"this is not a crash kernel ({panic.CRASHED} does not exist), so sending the message "
+            "would cause the other nodes to fence a running node",
             "Nothing was sent. Use --force to send it anyway.",
         )
     try:
         lines = panic.read(path)
     except panic.Unreadable as error:
         raise Failed(
-            str(error), "The daemon writes it once it is connected to other nodes."
+            str(error), "The daemon writes this file after it has connected to other nodes."
         ) from None
     return panic.send(lines), len(lines)
 
@@ -327,13 +327,14 @@ def witness_parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(
         prog="pcsx witness",
         description=(
-            "Provide a tie-breaking vote, from a separate machine, for clusters with two or any "
-            "even number of nodes. One witness can serve any number of clusters."
+            "Run on a separate machine to provide a tie-breaking vote for clusters with an even "
+            "number of nodes, such as two-node clusters. One witness can serve any number of "
+            "clusters."
         ),
         epilog=(
-            "Example: run pcsx witness and pcsx witness token here, and then pcsx quorum witness "
-            "add TOKEN on a cluster node. Exit status: 0 for success, 1 for failure, 2 for "
-            "invalid settings, 64 for an invalid command line."
+            "Example: run pcsx witness and pcsx witness token on this machine, and then run pcsx "
+            "quorum witness add TOKEN on a cluster node. Exit status: 0 for success, 1 for "
+            "failure, 2 for invalid settings, 64 for an invalid command line."
         ),
         allow_abbrev=False,
     )
@@ -346,11 +347,13 @@ def witness_parser() -> argparse.ArgumentParser:
             "clusters; forget: delete a cluster's state while the daemon is stopped"
         ),
     )  # fmt: skip
-    cluster_help = "for forget, the cluster's UUID; for revoke, the token's id or all"
+    cluster_help = "the cluster's UUID (for forget), or a token id or all (for revoke)"
     parser.add_argument("cluster", nargs="?", default="", help=cluster_help)
-    state_dir_help = f"the directory for the identity and the votes (default: {WITNESS_STATE})"
+    state_dir_help = (
+        f"the directory for the witness's identity and votes (default: {WITNESS_STATE})"
+    )
     parser.add_argument("--state-dir", metavar="DIR", default=WITNESS_STATE, help=state_dir_help)
-    address_help = "the address to listen on and to put into tokens (default: all)"
+    address_help = "the address to listen on and to include in tokens (default: all)"
     parser.add_argument("--address", metavar="ADDRESS", default="", help=address_help)
     port_help = f"the TCP port (default: {WITNESS_PORT})"
     parser.add_argument("--port", metavar="N", type=int, default=WITNESS_PORT, help=port_help)
@@ -358,12 +361,15 @@ def witness_parser() -> argparse.ArgumentParser:
         "--for", metavar="TIME", dest="ttl", default="1h", help="a token's lifetime"
     )
     cipher_help = (
-        "for token, the cluster's cipher suite (default: fips in FIPS mode, otherwise default)"
+        "the cipher suite of the cluster that will use the token (default: fips in FIPS mode, "
+        "otherwise default)"
     )
     parser.add_argument(
         "--cipher", choices=[suite.value for suite in CipherSuite], help=cipher_help
     )
-    parser.add_argument("--json", action="store_true", help="print status and token as JSON")
+    parser.add_argument(
+        "--json", action="store_true", help=("print the output of status and token as JSON")
+    )
     return parser
 
 
@@ -392,7 +398,7 @@ def _run_witness_command(options: argparse.Namespace) -> int:
 
     suites = usable_suites()
     if not 0 < options.port < 65536:
-        raise Failed(f"{options.port} is not a valid port", "Use 1 to 65535.")
+        raise Failed(f"{options.port} is not a valid port", "Use a port between 1 and 65535.")
     if options.do == "run":
         journal.make_nonblocking()
         settings = witness.WitnessSettings(options.state_dir, options.address, options.port)
@@ -400,7 +406,9 @@ def _run_witness_command(options: argparse.Namespace) -> int:
     files = witness.Files(options.state_dir)
     identity = files.path / "identity.key"
     if not identity.exists():
-        hint = "Start it first with pcsx witness, or specify its directory with --state-dir."
+        hint = (
+            "Start the witness first with pcsx witness, or specify its directory with --state-dir."
+        )
         raise Failed(f"{options.state_dir} contains no witness state", hint)
     match options.do:
         case "token":
@@ -408,13 +416,13 @@ def _run_witness_command(options: argparse.Namespace) -> int:
             if ttl_ms is None or not 1000 <= ttl_ms <= TTL_MAX_MS:
                 raise Failed(
                     f"{options.ttl!r} is not a valid token lifetime",
-                    "Use 1s to 7 days, such as 1h.",
+                    "Specify a duration between 1 second and 7 days, such as 1h.",
                 )
             addresses = _witness_addresses(options.address, options.port)
             suite = CipherSuite(options.cipher or suites[0])
             if suite not in suites:
                 raise Failed(
-                    f"this machine does not allow the cipher suite {suite}",
+                    f"the cipher suite {suite} is not allowed on this machine",
                     f"On a cluster node, run: pcsx cluster cipher set {suite.other}",
                 )
             text = witness.new_token(files, identity.read_bytes(), addresses, ttl_ms // 1000, suite)
@@ -450,12 +458,12 @@ def _run_witness_command(options: argparse.Namespace) -> int:
                 last_vote = f"term {row['term']}, voted for {row['voted_for'] or 'nobody'}"
                 print(f"{row['cluster']} ({row['uuid']}): {' '.join(row['nodes'])}; {last_vote}")
             if not rows and not options.json:
-                print("No cluster uses this witness.")
+                print("No clusters are using this witness.")
         case "forget":
             lock = StateDirectory(options.state_dir)
             if options.cluster not in files.seats():
                 raise Failed(
-                    f"no cluster {options.cluster!r} uses this witness",
+                    f"cluster {options.cluster!r} is not registered with this witness",
                     "To list the clusters, run: pcsx witness status",
                 )
             files.forget(options.cluster)

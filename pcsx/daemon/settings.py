@@ -114,13 +114,13 @@ def _validate_and_set(
         text = f"{source}: {key} must be {_TYPE_NAMES[expected]}, not {value!r}"
         findings.append(Finding.error("settings-type", key, text))
     elif isinstance(value, str) and not _is_text(value):
-        text = f"{source}: {key} contains a character that is not valid UTF-8 text: {value!a}"
+        text = f"{source}: {key} is not valid UTF-8: {value!a}"
         findings.append(Finding.error("settings-type", key, text, hint="Save the file as UTF-8."))
     elif key == "watchdog_timeout" and not 2 <= value <= 600:
-        text = f"{source}: watchdog_timeout must be 2 to 600 seconds, not {value}"
+        text = f"{source}: watchdog_timeout must be between 2 and 600 seconds, not {value}"
         findings.append(Finding.error("settings-watchdog", key, text))
     elif key == "requests_max" and value < 1:
-        text = f"{source}: requests_max must be 1 or more, not {value}"
+        text = f"{source}: requests_max must be at least 1, not {value}"
         findings.append(Finding.error("settings-type", key, text))
     elif key == "port" and not 0 < value < 65536:
         findings.append(

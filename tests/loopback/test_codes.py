@@ -95,6 +95,6 @@ def test_person_who_says_no_ends_the_setup(keyless: Town):
     other.until("[y/N]")
     setup.until("[y/N]")
     other.type("n\n")
-    setup.until("[y/N] \r\nError: n2: the codes differ")
+    setup.until("[y/N] \r\nError: n2: the confirmation codes do not match")
     assert (setup.end(), other.end()) == (1, 1)
     assert keyless.json("n2", "cluster", "info")["cluster"] == ""

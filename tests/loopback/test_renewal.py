@@ -31,7 +31,7 @@ def test_a_lone_survivor_begins_anew_and_the_others_come_over(cluster: Town):
         if "has quorum" not in ran.stderr and "is sending heartbeats" not in ran.stderr:
             break
         time.sleep(0.3)
-    assert ran.returncode == 1 and "n3 has not been confirmed as off" in ran.stderr
+    assert ran.returncode == 1 and "n3 has not been confirmed as powered off" in ran.stderr
     ran = cluster.run("n1", "cluster", "force-new", "--accept-loss", "n2", "n3", "--yes")
     assert ran.returncode == 0, ran.stderr + cluster.logs()
     cluster.until_online("n1", 1)
@@ -70,7 +70,7 @@ def test_a_node_that_was_taken_out_finds_itself_in_the_lobby(cluster: Town):
             break
         time.sleep(0.1)
     cluster.start("n3")
-    wait_for_text(cluster, "n3", "removed from web; its state was moved aside")
+    wait_for_text(cluster, "n3", "removed from cluster web; this node's state was moved aside")
     token = cluster.json("n1", "cluster", "token")["token"]
     ran = cluster.run("n3", "cluster", "join", token)
     assert ran.returncode == 0, ran.stderr + cluster.logs()

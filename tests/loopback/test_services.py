@@ -72,7 +72,7 @@ quorum update two_node=1 | cannot be set
 quorum update votes.n1=0 votes.n2=0 votes.n3=0 | at least one node must have a vote
 quorum update profile=quick | unknown profile quick
 sam --recovery maybe -- true | recovery 'maybe' does not exist
-cluster join nonsense | in a cluster already
+cluster join nonsense | already belongs to cluster
 cluster link add n1=127.0.0.9 | missing
 cluster link remove 9 | link '9' does not exist
 cluster link remove 0 | at least one must remain

@@ -72,14 +72,14 @@ def test_a_wrong_key_is_told_and_the_others_stay_free(town: Town):
     town.start("n1", "n2")
     town.start_with_another_key("n3")
     message = refused(town, *town.words())
-    assert "n3 is not trusted: the bootstrap keys of the two nodes differ" in message
+    assert "n3 could not be authenticated: the bootstrap keys of the two nodes differ" in message
     ran = town.run("n1", "cluster", "setup", "web", *town.words("n1", "n2"))
     assert ran.returncode == 0, ran.stderr
 
 
 def test_a_node_in_a_cluster_is_told(cluster: Town):
     message = refused(cluster, *cluster.words())
-    assert "n1 is in a cluster already" in message
+    assert "n1 already belongs to cluster" in message
 
 
 def test_faults_of_the_request_are_told_at_once(town: Town):

@@ -217,7 +217,7 @@ class Contacts:
     ) -> list[Effect]:
         """Make the heartbeat process use the new *addresses* before they are committed."""
         frame = member.ring.use_addresses(addresses, replace_all=replace_all)
-        return [Note("node", "nodes have moved to other addresses"), frame] if frame else []
+        return [Note("node", "the addresses of some nodes have changed"), frame] if frame else []
 
     def readdress(self, member: Member, addresses: Addresses, now: Now) -> list[Effect]:
         """Use the *addresses* that an administrator gave for all nodes, and tell the others."""
@@ -362,7 +362,10 @@ class Contacts:
             if not isinstance(result, SearchEnded):
                 effects.append(result)
             elif member is not None and result.host:
-                reason = f"another machine at {result.host} is the node {member.cluster_state.name}"
+                reason = (
+                    f"another machine, at {result.host}, is already running as node "
+                    f"{member.cluster_state.name}"
+                )
                 effects += member.step_ring(MarkDiverged(), now)  # it must not lead while it stops
                 effects += member.shutdown.on_rejected("COPY", reason, now)
             elif member is not None:

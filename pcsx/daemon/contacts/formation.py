@@ -130,7 +130,7 @@ class Formation:
                 self._answer, self._token, self.running = answer, request.token, joiner
                 return self._apply_outcomes(joiner.resume(cluster_state.config, now), now)
         if is_same_cluster:
-            text = f"{name} is already in this cluster: {life_cycle.cluster_name}"
+            text = f"{name} is already a member of cluster {life_cycle.cluster_name}"
             return answer(in_this_cluster(name, text), True)
 
         def begin(other_managers: tuple[str, ...], later: Now) -> list[Effect]:
@@ -147,10 +147,10 @@ class Formation:
         away = self._life_cycle.away
         if away is None:
             hint = (
-                "Only a node that was excluded by force-new has to rejoin. Other nodes return "
-                "automatically, and pcsx status shows what they are waiting for."
+                "Only a node that was excluded by force-new has to rejoin. Other nodes reconnect "
+                "automatically; pcsx status shows what they are waiting for."
             )
-            return answer(Failed("this node has nothing to rejoin", hint), True)
+            return answer(Failed("this node does not need to rejoin a cluster", hint), True)
         if self._answer is not None:
             return answer(_busy_error(), True)
         self._answer = answer
@@ -180,7 +180,7 @@ class Formation:
     def accept(self, answer: Answerer, until_ms: int) -> list[Effect]:
         """Accept founders with a code until *until_ms*. *answer* receives the code."""
         if self._life_cycle.cluster_name:
-            text = f"this node is in the cluster {self._life_cycle.cluster_name}"
+            text = f"this node already belongs to cluster {self._life_cycle.cluster_name}"
             return answer(Failed(text), True)
         self._acceptance = _Acceptance(answer, until_ms)
         lobby = self._visitors.lobby
@@ -233,7 +233,11 @@ class Formation:
             wait = self._acceptance
             return wait.answer({"progress": {"text": text}}, False) if wait is not None else []
         effects = self._visitors.accepted(code, same, now)
-        result = {"accepted": same} if same else Failed("the codes differ", "Nothing was changed.")
+        result = (
+            {"accepted": same}
+            if same
+            else Failed("the confirmation codes do not match", "Nothing was changed.")
+        )
         return effects + self._end_acceptance(result)
 
     def _end_acceptance(self, result: dict[str, Any] | PcsxError) -> list[Effect]:
@@ -246,7 +250,7 @@ class Formation:
     def discover(self, for_ms: int, answer: Answerer, now: Now) -> list[Effect]:
         """Search for lobbies for *for_ms*, then pass all that were found to *answer*."""
         if self._discovery_run is not None:
-            return answer(Failed("another node discovery is already running", "Try again."), True)
+            return answer(Failed("node discovery is already in progress", "Try again."), True)
         if not self._discovery:
             text = "discovery is disabled on this node"
             return answer(Failed(text, "Set discovery = true in pcsx.toml."), True)
@@ -276,7 +280,8 @@ class Formation:
             effects += self.take(Tick(), now)
         if self._acceptance is not None and self._acceptance.until_ms <= now.ms:
             error = Failed(
-                "no cluster setup connected in time", "Run pcsx cluster setup on the first node."
+                "timed out waiting for a connection from pcsx cluster setup",
+                "Run pcsx cluster setup on the first node.",
             )
             effects += self._end_acceptance(error)
         if self._discovery_run is not None and self._discovery_run.until_ms <= now.ms:

@@ -158,9 +158,9 @@ class IncomingConnections:
             hosts_given = tuple(str(text) for text in introduction["addresses"]) or (newcomer.host,)
             addresses = tuple(split_address(text, default_port) for text in hosts_given)
         except (KeyError, TypeError, ValueError) as problem:
-            fault, name, addresses = f"its request is incomplete: {problem}", "", ()
+            fault, name, addresses = f"the join request is incomplete: {problem}", "", ()
         if not fault and not all(address and is_numeric(address[0]) for address in addresses):
-            fault = "its addresses must be numeric"
+            fault = "the node's addresses must be IP addresses, not host names"
         # The suite may have changed since the node connected; its key would then be unusable.
         if not fault and (newcomer.suite,) != self._life_cycle.own.suites:
             fault = "the cluster is changing its cipher suite; create a new token afterwards"
@@ -192,7 +192,10 @@ class IncomingConnections:
         """Send the new node *name* its id, the keys and the state."""
         node = member.cluster_state.config.named(name)
         if node is None:
-            text = f"{name} was admitted, but the contacted node does not know it yet; try again"
+            text = (
+                f"{name} was admitted, but the contacted node has not seen that change yet; try "
+                "again"
+            )
             return self._send(stream, {"error": text})
         message = {"me": node.id, "keys": [key.hex() for key in member.keys.rotation.keys]}
         return member.take_snapshot(
@@ -270,7 +273,7 @@ class IncomingConnections:
         is_own = member is not None and caller.question.get("nonce") == member.boot.nonce
         if is_own or self._life_cycle.is_copy:
             return self._send(caller.stream, {original.ASK: False})
-        text = f"has a clone at {caller.host}, which was not allowed to join. Power the clone off"
+        text = f"has a clone at {caller.host}, which was not allowed to join. Power off the clone"
         note = Note("node", f"this node {text}", Priority.WARNING)
         shown = member.crash_reports.show(text, now) if member is not None else []
         return [*self._send(caller.stream, {original.ASK: True}), note, *shown]

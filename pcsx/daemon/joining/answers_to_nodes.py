@@ -20,9 +20,10 @@ STRANGER: Final = "stranger"
 NOT_IN_CLUSTER: Final = "is not running in that cluster"
 """The end of the error message from a node that is not in the requesting node's cluster."""
 _UNKNOWN_NODE_HINT: Final = (
-    "Run this on a node that was in the cluster when that node last ran. If there is none, stop "
-    "pcsx on that node, move /var/lib/pcsx aside, remove the node here, and join it again. Do not "
-    "use force-new there, because services would run twice."
+    "Run this command on a node that was already in the cluster when that node was last online. "
+    "If there is no such node, stop pcsx on that node, move its /var/lib/pcsx aside, remove the "
+    "node from this cluster, and add it again. Do not use force-new on that node, because "
+    "services would run twice."
 )
 
 
@@ -51,7 +52,9 @@ def answer_as_member(
     if node is None:
         if not quorate:
             return {
-                "error": "the contacted node does not know this node, and has no quorum",
+                "error": (
+                    "the contacted node does not recognize this node, and does not have quorum"
+                ),
                 "hint": _UNKNOWN_NODE_HINT,
             }
         return {"verdict": "REMOVED", "reason": f"this node was removed from {config.name}"}
@@ -61,7 +64,7 @@ def answer_as_member(
         return {"error": "the request is invalid"}
     if request_type == "snapshot" and lineage == config.lineage:
         if question.get("index") == 0:
-            return here if quorate else {"error": "the contacted node has no quorum"}
+            return here if quorate else {"error": "the contacted node does not have quorum"}
         expired = {"error": "this snapshot no longer exists"}
         return offered() if offered().index == question.get("index") else expired
     if request_type == "recall":
@@ -69,14 +72,16 @@ def answer_as_member(
             reason = f"the cluster {config.name} was restarted with force-new, without this node"
             return {"verdict": "SUPERSEDED", "reason": reason}
         if lineage != config.lineage:
-            return {"error": "this node belongs to a different lineage of the cluster"}
+            return {
+                "error": ("this node's history has diverged from the cluster's (different lineage)")
+            }
         return {"keys": [cluster_key.hex() for cluster_key in keys], "quorate": quorate}
     if request_type != "rejoin":
         return {"error": f"the request {request_type!r} is not supported"}
     if not quorate:
         return {
-            "error": ("the contacted node has no quorum"),
-            "hint": "Try again when it has quorum.",
+            "error": ("the contacted node does not have quorum"),
+            "hint": "Try again when that node has quorum.",
         }
     if lineage == config.lineage or node.votes:
         return {
@@ -103,7 +108,7 @@ def answer_as_stopped_node(
     """
     if config.cluster != cluster or config.node_with_key(key) is None:
         return {
-            "error": "the contacted node does not know this node",
+            "error": "the contacted node does not recognize this node",
             "hint": _UNKNOWN_NODE_HINT,
             "code": STRANGER,
         }, False

@@ -19,5 +19,5 @@ def validate_state(message: dict[str, Any]) -> bytes:
         with reading_input():
             Ledger.restored(state)
     except PcsxError:
-        raise ValueError("the cluster state in it is unreadable") from None
+        raise ValueError("the cluster state cannot be decoded") from None
     return state

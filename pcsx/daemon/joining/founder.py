@@ -69,12 +69,21 @@ ACCEPT_RETRY_MS: Final = 1_000
 """Interval in ms between connection attempts until a user runs `pcsx cluster accept`."""
 COMPARE_TIMEOUT_FACTOR: Final = 5
 """Time for users to compare codes, as a multiple of the setup's timeout."""
-CODE_MISMATCH_HINT: Final = "The connection may be intercepted. Nothing was changed."
+CODE_MISMATCH_HINT: Final = "Someone might be intercepting the connection. Nothing was changed."
 REFUSED_RETRY_WINDOW_MS: Final = 8_000
 """How long refused connections are retried, in ms, because a daemon may just be starting."""
 RETRY_MS: Final = 200
 ROLLBACK_TIMEOUT_MS: Final = 5_000
 """How long to wait for the nodes to roll back a setup that has timed out, in ms."""
+_ACTIVITIES: Final = {
+    "find": "looking for the nodes",
+    "trust": "authenticating the nodes",
+    "survey": "querying the nodes",
+    "adopt": "sending the keys",
+    "await": "waiting for the nodes to come online",
+    "over": "finishing",
+}
+"""The description of each value of `Founder.stage` in error messages."""
 
 
 @dataclass(slots=True)
@@ -188,7 +197,7 @@ class Founder:
                 Finding.error(
                     "in-a-cluster",
                     self.me.name,
-                    f"{self.me.name} is in a cluster already: {self._existing_cluster}",
+                    f"{self.me.name} already belongs to cluster {self._existing_cluster}",
                     hint="To delete that cluster, run: pcsx cluster destroy",
                 )
             )
@@ -298,9 +307,9 @@ class Founder:
         if key is None and not self.request.terminal:
             text = f"the other nodes cannot be authenticated: {problem or 'no bootstrap key'}"
             hint = (
-                "Put the same bootstrap key on all nodes "
-                "(head -c 32 /dev/urandom > /etc/pcsx/bootstrap.key, mode 0600), or run "
-                "this on a terminal to compare a code with each node."
+                "Put the same bootstrap key on all nodes (head -c 32 /dev/urandom > "
+                "/etc/pcsx/bootstrap.key, mode 0600), or run this command in a terminal to verify "
+                "each node with a confirmation code."
             )
             return self._fail(Failed(text, hint))
         effects: list[Effect | Outcome] = []
@@ -367,7 +376,8 @@ class Founder:
             return []
         if peer.dialogue.is_connected:
             return self._fail(
-                Failed(f"{name} closed the connection during the {self.stage} stage: {reason}",
+                Failed(f"{name} closed the connection while this node was "
+                       f"{_ACTIVITIES[self.stage]}: {reason}",
                        f"Check the pcsx log on {name}.")
             )  # fmt: skip
         return self._on_unreachable(peer, reason, now)
@@ -411,13 +421,13 @@ class Founder:
             hint += f" For the cause, see the log on {name}: journalctl -u pcsx"
         if "cipher suite" in reason:
             hint = (
-                "If a node is in FIPS mode, all nodes need pcsx 0.4 or later, and "
+                "If any node is in FIPS mode, all nodes need pcsx 0.4 or later, and "
                 "--cipher=default cannot be used."
             )
             return Failed(f"{name} cannot join, because {reason}", hint)
         if "accept" in reason:
             hint = f"Run pcsx cluster accept on {name}, and then run the setup again here."
-        return Failed(f"{name} is not trusted: {reason}", hint)
+        return Failed(f"{name} could not be authenticated: {reason}", hint)
 
     def _retry_later(
         self, peer: _Peer, last_error: Failed, progress_text: str, at_ms: int
@@ -437,7 +447,9 @@ class Founder:
         self.stage = "survey"
         if self._bootstrap_key is None:
             self._stage_deadline_ms = now.ms + self.request.timeout_ms
-        effects: list[Effect | Outcome] = [ProgressLine("survey", "asking each node for its state")]
+        effects: list[Effect | Outcome] = [
+            ProgressLine("survey", "querying the state of each node")
+        ]
         for peer in self.others:
             peer.survey_sent_ms = int(now.wall.timestamp() * 1000)
             effects += peer.ask({"ask": "survey"})
@@ -535,7 +547,7 @@ class Founder:
         # Adopt the first node by name before all others. If several founders run at once, only the
         # one that gets this node continues.
         first = self._peers[min(self._peers)]
-        lines = [ProgressLine("adopt", "sending each node its keys")]
+        lines = [ProgressLine("adopt", "sending the keys to each node")]
         if suite is CipherSuite.FIPS:
             lines.insert(0, ProgressLine("adopt", f"using the cipher suite {suite}"))
         return [*lines, *self._adopt([first])]
@@ -622,14 +634,14 @@ class Founder:
             if peer.last_error is not None:
                 return peer.last_error
         seconds = self.request.timeout_ms / 1000
-        return TimedOut(f"setup (stage {self.stage})", seconds, "Check the pcsx log.")
+        return TimedOut(f"setup ({_ACTIVITIES[self.stage]})", seconds, "Check the pcsx log.")
 
     def _give_up(self, error: PcsxError) -> list[Effect | Outcome]:
         """Fail with *error*, but keep a cluster that has started if the request says so."""
         if self._error is not None or not self.request.keep or self.stage != "await":
             return self._fail(error)
         self._error = error
-        line = ProgressLine("await", "keeping the cluster as it is")
+        line = ProgressLine("await", "keeping the new cluster instead of rolling back")
         return [line, *self._confirm_cluster(), *self._end()]
 
     def _fail(self, error: PcsxError) -> list[Effect | Outcome]:

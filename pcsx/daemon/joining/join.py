@@ -34,6 +34,14 @@ from pcsx.text.json_input import natural
 from pcsx.values import Now, Tick, split_address
 
 RETRY_HINT: Final = "Nothing was changed on this node. Try again."
+_ACTIVITIES: Final = {
+    "find": "connecting",
+    "ask": "waiting for a response",
+    "adopt": "saving the cluster state",
+    "await": "waiting to come online",
+    "over": "finishing",
+}
+"""The description of each stage in error messages."""
 
 
 class BaseJoiner:
@@ -115,9 +123,11 @@ class BaseJoiner:
             case DialogueEnd.REFUSED:
                 effects += self._fail(self._refusal_error(result.reason))
             case DialogueEnd.STRANGER:
-                effects += self._fail(Failed(f"{result.reason}, which is not trusted", RETRY_HINT))
+                effects += self._fail(
+                    Failed(f"{result.reason}, and that machine is not trusted", RETRY_HINT)
+                )
             case DialogueEnd.LOST if self.stage != "await":
-                text = f"the connection to the cluster node was lost during the {self.stage} stage"
+                text = f"lost the connection to the cluster node while {_ACTIVITIES[self.stage]}"
                 effects += self._fail(Failed(text, RETRY_HINT))
         if result.proven:
             self.stage = "ask"
@@ -141,7 +151,7 @@ class BaseJoiner:
             if any(len(key) != 32 for key in keys):
                 raise ValueError("a key is not 32 bytes long")
             if not any(map(self.me.has_key, config.node(me).keys)) or not keys:
-                raise ValueError("it is for another node")
+                raise ValueError("it is addressed to a different node")
         except (ValueError, KeyError, TypeError, StopIteration) as error:
             return self._fail(Failed(f"the response is incomplete: {error}", RETRY_HINT))
         self._config = config
@@ -151,7 +161,9 @@ class BaseJoiner:
         snapshot = Snapshot(index, term, config, state)
         store = StoreNewCluster(self._store_ticket, config.cluster, me, secrets, snapshot, boot)
         name = config.node(me).name
-        line = ProgressLine("adopt", f"this node is {name}, with node id {me} in {config.name}")
+        line = ProgressLine(
+            "adopt", f"this node is joining {config.name} as {name}, with node id {me}"
+        )
         return [line, *self._adopt(store)]
 
     def _adopt(self, store: StoreNewCluster) -> list[Effect | Outcome]:
@@ -186,7 +198,7 @@ class BaseJoiner:
                 "that the UDP port is open in both directions."
             )
             return [SetupFailed(TimedOut("waiting for this node to come online", seconds, hint))]
-        what = f"{self.goal} (stage {self.stage})"
+        what = f"{self.goal} ({_ACTIVITIES[self.stage]})"
         return self._fail(TimedOut(what, seconds, "Check the pcsx log."))
 
     def _fail(self, error: PcsxError) -> list[Effect | Outcome]:
@@ -228,19 +240,24 @@ class Joiner(BaseJoiner):
 
     def _start(self, now: Now) -> list[Effect | Outcome]:
         if self._cluster:
-            text = f"{self.me.name} is in a cluster already: {self._cluster}"
+            text = f"{self.me.name} already belongs to cluster {self._cluster}"
             return self._end(
-                Failed(text, "To leave that cluster permanently: pcsx cluster destroy")
+                Failed(text, "To leave that cluster permanently, run: pcsx cluster destroy")
             )
         try:
             token = Token.from_text(self.request.token, self.me.suites)
         except UnusableToken as error:
             suite = error.suite
-            text = f"the cluster uses the cipher suite {suite}, which {self.me.name} does not allow"
-            hint = f"On a member, before you create a token: pcsx cluster cipher set {suite.other}"
+            text = (
+                f"the cluster uses the cipher suite {suite}, which is not allowed on {self.me.name}"
+            )
+            hint = (
+                "Run this on a cluster node, and then create a new token: pcsx cluster cipher set "
+                f"{suite.other}"
+            )
             return self._end(Failed(text, hint))
         except ValueError as error:
-            hint = "To create a new one, run this on a cluster node: pcsx cluster token"
+            hint = "To create a new token, run this on a cluster node: pcsx cluster token"
             return self._end(Failed(f"the token is not valid: {error}", hint))
         for address in self.request.addresses:
             if split_address(address, self.me.port) is None:
@@ -248,7 +265,7 @@ class Joiner(BaseJoiner):
                     Failed(f"{address!r} is not a valid address", "Use HOST or HOST:PORT.")
                 )
         if not token.addresses:
-            return self._end(self._unreachable_error("the token contains no address"))
+            return self._end(self._unreachable_error("the token does not contain an address"))
         self._dialogue = Dialogue(
             self._numbers, token.addresses, self._own.by_token(token),
             accepts_key=token.is_issuer,
@@ -270,14 +287,14 @@ class Joiner(BaseJoiner):
     def _unreachable_error(self, reason: str) -> Failed:
         text = f"the node that issued the token cannot be reached: {reason}"
         hint = (
-            "Check that pcsx is running there, and that its TCP port is open. If its address has "
-            "changed, create a new token."
+            "Check that pcsx is running on that node, and that its TCP port is open. If its "
+            "address has changed, create a new token."
         )
         return Failed(text, hint)
 
     def _refusal_error(self, reason: str) -> Failed:
-        hint = "To create a new one, run this on a cluster node: pcsx cluster token"
-        return Failed(f"the cluster refused this node: {reason}", hint)
+        hint = "To create a new token, run this on a cluster node: pcsx cluster token"
+        return Failed(f"the cluster rejected this node: {reason}", hint)
 
 
 def cluster_of_token(text: str, usable: CipherSuites) -> str:

@@ -213,8 +213,8 @@ class KeyRecovery:
         self._has_reported_suite = True
         text = (
             f"another node rejected the cipher suite {self._credentials.suites[0]}. If the "
-            "cluster has changed its suite since this node was removed or its disk was backed up, "
-            "run `pcsx cluster destroy` here and join the cluster again"
+            "cluster's cipher suite has changed since this node was removed or since its disk was "
+            "backed up, run `pcsx cluster destroy` on this node and join the cluster again"
         )
         return [Note("node", text, Priority.WARNING)]
 

@@ -191,7 +191,10 @@ class Lobby:
                 connection.accepted = same
                 if same:
                     return [TrustStream(stream), *self.send_json(stream, {"accepted": True})]
-                return [*self.send_json(stream, {"error": "the codes differ"}), CloseStream(stream)]
+                return [
+                    *self.send_json(stream, {"error": ("the confirmation codes do not match")}),
+                    CloseStream(stream),
+                ]
         return []
 
     def knows(self, code: str) -> bool:
@@ -265,7 +268,9 @@ class Lobby:
             replies = [channel.refuse(f"{own.me.name}{IN_A_CLUSTER}{self.cluster}")]
         elif channel.way is TrustMethod.KEY and problem:  # an unauthenticated peer gets no details
             replies = [
-                channel.refuse("its bootstrap key is missing, or not 32 bytes with mode 0600")
+                channel.refuse(
+                    "its bootstrap key is missing, is not 32 bytes long, or does not have mode 0600"
+                )
             ]
             notes = [Note("lobby", f"rejected a cluster setup from {connection.peer}: {problem}")]
         elif channel.way is TrustMethod.CODE and not channel.failure:
@@ -313,7 +318,11 @@ class Lobby:
             token = token_id(connection.first_message) or b""
             return [JoinRequested(stream, token, connection.peer, key, message, suite)]
         if connection.channel.way is TrustMethod.CODE and not connection.accepted:
-            return [*self.send_json(stream, {"error": "the code has not been confirmed here yet"})]
+            return [
+                *self.send_json(
+                    stream, {"error": ("the code has not been confirmed on this node yet")}
+                )
+            ]
         match request_type:
             case "survey" if self.checks_managers:
                 return [AskSurvey(stream)]
@@ -358,7 +367,7 @@ class Lobby:
             state = validate_state(message)
             own_node = config.node(me)
             if not self._credentials.me.has_key(own_node.key) or len(psk) != 32:
-                raise ValueError("not for this node")
+                raise ValueError("it is addressed to a different node")
         except (ValueError, KeyError, TypeError, StopIteration) as error:
             return [*self.send_json(stream, {"error": f"the setup request is incomplete: {error}"})]
         if fault := channel.fault_at(config.level):

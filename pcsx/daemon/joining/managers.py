@@ -48,7 +48,7 @@ def refusal(node: str, managers: tuple[str, ...]) -> Finding:
     hint = f"On {node}: systemctl disable --now pacemaker corosync"
     if managers == (UNKNOWN,):
         text = f"cannot check whether Pacemaker or Corosync is running on {node}"
-        hint = "The search for their processes failed or timed out. Repeat the command."
+        hint = "The process check failed or timed out. Run the command again."
     return Finding.error(CODE, node, text, hint=hint, force=CODE)
 
 

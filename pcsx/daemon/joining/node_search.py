@@ -105,7 +105,7 @@ class NodeSearch:
             return ""
         if name == self._me.name:
             return "this machine"
-        return "by mDNS" if name in self._needing_mdns() else "by its host name"
+        return "by mDNS" if name in self._needing_mdns() else "resolved from its host name"
 
     def obstacles(self) -> list[Finding]:
         """Return the reasons why the nodes' addresses are not known yet."""
@@ -156,7 +156,7 @@ class NodeSearch:
         progress = (
             []
             if self._last_progress
-            else self._progress(f"listening for {', '.join(needing_mdns)}")
+            else self._progress(f"looking for {', '.join(needing_mdns)} by mDNS")
         )
         return [*progress, Discover(DISCOVER_MS)]
 
@@ -311,23 +311,27 @@ class NodeSearch:
                 )
                 yield Finding.error(
                     "node-twice", name,
-                    f"{len(lobbies)} machines are using the name {name}: {machines}",
+                    f"{len(lobbies)} machines are advertising the name {name}: {machines}",
                     hint=(
-                        f"Specify the address of the right one: {name}=ADDRESS. On each machine, "
-                        "pcsx cluster info shows its key."
+                        f"Specify the address of the correct machine as {name}=ADDRESS. To see a "
+                        "machine's key, run pcsx cluster info on it."
                     ),
                 )  # fmt: skip
 
     def _describe_other_waiting_nodes(self) -> str:
         wanted = {node.name for node in self._request.nodes}
         others = sorted({lobby.name for lobby in self._lobbies} - wanted)
-        return f"other nodes are waiting: {', '.join(others[:8])}" if others else ""
+        return (
+            (f"other nodes that are waiting to join a cluster: {', '.join(others[:8])}")
+            if others
+            else ""
+        )
 
     def _not_found_error(self, name: str) -> Finding:
         advice = f"Specify its address, for example {name}=192.0.2.1"
         if name == self._me.name:
             text = f"this machine ({name}) has no usable network address"
-            return Finding.error("address", name, text, hint="Bring its network up.")
+            return Finding.error("address", name, text, hint="Bring up a network interface.")
         if lobbies := self._announcements_of(name):
             hosts = " ".join(lobbies[0].addresses)
             text = f"{name} does not advertise a unique address that other nodes can reach: {hosts}"
@@ -338,9 +342,12 @@ class NodeSearch:
         if not self._discovery:
             text += "discovery is disabled in pcsx.toml"
             return Finding.error("not-found", name, text, hint=f"{advice}.")
-        text += "no waiting node advertises that name"
+        text += "no node is advertising that name by mDNS"
         if others := self._describe_other_waiting_nodes():
             text += f" ({others})"
-        check = "Check that the pcsx daemon is running there, and is not in a cluster"
+        check = (
+            "Check that the pcsx daemon is running on that node, and that the node is not already "
+            "in a cluster"
+        )
         hint = f"{advice}. {check}. {MDNS_HINT}."
         return Finding.error("not-found", name, text, hint=hint)

@@ -21,9 +21,9 @@ ASK: Final = "original"
 SEARCH_TIMEOUT_MS: Final = 4_000
 """How long to wait for the original's reply, in ms."""
 CLONE_HINT: Final = (
-    "To use it elsewhere, stop pcsx and delete its state directory. To replace the original with "
-    "it, power the original off, point the fence device at this machine, and run here: pcsx "
-    "cluster start"
+    "To use this machine elsewhere, stop pcsx and delete its state directory. To replace the "
+    "original node with this machine, power off the original, point the fence device at this "
+    "machine, and run this here: pcsx cluster start"
 )
 
 

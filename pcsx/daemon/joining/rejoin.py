@@ -39,7 +39,7 @@ class Rejoiner(BaseJoiner):
         ]
         addresses = [address for node in others for address in node.addresses]
         if not addresses:
-            return self._end(self._unreachable_error("it has no other nodes"))
+            return self._end(self._unreachable_error("the cluster has no other nodes"))
         keys = {key for node in others for key in node.keys}
         channel = self._own.by_node_key(self._last_config.cluster)
         self._dialogue = Dialogue(self._numbers, addresses, channel, accepts_key=keys.__contains__)
@@ -51,10 +51,12 @@ class Rejoiner(BaseJoiner):
 
     def _unreachable_error(self, reason: str) -> Failed:
         text = f"no node of {self._last_config.name} can be reached: {reason}"
-        return Failed(text, "Check that pcsx is running there, and that its TCP port is open.")
+        return Failed(
+            text, "Check that pcsx is running on those nodes, and that their TCP port is open."
+        )
 
     def _refusal_error(self, reason: str) -> Failed:
-        return Failed(f"the cluster refused this node: {reason}")
+        return Failed(f"the cluster rejected this node: {reason}")
 
     def _adopt(self, store: StoreNewCluster) -> list[Effect | Outcome]:
         # The disk holds one cluster at a time, so the old state is first moved aside, where users

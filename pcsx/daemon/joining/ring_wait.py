@@ -45,7 +45,7 @@ class RingWait:
 
     def timed_out(self, limit_ms: int) -> TimedOut:
         """Return the error for a cluster that is not ready after *limit_ms*."""
-        what, hint = "setup (stage await)", "Check the pcsx log."
+        what, hint = "setup (waiting for the nodes to come online)", "Check the pcsx log."
         if self._missing == self._nodes:
             what = "the nodes did not form a ring"
             hint = (
@@ -56,7 +56,7 @@ class RingWait:
             what = f"{self._missing_names()} did not join the ring"
             hint = (
                 f"Check that the UDP port on {self._missing_names()} is open in both directions, "
-                "and see the log there."
+                "and check the pcsx log there."
             )
         return TimedOut(what, limit_ms / 1000, hint)
 

@@ -124,7 +124,9 @@ class SharedSetup:
         self._poll_ms = now.ms + POLL_MS
         adoption = self._current_adoption()
         if self._followed is not None and self._followed.is_undone and self._followed.is_started:
-            text = "the same setup on another node failed or was interrupted, and was rolled back"
+            text = (
+                "an identical setup on another node failed or was interrupted, and was rolled back"
+            )
             return [SetupFailed(Failed(text, "The reason is shown on that node."))]
         if adoption is None:
             self._followed, self._founder = None, self._new_founder()
@@ -135,7 +137,7 @@ class SharedSetup:
             self._followed, self._ring_wait = adoption, RingWait(adoption.config, now)
             self._timeout_at_ms = now.ms + self._request.timeout_ms
             nodes = (f"{node.name} is {node.addresses[0].host}" for node in adoption.config.nodes)
-            text = f"waiting for the same setup on another node to finish ({', '.join(nodes)})"
+            text = f"waiting for an identical setup on another node to finish ({', '.join(nodes)})"
             return [ProgressLine("await", text)]
         if now.ms >= self._timeout_at_ms:
             return [SetupFailed(self._ring_wait.timed_out(self._request.timeout_ms))]

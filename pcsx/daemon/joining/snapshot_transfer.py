@@ -67,7 +67,7 @@ class SnapshotFetcher:
         """Abort a transfer that has timed out."""
         if self._order is None or now.ms < self._timeout_at_ms:
             return []
-        return self._end(failure="it did not arrive in time")
+        return self._end(failure="the transfer timed out")
 
     def step(self, event: StreamEvent) -> list[Effect | Fetched]:
         """Handle an event of the stream."""
@@ -86,7 +86,9 @@ class SnapshotFetcher:
                 else decode_snapshot(payload or b"")
             )
         except (ValueError, KeyError, TypeError):
-            return self._end(failure=str((message or {}).get("error", "it is not readable")))
+            return self._end(
+                failure=str((message or {}).get("error", "the snapshot cannot be decoded"))
+            )
         return self._end(snapshot)
 
     def _end(self, snapshot: Snapshot | None = None, failure: str = "") -> list[Effect | Fetched]:

@@ -136,8 +136,8 @@ def _unreachable(node: RingNode, reason: str) -> dict[str, Any]:
     return {
         "error": f"{name} cannot be reached at {address.host} port {address.port}: {explanation}",
         "hint": (
-            f"Make sure that {name} is powered on, and run this on {name}: systemctl start pcsx. "
-            "A node that was not stopped rejoins automatically."
+            f"Make sure that {name} is powered on, and run systemctl start pcsx on {name}. The "
+            "node then rejoins automatically, unless it was explicitly stopped."
         ),
     }
 

@@ -37,7 +37,7 @@ def check_request(request: ClusterSetup, me: LocalEndpoint) -> Iterator[Finding]
     if not _NAME.fullmatch(request.name):
         yield Finding.error(
             "cluster-name", request.name, f"{request.name!r} is not a valid cluster name",
-            hint="A name has up to 63 letters, digits, dots, dashes and underscores.",
+            hint="A name can contain up to 63 letters, digits, dots, dashes and underscores.",
         )  # fmt: skip
     if request.profile not in PROFILES:
         yield Finding.error(
@@ -61,7 +61,7 @@ def check_request(request: ClusterSetup, me: LocalEndpoint) -> Iterator[Finding]
         if not _NAME.fullmatch(node.name):
             yield Finding.error(
                 "node-name", node.name, f"{node.name!r} is not a valid node name",
-                hint="A name has up to 63 letters, digits, dots, dashes and underscores.",
+                hint="A name can contain up to 63 letters, digits, dots, dashes and underscores.",
             )  # fmt: skip
         if node.name in names:
             yield Finding.error("node-twice", node.name, f"node {node.name} is listed twice")
@@ -74,12 +74,12 @@ def check_request(request: ClusterSetup, me: LocalEndpoint) -> Iterator[Finding]
             if split_address(address, me.port) is None:
                 yield Finding.error(
                     "address", address, f"{address!r} is not a valid address for {node.name}",
-                    hint="Write HOST, HOST:PORT or [IPV6]:PORT.",
+                    hint="Use HOST, HOST:PORT or [IPV6]:PORT.",
                 )  # fmt: skip
     if request.nodes and me.name not in names:
         yield Finding.error(
             "not-among-them", me.name, f"this node, {me.name}, is not in the list of nodes",
-            hint=f"Run the command on one of them, or add {me.name} to the list.",
+            hint=f"Run the command on one of the listed nodes, or add {me.name} to the list.",
         )  # fmt: skip
 
 
@@ -131,13 +131,14 @@ def only_loopback(name: str, host: str) -> Finding:
 def taken(name: str) -> Failed:
     """Return the error that the founder of a different cluster has adopted the node *name*."""
     text = f"another setup is adding {name} to a cluster"
-    return Failed(text, "Run only one setup at a time, or an identical one on each node.")
+    return Failed(text, "Run only one setup at a time, or run an identical setup on each node.")
 
 
 def in_a_cluster(name: str, cluster: str) -> Finding:
     """Return the error that the node *name* is a member of *cluster*."""
     hint = f"To delete that cluster, run this on {name}: pcsx cluster destroy"
-    return Finding.error("in-a-cluster", name, f"{name}{IN_A_CLUSTER}{cluster}", hint=hint)
+    text = f"{name} already belongs to cluster {cluster}"
+    return Finding.error("in-a-cluster", name, text, hint=hint)
 
 
 def choose_suite(request: ClusterSetup, surveys: Iterable[Survey]) -> CipherSuite:
@@ -150,7 +151,7 @@ def choose_suite(request: ClusterSetup, surveys: Iterable[Survey]) -> CipherSuit
 def _lacks_suite(name: str, suite: CipherSuite) -> Finding:
     if suite is CipherSuite.DEFAULT:
         text = f"{name} is in FIPS mode, and cannot use the cipher suite {suite}"
-        return Finding.error("cipher-suite", name, text, hint="Leave out --cipher.")
+        return Finding.error("cipher-suite", name, text, hint="Omit --cipher.")
     text = f"{name} cannot use the cipher suite {suite}"
     return Finding.error("cipher-suite", name, text, hint=f"Install pcsx 0.4 or later on {name}.")
 
@@ -163,15 +164,18 @@ def check_surveys(surveys: dict[str, Survey], suite: CipherSuite) -> Iterator[Fi
             yield in_a_cluster(name, survey.cluster)
         if survey.name != name:
             yield Finding.error(
-                "other-name", name, f"the daemon that was found for {name} is named {survey.name}",
-                hint="Use that name, or set name in its pcsx.toml.",
+                "other-name", name,
+                    f"the daemon that was found for {name} reports its name as {survey.name}",
+                hint="Use that name, or change the name setting in that node's pcsx.toml.",
             )  # fmt: skip
         if survey.protocol != VERSION:
             text = (
                 f"{name} is running pcsx {survey.version}, which is not compatible with this "
                 "version"
             )
-            yield Finding.error("version", name, text, hint="Install the same version everywhere.")
+            yield Finding.error(
+                "version", name, text, hint=("Install the same version on all nodes.")
+            )
         if survey.managers:
             yield refusal(name, survey.managers)
         key = survey.keys.get(suite)
@@ -185,11 +189,11 @@ def check_surveys(surveys: dict[str, Survey], suite: CipherSuite) -> Iterator[Fi
         if skew_ms > SKEW_REFUSE_MS:
             yield Finding.error(
                 "clock", name,
-                    f"the clock of {name} differs from this node's by {skew_ms / 1000:.0f} s",
+                    f"the clock on {name} differs from this node's clock by {skew_ms / 1000:.0f} s",
                 hint="Run NTP on all nodes, or add --force.", force="CLOCK",
             )  # fmt: skip
         elif skew_ms > SKEW_WARN_MS:
-            text = f"the clock of {name} differs from this node's by {skew_ms / 1000:.1f} s"
+            text = f"the clock on {name} differs from this node's clock by {skew_ms / 1000:.1f} s"
             yield Finding.warning("clock", name, text, hint="Run NTP on all nodes.")
 
 

@@ -242,7 +242,7 @@ class Keys(Part):
                 case WriteIdentity():
                     effects.append(effect)
                     if not effect.coming:
-                        effects.append(port.Note("keys", "this node's own key has changed"))
+                        effects.append(port.Note("keys", "this node's key has been rotated"))
                         then, self._on_key_changed = self._on_key_changed, list
                         effects += then()
                 case node_key.AcceptIdentities(identities):

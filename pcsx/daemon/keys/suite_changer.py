@@ -35,7 +35,7 @@ _NOT_RESPONDING: Final = "is not responding"
 _OUTDATED: Final = "is running a pcsx version older than 0.4"
 _STAGE_TEXTS: Final = {
     SuiteStage.OVERLAP: "the cipher suite {0} is active, and {0.other} is still accepted",
-    SuiteStage.SETTLED: "only the cipher suite {0} is accepted from now on",
+    SuiteStage.SETTLED: "only the cipher suite {} is now accepted",
 }
 
 Started = Callable[[PcsxError | None], list[Effect]]
@@ -184,7 +184,7 @@ class SuiteChanger(Part):
                 self._record_failure(id, _OUTDATED)
             else:
                 reason = answer.get("error", "invalid answer")
-                self._record_failure(id, f"sent no report ({reason})")
+                self._record_failure(id, f"did not send a report ({reason})")
 
     def _record_failure(self, id: int, reason: str) -> None:
         self._failures[id] = reason
@@ -224,7 +224,7 @@ class SuiteChanger(Part):
                 if suite is CipherSuite.DEFAULT
                 else ("does not support P-256 or AES-GCM")
             )
-            return f"{why}, and cannot use that suite"
+            return f"{why}, so it cannot use that cipher suite"
         return ""
 
     def _explain_wait(self, machine: _Machine, config: RingConfig) -> str:
@@ -234,13 +234,13 @@ class SuiteChanger(Part):
         report, channel_suite = self._reports[machine.id]
         # A machine that is two stages behind would permanently share no suite with the others.
         if report.stored_stage != stage_digest(config):
-            return "has not stored this stage yet"
+            return "has not saved the current stage of the change yet"
         # Only a handshake shows that the machine's key and libraries work in the new suite.
         if channel_suite is not target_suite(config):
-            return "has not completed a handshake in the new suite yet"
+            return "has not completed a handshake with the new cipher suite yet"
         # The last stage ends all sessions in the old suite, which would interrupt the traffic.
         if config.suite_stage is SuiteStage.OVERLAP and report.has_old_sessions:
-            return "still has a connection in the old suite"
+            return "still has a connection that uses the old cipher suite"
         return ""
 
     def _propose_first_stage(self, suite: CipherSuite, started: Started, now: Now) -> list[Effect]:
@@ -255,8 +255,9 @@ class SuiteChanger(Part):
         if refusals:
             raise Failed(
                 f"cannot change the cipher suite to {suite}, because {'; '.join(refusals)}",
-                "Every node, remote node and witness must run pcsx 0.4 or later, allow that suite, "
-                f"and accept TCP connections from {self._cluster_state.name}. Nothing was changed.",
+                "Every node, remote node and witness must run pcsx 0.4 or later, allow that "
+                f"cipher suite, and accept TCP connections from {self._cluster_state.name}. "
+                "Nothing was changed.",
             )
         keys = {machine.id: self._reports[machine.id][0].keys for machine in machines}
 
@@ -275,7 +276,7 @@ class SuiteChanger(Part):
             self._stage_ended(later)
             if not proposed.index:
                 return started(
-                    Failed(f"the change did not start: {proposed.refusal}", "Try again.")
+                    Failed(f"the change could not be started: {proposed.refusal}", "Try again.")
                 )
             note = Note("keys", f"changing the cipher suite to {suite}", Priority.NOTICE)
             return [note, *started(None)]

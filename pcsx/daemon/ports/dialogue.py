@@ -140,9 +140,9 @@ def channel_suites(config: RingConfig, usable: CipherSuites) -> CipherSuites:
 class DialogueEnd(Enum):
     """Why a dialogue is over."""
 
-    UNREACHED = "no address accepted the connection"
-    REFUSED = "the peer refused, or sent invalid messages"
-    STRANGER = "another machine answers there"
+    UNREACHED = "could not connect to any address"
+    REFUSED = "the peer rejected the connection, or sent invalid messages"
+    STRANGER = "a different machine responded at that address"
     LOST = "the connection was lost after authentication"
 
 

@@ -63,5 +63,7 @@ def carried(payload: bytes) -> bytes:
     """Return *payload*, or raise `Failed` if it is too large for one message of the ring."""
     if len(payload) > PAYLOAD_MAX:
         text = f"the message is too large: {len(payload) >> 10} KiB when compressed"
-        raise Failed(text, f"The limit is {PAYLOAD_MAX >> 10} KiB. Make several smaller requests.")
+        raise Failed(
+            text, f"The limit is {PAYLOAD_MAX >> 10} KiB. Split the request into smaller ones."
+        )
     return payload

@@ -172,7 +172,7 @@ class Containers:
                 return []
             if not event.failure:
                 return begin(now)
-            text = f"the tools for agents in {container} cannot be written: {event.failure}"
+            text = f"cannot write the tools for the agents in {container}: {event.failure}"
             return self._fail_start(child, Exit(code=1, stderr=text.encode()))
 
         self._start_deadlines[child] = until_ms
@@ -338,7 +338,7 @@ class Containers:
         """Carry out *orders* for the node *name*, or decline them if it is not online here."""
         hosted = self._running.get(name)
         if hosted is None or hosted.start:
-            why = f"{self._host_node.executor.host.node} has no connection to {name}"
+            why = f"{self._host_node.executor.host.node} is not connected to {name}"
             return [
                 Report(Declined(item.term, item.transition, item.action, why)) for item in orders
             ]

@@ -44,7 +44,7 @@ def orders_of(text: Any) -> tuple[ActionOrder, ...]:
     """Return the orders that `encode_message` encoded; raise `Malformed` or TypeError."""
     message = decode_message(text)
     if not isinstance(message, messages.Orders):
-        raise TypeError("these are not orders")
+        raise TypeError("expected a message with resource actions")
     return message.orders
 
 
@@ -65,7 +65,7 @@ def report_of(text: Any, node: int) -> ViewMessage:
             | messages.Acknowledged()
         ):
             return message
-    raise TypeError(f"a remote node does not send {type(message).__name__}")
+    raise TypeError(f"{type(message).__name__} is not a valid message from a remote node")
 
 
 def claim_of(value: Any) -> Claim:

@@ -52,7 +52,9 @@ def metadata(context: RequestContext, request: AgentMetadata, _now: Now) -> list
 
     def on_exit(event: ChildExited) -> list[Effect]:
         if event.exit.code != 0:
-            text = f"{request.agent} returned no metadata on {context.life_cycle.own.me.name}"
+            text = (
+                f"{request.agent} did not return any metadata on {context.life_cycle.own.me.name}"
+            )
             return context.fail(Failed(text, event.exit.stderr.decode(errors="replace")[-300:]))
         return context.ok({"xml": event.exit.stdout.decode(errors="replace")})
 
@@ -112,7 +114,7 @@ def test_alert(context: RequestContext, request: TestAlert, now: Now) -> list[Ef
             raise Failed(f"alert '{request.alert}' does not exist, or is disabled", "pcsx alert")
         if request.kind not in KINDS:
             raise Failed(
-                f"'{request.kind}' is not a valid event kind", f"Valid kinds: {', '.join(KINDS)}."
+                f"'{request.kind}' is not a valid event type", f"Valid types: {', '.join(KINDS)}."
             )
         name = member.cluster_state.name
         samples = {

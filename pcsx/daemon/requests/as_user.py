@@ -19,10 +19,10 @@ def unwrap_request(message: dict[str, Any], caller: Caller) -> tuple[dict[str, A
         return message, caller
     request, user, groups = message.get("request"), message.get("user"), message.get("groups", [])
     if not isinstance(request, dict) or not isinstance(groups, list) or len(groups) > _GROUPS_MAX:
-        raise ValueError(f"{AS_USER} needs a request, a user and a list of groups")
+        raise ValueError(f"{AS_USER} requires a request, a user and a list of groups")
     for name in (user, *groups):
         if not _is_name(name):
-            raise ValueError(f"{name!r:.80} is not the name of a user or group")
+            raise ValueError(f"{name!r:.80} is not a valid user or group name")
     assert isinstance(user, str)
     # Otherwise anyone could assume another user's roles. As in Pacemaker, they keep their own.
     if not Subject.of_account(caller.user).is_privileged:

@@ -124,7 +124,10 @@ def cib(context: RequestContext, request: GetCib, now: Now) -> list[Effect]:
     """
     cluster_state, ring = context.member.cluster_state, context.member.ring
     if not ring.log.caught_up and ring.log.status(now).role == "amnesiac":
-        text = "not yet caught up: this node lost its log, and is fetching it from the other nodes"
+        text = (
+            "this node has not caught up yet: it lost its log, and is fetching a copy from the "
+            "other nodes"
+        )
         raise Failed(text, "Try again in a moment, or run the command on another node.")
 
     def full_cib() -> Cib:

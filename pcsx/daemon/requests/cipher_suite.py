@@ -16,7 +16,7 @@ from pcsx.ring.port import Proposed
 from pcsx.ring.suite_change import cancel_change, target_suite
 from pcsx.values import Now
 
-_SEE_STATUS = "See what the change is waiting for: pcsx cluster cipher status"
+_SEE_STATUS = "To see what the change is waiting for, run: pcsx cluster cipher status"
 
 
 def show_suite(context: RequestContext, _request: CipherStatus, now: Now) -> list[Effect]:
@@ -58,7 +58,7 @@ def set_suite(context: RequestContext, request: CipherSet, now: Now) -> list[Eff
         if suite is target_suite(config) and not member.suite_changer.is_busy:
             return context.ok({"suite": suite.value, "changed": False})
         if member.suite_changer.is_busy:
-            raise Failed("the cipher suite is being changed right now", "Try again in a moment.")
+            raise Failed("a cipher suite change is in progress", "Try again in a moment.")
         if config.is_changing_suite:
 
             def on_proposed(proposed: Proposed, _now: Now) -> list[Effect]:
@@ -92,7 +92,8 @@ def _require_level(member: Member) -> None:
         outdated += [name for name in member.remotes.level_check.behind if name not in outdated]
         names = f" ({', '.join(outdated)})" if outdated else ""
         raise Failed(
-            f"cannot change the cipher suite until all nodes are online with pcsx 0.4{names}",
+            "cannot change the cipher suite until all nodes are online and running pcsx "
+            f"0.4{names}",
             "Upgrade the remaining nodes, then check the feature level: pcsx ring status",
         )
 
@@ -103,5 +104,5 @@ def _require_all_nodes(member: Member) -> None:
         verb = "is" if len(offline) == 1 else "are"
         raise Failed(
             f"cannot change the cipher suite while {', '.join(offline)} {verb} offline",
-            f"Start every node, or remove it: pcsx cluster node remove {offline[0]}",
+            f"Start the offline nodes, or remove them: pcsx cluster node remove {offline[0]}",
         )

@@ -148,7 +148,10 @@ def _stop_absent(
             f"{name} has left the cluster, and might still be running resources: "
             f"{result[name]['error']}"
         )
-        hint = f"pcsx stonith fence {name}; or, if it is powered off: pcsx stonith confirm {name}"
+        hint = (
+            f"Run pcsx stonith fence {name}. If the node is already powered off, run pcsx stonith "
+            f"confirm {name} instead."
+        )
         return context.fail(Failed(text, hint))
 
     return on_reply({}) if is_down() else _send_over_tcp(context, "stop", (name,), on_reply, now)
@@ -192,7 +195,7 @@ def at_boot(context: RequestContext, request: AtBoot, now: Now) -> list[Effect]:
 
     def serve(member: Member) -> list[Effect]:
         name = member.cluster_state.name
-        hint = f"On {name}: systemctl {word} {SERVICE}"
+        hint = f"On {name}, run: systemctl {word} {SERVICE}"
         if context.life_cycle.host.var_run:
             raise Failed(f"the daemon on {name} is not running as a system service", hint)
 
@@ -236,7 +239,7 @@ def destroy(context: RequestContext, request: Destroy, now: Now) -> list[Effect]
     """Leave the cluster permanently. The request must name the cluster, to prevent mistakes."""
     name = context.life_cycle.cluster_name
     if request.cluster != name:
-        text = f"this node is in the cluster {name!r}, not {request.cluster!r}"
+        text = f"this node belongs to cluster {name!r}, not {request.cluster!r}"
         raise Refused([Finding.error("other-cluster", request.cluster, text)])
     if request.node and request.node != context.life_cycle.own.me.name:
         member = context.member
@@ -261,7 +264,7 @@ def destroy(context: RequestContext, request: Destroy, now: Now) -> list[Effect]
             """Reply to the client. It is a success if the node no longer knows this cluster."""
             answer = answers[request.node]
             error = (
-                f"{request.node} was stopped, but still has its cluster state"
+                f"{request.node} was stopped, but its cluster state has not been deleted"
                 if answer.get("already")
                 else ""
             )
@@ -287,7 +290,7 @@ def cleanup(context: RequestContext, request: Cleanup, now: Now) -> list[Effect]
     if target and target not in member.cluster_state.members:
         locked = any(member.cluster_state.node_table.is_locked(target, id) for id in ids)
         if not (request.refresh and locked):
-            raise Failed(f"{request.node} is not online, so nothing can be cleaned up there")
+            raise Failed(f"{request.node} is not online, so it cannot be cleaned up")
 
     def clean(later: Now) -> list[Effect]:
         effects: list[Effect] = []
@@ -420,7 +423,8 @@ def _decision_json(context: RequestContext, decision: Decision) -> dict[str, Any
     if context.passed and len(json.dumps(result)) > _FORWARDED_MAX:
         raise Failed(
             f"transition {decision.number} is too large to transfer between nodes",
-            f"Run the command on {context.member.cluster_state.name}, which stores it.",
+            f"Run the command on {context.member.cluster_state.name}, where the transition is "
+            "stored.",
         )
     return result
 

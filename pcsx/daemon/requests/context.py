@@ -91,16 +91,21 @@ class RequestContext:
             advice = (
                 "pcsx cluster start"
                 if stopped
-                else "To create one: pcsx cluster setup NAME NODE..."
+                else "To create one, run: pcsx cluster setup NAME NODE..."
             )
             if self.life_cycle.superseded:
                 reason = self.life_cycle.superseded
-                advice = "To discard this node's state and join that cluster: pcsx cluster rejoin"
+                advice = (
+                    "To discard this node's state and join that cluster, run: pcsx cluster rejoin"
+                )
             elif self.life_cycle.is_copy:
                 reason, advice = self.life_cycle.rejection_reason, CLONE_HINT
             elif self.life_cycle.rejection_reason:
                 reason = self.life_cycle.rejection_reason
-                advice = "Its state is kept. Install a compatible release, and it will rejoin."
+                advice = (
+                    "The node's state has been kept. Install a compatible release, and the node "
+                    "will rejoin."
+                )
             raise NoCluster(reason, advice)
         return member
 

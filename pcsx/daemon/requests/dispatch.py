@@ -148,8 +148,8 @@ class RequestDispatch:
         if len(self._open) >= OPEN_MAX and (
             sum(context.user == user for context in self._open.values()) >= OPEN_MAX
         ):
-            text = f"this node is busy: {OPEN_MAX} requests from {user} are open"
-            return Failed(text, "Stop the programs that are waiting or watching.")
+            text = f"this node is busy: {user} already has {OPEN_MAX} open requests"
+            return Failed(text, "Stop the programs that have wait or watch requests open.")
         return None
 
     def _subject_of(self, caller: events.Caller) -> Subject:

@@ -46,8 +46,10 @@ def fence(context: RequestContext, request: Fence, now: Now) -> list[Effect]:
         if (case := member.ledger.open_case(target)) is not None:
             if case.action != request.action:
                 raise Failed(
-                    f"{request.node} is already being fenced with the action {case.action}",
-                    f"Try again when that has finished: pcsx stonith history {request.node}",
+                    f"a fencing operation ({case.action}) is already in progress for "
+                    f"{request.node}",
+                    "Try again when it has finished. To check, run: pcsx stonith history "
+                    f"{request.node}",
                 )
             member.fences.wait_for_case(case.case, context.answer)
             return []
@@ -89,7 +91,7 @@ def confirm(context: RequestContext, request: ConfirmFence, now: Now) -> list[Ef
     def serve(member: Member) -> list[Effect]:
         target = node_named(member.cluster_state.config, request.node).id
         if target in member.cluster_state.members:
-            text = f"{request.node} is up and in the cluster, so it cannot be confirmed as off"
+            text = f"{request.node} is online, so it cannot be confirmed as powered off"
             raise Refused([Remark.error("is-up", request.node, text)])
         wall_s = int(now.wall.timestamp())
         boot = member.cluster_state.newest_boot(target)

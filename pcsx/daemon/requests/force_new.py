@@ -44,7 +44,7 @@ def force_new(context: RequestContext, request: ClusterForceNew, now: Now) -> li
             )
             findings.append(Finding.error("is-up", name, text, hint=hint))
         elif name not in request.lost:
-            text = f"{name} has not been confirmed as off"
+            text = f"{name} has not been confirmed as powered off"
             hint = f"{force_new_advice(others)}."
             findings.append(Finding.error("not-answered-for", name, text, hint=hint))
     findings += _running_peers(context, now)
@@ -78,7 +78,7 @@ def _running_peers(context: RequestContext, now: Now) -> Iterator[Finding]:
         if id in state.members or at_ms <= state.lost_ms.get(id, 0):
             continue  # it has been a member since that connection
         name = state.name_of(id) if id else "a node that joined while this one was offline"
-        text = f"{name} is running at {address.host}, and may have quorum"
+        text = f"{name} is running at {address.host}, and might have quorum"
         hint = (
             "Open the cluster's UDP port between the two nodes, and this node will join "
             "automatically. If you have just powered that node off, try again in "

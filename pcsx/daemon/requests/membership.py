@@ -92,14 +92,14 @@ def admit(context: RequestContext, request: NodeAdmit, now: Now) -> list[Effect]
         def on_token_used(proposed: Proposed, _: Now) -> list[Effect]:
             if not proposed.index:
                 return list(
-                    context.fail(NoQuorum(f"the node was not admitted: {proposed.refusal}"))
+                    context.fail(NoQuorum(f"the node could not be added: {proposed.refusal}"))
                 )
             return list(context.ok({"node": request.name}))
 
         def on_admitted(proposed: Proposed, later: Now) -> list[Effect]:
             if not proposed.index:
                 return list(
-                    context.fail(NoQuorum(f"the node was not admitted: {proposed.refusal}"))
+                    context.fail(NoQuorum(f"the node could not be added: {proposed.refusal}"))
                 )
             # Another new node may have taken the id that was free when this request arrived.
             node = member.ring.log.voters.newest.named(request.name)
@@ -141,8 +141,9 @@ def remove(context: RequestContext, request: NodeRemove, now: Now) -> list[Effec
         if not request.force and not cluster_state.is_clean_down(node.id):
             raise Failed(
                 f"{request.node} might still be running services",
-                f"Run pcsx stonith fence {request.node}. If you are sure that it is off, run "
-                f"pcsx stonith confirm {request.node}. --force removes it anyway.",
+                f"Run pcsx stonith fence {request.node}. If you are sure that the node is powered "
+                f"off, run pcsx stonith confirm {request.node} instead. Use --force to remove it "
+                "anyway.",
             )
 
         def edit(config: RingConfig) -> RingConfig:
@@ -248,7 +249,7 @@ def _try_address(context: RequestContext, request: LinkChange, now: Now) -> list
                     _address_error(name, f"{name} does not have the address {missing[0]}")
                 )
             if unreachable:
-                why = f"from {host_and_port[0]}, {name} cannot reach {', '.join(unreachable)}"
+                why = f"{name} cannot reach {', '.join(unreachable)} from {host_and_port[0]}"
                 return context.fail(_address_error(name, f"{why}, and this is its only link"))
             return context.ok({"tried": text, "listens": bound_address})
 
@@ -262,7 +263,7 @@ def _try_address(context: RequestContext, request: LinkChange, now: Now) -> list
 
 
 def _address_error(name: str, text: str) -> Refused:
-    hint = f"On {name}: ip address"
+    hint = f"To list the addresses, run this on {name}: ip address"
     return Refused([Finding.error("address", name, text, hint=hint, force="address")])
 
 
@@ -352,7 +353,7 @@ def rotate_own(context: RequestContext, request: NodeKeyRotate, now: Now) -> lis
 
     def serve(member: Member) -> list[Effect]:
         if not member.cluster_state.leader or not member.cluster_state.quorum.quorate:
-            raise NoQuorum("this partition has no leader, so no key can be changed")
+            raise NoQuorum("this partition does not have a leader, so keys cannot be changed")
         config = member.cluster_state.config
         config_changes.require_settled_suite(config, "change the key of a node")
         if member.keys.rekeying.coming:
@@ -365,8 +366,8 @@ def rotate_own(context: RequestContext, request: NodeKeyRotate, now: Now) -> lis
         if offline:
             names = ", ".join(str(node.name) for node in offline)
             raise Failed(
-                f"cannot change the key while nodes are offline: {names} would not accept "
-                f"{member.cluster_state.name} with a new key",
+                f"cannot change the key while nodes are offline: {names} would not accept the new "
+                f"key of {member.cluster_state.name}",
                 "Start the offline nodes, or remove them: pcsx cluster node remove NODE",
             )
         key = context.life_cycle.own.entropy(32)
@@ -453,8 +454,8 @@ def _check_not_fenced(member: Member) -> None:
         if case in fencings
     ]
     if any(not cluster_state.knows(case.target) for case in cases):
-        text = "a node that was removed is still being fenced, and may be this machine"
-        raise Failed(text, "Run the same pcsx cluster join again in a minute.")
+        text = "fencing is still in progress for a removed node, which might be this machine"
+        raise Failed(text, "Run the same pcsx cluster join command again in a minute.")
 
 
 def _changed_addresses(

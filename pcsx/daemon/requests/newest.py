@@ -22,8 +22,8 @@ def when_newest(
 
     def on_barrier(barrier: ReadBarrierResult, later: Now) -> list[Effect]:
         if barrier.refusal or cluster_state.diverged:
-            text = barrier.refusal or "its own state does not match the log"
-            return context.fail(NoQuorum(f"the newest configuration is unknown: {text}"))
+            text = barrier.refusal or "this node's state does not match the log"
+            return context.fail(NoQuorum(f"cannot determine the latest configuration: {text}"))
         try:
             return callback(later)
         except PcsxError as error:

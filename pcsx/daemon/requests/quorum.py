@@ -117,8 +117,8 @@ def expect(context: RequestContext, request: QuorumExpect, now: Now) -> list[Eff
         remaining_votes = _votes(edit(config))
         if remaining_votes != request.votes:
             text = (
-                f"{_votes(config)} votes are expected; without the votes of absent nodes there "
-                f"would be {remaining_votes}, not {request.votes}"
+                f"the expected vote count is {_votes(config)}; excluding the absent nodes would "
+                f"make it {remaining_votes}, not {request.votes}"
             )
             hint = "To set a node's votes, run: pcsx quorum update votes.NODE=N"
             raise Refused([Finding.error("expected-votes", str(request.votes), text, hint=hint)])

@@ -42,5 +42,8 @@ def addresses_of(texts: Iterable[str]) -> tuple[Address, ...]:
 def _address_of(text: str) -> Address:
     host, _, port = text.partition(" ")
     if not is_numeric(host) or not 0 < count_of(port) < 65536:
-        raise Failed(f"{text!r:.60} is not an address: expected a numeric host, a space and a port")
+        raise Failed(
+            f"{text!r:.60} is not a valid address: expected an IP address and a port, separated "
+            "by a space"
+        )
     return Address(host, int(port))

@@ -28,7 +28,7 @@ from pcsx.ring.port import Proposed
 from pcsx.values import Now, split_address
 
 _UPGRADE_HINT: Final = (
-    "Upgrade the other nodes first. To see what each node supports: pcsx ring status"
+    "Upgrade the other nodes first. To see what each node supports, run: pcsx ring status"
 )
 
 
@@ -77,7 +77,7 @@ def _validated_address(member: Member, request: RemoteAdd) -> Address:
         raise Failed(f"{request.name} is already a cluster node")
     split = split_address(request.address, member.cluster_state.config.nodes[0].addresses[0].port)
     if split is None:
-        raise Failed(f"{request.address!r:.60} is not an address", "Use HOST or HOST:PORT.")
+        raise Failed(f"{request.address!r:.60} is not a valid address", "Use HOST or HOST:PORT.")
     return Address(*split)
 
 
@@ -135,10 +135,16 @@ def remove(context: RequestContext, request: RemoteRemove, now: Now) -> list[Eff
         if remote is None:
             return list(context.ok({"removed": request.name, "already": True}))
         if (implied := member.cluster_state.implied.get(request.name)) is not None:
-            hint = f"To remove both: pcsx cluster node delete-remote {request.name}"
+            hint = (
+                "To remove both the node and its connection, run: pcsx cluster node delete-remote "
+                f"{request.name}"
+            )
             if implied.kind is NodeKind.GUEST:
-                hint = f"To remove both: pcsx cluster node delete-guest {request.name}"
-            raise Failed(f"{request.name} still has a connection in the configuration", hint)
+                hint = (
+                    "To remove both the node and its connection, run: pcsx cluster node "
+                    f"delete-guest {request.name}"
+                )
+            raise Failed(f"the connection to {request.name} is still configured", hint)
         split = split_address(
             request.address, member.cluster_state.config.nodes[0].addresses[0].port
         )

@@ -56,7 +56,7 @@ class RightsQueue:
         """Serve or fail *request* after the earlier ones of *subject*."""
         queued = self._queued.setdefault(subject, [])
         if len(queued) >= WAITING_MAX:
-            text = f"this node is busy: {WAITING_MAX} requests from {subject.name} are waiting"
+            text = f"this node is busy: {subject.name} already has {WAITING_MAX} requests waiting"
             return request.fail(Failed(text, "Try again in a moment."))
         queued.append(request)
         return self._check_next(subject)

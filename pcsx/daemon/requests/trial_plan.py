@@ -33,11 +33,11 @@ def after_trial(
 
     def on_result(event: PlanTried, later: Now) -> list[Effect]:
         if event.is_busy:
-            text = "the DC is busy with too many changes; nothing was saved"
+            text = "the DC is processing too many changes; nothing was saved"
             return context.fail(Failed(text, "Try again in a moment."))
         if event.failure:
             text = f"The scheduler cannot plan this change, so it was not saved: {event.failure}"
-            hint = "This is a bug in pcsx. The DC's journal has the details."
+            hint = "This is a bug in pcsx. For details, see the journal on the DC."
             return context.fail(Refused([Finding.error("cannot-plan", "cluster", text, hint=hint)]))
         if context.life_cycle.member is not member or not member.cluster_state.leading:
             return context.fail(NotLeading(f"{member.cluster_state.name} is no longer the leader"))

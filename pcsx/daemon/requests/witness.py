@@ -45,7 +45,7 @@ def add(context: RequestContext, request: WitnessAdd, now: Now) -> list[Effect]:
             f"On the witness host, run: pcsx witness token --cipher {config.suite}",
         ) from None
     except ValueError as error:
-        hint = "Run pcsx witness token on the witness to get a new one."
+        hint = "To create a new token, run pcsx witness token on the witness host."
         raise Failed(f"the token is not valid: {error}", hint) from None
     # A virtual IP with the witness's address would receive its traffic.
     hosts = [hint.partition(" ")[0] for hint in token.hints]
@@ -118,7 +118,9 @@ def _check_config(config: RingConfig, *, adding: bool) -> None:
             "To remove the tie-breaker, run: pcsx quorum update auto_tie_breaker=",
         )
     if not adding and config.witness is None:
-        raise Failed("this cluster has no witness", "To add one: pcsx quorum witness add TOKEN")
+        raise Failed(
+            "this cluster has no witness", "To add one, run: pcsx quorum witness add TOKEN"
+        )
 
 
 def described(context: RequestContext) -> dict[str, Any] | None:

@@ -192,7 +192,9 @@ class GroupService(Service):
     def _send(self, process: Process, sent: GroupSend, answer: Answerer) -> list[Effect]:
         """Send a message to a group. *answer* gets its sequence number on delivery."""
         if not self.has_joined(process.key, sent.group):
-            raise Failed(f"this connection is not in the group {sent.group}", "Join it first.")
+            raise Failed(
+                f"this connection is not in the group {sent.group}", "Join the group first."
+            )
         size = len(sent.message)
         if size > MESSAGE_MAX:
             text = f"the message is too large: {size // 1024} KiB"

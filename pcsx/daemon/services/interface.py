@@ -61,7 +61,8 @@ class ServiceContext:
         """Raise `Failed` if too many messages are waiting to be delivered."""
         if self.is_full:
             raise Failed(
-                "too many messages are waiting to be ordered on this node", "Try again in a moment."
+                "too many messages from this node are waiting to be delivered",
+                "Try again in a moment.",
             )
 
     def wait(self, answer: Answerer) -> int:

@@ -140,7 +140,7 @@ class LockService(Service):
         if name in self._answers.get(client, ()):
             raise Failed(f"this connection has already requested the lock {name}")
         if not self._context.quorate:
-            raise NoQuorum("locks need quorum, and this partition has none")
+            raise NoQuorum("locks require quorum, and this partition does not have it")
         own_count = sum(map(len, self._answers.values()))
         if max(self.table.count(), own_count) >= locks.LOCKS_MAX:
             raise Failed(f"the limit of {locks.LOCKS_MAX} held or requested locks has been reached")
@@ -188,7 +188,7 @@ class LockService(Service):
                     answer = self._answers.get(process, {}).pop(name, None)
                     if answer is not None and lost:
                         error = NoQuorum(
-                            f"the lock {name} was lost, because this node has no quorum"
+                            f"the lock {name} was lost, because this node does not have quorum"
                         )
                         effects += answer(error, True)
                     elif answer is not None:

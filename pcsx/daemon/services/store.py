@@ -137,7 +137,7 @@ class StoreService(Service):
         own = self.own_prefix
         prefix = own if key.startswith(own) else store.SHARED
         if not key.startswith(prefix):
-            advice = f"Keys that can be written here begin with {own} or {store.SHARED}"
+            advice = f"This node can only write keys that begin with {own} or {store.SHARED}"
             raise Failed(f"{key} cannot be written on this node", advice)
         fault = store.entry_error(key, kind or "str", value)
         if fault:
@@ -179,5 +179,5 @@ def _process_prefix(client: Process) -> str:
 
 
 def _full_error(what: str) -> Failed:
-    text = f"{what}: this owner's share of the store is full"
-    return Failed(text, f"The limit for one owner's keys and values is {store.SHARED_MAX} bytes.")
+    text = f"{what}: the owner's quota in the store has been used up"
+    return Failed(text, f"Each owner can store up to {store.SHARED_MAX} bytes of keys and values.")

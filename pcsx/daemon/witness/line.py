@@ -204,7 +204,7 @@ class Enrolment:
         """Connect to the witness."""
         self.until_ms = now.ms + ENROLL_MS
         if not self._token.addresses:
-            return self._fail("the token contains no address")
+            return self._fail("the token does not contain an address")
         return list(self._dialogue.connect())
 
     def on_timeout(self) -> list[Effect | Enrolled | SeatRefused]:
@@ -231,13 +231,15 @@ class Enrolment:
         except (KeyError, TypeError, ValueError):
             return self._fail("its response is incomplete")
         if key != self._dialogue.peer_key:
-            return self._fail("the key in its response does not match its connection")
+            return self._fail(
+                "the key in its response does not match the key that it authenticated with"
+            )
         return [*self._dialogue.close(), Enrolled(WitnessSeat(self._token.addresses, key, nonce))]
 
     def _fail(self, reason: str) -> list[Effect | Enrolled | SeatRefused]:
         hint = (
-            "Check that the same release of pcsx witness is running there. To create a new token, "
-            "run pcsx witness token."
+            "Check that pcsx witness is running on that host, and is the same release as the "
+            "cluster. To create a new token, run pcsx witness token."
         )
         error = Failed(f"cannot enroll with the witness: {reason}", hint)
         return [*self._dialogue.close(), SeatRefused(error)]

@@ -161,12 +161,12 @@ class WitnessServer:
         """Return why *client* is rejected; empty if it is known here."""
         assert client.channel is not None
         if client.channel.way is TrustMethod.TOKEN:
-            return "a token enrolls only one cluster" if client.has_enrolled else ""
+            return "a token can only be used to enroll one cluster" if client.has_enrolled else ""
         voter = self._voters.get(client.credential_id.hex())
         if voter is None:
-            return "this witness does not know that cluster"
+            return "that cluster is not registered with this witness"
         if voter.witness.seat.config.node_with_key(client.channel.peer_key) is None:
-            return "this witness does not know that node"
+            return "that node is not registered with this witness"
         return ""
 
     def _start_handshake(
@@ -243,8 +243,8 @@ class WitnessServer:
             self._voters[config.cluster] = existing = _ClusterVoter(Witness(seat, now_ms), seat)
         elif existing.witness.seat.config.node_with_key(key) is None:
             text = (
-                "that cluster is registered with other nodes; if they are gone, run this on the "
-                f"witness: pcsx witness forget {config.cluster}"
+                "that cluster is registered with a different set of nodes; if they no longer "
+                f"exist, run this on the witness: pcsx witness forget {config.cluster}"
             )
             return [*self._send(stream, {"error": text}), *self._close(stream)]
         else:
@@ -253,7 +253,7 @@ class WitnessServer:
         own_key = public_of(self._identity, client.channel.suite)
         enrolled = {"key": own_key.hex(), "nonce": existing.witness.seat.nonce}
         return [
-            Note("witness", f"cluster {config.name} ({config.cluster}) is enrolled"),
+            Note("witness", f"enrolled cluster {config.name} ({config.cluster})"),
             UseToken(client.credential_id),
             *self._reply_when_stored(config.cluster, self._send(stream, enrolled), force=True),
         ]
@@ -270,7 +270,10 @@ class WitnessServer:
         if natural(message["nonce"]) != seat.nonce:
             fault = "this witness has lost its state for that cluster; add the witness again"
         elif natural(message["lineage"]) != seat.config.lineage:
-            fault = "this witness is registered with a different lineage of that cluster"
+            fault = (
+                "the cluster's history has diverged from the one registered with this witness "
+                "(different lineage)"
+            )
         if fault:
             return [*self._send(stream, {"error": fault}), *self._close(stream)]
         client.cluster, client.node, client.boot = cluster, node.id, natural(message["boot"])

@@ -18,5 +18,5 @@ def test_a_whole_state_is_taken():
 
 @pytest.mark.parametrize("state", [b"", b"{}", b"[" * 5000, b"\xff1", STATE[:-9]], ids=range(5))
 def test_an_unreadable_state_is_refused(state):
-    with pytest.raises(ValueError, match="is unreadable"):
+    with pytest.raises(ValueError, match="cannot be decoded"):
         validate_state({"state": state.hex()})

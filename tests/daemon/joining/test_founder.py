@@ -131,7 +131,8 @@ def test_a_node_that_nobody_knows_is_told_after_listening_for_it():
     error = refusal(made)
     assert str(error).startswith("n3 was not found: the name does not resolve")
     assert error.hint.startswith(
-        "Specify its address, for example n3=192.0.2.1. Check that the pcsx daemon is running there"
+        "Specify its address, for example n3=192.0.2.1. "
+        "Check that the pcsx daemon is running on that node"
     )
     assert "UDP port 5353" in error.hint and "UDP port 5353" in made.lines[-1]
 
@@ -180,7 +181,7 @@ def test_a_wrong_key_is_told_and_nothing_is_given_away():
     made.houses["n3"].key = bytes(32)
     made.found()
     error = refusal(made)
-    assert str(error) == "n3 is not trusted: the bootstrap keys of the two nodes differ"
+    assert str(error) == "n3 could not be authenticated: the bootstrap keys of the two nodes differ"
     assert "bootstrap.key" in error.hint
 
 
@@ -190,7 +191,8 @@ def test_a_node_without_a_key_is_told():
     made.found()
     error = refusal(made)
     assert str(error) == (
-        "n2 is not trusted: its bootstrap key is missing, or not 32 bytes with mode 0600"
+        "n2 could not be authenticated: its bootstrap key is missing, is not 32 bytes long, "
+        "or does not have mode 0600"
     )
     assert "For the cause, see the log on n2" in error.hint
 
@@ -201,7 +203,10 @@ def test_without_a_key_and_a_terminal_there_is_no_way_to_trust():
     made.found()
     error = refusal(made)
     assert str(error) == "the other nodes cannot be authenticated: no bootstrap key here"
-    assert "head -c 32 /dev/urandom" in error.hint and "compare a code" in error.hint
+    assert (
+        "head -c 32 /dev/urandom" in error.hint
+        and "verify each node with a confirmation code" in error.hint
+    )
 
 
 def test_with_a_code_setup_waits_for_a_person_at_the_other_end():
@@ -258,7 +263,7 @@ def test_a_node_in_a_cluster_is_left_alone():
     made.houses["n2"].lobby.cluster = "mail"
     made.found()
     error = refusal(made)
-    assert str(error) == "n2 is in a cluster already: mail"
+    assert str(error) == "n2 already belongs to cluster mail"
     assert "pcsx cluster destroy" in error.hint
 
 
@@ -266,7 +271,7 @@ def test_the_founder_itself_must_be_in_no_cluster():
     made = town()
     made.houses["n1"].lobby.cluster = "mail"
     made.found()
-    assert str(refusal(made)) == "n1 is in a cluster already: mail"
+    assert str(refusal(made)) == "n1 already belongs to cluster mail"
 
 
 def test_a_daemon_of_another_name_is_told():
@@ -290,7 +295,7 @@ def test_clocks_far_apart_are_refused_but_by_force():
     made.houses["n2"].skew_s = 3600
     made.found()
     error = refusal(made)
-    assert str(error) == "the clock of n2 differs from this node's by 3600 s"
+    assert str(error) == "the clock on n2 differs from this node's clock by 3600 s"
     assert error.hint == "Run NTP on all nodes, or add --force."
     forced = town()
     forced.houses["n2"].skew_s = 3600
@@ -306,7 +311,7 @@ def test_clocks_a_little_apart_are_told():
     made.found()
     made.stand()
     assert made.founded is not None
-    assert "warning: the clock of n2 differs from this node's by 5.0 s" in made.lines
+    assert "warning: the clock on n2 differs from this node's clock by 5.0 s" in made.lines
 
 
 # --- it fails whole -------------------------------------------------------------------------------

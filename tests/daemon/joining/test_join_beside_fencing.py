@@ -24,6 +24,6 @@ def test_no_newcomer_is_admitted_before_the_fencing_of_a_removed_node_has_ended(
     assert asked(made, 1, NodeRemove("n4", force=True)).ok == {"removed": "n4"}
     id = Token.from_text(asked(made, 1, ClusterToken()).ok["token"]).id.hex()
     admit = NodeAdmit(id, "n4", ("10.0.0.4 5450",), public_of(identity_of(4)).hex())
-    assert "still being fenced" in str(asked(made, 1, admit).replies[-1]["error"])
+    assert "fencing is still in progress" in str(asked(made, 1, admit).replies[-1]["error"])
     made.run(9000)
     assert asked(made, 1, admit).ok == {"node": "n4"}

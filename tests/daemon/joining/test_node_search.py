@@ -73,7 +73,7 @@ def test_nodes_behind_routers_are_taken_by_their_host_names():
     made.names |= {"n2": "10.2.0.1", "n3": "10.3.0.1"}
     made.found(*NAMES)
     assert hosts(made) == "10.1.0.1 10.2.0.1 10.3.0.1"
-    assert made.now_ms == 1000 and "n2 is 10.2.0.1 (by its host name)" in made.lines
+    assert made.now_ms == 1000 and "n2 is 10.2.0.1 (resolved from its host name)" in made.lines
 
 
 def test_loopback_lines_of_a_copied_hosts_file_do_not_count():
@@ -132,6 +132,8 @@ def test_a_misspelt_name_shows_the_nodes_that_wait():
     made = town("10.1.0.#/24")
     made.found("n1", "n2", "m3")
     made.wait()
-    assert made.lines[-1] == "still looking for m3; other nodes are waiting: n3"
+    assert (
+        made.lines[-1] == "still looking for m3; other nodes that are waiting to join a cluster: n3"
+    )
     made.wait_out()
     assert str(made.error).startswith("m3 was not found") and made.now_ms < 25_000

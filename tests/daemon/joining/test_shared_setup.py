@@ -101,7 +101,7 @@ def test_another_or_a_much_later_setup_is_refused(more: dict, after_ms: int):
     town.stand()
     town.pass_time(after_ms)
     town.begin(town.houses["n3"], **more)
-    assert str(town.houses["n3"].error) == "n3 is in a cluster already: web"
+    assert str(town.houses["n3"].error) == "n3 already belongs to cluster web"
 
 
 def test_with_patience_a_machine_that_boots_late_is_waited_for():

@@ -243,7 +243,7 @@ def test_change_waits_for_a_node_whose_disk_has_not_stored_the_stage():
     answer(cluster, ask.CipherSet(FIPS), at=leader_of(cluster))
     cluster.run(3000)
     waits = answer(cluster, ask.CipherStatus(), at=leader_of(cluster))["waits_for"]
-    assert waits == {f"n{victim}": "has not stored this stage yet"}
+    assert waits == {f"n{victim}": "has not saved the current stage of the change yet"}
     await_stage(cluster, FIPS, SETTLED)
 
 

@@ -38,8 +38,16 @@ def make_changer(config, *, channel_suite=FIPS, has_old_sessions=False):
 @pytest.mark.parametrize(
     ("config", "report", "reason"),
     [
-        (PREPARE, {"channel_suite": DEFAULT}, "has not completed a handshake in the new suite yet"),
-        (OVERLAP, {"has_old_sessions": True}, "still has a connection in the old suite"),
+        (
+            PREPARE,
+            {"channel_suite": DEFAULT},
+            "has not completed a handshake with the new cipher suite yet",
+        ),
+        (
+            OVERLAP,
+            {"has_old_sessions": True},
+            "still has a connection that uses the old cipher suite",
+        ),
     ],
 )
 def test_node_that_depends_on_the_old_suite_holds_up_the_change(config, report, reason):

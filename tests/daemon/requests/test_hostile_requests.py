@@ -153,4 +153,4 @@ def test_a_user_has_only_so_many_open_requests(single, monkeypatch) -> None:
     calls = [single.ask(1, QuorumWatch()) for _ in range(3)]
     single.run(100)
     assert [call.done for call in calls] == [False, False, True]
-    assert "2 requests from root are open" in calls[2].replies[-1]["error"]["message"]
+    assert "root already has 2 open requests" in calls[2].replies[-1]["error"]["message"]

@@ -224,7 +224,7 @@ def test_a_full_queue_says_try_again_and_takes_more_once_what_waits_has_its_plac
         alone.write("view.shared.x", str(number))
     with pytest.raises(Failed) as refused:
         alone.write("view.shared.x", "more")
-    assert "waiting to be ordered" in str(refused.value) and "Try again" in refused.value.hint
+    assert "waiting to be delivered" in str(refused.value) and "Try again" in refused.value.hint
     assert len(alone.sent) == UNORDERED_MAX and alone.replies == []
     alone.deliver()
     assert len(alone.replies) == UNORDERED_MAX

@@ -206,10 +206,10 @@ def test_a_node_attends_by_its_key_and_is_answered():
 @pytest.mark.parametrize(
     ("known", "name", "fault"),
     [
-        (PAIR, "stranger", "does not know that node"),
+        (PAIR, "stranger", "that node is not registered"),
         (replace(PAIR, witness=replace(SEAT, nonce=6)), "n1", "lost its state"),
-        (replace(PAIR, cluster="d" * 32), "n1", "does not know that cluster"),
-        (replace(PAIR, lineage=next_lineage(7, bytes(7))), "n1", "a different lineage"),
+        (replace(PAIR, cluster="d" * 32), "n1", "that cluster is not registered"),
+        (replace(PAIR, lineage=next_lineage(7, bytes(7))), "n1", "(different lineage)"),
     ],
 )
 def test_who_is_not_of_a_cluster_with_this_seat_is_told_and_not_heard(
@@ -229,7 +229,7 @@ def test_a_node_that_was_removed_is_heard_no_more():
     assert first.here and not second.here
     stand.ms = 60_000
     stand.poll(second)
-    assert not second.here and "does not know that node" in second.fault
+    assert not second.here and "that node is not registered" in second.fault
 
 
 def test_a_vote_leaves_only_once_the_disk_has_it_and_others_wait_meanwhile():
@@ -301,5 +301,5 @@ def test_a_token_does_not_take_the_seat_of_other_nodes():
     stand = Stand({PAIR.cluster: Seat(5, PAIR, 1)})
     enroller = Enrolment(TOKEN, stand.own("x1"), count(2, 2), config("x1", "x2"), 99)
     stand.do(enroller, enroller.begin(stand.now()))
-    assert "registered with other nodes" in str(stand.got[id(enroller)][0].error)
+    assert "registered with a different set of nodes" in str(stand.got[id(enroller)][0].error)
     assert stand.line("n2").here

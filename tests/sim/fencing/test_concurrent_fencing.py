@@ -40,7 +40,7 @@ def test_who_asks_for_something_else_meanwhile_is_refused_and_not_told_of_a_succ
     made.until(lambda: is_at_work(made), 5000)
     other = made.ask(2, Fence("n3", "off"))
     made.until(lambda: other.done, 5000)
-    assert other.ok is None and "with the action reboot" in str(other.replies)
+    assert other.ok is None and "(reboot) is already in progress" in str(other.replies)
     made.until(lambda: first.done, 60_000)
 
 

@@ -90,7 +90,7 @@ def test_caller_without_a_valid_voucher_cannot_start_or_inform_the_node(monkeypa
     with monkeypatch.context() as forging:
         forging.setattr(vouchers, "_mac", lambda *_: bytes(16))
         join_new_machine(cluster, by=1)
-    assert "does not know this node" in str(answer_to(cluster, 3, NodeStart(("n2",))))
+    assert "does not recognize this node" in str(answer_to(cluster, 3, NodeStart(("n2",))))
     cluster.run(6000)
     life_cycle = cluster.machines[2].node.life_cycle
     assert life_cycle.member is None

@@ -18,7 +18,7 @@ def cut_from_host(made: RemoteCluster, name: str = "n4") -> int:
 
 
 def ways(made: RemoteCluster) -> list[str]:
-    return [line.partition(" is reached ")[2] for line in made.story if " is reached " in line]
+    return [line.partition(" is reachable ")[2] for line in made.story if " is reachable " in line]
 
 
 @pytest.mark.parametrize("properties", [(), UNFENCED])

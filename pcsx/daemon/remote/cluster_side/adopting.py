@@ -102,8 +102,8 @@ class Adoption:
     def _fail_unreachable(self, reason: str, now: Now) -> list[Effect]:
         where = f"{self._address.host} port {self._address.port}"
         hint = (
-            "Check that pcsx is waiting to join a cluster there, has the same bootstrap key, and "
-            "that its port is open."
+            "Check that pcsx on that machine is waiting to join a cluster, that it has the same "
+            "bootstrap key, and that its port is open."
         )
         return self._fail(Failed(f"{where} cannot be added: {reason}", hint), now)
 

@@ -406,7 +406,7 @@ class Connections:
             return [*self._drop(connection), ConnectionEnded(connection.child, Exit(code=7))]
         gone = Report(RemoteGone(remote.id, connection.boot, ReachReason.SILENCE))
         effects = [*self._drop(connection), gone]
-        text = f"the remote node {remote.name} is lost: {connection.dialer.fault}"
+        text = f"lost the connection to remote node {remote.name}: {connection.dialer.fault}"
         effects.append(Note("remote", text, Priority.WARNING))
         if connection.child:
             exit = Exit(
@@ -514,7 +514,9 @@ class Connections:
         if relay != connection.relay:
             path = f"through {relay}" if relay else "directly again"
             priority = Priority.WARNING if relay else Priority.NOTICE
-            effects.append(Note("remote", f"{connection.remote.name} is reached {path}", priority))
+            effects.append(
+                Note("remote", f"{connection.remote.name} is reachable {path}", priority)
+            )
         connection.dialogue, connection.relay, connection.opened_ms = dialogue, relay, now.ms
         return [*effects, *dialogue.ask(self._build_attend_request(connection))]
 
@@ -586,7 +588,7 @@ class Connections:
                     RemoteRequest(connection.remote.id, ticket, request, user, groups, container)
                 ]
         except (KeyError, TypeError, ValueError, Malformed) as error:
-            return self._reconnect(connection, f"its message is invalid: {error!r}", now)
+            return self._reconnect(connection, f"it sent an invalid message: {error!r}", now)
         return []
 
     def _yield_to_higher_claim(self, connection: _Connection) -> list[ConnectionEffect]:
@@ -603,7 +605,7 @@ class Connections:
         """Report the full status of a remote node that has just accepted this connection."""
         status = report_of(received["status"], connection.remote.id)
         if not isinstance(status, NodeStatus):
-            raise TypeError("it sent no status")
+            raise TypeError("it did not send its status")
         if status.boot != connection.boot:
             connection.unconfirmed = UnconfirmedOrders()
         lost = connection.unconfirmed.lost_orders(
@@ -633,7 +635,7 @@ class Connections:
         """Send *orders* to the remote node *name*, or decline them if it is not connected here."""
         connection = self._connections.get(name)
         if connection is None or connection.child:
-            why = f"{self._cluster_state.name} has no connection to {name}"
+            why = f"{self._cluster_state.name} is not connected to {name}"
             return [
                 Report(Declined(order.term, order.transition, order.action, why))
                 for order in orders

@@ -92,7 +92,7 @@ class LevelCheck:
             self._cluster_state.name_of(id): why for id, why in self._outdated_members.items()
         }
         return members or dict.fromkeys(
-            self._unverified_machines, "is older than 0.3, or unreachable"
+            self._unverified_machines, "is running a release older than 0.3, or is unreachable"
         )
 
     @property

@@ -119,7 +119,10 @@ class RemoteContainers:
         (order,), claim = orders_of(inside["start"]), claim_of(received["claim"])
         node = self._find_node(order.resource)
         if node is None:
-            return send(stream, {"error": f"its host does not know {order.resource} yet"})
+            return send(
+                stream,
+                {"error": (f"its host has not received the configuration of {order.resource} yet")},
+            )
         connection = self._connections.setdefault(node.name, _Connection(node.id))
         if claim < connection.claim:
             return send(stream, {"stale": True})

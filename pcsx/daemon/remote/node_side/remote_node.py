@@ -196,7 +196,10 @@ class RemoteNode:
     def begin(self, now: Now) -> list[Effect]:
         """Report that the remote node is running."""
         self._confirmed_ms = now.ms
-        text = f"remote node {self.seat.name} of {self.seat.config.name}, boot {self.boot.counter}"
+        text = (
+            f"remote node {self.seat.name} of cluster {self.seat.config.name}, incarnation "
+            f"{self.boot.counter}"
+        )
         return [Note("remote", text), NotifyServiceManager(text, True)]
 
     def step(self, event: events.Event, now: Now, *, more: bool = False) -> list[Effect]:
@@ -242,7 +245,9 @@ class RemoteNode:
         effects += self._fail_requests(lambda pending: pending.until_ms <= now.ms)
         if self._self_stop_ms is not None and self._self_stop_ms <= now.ms:
             self._has_self_stopped = True
-            why = "no cluster node with quorum is responding, and nothing can fence this node"
+            why = (
+                "no cluster node with quorum is responding, and no fence device can fence this node"
+            )
             effects += self._run(self._stop_all_event(why), now)
         if self._quit_ms is not None and self._quit_ms <= now.ms:
             self._quit_ms = None
@@ -297,11 +302,11 @@ class RemoteNode:
         if payload is None:
             return [*effects, TrustStream(stream)] if is_known else effects
         if not is_known:
-            return self._send(stream, {"error": "this node does not know the caller's key"})
+            return self._send(stream, {"error": "this node does not recognize the caller's key"})
         try:
             return [*effects, *self._on_message(stream, json_object(payload), now)]
         except (ValueError, KeyError, TypeError, Malformed) as error:
-            text = f"a message from {caller.peer} is invalid: {error!r}"
+            text = f"received an invalid message from {caller.peer}: {error!r}"
             return [*effects, Note("remote", text, Priority.WARNING), CloseStream(stream)]
 
     def _on_message(self, stream: int, received: dict[str, Any], now: Now) -> list[Effect]:
@@ -540,7 +545,9 @@ class RemoteNode:
 
         def then(failed: tuple[str, ...]) -> list[Effect]:
             if failed:
-                return [ResetMachine(f"it was fenced but is still running {' '.join(failed)}")]
+                return [
+                    ResetMachine(f"this node was fenced, but is still running {' '.join(failed)}")
+                ]
             return [ExitDaemon(EXIT_RESTART)]
 
         text = "the cluster has recorded this node as down; stopping all resources"
@@ -573,7 +580,7 @@ class RemoteNode:
         is_tool = request.get("do") == "tool"
         if not self._active_stream and not is_tool:
             text = f"no cluster node is connected to the remote node {self.seat.name}"
-            return self._refuse(event, NoCluster(text, "On a cluster node: pcsx status"))
+            return self._refuse(event, NoCluster(text, "On a cluster node, run: pcsx status"))
         open_sizes = (
             item.size
             for item in self._pending_requests.values()
@@ -612,9 +619,11 @@ class RemoteNode:
     def _destroy(self, event: events.Requested, now: Now) -> list[Effect]:
         subject = Subject.of_account(event.caller.user)
         if self.has_access_lists and not subject.is_privileged:  # the lists are not known here
-            return self._refuse(event, NotAuthorised(subject.name, "do this (destroy)"))
+            return self._refuse(
+                event, NotAuthorised(subject.name, "destroy this node's cluster state")
+            )
         if self._active_stream:
-            hint = f"On a cluster node: pcsx cluster node delete-remote {self.seat.name}"
+            hint = f"On a cluster node, run: pcsx cluster node delete-remote {self.seat.name}"
             return self._refuse(
                 event, Failed("this remote node is still in use by the cluster", hint)
             )
