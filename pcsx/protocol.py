@@ -385,7 +385,7 @@ class AcceptAnswer(Request):
 
 
 @dataclass(frozen=True, slots=True)
-class LobbyInfo(Request):
+class NodeInfo(Request):
     """This daemon's name, key fingerprint and address, its cluster, and the nodes of that cluster.
 
     With *managers*, also the other cluster managers that are running on this machine.
@@ -394,6 +394,10 @@ class LobbyInfo(Request):
     managers: bool = False
     do: ClassVar[str] = "info"
     only_reads: ClassVar[bool] = True
+
+
+LobbyInfo = NodeInfo
+"""The name in releases up to 0.3, kept for programs that pass this request to `pcsx.client`."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -744,7 +748,10 @@ class KeyStatus(Request):
 
 @dataclass(frozen=True, slots=True)
 class ClusterDiscover(Request):
-    """The unconfigured nodes found by mDNS: `lobbies`. These are unauthenticated hints."""
+    """The nodes that are waiting to join a cluster, as unauthenticated hints from mDNS.
+
+    They are listed under `lobbies`, a key that keeps its released name.
+    """
 
     for_ms: int = 2000
     do: ClassVar[str] = "cluster-discover"

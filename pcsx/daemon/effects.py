@@ -5,8 +5,7 @@ same *ticket*, *job*, *child* or *stream* number. The last group is handled inte
 
 The *brain* is the daemon's main process and the *heart* its heartbeat process. The *ring* is the
 membership and messaging layer, and the *ledger* is the replicated state that the Raft log builds. A
-*boot* is one incarnation of a node in its cluster. The *lobby* is the state of a daemon that is
-waiting to join a cluster.
+*boot* is one incarnation of a node in its cluster.
 """
 
 from __future__ import annotations
@@ -352,7 +351,7 @@ class RemoteRequest:
 
 @dataclass(frozen=True, slots=True)
 class ReadKey:
-    """Read the bootstrap key; `KeyRead` answers. Used in the lobby only."""
+    """Read the bootstrap key; `KeyRead` answers. Used only while waiting to join a cluster."""
 
     ticket: int
 
@@ -411,7 +410,7 @@ class Announce:
 
 @dataclass(frozen=True, slots=True)
 class Discover:
-    """Search for waiting nodes by mDNS for *for_ms*; `LobbyFound` reports each."""
+    """Search for waiting nodes by mDNS for *for_ms*; `NodeDiscovered` reports each."""
 
     for_ms: int
 

@@ -259,7 +259,7 @@ class KeysWritten:
 
 
 @dataclass(frozen=True, slots=True)
-class LobbyFound:
+class NodeDiscovered:
     """mDNS discovery found a node that waits to join a cluster. This is not authenticated."""
 
     name: str
@@ -325,7 +325,7 @@ Event = (
     | StreamOpened
     | StreamData
     | StreamClosed
-    | LobbyFound
+    | NodeDiscovered
     | Resolved
     | KeyRead
     | Terminate

@@ -19,7 +19,7 @@ from pcsx.daemon import events
 from pcsx.daemon.effects import Effect, PackedReplies, Reply, SendToHeart
 from pcsx.daemon.member.member import Member
 from pcsx.daemon.requests.dispatch import answerer_of, surely_may_send
-from pcsx.daemon.services.interface import Answerer
+from pcsx.daemon.services.interface import ServiceReplyCallback
 from pcsx.daemon.state.compression import PACK_FROM
 from pcsx.protocol import HEADER, GroupSend
 from pcsx.ring.codec import Malformed
@@ -60,9 +60,9 @@ class GroupShortcut:
         self._ordered_header = head_of(ORDERED, order.view.id)
         self._boots: dict[int, Boot] = {}
         """By node, the incarnation that is known to be in the current membership."""
-        self._senders: dict[tuple[int, bytes], Answerer] = {}
+        self._senders: dict[tuple[int, bytes], ServiceReplyCallback] = {}
         """Each authorized (client, group), with its answerer for messages that need no reply."""
-        self._silent_answerers: set[Answerer | None] = {None}
+        self._silent_answerers: set[ServiceReplyCallback | None] = {None}
         """The same answerers as a set. They send no reply when a message is delivered."""
         self._receivers: dict[tuple[int, bytes, int, bytes], list[tuple[int, bytes]]] = {}
         """The local receivers and their reply headers, by a message's node, mark, key and group."""

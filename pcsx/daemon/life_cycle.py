@@ -1,6 +1,6 @@
 """The life cycle of a node: it joins a cluster, stops, starts again, or leaves permanently.
 
-A node is in the *lobby* while it is waiting to join a cluster. It is a *member* while it takes part
+A node without a cluster is *waiting to join* one. It is a *member* while it takes part
 in the *ring*, the membership and messaging layer. It is *stopped* while it has the cluster's state
 on disk but stays out of the ring. Each entry into the ring is a new incarnation, called a *boot*. A
 *verdict* is the code with which the other nodes reject this node.
@@ -42,7 +42,7 @@ from pcsx.daemon.member.member import Member
 from pcsx.daemon.owners import Owners
 from pcsx.daemon.phases import ARCHIVING, IN_RING, LOADING, TRANSITIONS, NodePhase, NodeTrigger
 from pcsx.daemon.ports.dialogue import Credentials, LocalEndpoint
-from pcsx.daemon.ports.member import Answerer
+from pcsx.daemon.ports.member import ReplyCallback
 from pcsx.errors import Failed, NoCluster
 from pcsx.ring.config import RingConfig, RingNode
 from pcsx.ring.log.wal import BOOTS_AHEAD
@@ -117,7 +117,7 @@ class LifeCycle:
         copy_reason: str,
         discovery: bool,
     ) -> None:
-        """Start as a stopped node whose last configuration is *away*, or else in the lobby.
+        """Start as a stopped node whose last configuration is *away*, or else without a cluster.
 
         *copy_reason* is set if the stopped machine is considered a clone of the real node.
         """
@@ -128,15 +128,15 @@ class LifeCycle:
         self.now = Now(0, datetime.min.replace(tzinfo=UTC))
         """The time of the current step."""
         self.metadata: dict[tuple[str, str, str], AgentDescription] = {}
-        self.life = NodeLife(NodePhase.LOBBY)
+        self.life = NodeLife(NodePhase.WAITING_TO_JOIN)
         if away is not None:
             self.life = NodeLife(NodePhase.STOPPED, away.cluster, config=away, cib=away_cib)
         if copy_reason:
             self.life = replace(self.life, verdict="COPY", reason=_clone_reason(copy_reason))
         self._observer = observer
-        self._stop_waiters: list[Answerer] = []
+        self._stop_waiters: list[ReplyCallback] = []
         """The requests that wait until this node has left the ring."""
-        self._destroy_waiters: list[Answerer] = []
+        self._destroy_waiters: list[ReplyCallback] = []
         """The requests that wait until the cluster's state has been moved aside."""
 
     def _transition(self, trigger: NodeTrigger, life: NodeLife | None = None) -> bool:
@@ -212,7 +212,7 @@ class LifeCycle:
 
     @property
     def cluster_name(self) -> str:
-        """Return the name of this node's cluster, or an empty string in the lobby."""
+        """Return the name of this node's cluster, or an empty string if it has none."""
         return str(self.last_config.name) if self.last_config is not None else ""
 
     @property
@@ -272,7 +272,7 @@ class LifeCycle:
             NotifyServiceManager(text, True),
         ]
 
-    def start(self, answer: Answerer, now: Now, *, force: bool = False) -> list[Effect]:
+    def start(self, answer: ReplyCallback, now: Now, *, force: bool = False) -> list[Effect]:
         """Enter the ring again. If another cluster manager runs here, *force* is needed."""
 
         def on_managers_found(other_managers: tuple[str, ...], _now: Now) -> list[Effect]:
@@ -293,16 +293,18 @@ class LifeCycle:
             return answer(error, True)
         return self.find_managers(on_managers_found, now)
 
-    def _refuse_start(self, answer: Answerer) -> list[Effect]:
+    def _refuse_start(self, answer: ReplyCallback) -> list[Effect]:
         """Answer a start request in a phase in which there is nothing to start."""
         phase, name = self.life.phase, self.own.me.name
         if phase is NodePhase.MEMBER or phase in LOADING:
             return answer({"started": name, "already": True}, True)
-        if phase is NodePhase.LOBBY or phase in ARCHIVING:
+        if phase is NodePhase.WAITING_TO_JOIN or phase in ARCHIVING:
             return answer(NoCluster("this node is not in a cluster"), True)
         return answer(still_stopping(name), True)
 
-    def reopen(self, cluster: str, answer: Answerer = lambda _reply, _last: []) -> list[Effect]:
+    def reopen(
+        self, cluster: str, answer: ReplyCallback = lambda _reply, _last: []
+    ) -> list[Effect]:
         """Start a new boot in *cluster* (a UUID) from the stored state; then call *answer*."""
 
         def report_failure(failure: str) -> list[Effect]:
@@ -354,7 +356,7 @@ class LifeCycle:
 
     # --- requests to leave the cluster ---
 
-    def stop(self, answer: Answerer, now: Now) -> list[Effect]:
+    def stop(self, answer: ReplyCallback, now: Now) -> list[Effect]:
         """Stop the resources here and leave the ring, then answer. The daemon keeps running."""
         if self.life.phase in LOADING:
             return self._refuse_while_busy(answer)
@@ -363,7 +365,7 @@ class LifeCycle:
         self._stop_waiters.append(answer)
         return self._leave(now)
 
-    def destroy(self, answer: Answerer, now: Now) -> list[Effect]:
+    def destroy(self, answer: ReplyCallback, now: Now) -> list[Effect]:
         """Stop the resources here, leave the ring, and move the cluster's state away.
 
         If a stop fails, the node stays in its cluster, stopped. A second request then goes ahead.
@@ -384,7 +386,7 @@ class LifeCycle:
             return [*self.announce(on=False), ExitDaemon(EXIT_OK)]
         return [NotifyServiceManager("stopping"), *self._leave(now)]
 
-    def _refuse_while_busy(self, answer: Answerer) -> list[Effect]:
+    def _refuse_while_busy(self, answer: ReplyCallback) -> list[Effect]:
         activity = "shutting down" if self.life.phase is NodePhase.EXITED else "starting"
         return answer(Failed(f"{self.own.me.name} is {activity}", "Try again in a moment."), True)
 
@@ -418,7 +420,7 @@ class LifeCycle:
         return [*effects, SendToHeart(Unconfigure()), *answers, *self._exit_if_terminated()]
 
     def left_ring(self, effect: LeftRing, _now: Now) -> list[Effect]:
-        """Handle this node's exit from the ring: stay stopped, return to the lobby, or restart."""
+        """Handle this node's exit from the ring: stay stopped, leave the cluster, or restart."""
         member, before = self.life.member, self.life.phase
         if member is None:
             return []
@@ -510,7 +512,7 @@ class LifeCycle:
         return [DistrustLog(self.owners.number(on_distrusted), self.cluster, boot + BOOTS_AHEAD)]
 
     def _discard_state(self) -> list[Effect]:
-        """Move the cluster's state aside, and return to the lobby."""
+        """Move the cluster's state aside, and wait to join a cluster again."""
         name = self.life.config.name if self.life.config is not None else ""
         self.announced = AnnouncedPeers()  # these peers must not be trusted in the next cluster
 

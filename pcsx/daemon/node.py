@@ -2,8 +2,8 @@
 
 Each event goes to the component that owns the number it carries (`owners.py`), or else to the
 handler for its class. Each effect is either handled internally, or returned to the caller:
-`daemon/io` or the simulator. `life_cycle.py` joins and leaves a cluster. The *lobby* accepts setup
-requests while this node is waiting to join one.
+`daemon/io` or the simulator. `life_cycle.py` joins and leaves a cluster. The *acceptor* accepts
+setup requests while this node is waiting to join one.
 """
 
 from __future__ import annotations
@@ -33,9 +33,9 @@ from pcsx.daemon.effects import (
 from pcsx.daemon.joining.start_stop import StartStop
 from pcsx.daemon.life_cycle import LifeCycle
 from pcsx.daemon.member.member import Member
-from pcsx.daemon.owners import Take
+from pcsx.daemon.owners import EventHandler
 from pcsx.daemon.ports.dialogue import LocalEndpoint
-from pcsx.daemon.ports.member import Answerer
+from pcsx.daemon.ports.member import ReplyCallback
 from pcsx.daemon.requests.dispatch import RequestDispatch
 from pcsx.daemon.shortcut import Shortcut
 from pcsx.protocol import Request
@@ -81,23 +81,23 @@ class Brain:
             life_cycle,
             self.contacts,
             self._serve_own_request,
-            lambda code: self.formation.on_lobby_outcome(code),
+            lambda code: self.formation.on_acceptor_outcome(code),
         )
         self.formation: Formation = Formation(life_cycle, self.visitors, discovery=discovery)
         self.start_stop = StartStop(
             self.own, self.owners.numbers(lambda event, _: self.start_stop.step(event))
         )
         self.requests = RequestDispatch(life_cycle, self.formation, self.contacts, self.start_stop)
-        self._event_handlers: Final[dict[type, Take]] = {
+        self._event_handlers: Final[dict[type, EventHandler]] = {
             events.Requested: self.requests.requested,
             events.ClientGone: self.requests.client_gone,
-            events.LobbyFound: self.formation.lobby_found,
+            events.NodeDiscovered: self.formation.on_node_discovered,
             events.StreamOpened: self._stream_opened,
             events.Terminate: life_cycle.terminate,
             Tick: self._tick,
         }
         """Handlers of events without an owner's number; the member handles all others."""
-        self._effect_handlers: Final[dict[type, Take]] = {
+        self._effect_handlers: Final[dict[type, EventHandler]] = {
             UseIdentity: self._use_identity,
             LeftRing: life_cycle.left_ring,
             DiskReturned: life_cycle.disk_returned,
@@ -193,7 +193,7 @@ class Brain:
         self.own.me = replace(self.own.me, identity=effect.identity)
         return []
 
-    def _serve_own_request(self, request: Request, answer: Answerer, now: Now) -> list[Effect]:
+    def _serve_own_request(self, request: Request, answer: ReplyCallback, now: Now) -> list[Effect]:
         return self.requests.ask(request, answer, now)
 
     def _update_name(self) -> None:
@@ -236,19 +236,19 @@ class Brain:
     # --- the observer of the life cycle -----------------------------------------------------------
 
     def entered(self, cluster_name: str) -> None:
-        """Make the lobby reject cluster setups, unless one is still in progress."""
-        lobby = self.visitors.lobby
-        lobby.cluster = "" if lobby.adopted else cluster_name
+        """Make the acceptor reject cluster setups, unless one is still in progress."""
+        acceptor = self.visitors.acceptor
+        acceptor.cluster = "" if acceptor.adopted else cluster_name
 
     def left(self) -> list[Effect]:
         """Fail the requests that are waiting for the member."""
         return self.requests.member_gone()
 
     def stays_out(self, cluster_name: str) -> None:
-        """Make the lobby reject cluster setups."""
-        self.visitors.lobby.cluster = cluster_name
+        """Make the acceptor reject cluster setups."""
+        self.visitors.acceptor.cluster = cluster_name
 
     def forgotten(self, failure: str) -> list[Effect]:
         """Accept cluster setups again, and reply to the nodes that were waiting for that."""
-        self.visitors.lobby.cluster = ""
+        self.visitors.acceptor.cluster = ""
         return self.visitors.forgotten(failure)

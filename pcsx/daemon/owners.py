@@ -14,7 +14,7 @@ from pcsx.daemon import events
 from pcsx.daemon.effects import Effect
 from pcsx.values import Now
 
-Take = Callable[[Any, Now], list[Effect]]
+EventHandler = Callable[[Any, Now], list[Effect]]
 """A function that handles an event and returns the effects."""
 
 _NUMBER_OF: Final[dict[type, Callable[[Any], int]]] = {
@@ -43,24 +43,24 @@ class Owners:
     def __init__(self) -> None:
         self._next = count(2, 2)
         """Even numbers. Streams that other machines open have odd ones."""
-        self._callbacks: dict[int, Take] = {}
+        self._callbacks: dict[int, EventHandler] = {}
 
-    def numbers(self, callback: Take) -> Iterator[int]:
+    def numbers(self, callback: EventHandler) -> Iterator[int]:
         """Yield new numbers; *callback* receives the events that carry them."""
         while True:
             yield self.number(callback)
 
-    def number(self, callback: Take) -> int:
+    def number(self, callback: EventHandler) -> int:
         """Return a new number; *callback* receives the event that carries it."""
         number = next(self._next)
         self._callbacks[number] = callback
         return number
 
-    def own(self, number: int, callback: Take) -> None:
+    def own(self, number: int, callback: EventHandler) -> None:
         """Register *callback* for the events of stream *number*, which another machine opened."""
         self._callbacks[number] = callback
 
-    def find(self, event: events.Event) -> Take | None:
+    def find(self, event: events.Event) -> EventHandler | None:
         """Return the owner of *event*'s number, or None if it has no number or no owner."""
         number_of = _NUMBER_OF.get(event.__class__)
         if number_of is None:

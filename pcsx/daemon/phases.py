@@ -1,7 +1,7 @@
 """The phases of a node's life cycle, and the table of transitions between them.
 
-    LOBBY ──▶ INITIALIZING ──▶ MEMBER ──▶ STOPPING ──▶ STOPPED ──▶ STARTING ──▶ MEMBER
-                                 └──────▶ DESTROYING ─▶ ARCHIVING ─▶ LOBBY
+    WAITING_TO_JOIN ──▶ INITIALIZING ──▶ MEMBER ──▶ STOPPING ──▶ STOPPED ──▶ STARTING ──▶ MEMBER
+                                           └──────▶ DESTROYING ─▶ ARCHIVING ─▶ WAITING_TO_JOIN
 
 The *ring* is the cluster's membership and messaging layer. SIGTERM leads from any phase to EXITED.
 A node that is in the ring first leaves it, and completes any stop or removal that was requested;
@@ -17,7 +17,7 @@ from typing import Final
 class NodePhase(Enum):
     """A phase of a node's life cycle."""
 
-    LOBBY = auto()
+    WAITING_TO_JOIN = auto()
     """Not in any cluster; waiting for a setup or a join."""
     INITIALIZING = auto()
     """Loading the stored state, to become a member for the first time."""
@@ -73,11 +73,15 @@ def _after_leaving(phase: NodePhase) -> dict[NodeTrigger, NodePhase]:
 
 
 TRANSITIONS: Final[dict[NodePhase, dict[NodeTrigger, NodePhase]]] = {
-    _P.LOBBY: {_T.LOAD_STATE: _P.INITIALIZING, _T.DESTROY: _P.ARCHIVING, _T.TERMINATE: _P.EXITED},
+    _P.WAITING_TO_JOIN: {
+        _T.LOAD_STATE: _P.INITIALIZING,
+        _T.DESTROY: _P.ARCHIVING,
+        _T.TERMINATE: _P.EXITED,
+    },
     _P.INITIALIZING: {
         _T.STATE_LOADED: _P.MEMBER,
-        _T.LOAD_FAILED: _P.LOBBY,
-        _T.ROLL_BACK: _P.LOBBY,
+        _T.LOAD_FAILED: _P.WAITING_TO_JOIN,
+        _T.ROLL_BACK: _P.WAITING_TO_JOIN,
         _T.TERMINATE: _P.EXITED,
     },
     _P.STOPPED: {_T.LOAD_STATE: _P.STARTING, _T.DESTROY: _P.ARCHIVING, _T.TERMINATE: _P.EXITED},
@@ -86,7 +90,7 @@ TRANSITIONS: Final[dict[NodePhase, dict[NodeTrigger, NodePhase]]] = {
         _T.STOP: _P.STOPPING,
         _T.DESTROY: _P.DESTROYING,
         _T.TERMINATE: _P.MEMBER_TO_EXIT,
-        _T.ROLL_BACK: _P.LOBBY,
+        _T.ROLL_BACK: _P.WAITING_TO_JOIN,
         _T.LEFT: _P.STOPPED,
         _T.REMOVED: _P.ARCHIVING,
         _T.REFUSED: _P.RESTARTING,
@@ -95,18 +99,22 @@ TRANSITIONS: Final[dict[NodePhase, dict[NodeTrigger, NodePhase]]] = {
         _T.STOP: _P.STOPPING,
         _T.DESTROY: _P.DESTROYING,
         _T.TERMINATE: _P.STOPPING_TO_EXIT,
-        _T.ROLL_BACK: _P.LOBBY,
+        _T.ROLL_BACK: _P.WAITING_TO_JOIN,
         **_after_leaving(_P.STOPPED),
     },
     _P.DESTROYING: {
         _T.STOP: _P.DESTROYING,
         _T.DESTROY: _P.DESTROYING,
         _T.TERMINATE: _P.DESTROYING_TO_EXIT,
-        _T.ROLL_BACK: _P.LOBBY,
+        _T.ROLL_BACK: _P.WAITING_TO_JOIN,
         **_after_leaving(_P.ARCHIVING),
         _T.RESOURCE_STOP_FAILED: _P.STOPPED,
     },
-    _P.ARCHIVING: {_T.DESTROY: _P.ARCHIVING, _T.ARCHIVED: _P.LOBBY, _T.TERMINATE: _P.EXITED},
+    _P.ARCHIVING: {
+        _T.DESTROY: _P.ARCHIVING,
+        _T.ARCHIVED: _P.WAITING_TO_JOIN,
+        _T.TERMINATE: _P.EXITED,
+    },
     _P.MEMBER_TO_EXIT: {
         _T.STOP: _P.STOPPING_TO_EXIT,
         _T.DESTROY: _P.DESTROYING_TO_EXIT,

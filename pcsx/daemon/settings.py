@@ -114,7 +114,7 @@ def _validate_and_set(
         text = f"{source}: {key} must be {_TYPE_NAMES[expected]}, not {value!r}"
         findings.append(Finding.error("settings-type", key, text))
     elif isinstance(value, str) and not _is_text(value):
-        text = f"{source}: {key} is not valid UTF-8: {value!a}"
+        text = f"{source}: {key} contains a control character or invalid UTF-8: {value!a}"
         findings.append(Finding.error("settings-type", key, text, hint="Save the file as UTF-8."))
     elif key == "watchdog_timeout" and not 2 <= value <= 600:
         text = f"{source}: watchdog_timeout must be between 2 and 600 seconds, not {value}"

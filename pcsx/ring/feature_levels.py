@@ -32,7 +32,8 @@ FENCING_CAUSES: Final = 3
 ANNOUNCEMENTS: Final = 4
 """From this level on, a node that was down can learn of new nodes and addresses.
 
-The leader issues vouchers for new nodes (`vouchers.py`), and members contact absent nodes over TCP.
+The leader issues admission proofs (`admission_proofs.py`), and members contact absent nodes over
+TCP.
 """
 
 HIDDEN_TOKENS: Final = 3

@@ -13,9 +13,9 @@ from collections.abc import Callable, Mapping
 from dataclasses import replace
 from hashlib import sha256
 
+from pcsx.ring.admission_proofs import without_admission_proofs
 from pcsx.ring.cipher_suites import CipherSuite, SuiteStage
 from pcsx.ring.config import WITNESS, RingConfig
-from pcsx.ring.vouchers import without_vouchers
 
 _KeyChange = Callable[[int, bytes, bytes], tuple[bytes, bytes]]
 """Returns a voter's new `key` and `other_key` from its id and its present ones."""
@@ -38,9 +38,12 @@ def advance_change(config: RingConfig) -> RingConfig:
     if config.suite_stage is SuiteStage.OVERLAP:
         return _settle(config)
     assert config.suite_stage is SuiteStage.PREPARE
-    # Vouchers, which introduce new nodes to nodes that were down, contain keys of the old suite.
+    # Admission proofs, which introduce new nodes to nodes that were down, contain keys of the old
+    # suite.
     # They are not needed, since all nodes have stored the current configuration.
-    config = _change_keys(without_vouchers(config), lambda _id, key, other_key: (other_key, key))
+    config = _change_keys(
+        without_admission_proofs(config), lambda _id, key, other_key: (other_key, key)
+    )
     return replace(config, suite=config.suite.other, suite_stage=SuiteStage.OVERLAP)
 
 

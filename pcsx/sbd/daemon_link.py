@@ -12,7 +12,7 @@ import time
 from pcsx.client import Client
 from pcsx.common.sbd_report import ATTRIBUTE
 from pcsx.errors import PcsxError
-from pcsx.protocol import FenceHistory, LobbyInfo, QuorumInfo, Tool
+from pcsx.protocol import FenceHistory, NodeInfo, QuorumInfo, Tool
 from pcsx.sbd.mailbox import clock_s
 
 _POLL_S = 1.0
@@ -55,7 +55,7 @@ class DaemonLink:
         """Poll once. The attribute is reread, because a node that leaves the cluster loses it."""
         started_s, report = clock_s(), self.report
         if self.needs_quorum and client.call(QuorumInfo(()))["quorate"]:
-            cases = client.call(FenceHistory(client.call(LobbyInfo())["name"]))["history"]
+            cases = client.call(FenceHistory(client.call(NodeInfo())["name"]))["history"]
             # A quorate node that is being fenced must not keep its watchdog alive.
             if not any(case["verdict"] == "pending" and case["action"] != "on" for case in cases):
                 self.quorate_s = started_s

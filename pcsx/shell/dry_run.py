@@ -4,7 +4,7 @@ In a dry run, the client raises `NotSent` for every request that would change so
 the command, and this module prints what the request would do. It checks names and options, and
 whether the work is already done; the daemon's other checks happen only in a real run.
 
-`LobbyInfo` returns this node's name, cluster and peers, and works even if the node is stopped.
+`NodeInfo` returns this node's name, cluster and peers, and works even if the node is stopped.
 """
 
 from __future__ import annotations
@@ -78,7 +78,7 @@ def is_repeated(run: Run, request: ask.Request) -> bool:
 
 def require_nodes(run: Run, names: Iterable[str]) -> None:
     """Raise an error unless *names* are nodes of the cluster; works on a stopped node too."""
-    info = run.source.call(ask.LobbyInfo())
+    info = run.source.call(ask.NodeInfo())
     if not info["cluster"]:
         raise NoCluster("this node is not in a cluster")
     known = list(info["nodes"])
@@ -100,7 +100,7 @@ def running_nodes(run: Run) -> set[str]:
 def _validate_request(run: Run, request: ask.Request) -> None:
     match request:
         case ask.ClusterSetup() | ask.ClusterJoin() | ask.Accept():
-            cluster = run.source.call(ask.LobbyInfo())["cluster"]
+            cluster = run.source.call(ask.NodeInfo())["cluster"]
             if cluster and not (isinstance(request, ask.ClusterJoin) and run.flag("idempotent")):
                 raise Failed(f"this node is already in the cluster {cluster}")
         case ask.QuorumUpdate(options):
@@ -122,9 +122,9 @@ def is_done(run: Run, request: ask.Request) -> bool:
     call = run.source.call
     match request:
         case ask.ClusterJoin():
-            return bool(call(ask.LobbyInfo())["cluster"])
+            return bool(call(ask.NodeInfo())["cluster"])
         case ask.NodeStart(nodes):
-            return set(nodes or [call(ask.LobbyInfo())["name"]]) <= running_nodes(run)
+            return set(nodes or [call(ask.NodeInfo())["name"]]) <= running_nodes(run)
         case ask.QuorumUpdate(options):
             info = call(ask.QuorumInfo())
             votes = {f"votes.{node['name']}": str(node["votes"]) for node in info["nodes"]}
@@ -138,9 +138,9 @@ def is_done(run: Run, request: ask.Request) -> bool:
         case ask.WitnessSet():
             return not call(ask.QuorumInfo())["witness"]
         case ask.ClusterRename(to):
-            return bool(call(ask.LobbyInfo())["cluster"] == to)
+            return bool(call(ask.NodeInfo())["cluster"] == to)
         case ask.NodeRename(node, to):
-            return {node, to} & set(call(ask.LobbyInfo())["nodes"]) == {to}
+            return {node, to} & set(call(ask.NodeInfo())["nodes"]) == {to}
         case ask.LinkChange("add", addresses=addresses) if addresses:
             known = {node["name"]: node["addresses"] for node in call(ask.GetStatus())["nodes"]}
             return all(

@@ -25,7 +25,7 @@ from tabulate import tabulate
 from pcsx.cib import Cib
 from pcsx.cib.patch import diff
 from pcsx.client import Client, Group, payload_of, watch_quorum
-from pcsx.protocol import ClusterSetup, Commit, GetCib, LobbyInfo, Request, SetupNode, Tool
+from pcsx.protocol import ClusterSetup, Commit, GetCib, NodeInfo, Request, SetupNode, Tool
 from pcsx.shell.demo.nodes import Nodes
 from tests.bench import corosync
 from tests.bench.figures import Row, compared, median
@@ -147,7 +147,7 @@ def _form(nodes: Nodes) -> None:
         while True:
             try:
                 with Client(node.socket) as client:
-                    client.call(LobbyInfo())
+                    client.call(NodeInfo())
                 break
             except Exception:
                 if time.monotonic() > until:

@@ -146,7 +146,7 @@ def test_blow_after_blow_never_makes_two_and_heals(five: Cluster, figure: Figure
 
 
 @pytest.fixture
-def lobbies() -> Iterator[Cluster]:
+def waiting_nodes() -> Iterator[Cluster]:
     with Lab(3) as lab:
         made = Cluster(lab)
         lab.power_on()
@@ -154,7 +154,7 @@ def lobbies() -> Iterator[Cluster]:
             made.start(machine)
         for machine in lab.machines:
             listens = machine.path("/run/pcsx/pcsx.sock").exists
-            until(listens, 30, f"{machine.name} waits in its lobby")
+            until(listens, 30, f"{machine.name} is waiting to join a cluster")
         yield made
 
 
@@ -166,16 +166,16 @@ def founded(machine: Machine) -> bool:
 
 @pytest.mark.parametrize("whose", ["n1", "n3"])
 def test_a_daemon_killed_while_a_cluster_is_set_up_leaves_all_or_nothing(
-    lobbies: Cluster, whose: str
+    waiting_nodes: Cluster, whose: str
 ):
     chance = random.Random(whose)
-    machines = lobbies.lab.machines
+    machines = waiting_nodes.lab.machines
     nodes = " ".join(f"{machine.name}={machine.address}" for machine in machines)
     machines[0].spawn(f"{PCSX} cluster setup lab {nodes}", "setup.log")
     time.sleep(0.3 + chance.random())
-    strike_daemons(lobbies.lab[whose], signal.SIGKILL)
+    strike_daemons(waiting_nodes.lab[whose], signal.SIGKILL)
     time.sleep(0.2)
-    lobbies.start(lobbies.lab[whose])
+    waiting_nodes.start(waiting_nodes.lab[whose])
 
     def is_settled() -> bool:
         return len({founded(machine) for machine in machines}) == 1
@@ -185,7 +185,10 @@ def test_a_daemon_killed_while_a_cluster_is_set_up_leaves_all_or_nothing(
     if not founded(machines[0]):
 
         def is_set_up() -> bool:
-            return lobbies.pcsx(f"cluster setup lab {nodes}", machines[0], check=False).status == 0
+            return (
+                waiting_nodes.pcsx(f"cluster setup lab {nodes}", machines[0], check=False).status
+                == 0
+            )
 
         until(is_set_up, 60, "it is set up after all", 0.5)
-    lobbies.wait_online(3, 60)
+    waiting_nodes.wait_online(3, 60)

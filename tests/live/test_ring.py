@@ -184,7 +184,7 @@ def test_garbage_under_the_members_addresses_changes_nothing(three: Cluster, fig
     figure("3 nodes", "damaged packets a second for 10 s, no change of view", str(sent // 10))
 
 
-def test_a_flood_of_forged_lobbies_changes_nothing(three: Cluster):
+def test_a_flood_of_forged_announcements_changes_nothing(three: Cluster):
     before = at_rest(three)
     sent = wire(three.lab, "mdns", "10.79.0.250", "5", "5000", at=three.lab.outside)
     assert sent > 500

@@ -61,7 +61,7 @@ PRIMARY = ("master", "promoted")
 
 
 class Site:
-    """Three machines where Pacemaker runs services, and our daemons wait in their lobbies."""
+    """Three machines where Pacemaker runs services, and pcsx is waiting to join a cluster."""
 
     def __init__(self, lab: Lab) -> None:
         self.lab, self.ours, self.theirs = lab, Cluster(lab), Pacemaker(lab)

@@ -3,7 +3,7 @@
     wire.py capture FILE SECONDS               keep the daemons' datagrams that pass the switch
     wire.py replay FILE SECONDS                play them to those they were for, over and over
     wire.py garbage FILE SECONDS RATE          damaged, cut and random ones under the same addresses
-    wire.py mdns ADDRESS SECONDS RATE          forged announcements of lobbies, from ADDRESS
+    wire.py mdns ADDRESS SECONDS RATE          forged announcements of nodes, from ADDRESS
 
 Runs in the namespace of the switch (the last one: of any host) as root. Prints how many it sent.
 """
@@ -120,7 +120,7 @@ def spoilt(kept: list[bytes]) -> Iterator[bytes]:
 
 
 def mdns(address: str, seconds: float, rate: float) -> int:
-    """Announce lobbies that are not there, each with another name."""
+    """Announce nodes that are not there, each with another name."""
     sender = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
     sender.setsockopt(socket.IPPROTO_IP, socket.IP_MULTICAST_IF, socket.inet_aton(address))
     sender.setsockopt(socket.IPPROTO_IP, socket.IP_MULTICAST_TTL, 255)

@@ -85,7 +85,7 @@ def test_wrong_settings_are_told_and_the_exit_status_is_2(text: str, message: st
     assert message in out and "Traceback" not in out
 
 
-def test_a_lobby_waits_for_an_address_that_comes_late(tmp_path: Path):
+def test_a_new_node_waits_for_an_address_that_comes_late(tmp_path: Path):
     running = daemon(tmp_path, "--name", "n1", address="192.0.2.77")
     try:
         assert running.stdout is not None

@@ -1,4 +1,4 @@
-"""A machine in its lobby becomes a remote node at once, and returns to the lobby when removed."""
+"""A waiting machine becomes a remote node at once, and waits to join again once it is removed."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ def test_a_machine_serves_as_a_remote_node_without_new_processes(town: Town):
         town.until("n2", "cluster", "info")
 
 
-def test_a_refused_connection_leaves_the_machine_in_its_lobby(town: Town):
+def test_a_refused_connection_leaves_the_machine_waiting_to_join(town: Town):
     town.start("n1", "n2")
     assert town.run("n1", "cluster", "setup", "web", *town.words("n1")).returncode == 0
     town.until_online("n1", 1)
@@ -46,7 +46,7 @@ def test_a_refused_connection_leaves_the_machine_in_its_lobby(town: Town):
     assert town.run("n1", "cluster", "node", "delete-remote", "n2").returncode == 1
 
 
-def test_a_machine_that_was_off_when_it_was_removed_returns_to_its_lobby(town: Town):
+def test_a_machine_that_was_off_when_it_was_removed_waits_to_join_again(town: Town):
     town.start("n1", "n2")
     assert town.run("n1", "cluster", "setup", "web", *town.words("n1")).returncode == 0
     town.until_online("n1", 1)
@@ -56,4 +56,4 @@ def test_a_machine_that_was_off_when_it_was_removed_returns_to_its_lobby(town: T
     town["n2"].kill()
     ran = town.run("n1", "cluster", "node", "delete-remote", "n2")
     assert ran.returncode == 0, ran.stderr + town.logs()
-    town.start("n2")  # which waits until it is in its lobby
+    town.start("n2")  # which waits until it is ready to join a cluster

@@ -60,7 +60,7 @@ def test_a_lone_survivor_begins_anew_and_the_others_come_over(cluster: Town):
 
 
 @pytest.mark.slow
-def test_a_node_that_was_taken_out_finds_itself_in_the_lobby(cluster: Town):
+def test_a_node_that_was_taken_out_waits_to_join_a_cluster(cluster: Town):
     cluster["n3"].kill()
     cluster.until_online("n1", 2)
     ran = cluster.run("n1", "cluster", "node", "remove", "n3", "--force")

@@ -25,7 +25,7 @@ def refused(town: Town, *words: str, status: int = 1) -> str:
 
 
 def sound(town: Town) -> None:
-    """See that every node waits in its lobby still, by founding a cluster of them."""
+    """See that every node is still waiting to join, by founding a cluster of them."""
     ran = town.run("n1", "cluster", "setup", "web", *town.words())
     assert ran.returncode == 0, ran.stderr + town.logs()
 
@@ -54,7 +54,7 @@ def test_ctrl_c_undoes_a_cluster_that_waits_for_its_last_node(town: Town):
         setup.send_signal(signal.SIGINT)
         assert "no cluster was created" in setup.communicate(timeout=60)[1]
         assert setup.returncode == 130
-    sound(town)  # from another node, so the first founder's lobby must be open again
+    sound(town)  # from another node, so the first founder must accept setups again
 
 
 def test_a_node_that_is_not_there_is_told_and_the_others_stay_free(town: Town):

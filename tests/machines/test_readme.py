@@ -35,7 +35,7 @@ def test_readme_makes_a_cluster_and_the_manual_makes_it_again_and_removes_it(deb
         cluster.run(destroy)
         assert not cluster.page()
         (_, discover), _, (_, unattended) = readme.page("configure/discovery")
-        until(lambda: cluster.run(discover).count("port 5450") == 3, 60, "all lobbies are found")
+        until(lambda: cluster.run(discover).count("port 5450") == 3, 60, "all nodes are found")
         cluster.share_key()
         machines.everywhere(unattended)
         assert cluster.online() == machines.nodes

@@ -82,7 +82,7 @@ raise SystemExit(run(["cluster", "takeover", "--yes"]))
 
 @pytest.fixture(scope="module")
 def cluster(deb: Path) -> Iterator[Cluster]:
-    """Pacemaker with sbd runs the service; pcsx waits in its lobbies."""
+    """Pacemaker with sbd runs the service; pcsx is waiting to join a cluster."""
     with Machines(2, "sbd", packages=PACKAGES, disk="256M", memory="512M") as machines:
         made = Cluster(machines)
         if not machines.kept:

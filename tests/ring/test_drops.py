@@ -104,7 +104,7 @@ def test_node_outside_a_ring_drops_all_packets() -> None:
     assert heart.step(Datagram(0, Address("10.0.0.1", 5450), data), now_at(5)) == []
     (effect,) = heart.step(FromBrain((AskStats(),)), now_at(5))
     assert isinstance(effect, ReportToBrain) and isinstance(effect.frame, HeartStats)
-    assert json.loads(effect.frame.text)["drop"] == {"lobby": 1}
+    assert json.loads(effect.frame.text)["drop"] == {"lobby": 1}  # waiting to join
 
 
 def test_unknown_type_is_counted() -> None:

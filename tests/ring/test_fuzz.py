@@ -76,7 +76,7 @@ def test_invalid_fragments_make_no_message_and_use_little_memory(parts: list[byt
 
 @given(st.binary(max_size=200), st.booleans())
 @settings(max_examples=60, deadline=None)
-def test_lobby_accepts_no_invalid_handshake(data: bytes, honest_head: bool) -> None:
+def test_acceptor_accepts_no_invalid_handshake(data: bytes, honest_head: bool) -> None:
     other = TrustChannel(
         opener=False, identity=b"2" * 32, shared=b"k" * 32, entropy=random.Random(1).randbytes
     )

@@ -87,7 +87,7 @@ class Administrators:
         return newest.cluster_state.config if newest is not None else None
 
     @property
-    def _lobbies(self) -> list[Machine]:
+    def _waiting_machines(self) -> list[Machine]:
         """Return the machines that are in no cluster."""
         return [machine for machine in self.cluster.machines.values() if machine.disk.blank]
 
@@ -157,7 +157,10 @@ class Administrators:
 
     def join(self, machine: Machine | None = None) -> None:
         """Have a machine join by a new token: one that was removed, or a new one."""
-        chance, waiting = self.chance, [m for m in self._lobbies if m.node is None or m.is_up]
+        chance, waiting = (
+            self.chance,
+            [m for m in self._waiting_machines if m.node is None or m.is_up],
+        )
         if machine is None and waiting and chance.random() < 0.7:
             machine = chance.choice(waiting)
         if machine is None:
@@ -438,7 +441,7 @@ class Administrators:
                 self.cluster.boot(machine.id)
             elif node is not None and node.member is None and node.life_cycle.away is not None:
                 self.ask(NodeStart(), machine)
-        for machine in self._lobbies:
+        for machine in self._waiting_machines:
             others = {each.name for each in self._members if each is not machine}
             if machine.name in others:  # it was in the cluster once, and another has its name now
                 self._names += 1
@@ -452,7 +455,9 @@ class Administrators:
             if not machine.is_up:
                 self.cluster.boot(machine.id)
         waiting = [
-            m for m in self._lobbies if m.node is not None and m.node.formation.running is None
+            m
+            for m in self._waiting_machines
+            if m.node is not None and m.node.formation.running is None
         ]
         if waiting and self._members:
             self._join_anew(waiting[0])

@@ -531,7 +531,7 @@ def begin_anew(run: Scene) -> None:
     here = {m.id: m.node.member for m in run.cluster.members() if m.node and m.node.member}
     nodes = {node.id for member in here.values() for node in member.cluster_state.config.nodes}
     if run.anew or not here or nodes != {member.me for member in here.values()}:
-        return  # who waits in a lobby is not missing
+        return  # a node that is waiting to join a cluster is not missing
     states = {id: member.ring.log.report for id, member in here.items()}
     damaged = [id for id, state in states.items() if state.amnesiac]
     if any(member.cluster_state.leader for member in here.values()) or len(damaged) != 1:

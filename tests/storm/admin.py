@@ -129,10 +129,10 @@ class Administrator:
             nonlocal joining
             config, member = self._config(), self._chance.choice(others)
             try:
-                is_in_lobby = not node.ask("info")["cluster"]
+                is_waiting_to_join = not node.ask("info")["cluster"]
             except NOT_ANSWERED:
                 return False
-            if not is_in_lobby:
+            if not is_waiting_to_join:
                 if joining:
                     return f'uname="{node.name}"' in config
                 if f'uname="{node.name}"' in config:

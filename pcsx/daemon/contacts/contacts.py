@@ -35,7 +35,7 @@ from pcsx.daemon.joining.snapshot_transfer import Fetched, SnapshotFetcher
 from pcsx.daemon.joining.unknown_callers import UnknownCallers
 from pcsx.daemon.life_cycle import LifeCycle
 from pcsx.daemon.member.member import Member
-from pcsx.daemon.ports.member import Answerer
+from pcsx.daemon.ports.member import ReplyCallback
 from pcsx.daemon.witness.line import (
     Enrolled,
     Enrolment,
@@ -47,6 +47,7 @@ from pcsx.daemon.witness.line import (
 )
 from pcsx.errors import Failed
 from pcsx.protocol import LinkChange, Request
+from pcsx.ring.admission_proofs import chain_for
 from pcsx.ring.config import WITNESS, Address, RingConfig, RingNode
 from pcsx.ring.config_changes import with_addresses
 from pcsx.ring.exposed_keys import unexposed
@@ -54,7 +55,6 @@ from pcsx.ring.feature_levels import ANNOUNCEMENTS
 from pcsx.ring.port import DoubtIdentity, FetchSnapshot, MarkDiverged, Note, Priority, ToWitness
 from pcsx.ring.transport.first_trust import Token
 from pcsx.ring.transport.frames import AskStats, Boot, Reach
-from pcsx.ring.vouchers import chain_for
 from pcsx.values import Now, earlier
 
 ALIVE: Final = (Reach.UP, Reach.SUSPECT)
@@ -63,7 +63,7 @@ MOVING_MS: Final = 60_000
 RETEST_MS: Final = 30_000
 """Interval in ms at which the node of a single-node cluster checks its addresses."""
 
-AskNode = Callable[[Request, Answerer, Now], list[Effect]]
+AskNode = Callable[[Request, ReplyCallback, Now], list[Effect]]
 """Serves a request on behalf of this node itself."""
 
 

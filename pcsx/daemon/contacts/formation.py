@@ -3,8 +3,8 @@
 Only one of them runs at a time, as a `SharedSetup`, `Joiner` or `Rejoiner` from `daemon/joining`.
 `Formation` passes events to it and carries out its results.
 
-The node that runs a setup is the *founder*, and a node that is waiting to join a cluster is a
-*lobby*. Without a bootstrap key, users authenticate the connection between them by comparing a
+The node that runs a setup is the *founder*; the other nodes are waiting to join a
+cluster. Without a bootstrap key, users authenticate the connection between them by comparing a
 short code on both nodes; `pcsx cluster accept` waits here for that code. Clients that discover
 waiting nodes by mDNS wait here too.
 """
@@ -18,15 +18,15 @@ from typing import Any
 from pcsx.common.lean import dataclass
 from pcsx.daemon.contacts.incoming_connections import IncomingConnections
 from pcsx.daemon.effects import DiscardClusterState, Discover, Effect
-from pcsx.daemon.events import LobbyFound
+from pcsx.daemon.events import NodeDiscovered
 from pcsx.daemon.joining import managers, port
+from pcsx.daemon.joining.acceptor import CODE_TRIES
 from pcsx.daemon.joining.founder import Founder
 from pcsx.daemon.joining.join import BaseJoiner, Joiner, cluster_of_token, in_this_cluster
-from pcsx.daemon.joining.lobby import CODE_TRIES
 from pcsx.daemon.joining.rejoin import Rejoiner
 from pcsx.daemon.joining.shared_setup import SharedSetup
 from pcsx.daemon.life_cycle import LifeCycle
-from pcsx.daemon.ports.member import Answerer
+from pcsx.daemon.ports.member import ReplyCallback
 from pcsx.errors import Failed, PcsxError
 from pcsx.protocol import Accept, ClusterJoin, ClusterRejoin, ClusterSetup, Request
 from pcsx.values import Now, Tick, earlier
@@ -36,17 +36,17 @@ from pcsx.values import Now, Tick, earlier
 class _Acceptance:
     """A user who waits at `pcsx cluster accept` for a founder's code."""
 
-    answer: Answerer
+    answer: ReplyCallback
     until_ms: int
 
 
 @dataclass(slots=True)
 class _Discovery:
-    """A client that searches for lobbies by mDNS."""
+    """A client that searches by mDNS for nodes that are waiting to join a cluster."""
 
-    answer: Answerer
+    answer: ReplyCallback
     until_ms: int
-    lobbies: list[dict[str, Any]] = field(default_factory=list)
+    nodes: list[dict[str, Any]] = field(default_factory=list)
 
 
 class Formation:
@@ -57,7 +57,7 @@ class Formation:
     ) -> None:
         self._life_cycle, self._visitors, self._discovery = life_cycle, visitors, discovery
         self.running: SharedSetup | BaseJoiner | None = None
-        self._answer: Answerer | None = None
+        self._answer: ReplyCallback | None = None
         """The client that waits for the result. While there is one, another setup is refused."""
         self._token = ""
         """The token of the running join. A second client with this token gets the same answers."""
@@ -80,39 +80,41 @@ class Formation:
         """Return `here` while a setup runs on this node, `elsewhere` while another node's does."""
         if isinstance(self.running, SharedSetup):
             return "here"
-        return "elsewhere" if self._visitors.lobby.adopted else ""
+        return "elsewhere" if self._visitors.acceptor.adopted else ""
 
     # --- requests of clients ---
 
-    def start_setup(self, request: ClusterSetup, answer: Answerer, now: Now) -> list[Effect]:
+    def start_setup(self, request: ClusterSetup, answer: ReplyCallback, now: Now) -> list[Effect]:
         """Start setting up a cluster. *answer* receives the progress, then the result."""
         life_cycle = self._life_cycle
 
         def begin(other_managers: tuple[str, ...], later: Now) -> list[Effect]:
             if self._setup is None:
                 return self._finish(Failed("the setup was interrupted"))
-            lobby = self._visitors.lobby
+            acceptor = self._visitors.acceptor
 
             def founder() -> Founder:
                 return Founder(
                     request,
                     life_cycle.own,
                     self._numbers,
-                    lobby,
+                    acceptor,
                     life_cycle.cluster_name,
                     other_managers,
                     discovery=self._discovery,
                 )
 
             if life_cycle.stopped:
-                lobby.adoption = None
-            return self._begin(SharedSetup(request, life_cycle.own.me.name, lobby, founder), later)
+                acceptor.adoption = None
+            return self._begin(
+                SharedSetup(request, life_cycle.own.me.name, acceptor, founder), later
+            )
 
         if self._answer is None:
             self._setup = request
         return self._prepare(answer, begin, now)
 
-    def join(self, request: ClusterJoin, answer: Answerer, now: Now) -> list[Effect]:
+    def join(self, request: ClusterJoin, answer: ReplyCallback, now: Now) -> list[Effect]:
         """Begin to join a cluster. *answer* receives the progress, then the result."""
         life_cycle, name = self._life_cycle, self._life_cycle.own.me.name
         if self._answer is not None and self._token == request.token:
@@ -142,7 +144,7 @@ class Formation:
             self._token = request.token
         return self._prepare(answer, begin, now)
 
-    def rejoin(self, request: ClusterRejoin, answer: Answerer, now: Now) -> list[Effect]:
+    def rejoin(self, request: ClusterRejoin, answer: ReplyCallback, now: Now) -> list[Effect]:
         """Start rejoining a cluster that was forced to restart without this node."""
         away = self._life_cycle.away
         if away is None:
@@ -159,7 +161,7 @@ class Formation:
 
     def _prepare(
         self,
-        answer: Answerer,
+        answer: ReplyCallback,
         begin: Callable[[tuple[str, ...], Now], list[Effect]],
         now: Now,
     ) -> list[Effect]:
@@ -177,15 +179,15 @@ class Formation:
             else []
         )
 
-    def accept(self, answer: Answerer, until_ms: int) -> list[Effect]:
+    def accept(self, answer: ReplyCallback, until_ms: int) -> list[Effect]:
         """Accept founders with a code until *until_ms*. *answer* receives the code."""
         if self._life_cycle.cluster_name:
             text = f"this node already belongs to cluster {self._life_cycle.cluster_name}"
             return answer(Failed(text), True)
         self._acceptance = _Acceptance(answer, until_ms)
-        lobby = self._visitors.lobby
-        lobby.code_tries = CODE_TRIES
-        if (waiting_founder := lobby.waiting()) is None:
+        acceptor = self._visitors.acceptor
+        acceptor.code_tries = CODE_TRIES
+        if (waiting_founder := acceptor.waiting()) is None:
             return []
         # A setup connected during an earlier `pcsx cluster accept`, and is still waiting.
         return self._show_code(port.Compare(*waiting_founder))
@@ -203,8 +205,8 @@ class Formation:
                     )
         return []
 
-    def on_lobby_outcome(self, outcome: port.Compare | port.TriesUsedUp) -> list[Effect]:
-        """Pass an *outcome* of the lobby to the user who waits for a founder's code."""
+    def on_acceptor_outcome(self, outcome: port.Compare | port.TriesUsedUp) -> list[Effect]:
+        """Pass an *outcome* of the acceptor to the user who waits for a founder's code."""
         return (
             self._show_code(outcome)
             if isinstance(outcome, port.Compare)
@@ -225,8 +227,8 @@ class Formation:
         return self._end_acceptance(Failed(text, hint))
 
     def accepted(self, code: str, same: bool, now: Now) -> list[Effect]:
-        """Pass the user's answer about the founder's *code* to the lobby."""
-        if not self._visitors.lobby.knows(code):
+        """Pass the user's answer about the founder's *code* to the acceptor."""
+        if not self._visitors.acceptor.knows(code):
             text = (
                 "The node that was running the setup has disconnected. Waiting for another setup."
             )
@@ -244,11 +246,11 @@ class Formation:
         if self._acceptance is None:
             return []
         answer, self._acceptance = self._acceptance.answer, None
-        self._visitors.lobby.code_tries = None
+        self._visitors.acceptor.code_tries = None
         return answer(result, True)
 
-    def discover(self, for_ms: int, answer: Answerer, now: Now) -> list[Effect]:
-        """Search for lobbies for *for_ms*, then pass all that were found to *answer*."""
+    def discover(self, for_ms: int, answer: ReplyCallback, now: Now) -> list[Effect]:
+        """Search for waiting nodes for *for_ms*, then pass the list to *answer*."""
         if self._discovery_run is not None:
             return answer(Failed("node discovery is already in progress", "Try again."), True)
         if not self._discovery:
@@ -257,10 +259,10 @@ class Formation:
         self._discovery_run = _Discovery(answer, now.ms + for_ms)
         return [Discover(for_ms)]
 
-    def lobby_found(self, event: LobbyFound, now: Now) -> list[Effect]:
-        """Handle a lobby that was found by mDNS."""
-        if self._discovery_run is not None and asdict(event) not in self._discovery_run.lobbies:
-            self._discovery_run.lobbies.append(asdict(event))
+    def on_node_discovered(self, event: NodeDiscovered, now: Now) -> list[Effect]:
+        """Handle a waiting node that was found by mDNS."""
+        if self._discovery_run is not None and asdict(event) not in self._discovery_run.nodes:
+            self._discovery_run.nodes.append(asdict(event))
         return self.take(event, now)
 
     # --- the running setup, join or rejoin ---
@@ -286,8 +288,9 @@ class Formation:
             effects += self._end_acceptance(error)
         if self._discovery_run is not None and self._discovery_run.until_ms <= now.ms:
             search, self._discovery_run = self._discovery_run, None
-            lobbies = sorted(search.lobbies, key=lambda lobby: (lobby["name"], lobby["addresses"]))
-            effects += search.answer({"lobbies": lobbies}, True)
+            nodes = sorted(search.nodes, key=lambda node: (node["name"], node["addresses"]))
+            # The JSON key was released under this name, and must not change.
+            effects += search.answer({"lobbies": nodes}, True)
         return effects
 
     def watch(self, now: Now) -> list[Effect]:
@@ -362,7 +365,7 @@ class Formation:
         return answer(result, True)
 
 
-def _answer_both(first: Answerer, second: Answerer) -> Answerer:
+def _answer_both(first: ReplyCallback, second: ReplyCallback) -> ReplyCallback:
     """Return an answerer for two clients that wait for the same result."""
 
     def answer(reply: dict[str, Any] | PcsxError, last: bool) -> list[Effect]:

@@ -1,9 +1,10 @@
 """Serves the machines that connect to this node over TCP.
 
 They are nodes that run a cluster setup (*founders*), new nodes with a join token, and nodes of this
-cluster that need keys or a snapshot, or want this node started or stopped. `Lobby` authenticates
-the peer and parses its request (*question*), and `IncomingConnections` replies from the state of
-this node. A *voucher* proves that a node which is unknown here was admitted by a known one.
+cluster that need keys or a snapshot, or want this node started or stopped. `ConnectionAcceptor`
+authenticates the peer and parses its request (*question*), and `IncomingConnections` replies from
+the state of this node. An *admission proof* shows that a node which is unknown here was admitted by
+a known one.
 """
 
 from __future__ import annotations
@@ -17,13 +18,13 @@ from pcsx.daemon.contacts.contacts import AskNode, Contacts
 from pcsx.daemon.effects import DiscardClusterState, Effect, SendToHeart
 from pcsx.daemon.events import StreamOpened
 from pcsx.daemon.joining import announcements, original, port
+from pcsx.daemon.joining.acceptor import ConnectionAcceptor
 from pcsx.daemon.joining.answers_to_nodes import (
     NOT_IN_CLUSTER,
     answer_as_member,
     answer_as_stopped_node,
 )
 from pcsx.daemon.joining.join import check_newcomer
-from pcsx.daemon.joining.lobby import Lobby
 from pcsx.daemon.joining.moved_addresses import addresses_as_json, moved
 from pcsx.daemon.joining.snapshot_transfer import encode_snapshot, snapshot_as_json
 from pcsx.daemon.joining.start_stop import error_as_answer, result_as_answer
@@ -34,11 +35,11 @@ from pcsx.daemon.ports.suite_report import ASK_SUITE, encode_report
 from pcsx.daemon.state.tokens import TokenMade
 from pcsx.errors import Failed, PcsxError
 from pcsx.protocol import NodeAdmit
+from pcsx.ring.admission_proofs import verify_chain
 from pcsx.ring.cipher_suites import CipherSuite
 from pcsx.ring.port import Note, Priority, Snapshot
 from pcsx.ring.transport.first_trust import public_of, vouched
 from pcsx.ring.transport.frames import AskStats
-from pcsx.ring.vouchers import verify_chain
 from pcsx.values import Now, split_address
 
 
@@ -59,13 +60,13 @@ class IncomingConnections:
             ask,
             to_user,
         )
-        self.lobby = Lobby(
+        self.acceptor = ConnectionAcceptor(
             life_cycle.own, life_cycle.owners.numbers(self.take), life_cycle.cluster_name
         )
-        self.lobby.tokens = self._token_key
-        self.lobby.is_node = self._is_node
-        self.lobby.verify_vouchers = self._verify_vouchers
-        self.lobby.checks_managers = life_cycle.is_system_daemon
+        self.acceptor.tokens = self._token_key
+        self.acceptor.is_node = self._is_node
+        self.acceptor.verify_admission_proofs = self._verify_admission_proofs
+        self.acceptor.checks_managers = life_cycle.is_system_daemon
         self._tokens: dict[bytes, TokenMade] = {}
         """The tokens with which nodes began to join here. An interrupted join may reuse its token.
         """
@@ -78,12 +79,12 @@ class IncomingConnections:
         return self.take(event, now)
 
     def take(self, event: Any, now: Now) -> list[Effect]:
-        """Pass an event to the lobby."""
-        return self._apply_outcomes(self.lobby.step(event, now), now)
+        """Pass an event to the acceptor."""
+        return self._apply_outcomes(self.acceptor.step(event, now), now)
 
     def accepted(self, code: str, same: bool, now: Now) -> list[Effect]:
-        """Pass the user's answer about the founder's *code* to the lobby."""
-        return self._apply_outcomes(self.lobby.answer(code, same), now)
+        """Pass the user's answer about the founder's *code* to the acceptor."""
+        return self._apply_outcomes(self.acceptor.answer(code, same), now)
 
     def forgotten(self, failure: str) -> list[Effect]:
         """Reply to the nodes that waited until the cluster's state was moved aside."""
@@ -92,17 +93,17 @@ class IncomingConnections:
         return [effect for stream in streams for effect in self._send(stream, answer)]
 
     def _send(self, stream: int, message: dict[str, Any]) -> list[Effect]:
-        return self.lobby.send_json(stream, message)
+        return self.acceptor.send_json(stream, message)
 
     def _apply_outcomes(self, outcomes: list[Effect | port.Outcome], now: Now) -> list[Effect]:
-        """Carry out the effects and results of the lobby."""
+        """Carry out the effects and results of the acceptor."""
         life_cycle, effects = self._life_cycle, list[Effect]()
         for outcome in outcomes:
             match outcome:
                 case port.Compare() | port.TriesUsedUp():
                     effects += self._to_user(outcome)
                 case port.EnterCluster():
-                    effects += life_cycle.reopen(self.lobby.adopted)
+                    effects += life_cycle.reopen(self.acceptor.adopted)
                 case DiscardClusterState():
                     effects += [
                         *life_cycle.drop(),
@@ -121,12 +122,12 @@ class IncomingConnections:
                     raise AssertionError(f"unexpected message {outcome} for a node that is joining")
                 case _:
                     effects.append(outcome)
-        if not self.lobby.adopted and life_cycle.member is not None:
-            self.lobby.cluster = life_cycle.member.cluster_state.config.name
+        if not self.acceptor.adopted and life_cycle.member is not None:
+            self.acceptor.cluster = life_cycle.member.cluster_state.config.name
         return effects
 
     def _on_managers_found(self, stream: int, managers: tuple[str, ...], now: Now) -> list[Effect]:
-        return self._apply_outcomes(self.lobby.surveyed(stream, managers, now), now)
+        return self._apply_outcomes(self.acceptor.surveyed(stream, managers, now), now)
 
     # --- new nodes --------------------------------------------------------------------------------
 
@@ -209,7 +210,7 @@ class IncomingConnections:
         config = self._life_cycle.last_config or self._life_cycle.forgetting
         return config is not None and config.node_with_key(key) is not None
 
-    def _verify_vouchers(self, key: bytes, message: bytes, suite: CipherSuite) -> int:
+    def _verify_admission_proofs(self, key: bytes, message: bytes, suite: CipherSuite) -> int:
         """Return the serial number under which *message* vouches for the unknown *key*, or 0."""
         config, identity = self._life_cycle.last_config, self._life_cycle.own.me.identity
         return verify_chain(config, identity, key, message, suite) if config is not None else 0
@@ -228,7 +229,8 @@ class IncomingConnections:
             return []
         if caller.question.get("ask") == original.ASK and life_cycle.own.me.has_key(caller.key):
             return self._answer_clone(caller, now)
-        # The lobby forwards a request only from a node that is known here or has a voucher.
+        # The acceptor forwards a request only from a node that is known here or has an admission
+        # proof.
         if caller.question.get("ask") == announcements.ASK and caller.cluster == life_cycle.cluster:
             return self._on_announcement(caller, now)
         if member is None and life_cycle.away is not None:
@@ -319,7 +321,7 @@ class IncomingConnections:
         def send_reply(reply: dict[str, Any] | Snapshot | None) -> list[Effect]:
             assert reply is not None
             if isinstance(reply, Snapshot) and caller.question.get("raw"):
-                return self.lobby.send(stream, encode_snapshot(reply))
+                return self.acceptor.send(stream, encode_snapshot(reply))
             former = member.keys.rekeying.former
             if former and isinstance(reply, dict):  # a node that was offline knows only that key
                 public = public_of(self._life_cycle.own.me.identity, caller.suite)

@@ -14,7 +14,7 @@ from typing import Final
 from pcsx.cib.status import Situation
 from pcsx.daemon.effects import PrepareLoss
 from pcsx.daemon.ports.part import (
-    Part,
+    MemberPart,
 )
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.ring.transport.frames import Reach
@@ -28,7 +28,7 @@ CHECK_INTERVAL_MS: Final = 5000
 """How often to check whether the cluster state has changed."""
 
 
-class LossPlanner(Part):
+class LossPlanner(MemberPart):
     """Requests the plan when a node misses heartbeats, or when the state has been stable."""
 
     def __init__(self, cluster_state: ClusterState) -> None:

@@ -17,7 +17,7 @@ from pcsx.cib.pattern_checks import level_patterns
 from pcsx.daemon.effects import Effect, Search
 from pcsx.daemon.events import Searched
 from pcsx.daemon.fencing.known_devices import KnownDevices
-from pcsx.daemon.owners import Take
+from pcsx.daemon.owners import EventHandler
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.errors import PcsxError
 from pcsx.ring.port import Note
@@ -39,7 +39,7 @@ class LevelPatterns:
         self,
         cluster_state: ClusterState,
         known: KnownDevices,
-        job_ids: Callable[[Take], Iterator[int]],
+        job_ids: Callable[[EventHandler], Iterator[int]],
     ) -> None:
         self._cluster_state, self._known = cluster_state, known
         self._jobs = job_ids(self._store_matches)

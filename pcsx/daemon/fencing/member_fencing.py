@@ -35,13 +35,13 @@ from pcsx.daemon.fencing.solo_fencing import SoloEffect
 from pcsx.daemon.fencing.switch_on import CASE as SWITCH_ON
 from pcsx.daemon.fencing.unattended_nodes import UnattendedNodes
 from pcsx.daemon.fencing.unfencing import unfencers
-from pcsx.daemon.owners import Take
+from pcsx.daemon.owners import EventHandler
 from pcsx.daemon.ports import controller as dc
-from pcsx.daemon.ports.member import Answerer, MemberPort, Then
+from pcsx.daemon.ports.member import MemberPort, ReplyCallback, Then
 from pcsx.daemon.ports.part import (
     FencingEnded,
+    MemberPart,
     NewsHandler,
-    Part,
     StatusStored,
 )
 from pcsx.daemon.ports.proposals import Proposals
@@ -56,7 +56,7 @@ from pcsx.ring.transport.frames import Reach
 from pcsx.values import Now, earlier
 
 
-class MemberFencing(Part):
+class MemberFencing(MemberPart):
     """Connects this node's fencer to the log, the view and the solo rule."""
 
     def __init__(
@@ -67,7 +67,7 @@ class MemberFencing(Part):
         pair: Pair,
         proposals: Proposals,
         member_port: MemberPort,
-        job_ids: Callable[[Take], Iterator[int]],
+        job_ids: Callable[[EventHandler], Iterator[int]],
     ) -> None:
         self._cluster_state, self._ring, self._member_port = cluster_state, ring, member_port
         self._proposals = proposals
@@ -75,14 +75,14 @@ class MemberFencing(Part):
         fencer.known.sbd_readers = SbdReaders(cluster_state)
         self._results: dict[int, FenceResult] = {}
         """Results of the cases that this node carried out, until the log has closed the cases."""
-        self._waiters: dict[int, list[Answerer]] = {}
+        self._waiters: dict[int, list[ReplyCallback]] = {}
         self.silent = SilentNodes(cluster_state, ring, fencer, proposals, member_port, self)
         self._interrupted_reboots = InterruptedReboots(cluster_state, fencer, proposals)
         self._unattended = UnattendedNodes(
             cluster_state, fencer, proposals, member_port, self.silent.is_querier_for
         )
         self._patterns = LevelPatterns(cluster_state, fencer.known, job_ids)
-        self.asked: dict[int, tuple[str, list[Answerer]]] = {}
+        self.asked: dict[int, tuple[str, list[ReplyCallback]]] = {}
         """By target, the action that is being proposed to the log, and the clients that wait for
         it.
         """
@@ -287,7 +287,7 @@ class MemberFencing(Part):
         )  # fmt: skip
         return self._proposals.prove(case.target, case.boot, fact, lambda _, __: [], now)
 
-    def wait_for_case(self, case: int, answer: Answerer) -> None:
+    def wait_for_case(self, case: int, answer: ReplyCallback) -> None:
         """Call *answer* with the result of *case* once it is closed."""
         self._waiters.setdefault(case, []).append(answer)
 

@@ -1,4 +1,4 @@
-"""Uses mDNS to announce and discover lobbies: nodes that are waiting to join a cluster.
+"""Uses mDNS to announce and discover nodes that are waiting to join a cluster.
 
 The discovered addresses are only hints and are not trusted. The `zeroconf` library is imported in a
 thread when it is first needed.
@@ -14,7 +14,7 @@ from ipaddress import ip_address
 from typing import Any, Final
 
 from pcsx.daemon.effects import Announce
-from pcsx.daemon.events import LobbyFound
+from pcsx.daemon.events import NodeDiscovered
 from pcsx.daemon.io.own_addresses import own_addresses
 from pcsx.daemon.settings import ALL_ADDRESSES
 from pcsx.system.own_address import own_address
@@ -22,20 +22,23 @@ from pcsx.system.own_address import own_address
 SERVICE: Final = "_pcsx-node._tcp.local."
 """The mDNS service type. Instance names are random, to tell apart nodes with the same name."""
 OLD_SERVICE: Final = "_pcsx-lobby._tcp.local."
-"""The service type of release 0.2, which uses the node's name as the instance name."""
+"""The service type of release 0.2, which uses the node's name as the instance name.
+
+It is sent on the network, so it must keep this spelling.
+"""
 MAX_FOUND: Final = 256
 MAX_ADDRESSES: Final = 32
 WATCH_S: Final = 1.0
 """Interval in seconds between checks for changes of this machine's addresses."""
 
 
-class LobbyDiscovery:
-    """The announcement of this lobby, and searches for others.
+class MdnsDiscovery:
+    """The announcement of this node, and searches for others.
 
     Errors of mDNS are ignored: discovery is optional, and `setup` reports a node that it misses.
     """
 
-    def __init__(self, port: int, address: str, feed: Callable[[LobbyFound], None]) -> None:
+    def __init__(self, port: int, address: str, feed: Callable[[NodeDiscovered], None]) -> None:
         self._port, self._address, self._feed = port, address, feed
         self._label = f"pcsx-{os.urandom(6).hex()}"
         self._announcing = asyncio.Lock()
@@ -82,7 +85,7 @@ class LobbyDiscovery:
         )
 
     async def discover(self, for_ms: int) -> None:
-        """Search for lobbies for *for_ms*, and report each one once.
+        """Search for waiting nodes for *for_ms*, and report each one once.
 
         Each search begins with an empty cache, so a machine that was switched off is not found.
         """
@@ -131,14 +134,14 @@ class LobbyDiscovery:
             for key, value in (info.properties or {}).items()
         }
         if info.type == OLD_SERVICE and b"name" in properties:
-            return  # the same lobby is announced under `SERVICE`
+            return  # the same node is announced under `SERVICE`
         name = properties.get(b"name") or info.name.removesuffix(f".{info.type}")
         hosts = sorted(map(ip_address, info.parsed_addresses()), key=lambda ip: (ip.version, ip))
         addresses = tuple(map(str, hosts[:MAX_ADDRESSES]))
-        self._feed(LobbyFound(name, addresses, int(info.port or 0), properties.get(b"fp", "")))
+        self._feed(NodeDiscovered(name, addresses, int(info.port or 0), properties.get(b"fp", "")))
 
     def _addresses(self) -> list[str]:
-        """Return the addresses at which the lobby listens now."""
+        """Return the addresses at which this node listens now."""
         if self._address not in ALL_ADDRESSES:
             return [host] if (host := own_address(self._address)) else []
         return [cidr.partition("/")[0] for cidr in own_addresses()[:MAX_ADDRESSES]]

@@ -31,7 +31,7 @@ from pcsx.daemon.io import faults, journal, late_address, remote, started, state
 from pcsx.daemon.io.children import Children, boottime_ms
 from pcsx.daemon.io.containers import PLACE, ContainerPipes
 from pcsx.daemon.io.direct import DirectSockets
-from pcsx.daemon.io.discovery import LobbyDiscovery
+from pcsx.daemon.io.discovery import MdnsDiscovery
 from pcsx.daemon.io.disk import Disk
 from pcsx.daemon.io.frame_socket import FrameSocket
 from pcsx.daemon.io.listener import Listener
@@ -223,7 +223,7 @@ class World:
             self._children.spawn,
             clock_ms=boottime_ms,
         )
-        self._discovery = LobbyDiscovery(self._settings.port, self._settings.address, self.feed)
+        self._discovery = MdnsDiscovery(self._settings.port, self._settings.address, self.feed)
         if cluster:
             self._open_disk(cluster)
         loop.add_reader(self._heart.fileno(), self._receive_from_heart)

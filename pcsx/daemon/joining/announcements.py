@@ -3,7 +3,7 @@
 A node that was offline may no longer know any running node, because all of them have moved or been
 replaced. It cannot fetch the current keys and addresses (`key_recovery`) until one of them connects
 to it. An announcement contains the sender's addresses and, if the sender is a new node, its
-*vouchers*: a chain of proofs that it was admitted by nodes which the receiver knows.
+a chain of *admission proofs*, which show that it was admitted by nodes which the receiver knows.
 """
 
 from __future__ import annotations
@@ -15,8 +15,8 @@ from pcsx.common.lean import dataclass
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.joining.moved_addresses import addresses_as_json, read
 from pcsx.daemon.ports.dialogue import Credentials, Dialogue, StreamEvent
+from pcsx.ring.admission_proofs import admissions, chain_for
 from pcsx.ring.config import Address, RingConfig, RingNode
-from pcsx.ring.vouchers import admissions, chain_for
 from pcsx.values import NodeName, Now
 
 ASK: Final = "announce"
@@ -66,7 +66,7 @@ class Announcer:
             dialogue = Dialogue(
                 self._stream_ids, [node.addresses[self._rounds % len(node.addresses)]],
                 self._credentials.by_node_key(config.cluster), accepts_key=node.has_key,
-                vouchers=chain_for(config, node.id, own_key), question=question,
+                admission_proofs=chain_for(config, node.id, own_key), question=question,
             )  # fmt: skip
             self._dialogues.append(dialogue)
             effects += dialogue.connect()
@@ -90,7 +90,7 @@ class Announcer:
 class _Announcement:
     addresses: tuple[Address, ...]
     serial: int
-    """The serial number of the caller's voucher; 0 if it needed none."""
+    """The serial number of the caller's admission proof; 0 if it needed none."""
     at_ms: int
 
     def is_valid(self, now: Now) -> bool:

@@ -9,8 +9,8 @@ The stages, whose names also appear in the command's progress lines:
 - adopt: send them to each node, which stores them.
 - ignite, await: start the cluster, and wait until all nodes are online with quorum.
 
-If a stage fails, every node deletes what it has stored. The other end is each node's *lobby*
-(`lobby.py`), which accepts connections while the node is waiting to join a cluster.
+If a stage fails, every node deletes what it has stored. The other end is each node's *acceptor*
+(`acceptor.py`), which accepts connections while the node is waiting to join a cluster.
 """
 
 from __future__ import annotations
@@ -25,14 +25,14 @@ from pcsx.common.lean import dataclass
 from pcsx.daemon.effects import DiscardClusterState, Effect, ReadKey, StoreNewCluster
 from pcsx.daemon.events import (
     KeyRead,
-    LobbyFound,
+    NodeDiscovered,
     Resolved,
     Stored,
     StreamClosed,
     StreamData,
     StreamOpened,
 )
-from pcsx.daemon.joining.lobby import Lobby
+from pcsx.daemon.joining.acceptor import ConnectionAcceptor
 from pcsx.daemon.joining.managers import CODE as OTHER_MANAGER
 from pcsx.daemon.joining.node_search import NodeSearch
 from pcsx.daemon.joining.port import (
@@ -123,7 +123,7 @@ class _Peer:
 class Founder:
     """Sets up a cluster, or leaves every node as it was.
 
-    *lobby* is this node's lobby, through which other founders may try to adopt this node. *cluster*
+    Through *acceptor*, other founders may try to adopt this node. *cluster*
     is the cluster that this node is already in, if any. *managers* are the other cluster managers
     that are running on this machine.
     """
@@ -133,7 +133,7 @@ class Founder:
         request: ClusterSetup,
         own: Credentials,
         numbers: Iterator[int],
-        lobby: Lobby,
+        acceptor: ConnectionAcceptor,
         cluster: str = "",
         managers: tuple[str, ...] = (),
         *,
@@ -141,7 +141,7 @@ class Founder:
     ) -> None:
         self.request, self.me = request, replace(own.me, managers=managers)
         self._credentials, self._numbers = own, numbers
-        self._lobby, self._existing_cluster = lobby, cluster
+        self._acceptor, self._existing_cluster = acceptor, cluster
         self._search = NodeSearch(request, self.me, numbers, discovery=discovery)
         self._peers = {node.name: _Peer(node) for node in request.nodes}
         self.stage = "find"
@@ -208,7 +208,7 @@ class Founder:
 
     def step(
         self,
-        event: Resolved | LobbyFound | KeyRead | StreamEvent | Stored | Tick,
+        event: Resolved | NodeDiscovered | KeyRead | StreamEvent | Stored | Tick,
         now: Now,
     ) -> list[Effect | Outcome]:
         """Handle an event; return effects, progress, and at the end `Founded` or `SetupFailed`."""
@@ -216,7 +216,7 @@ class Founder:
             return []
         effects: list[Effect | Outcome] = []
         match event:
-            case Resolved() | LobbyFound() if self.stage == "find":
+            case Resolved() | NodeDiscovered() if self.stage == "find":
                 effects += self._continue_search(event, now)
             case KeyRead(_, key, problem):
                 effects += self._start_authentication(key, problem, now)
@@ -266,13 +266,13 @@ class Founder:
         ]
 
     def _confirm_cluster(self) -> list[Effect]:
-        self._lobby.end_reservation()
+        self._acceptor.end_reservation()
         return [effect for peer in self.others for effect in peer.ask({"ask": "keep"})]
 
     # --- find -------------------------------------------------------------------------------------
 
     def _continue_search(
-        self, event: Resolved | LobbyFound | Tick, now: Now
+        self, event: Resolved | NodeDiscovered | Tick, now: Now
     ) -> list[Effect | Outcome]:
         effects = self._search.step(event, now)
         if self._search.faults:
@@ -557,7 +557,7 @@ class Founder:
     def _adopt(self, peers: list[_Peer]) -> list[Effect | Outcome]:
         config, local_peer = self._config, self._peers[self.me.name]
         assert config is not None
-        if any(peer is local_peer for peer in peers) and not self._lobby.reserve(config.cluster):
+        if any(peer is local_peer for peer in peers) and not self._acceptor.reserve(config.cluster):
             return self._yield_to_other_founder(local_peer)
         ids = {str(node.name): node.id for node in config.nodes}
         effects: list[Effect | Outcome] = []
@@ -657,7 +657,7 @@ class Founder:
         ]
         for peer in adopted:
             if peer.node.name == self.me.name:
-                self._lobby.end_reservation()
+                self._acceptor.end_reservation()
                 self._store_ticket = next(self._numbers)
                 effects.append(DiscardClusterState(self._store_ticket, self.cluster))
             else:

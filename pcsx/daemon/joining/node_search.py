@@ -1,6 +1,6 @@
 """Finds the addresses of a new cluster's nodes: as given, by host name, or by mDNS.
 
-A daemon that is waiting to join a cluster (a *lobby*) advertises its name and addresses by mDNS.
+A daemon that is waiting to join a cluster advertises its name and addresses by mDNS.
 """
 
 from __future__ import annotations
@@ -11,7 +11,7 @@ from ipaddress import ip_address
 from typing import Final
 
 from pcsx.daemon.effects import Discover, Effect, Resolve
-from pcsx.daemon.events import LobbyFound, Resolved
+from pcsx.daemon.events import NodeDiscovered, Resolved
 from pcsx.daemon.joining.networks import (
     Choices,
     choose_common_networks,
@@ -34,7 +34,7 @@ A round is never cut short, because a second machine may announce the same name.
 """
 SEARCH_TIMEOUT_MS: Final = 20_000
 """How long missing nodes are searched for by default, in ms. They may be starting."""
-LOBBIES_MAX: Final = 1024
+DISCOVERED_MAX: Final = 1024
 MDNS_HINT: Final = "mDNS needs multicast and UDP port 5353"
 
 
@@ -72,7 +72,7 @@ class NodeSearch:
         """The resolver's answers."""
         self._is_resolved = False
         self._interfaces: tuple[str, ...] = ()
-        self._lobbies: list[LobbyFound] = []
+        self._discovered: list[NodeDiscovered] = []
         self._ticket = 0
         self._search_deadline_ms = 0
         self._last_progress = ""
@@ -87,12 +87,12 @@ class NodeSearch:
         names = [*self._without_address, *(host for host in hosts if not is_numeric(host))]
         return [ProgressLine("find", "looking for the nodes"), self._resolve(names)]
 
-    def step(self, event: Resolved | LobbyFound | Tick, now: Now) -> list[Effect | Outcome]:
+    def step(self, event: Resolved | NodeDiscovered | Tick, now: Now) -> list[Effect | Outcome]:
         """Handle an answer of the resolver, an announcement, or the end of a round."""
         match event:
             case Resolved(ticket) if ticket == self._ticket:
                 return self._on_resolved(event, now)
-            case LobbyFound():
+            case NodeDiscovered():
                 self._record_announcement(event)
             case Tick() if self.deadline_ms is not None and self.deadline_ms <= now.ms:
                 self.deadline_ms = None
@@ -171,20 +171,20 @@ class NodeSearch:
         self.faults.append(Finding.error("unresolved", host, text, hint=hint))
         return address
 
-    def _record_announcement(self, lobby: LobbyFound) -> None:
-        """Store *lobby*, replacing an earlier announcement from the same machine.
+    def _record_announcement(self, announcement: NodeDiscovered) -> None:
+        """Store *announcement*, replacing an earlier announcement from the same machine.
 
         Cloned machines have the same key, but each has an address that the other lacks.
         """
-        hosts = set(lobby.addresses)
-        self._lobbies = [
+        hosts = set(announcement.addresses)
+        self._discovered = [
             known
-            for known in self._lobbies
-            if replace(known, addresses=lobby.addresses) != lobby
+            for known in self._discovered
+            if replace(known, addresses=announcement.addresses) != announcement
             or not (hosts <= set(known.addresses) or hosts >= set(known.addresses))
         ]
-        if hosts and len(self._lobbies) < LOBBIES_MAX:
-            self._lobbies.append(lobby)
+        if hosts and len(self._discovered) < DISCOVERED_MAX:
+            self._discovered.append(announcement)
 
     def _end_round(self, now: Now) -> list[Effect | Outcome]:
         self.faults = [*self._check_duplicate_names()]
@@ -234,9 +234,9 @@ class NodeSearch:
         choices = {node.name: self._known_addresses(node.name) for node in self._request.nodes}
         for name in needing_mdns:
             choices[name] = [
-                Address(host, lobby.port)
-                for lobby in self._announcements_of(name)
-                for host in lobby.addresses
+                Address(host, announcement.port)
+                for announcement in self._announcements_of(name)
+                for host in announcement.addresses
                 if is_reachable(host) or self._is_on_loopback()
             ]
         me = self._me.name
@@ -297,21 +297,24 @@ class NodeSearch:
             if name != self._me.name and not self._known_addresses(name)
         ]
 
-    def _announcements_of(self, name: str) -> list[LobbyFound]:
-        return [lobby for lobby in self._lobbies if lobby.name == name]
+    def _announcements_of(self, name: str) -> list[NodeDiscovered]:
+        return [announcement for announcement in self._discovered if announcement.name == name]
 
     # --- errors ---
 
     def _check_duplicate_names(self) -> Iterator[Finding]:
         for name in self._needing_mdns():
-            lobbies = sorted(self._announcements_of(name), key=lambda lobby: lobby.addresses)
-            if len(lobbies) > 1:
+            announcements = sorted(
+                self._announcements_of(name), key=lambda announcement: announcement.addresses
+            )
+            if len(announcements) > 1:
                 machines = " and ".join(
-                    f"{' '.join(lobby.addresses)} (key {lobby.fingerprint})" for lobby in lobbies
+                    f"{' '.join(announcement.addresses)} (key {announcement.fingerprint})"
+                    for announcement in announcements
                 )
                 yield Finding.error(
                     "node-twice", name,
-                    f"{len(lobbies)} machines are advertising the name {name}: {machines}",
+                    f"{len(announcements)} machines are advertising the name {name}: {machines}",
                     hint=(
                         f"Specify the address of the correct machine as {name}=ADDRESS. To see a "
                         "machine's key, run pcsx cluster info on it."
@@ -320,7 +323,7 @@ class NodeSearch:
 
     def _describe_other_waiting_nodes(self) -> str:
         wanted = {node.name for node in self._request.nodes}
-        others = sorted({lobby.name for lobby in self._lobbies} - wanted)
+        others = sorted({announcement.name for announcement in self._discovered} - wanted)
         return (
             (f"other nodes that are waiting to join a cluster: {', '.join(others[:8])}")
             if others
@@ -332,8 +335,8 @@ class NodeSearch:
         if name == self._me.name:
             text = f"this machine ({name}) has no usable network address"
             return Finding.error("address", name, text, hint="Bring up a network interface.")
-        if lobbies := self._announcements_of(name):
-            hosts = " ".join(lobbies[0].addresses)
+        if announcements := self._announcements_of(name):
+            hosts = " ".join(announcements[0].addresses)
             text = f"{name} does not advertise a unique address that other nodes can reach: {hosts}"
             return Finding.error("address", name, text, hint=f"{advice}.")
         if hosts_here := self._resolved_hosts.get(name):

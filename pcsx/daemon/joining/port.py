@@ -1,7 +1,6 @@
 """The outcomes that the state machines for cluster setup and joining return to the daemon.
 
-The *lobby* is the one that accepts incoming connections. A *survey* is the request by which a setup
-queries a node's state.
+A *survey* is the request by which a setup queries a node's state.
 """
 
 from __future__ import annotations
@@ -91,7 +90,7 @@ class PeerRequest:
     """A request from the node with the public *key*, which claims to be in *cluster*.
 
     Reply on *stream*. *host* is the node's address. *serial* is the serial number of a valid
-    voucher, which proves that a node unknown here was admitted, or 0.
+    admission proof, which shows that a node unknown here was admitted, or 0.
     """
 
     stream: int

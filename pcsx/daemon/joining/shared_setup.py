@@ -2,8 +2,8 @@
 
 Each node begins as a *founder*, which *adopts* the other nodes by sending them the new cluster. But
 the first node by name accepts only one founder. The other founders then wait until the winner has
-adopted their own nodes, and report its cluster as their result. The *lobby* is the component that
-accepts the winner's connection and records the adoption.
+adopted their own nodes, and report its cluster as their result. The *acceptor* is the component
+that accepts the winner's connection and records the adoption.
 """
 
 from __future__ import annotations
@@ -12,8 +12,8 @@ from collections.abc import Callable
 from typing import Any, Final
 
 from pcsx.daemon.effects import Effect
+from pcsx.daemon.joining.acceptor import ClusterAdoption, ConnectionAcceptor
 from pcsx.daemon.joining.founder import Founder
-from pcsx.daemon.joining.lobby import Lobby, LobbyAdoption
 from pcsx.daemon.joining.port import Founded, Outcome, ProgressLine, SetupFailed
 from pcsx.daemon.joining.ring_wait import RingWait
 from pcsx.daemon.joining.survey import is_numeric, taken
@@ -23,7 +23,7 @@ from pcsx.ring.config import RingConfig
 from pcsx.values import Now, Tick, split_address
 
 POLL_MS: Final = 500
-"""Interval in ms at which a waiting setup checks this node's lobby, or retries."""
+"""Interval in ms at which a waiting setup checks this node's acceptor, or retries."""
 SAME_SETUP_WINDOW_MS: Final = 600_000
 """A setup that starts within this many ms of the node's adoption counts as the same setup."""
 
@@ -35,12 +35,16 @@ class SharedSetup:
     """
 
     def __init__(
-        self, request: ClusterSetup, name: str, lobby: Lobby, new_founder: Callable[[], Founder]
+        self,
+        request: ClusterSetup,
+        name: str,
+        acceptor: ConnectionAcceptor,
+        new_founder: Callable[[], Founder],
     ) -> None:
-        self._request, self._name, self._lobby = request, name, lobby
+        self._request, self._name, self._acceptor = request, name, acceptor
         self._new_founder = new_founder
         self._founder: Founder | None = None
-        self._followed: LobbyAdoption | None = None
+        self._followed: ClusterAdoption | None = None
         """This node's adoption by another founder, whose completion this setup is waiting for."""
         self._ring_wait: RingWait | None = None
         self._poll_ms = 0
@@ -66,10 +70,10 @@ class SharedSetup:
         """Begin to found the cluster, unless another node is already doing that."""
         self._timeout_at_ms = now.ms + self._request.timeout_ms
         adoption = self._current_adoption()
-        if adoption is not None and not self._lobby.adopted:
+        if adoption is not None and not self._acceptor.adopted:
             is_late = now.ms > adoption.at_ms + SAME_SETUP_WINDOW_MS
             if is_late or not matches_request(self._request, adoption.config):
-                self._lobby.adoption = None
+                self._acceptor.adoption = None
         return self._follow_or_found(now)
 
     def step(self, event: Any, now: Now) -> list[Effect | Outcome]:
@@ -110,14 +114,14 @@ class SharedSetup:
         if self._followed is None or self._ring_wait is None:
             return []
         is_ready = self._ring_wait.is_ready(members, quorate=quorate, at_rest=at_rest)
-        if not is_ready or self._lobby.adopted or self._current_adoption() is not self._followed:
+        if not is_ready or self._acceptor.adopted or self._current_adoption() is not self._followed:
             return []
-        self._lobby.adoption = None
+        self._acceptor.adoption = None
         return [Founded(self._followed.config, (), by_another=True)]
 
-    def _current_adoption(self) -> LobbyAdoption | None:
+    def _current_adoption(self) -> ClusterAdoption | None:
         """Return this node's adoption by another founder, unless it has left that cluster."""
-        return self._lobby.adoption if self._lobby.adopted or self._lobby.cluster else None
+        return self._acceptor.adoption if self._acceptor.adopted or self._acceptor.cluster else None
 
     def _follow_or_found(self, now: Now) -> list[Effect | Outcome]:
         """Follow the founder that has adopted this node; without one, try to be the founder."""

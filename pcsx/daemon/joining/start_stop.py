@@ -16,8 +16,8 @@ from pcsx.daemon.effects import Effect
 from pcsx.daemon.joining.answers_to_nodes import STRANGER
 from pcsx.daemon.ports.dialogue import Credentials, Dialogue, DialogueEnd, StreamEvent
 from pcsx.errors import Failed, PcsxError, from_json
+from pcsx.ring.admission_proofs import chain_for
 from pcsx.ring.config import RingConfig, RingNode
-from pcsx.ring.vouchers import chain_for
 from pcsx.values import Now
 
 REPLY_TIMEOUT_MS: Final = 8_000
@@ -78,7 +78,7 @@ class StartStop:
             dialogue = request.dialogues[name] = Dialogue(
                 self._stream_ids, node.addresses, self._credentials.by_node_key(config.cluster),
                 accepts_key=node.has_key, question=question,
-                vouchers=chain_for(config, node.id, self._credentials.public_key),
+                admission_proofs=chain_for(config, node.id, self._credentials.public_key),
             )  # fmt: skip
             effects += dialogue.connect()
         return effects + self._end_if_complete(request)

@@ -18,9 +18,9 @@ from pcsx.daemon.ports.dialogue import Credentials
 from pcsx.daemon.ports.member import MemberPort
 from pcsx.daemon.ports.part import (
     LedgerRestored,
+    MemberPart,
     MessageHandler,
     NewsHandler,
-    Part,
 )
 from pcsx.daemon.ports.proposals import Proposals
 from pcsx.daemon.state import messages
@@ -34,7 +34,7 @@ from pcsx.ring.transport.curves import is_valid_key
 from pcsx.values import Now, earlier
 
 
-class Keys(Part):
+class Keys(MemberPart):
     """The cluster's key and this node's own key, while this node is a member."""
 
     def __init__(

@@ -13,9 +13,9 @@ from typing import Any, Final
 
 from pcsx.common.lean import dataclass
 from pcsx.daemon.effects import Effect
-from pcsx.daemon.owners import Take
+from pcsx.daemon.owners import EventHandler
 from pcsx.daemon.ports.dialogue import Credentials, Dialogue, DialogueEnd, StreamEvent
-from pcsx.daemon.ports.part import BecameLeader, NewsHandler, Part
+from pcsx.daemon.ports.part import BecameLeader, MemberPart, NewsHandler
 from pcsx.daemon.ports.proposals import Proposals
 from pcsx.daemon.ports.suite_report import ASK_SUITE, SuiteReport
 from pcsx.daemon.state.cluster_state import ClusterState
@@ -52,7 +52,7 @@ class _Machine:
     addresses: tuple[Address, ...]
 
 
-class SuiteChanger(Part):
+class SuiteChanger(MemberPart):
     """Starts a change of the cipher suite, and advances it through its stages on the leader.
 
     *remote_address* returns the address of a remote node by its name. *config_index* returns the
@@ -64,7 +64,7 @@ class SuiteChanger(Part):
         cluster_state: ClusterState,
         proposals: Proposals,
         own: Credentials,
-        numbers: Callable[[Take], Iterator[int]],
+        numbers: Callable[[EventHandler], Iterator[int]],
         remote_address: Callable[[str], Address],
         config_index: Callable[[], int],
     ) -> None:

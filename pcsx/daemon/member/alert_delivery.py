@@ -27,9 +27,9 @@ from pcsx.daemon.executor.alerts import (
     message_invocation,
 )
 from pcsx.daemon.member.alert_events import AlertEvents
-from pcsx.daemon.owners import Take
+from pcsx.daemon.owners import EventHandler
 from pcsx.daemon.ports.member import MemberPort
-from pcsx.daemon.ports.part import MessageHandler, Part
+from pcsx.daemon.ports.part import MemberPart, MessageHandler
 from pcsx.daemon.ports.proposals import Proposals
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.incidents import IncidentComposed, IncidentDelivered
@@ -75,7 +75,7 @@ class _Recipient:
     """When the next pass begins."""
 
 
-class AlertDelivery(Part):
+class AlertDelivery(MemberPart):
     """Coordinates deliveries while this member is the DC, and delivers on behalf of the DC.
 
     *job_ids* returns ids for child processes whose exits go to the given callback.
@@ -87,7 +87,7 @@ class AlertDelivery(Part):
         proposals: Proposals,
         member_port: MemberPort,
         alert_events: AlertEvents,
-        job_ids: Callable[[Take], Iterator[int]],
+        job_ids: Callable[[EventHandler], Iterator[int]],
     ) -> None:
         self._cluster_state, self._proposals = cluster_state, proposals
         self._member_port, self._alert_events, self._job_ids = member_port, alert_events, job_ids

@@ -21,8 +21,8 @@ from pcsx.daemon.member.own_report import OwnReport
 from pcsx.daemon.ports.part import (
     CibApplied,
     FencingEnded,
+    MemberPart,
     NewsHandler,
-    Part,
 )
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.incidents import IncidentDelivered
@@ -32,7 +32,7 @@ from pcsx.ring.port import Note
 from pcsx.values import Now
 
 
-class AlertEvents(Part):
+class AlertEvents(MemberPart):
     """Turns cluster events into the alerts that this member sends."""
 
     def __init__(self, alerts: Alerts, cluster_state: ClusterState, own_report: OwnReport) -> None:

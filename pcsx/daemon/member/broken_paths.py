@@ -14,7 +14,7 @@ from typing import Final
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.member.own_report import OwnReport
 from pcsx.daemon.member.state_writer import StateWriter
-from pcsx.daemon.ports.part import NewsHandler, Part
+from pcsx.daemon.ports.part import MemberPart, NewsHandler
 from pcsx.daemon.state.node_states import LEFT_OUT
 from pcsx.ring.port import PeerReach, Regular
 from pcsx.ring.view.peers import Peers
@@ -25,7 +25,7 @@ SETTLE_MS: Final = 3000
 """How long a peer that others can reach must be unreachable before this node is excluded."""
 
 
-class BrokenPaths(Part):
+class BrokenPaths(MemberPart):
     """Checks the paths while any reachable node is outside of this node's membership view."""
 
     def __init__(self, state_writer: StateWriter, peers: Peers, own_report: OwnReport) -> None:

@@ -13,7 +13,7 @@ from pcsx.common.lean import dataclass
 from pcsx.daemon.controller.controller import Controller
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.member.answers import cluster_of, nodes_of
-from pcsx.daemon.ports.member import Answerer
+from pcsx.daemon.ports.member import ReplyCallback
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.reserve_reports import FENCE_EVIDENCE, FORECAST, OWN_FAULTS, READINESS
 from pcsx.values import NodeName, Now
@@ -27,7 +27,7 @@ WAIT_MAX_MS: Final = 60_000
 class ChangeWaiter:
     """A waiting client. *revision* identifies the last state that it has seen."""
 
-    answer: Answerer
+    answer: ReplyCallback
     revision: str
     until_ms: int
 
@@ -47,7 +47,7 @@ class ChangeWaiters:
         """Return when to compare the state again; None if no client waits."""
         return self._check_ms if self._waiters else None
 
-    def add(self, answer: Answerer, revision: str, timeout_ms: int, now: Now) -> list[Effect]:
+    def add(self, answer: ReplyCallback, revision: str, timeout_ms: int, now: Now) -> list[Effect]:
         """Call *answer* once the state differs from *revision*, possibly at once."""
         until_ms = now.ms + min(max(timeout_ms, 0), WAIT_MAX_MS)
         self._waiters.append(ChangeWaiter(answer, revision, until_ms))

@@ -17,9 +17,9 @@ from pcsx.common.lean import dataclass
 from pcsx.daemon.controller.controller import Controller
 from pcsx.daemon.effects import Effect, Search
 from pcsx.daemon.events import Searched
-from pcsx.daemon.owners import Take
-from pcsx.daemon.ports.member import Answerer, MemberPort
-from pcsx.daemon.ports.part import MessageHandler, Part
+from pcsx.daemon.owners import EventHandler
+from pcsx.daemon.ports.member import MemberPort, ReplyCallback
+from pcsx.daemon.ports.part import MemberPart, MessageHandler
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.extra_copies import extra_copies_of
 from pcsx.daemon.state.messages import Declined, Orders
@@ -54,7 +54,7 @@ class _OpenProbe(NamedTuple):
 class _Round:
     """A running search: for the resources in *only*, or for all if that is None."""
 
-    clients: list[Answerer]
+    clients: list[ReplyCallback]
     only: frozenset[str] | None
     active_ms: int
     """When it last made progress."""
@@ -68,7 +68,7 @@ class _Round:
     """The nodes that declined a probe or did not reply in time."""
 
 
-class CopySearch(Part):
+class CopySearch(MemberPart):
     """Runs one search at a time while this node is the DC.
 
     *job_ids* returns ids for background jobs whose results go to the given callback.
@@ -79,14 +79,14 @@ class CopySearch(Part):
         cluster_state: ClusterState,
         controller: Controller,
         member_port: MemberPort,
-        job_ids: Callable[[Take], Iterator[int]],
+        job_ids: Callable[[EventHandler], Iterator[int]],
     ) -> None:
         self._cluster_state, self._controller = cluster_state, controller
         self._member_port = member_port
         self._jobs = job_ids(self._on_probes_planned)
         self._actions = count(FIRST_ACTION)
         self._round: _Round | None = None
-        self._waiting: list[Answerer] = []
+        self._waiting: list[ReplyCallback] = []
         """The clients that wait for the next round."""
         self._due_ms = 0
         self._full_search_ms: int | None = None
@@ -101,7 +101,7 @@ class CopySearch(Part):
         """Return the handler of the replies. Unrecorded probes are reported as `Declined`."""
         return {Declined: self._on_probe_reply}
 
-    def request_search(self, answer: Answerer, now: Now) -> list[Effect]:
+    def request_search(self, answer: ReplyCallback, now: Now) -> list[Effect]:
         """Start a search now, and pass its report to *answer*."""
         self._waiting.append(answer)
         self._due_ms = now.ms

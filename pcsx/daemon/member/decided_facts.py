@@ -22,7 +22,7 @@ from pcsx.daemon.ports.part import (
     EntryFailed,
     FencingEnded,
     LedgerRestored,
-    Part,
+    MemberPart,
 )
 from pcsx.daemon.ports.proposals import Proposals
 from pcsx.daemon.state import ledger, left_running, tokens
@@ -44,7 +44,7 @@ LATE_S: Final = 60
 """The journal line of a change that is older than this many seconds includes its time."""
 
 
-class DecidedFacts(Part):
+class DecidedFacts(MemberPart):
     """Applies committed entries, and publishes them to the other parts.
 
     *readers* are the callbacks that read settings from the CIB, each with a name for the journal.

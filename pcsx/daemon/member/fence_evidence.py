@@ -23,7 +23,7 @@ from pcsx.daemon.fencing.fencer import AskDevices, Fencer, FencerEvent
 from pcsx.daemon.fencing.known_devices import KnownDevices
 from pcsx.daemon.fencing.power_watch import BASELINE_INTERVAL_MS, cuts_power
 from pcsx.daemon.member.own_report import OwnReport
-from pcsx.daemon.ports.part import CibApplied, FencingEnded, NewsHandler, Part, StatusStored
+from pcsx.daemon.ports.part import CibApplied, FencingEnded, MemberPart, NewsHandler, StatusStored
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.reserve_reports import FENCE_EVIDENCE, decode_report, encoded
 from pcsx.ring.ring import Ring
@@ -72,7 +72,7 @@ def fencing_checksum(known: KnownDevices, target: str) -> str:
     return checksum_of([repr((known.devices.levels_for(target), settings)).encode()])
 
 
-class FenceEvidence(Part):
+class FenceEvidence(MemberPart):
     """Keeps the attribute `FENCE_EVIDENCE` current. *step_fencer* passes an event to *fencer*."""
 
     def __init__(

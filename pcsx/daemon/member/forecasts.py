@@ -13,9 +13,9 @@ from typing import Any, Final
 from pcsx.daemon.effects import Effect, Forecast
 from pcsx.daemon.events import Evaluated
 from pcsx.daemon.member.own_report import OwnReport
-from pcsx.daemon.owners import Take
+from pcsx.daemon.owners import EventHandler
 from pcsx.daemon.ports.controller import ControllerIdle
-from pcsx.daemon.ports.part import MessageHandler, NewsHandler, Part
+from pcsx.daemon.ports.part import MemberPart, MessageHandler, NewsHandler
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.messages import AttributesChanged
 from pcsx.daemon.state.reserve_reports import (
@@ -37,7 +37,7 @@ PAUSE_FACTOR: Final = 10
 """A forecast that is still valid is recomputed only after this multiple of its duration."""
 
 
-class Forecasts(Part):
+class Forecasts(MemberPart):
     """Starts forecasts and publishes them.
 
     *job_ids* returns ids for background jobs whose results go to the given callback.
@@ -47,7 +47,7 @@ class Forecasts(Part):
         self,
         cluster_state: ClusterState,
         own_report: OwnReport,
-        job_ids: Callable[[Take], Iterator[int]],
+        job_ids: Callable[[EventHandler], Iterator[int]],
         is_idle: Callable[[], bool],
     ) -> None:
         self._cluster_state, self._own_report, self._is_idle = cluster_state, own_report, is_idle

@@ -19,15 +19,15 @@ from pcsx.daemon.member.direct_requests import DirectRequests
 from pcsx.daemon.member.leader_requests import LeaderRequests
 from pcsx.daemon.ports.member import (
     AGAIN,
-    Answerer,
     MemberLost,
     MemberPort,
     NotLeading,
+    ReplyCallback,
     carried,
 )
 from pcsx.daemon.ports.part import (
+    MemberPart,
     MessageHandler,
-    Part,
 )
 from pcsx.daemon.ports.proposals import Proposals
 from pcsx.daemon.state import messages
@@ -38,7 +38,7 @@ from pcsx.ring.transport.frames import Boot
 from pcsx.values import Now, earlier
 
 
-class Forwards(Part):
+class Forwards(MemberPart):
     """Forwards requests of this node's clients, and answers requests that others forward."""
 
     def __init__(
@@ -51,7 +51,7 @@ class Forwards(Part):
             member_port,
         )
         self._ticket = boot.first_request
-        self._waiting: dict[int, tuple[Answerer, int, Boot | None]] = {}
+        self._waiting: dict[int, tuple[ReplyCallback, int, Boot | None]] = {}
         """By ticket: the reply callback, the serving member, and its boot."""
         self._direct_requests = DirectRequests()
         self.to_leader = LeaderRequests(cluster_state, self.send)
@@ -114,7 +114,7 @@ class Forwards(Part):
         to: int,
         request: bytes,
         caller: str,
-        answer: Answerer,
+        answer: ReplyCallback,
         now: Now,
         *,
         straight: bool = False,

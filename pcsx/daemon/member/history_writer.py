@@ -19,9 +19,9 @@ from pcsx.daemon.ports.member import MemberPort
 from pcsx.daemon.ports.part import (
     FencingEnded,
     LedgerRestored,
+    MemberPart,
     MessageHandler,
     NewsHandler,
-    Part,
     StatusStored,
 )
 from pcsx.daemon.ports.proposals import Proposals
@@ -54,7 +54,7 @@ NO_QUORUM_MS: Final = 5000
 """A shorter time without quorum, such as an election, is not recorded."""
 
 
-class HistoryWriter(Part):
+class HistoryWriter(MemberPart):
     """Collects events until they are committed.
 
     *is_reported* returns whether an alert is configured that reports incidents.

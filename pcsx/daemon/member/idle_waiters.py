@@ -12,9 +12,9 @@ from pcsx.daemon.effects import Effect
 from pcsx.daemon.member.answers import idle_reply
 from pcsx.daemon.member.change_waiters import ChangeWaiters
 from pcsx.daemon.member.leader_wait import LeaderWait
-from pcsx.daemon.ports.member import Answerer
+from pcsx.daemon.ports.member import ReplyCallback
 from pcsx.daemon.ports.part import (
-    Part,
+    MemberPart,
 )
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.values import Now, earlier
@@ -24,13 +24,13 @@ from pcsx.values import Now, earlier
 class IdleWaiter:
     """A client that waits until the cluster is idle, or until *until_ms*."""
 
-    answer: Answerer
+    answer: ReplyCallback
     until_ms: int
     settled_ms: int
     """Earliest time to reply, because the client's own change may not have arrived yet."""
 
 
-class IdleWaiters(Part):
+class IdleWaiters(MemberPart):
     """Replies to the clients that wait until the cluster is idle."""
 
     def __init__(

@@ -20,7 +20,7 @@ from pcsx.daemon.member.incident_downtime import with_downtime
 from pcsx.daemon.member.incident_message import Problem, incident_message, still_down
 from pcsx.daemon.member.node_events import wall_ms
 from pcsx.daemon.member.problem_events import ProblemEvents, Status
-from pcsx.daemon.ports.part import Part
+from pcsx.daemon.ports.part import MemberPart
 from pcsx.daemon.ports.proposals import Proposals
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.event_history import REPEAT_MS, RESOLVED, HistoryEvent
@@ -45,7 +45,7 @@ _STATUS_UNAVAILABLE: Final[Problem] = {
 }
 
 
-class IncidentAlerts(Part):
+class IncidentAlerts(MemberPart):
     """Composes incident messages. *is_idle* returns whether the cluster has finished its work."""
 
     def __init__(

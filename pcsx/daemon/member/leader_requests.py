@@ -14,7 +14,7 @@ from typing import Any, Final
 
 from pcsx.common.lean import dataclass
 from pcsx.daemon.effects import Effect
-from pcsx.daemon.ports.member import Answerer, MemberLost, NotLeading
+from pcsx.daemon.ports.member import MemberLost, NotLeading, ReplyCallback
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.errors import NoQuorum, PcsxError
 from pcsx.protocol import Request
@@ -32,7 +32,7 @@ class LeaderRequest:
 
     request: Request
     caller: str
-    answer: Answerer
+    answer: ReplyCallback
     in_charge: bool = False
     """Whether the DC serves it, which is the local DC if there is no quorum."""
     straight: bool = False
@@ -73,7 +73,7 @@ class LeaderRequests:
         self._waiting.append(request)
         return []
 
-    def retrying(self, request: LeaderRequest) -> Answerer:
+    def retrying(self, request: LeaderRequest) -> ReplyCallback:
         """Return the reply callback for *request*, which this node serves as the leader.
 
         If this node loses leadership before the change is committed, the request goes to the next

@@ -20,7 +20,7 @@ from pcsx.daemon.member.state_writer import StateWriter
 from pcsx.daemon.ports.controller import ReplanNeeded
 from pcsx.daemon.ports.member import MemberPort
 from pcsx.daemon.ports.part import (
-    Part,
+    MemberPart,
 )
 from pcsx.ring.port import Quorum
 from pcsx.values import Now
@@ -31,7 +31,7 @@ FIRST_QUORUM_MS: Final = 10_000
 """How long after a daemon's first view quorum is still expected."""
 
 
-class LeaderWait(Part):
+class LeaderWait(MemberPart):
     """Sets `ClusterState.awaits_leader`, and clears it when the wait expires."""
 
     def __init__(self, state_writer: StateWriter, member_port: MemberPort) -> None:

@@ -86,10 +86,10 @@ from pcsx.daemon.member.state_repair import StateRepair
 from pcsx.daemon.member.state_writer import StateWriter
 from pcsx.daemon.member.unblocking import Unblocking
 from pcsx.daemon.member.unconfirmed_changes import TimedUndo
-from pcsx.daemon.owners import Owners, Take
+from pcsx.daemon.owners import EventHandler, Owners
 from pcsx.daemon.ports import controller as dc
 from pcsx.daemon.ports.dialogue import Credentials
-from pcsx.daemon.ports.member import Answerer, MemberPort, carried
+from pcsx.daemon.ports.member import MemberPort, ReplyCallback, carried
 from pcsx.daemon.ports.part import (
     BecameLeader,
     CibApplied,
@@ -145,7 +145,7 @@ class Member:
         self.gone = False
         """Whether this node has left the ring. Later events are ignored."""
 
-        def numbers(callback: Take) -> Iterator[int]:
+        def numbers(callback: EventHandler) -> Iterator[int]:
             return owners.numbers(partial(self.turn, callback))
 
         rekeying = Rekeying(me, identity, former=former, coming=coming)
@@ -168,7 +168,7 @@ class Member:
         self.decisions = Decisions(decisions)
         self._add_agents(host, metadata, numbers, recovered)
         self._add_parts(own, numbers, rekeying, psks, recovered)
-        self.stats_waits: list[Answerer] = []
+        self.stats_waits: list[ReplyCallback] = []
         self._snapshot_waiters: list[Callable[[port.Snapshot, Now], list[Effect]]] = []
         """Callbacks that wait for a snapshot until the change of voters has finished."""
         self._transitional_members: tuple[int, ...] = ()
@@ -184,7 +184,7 @@ class Member:
         self,
         host: Host,
         metadata: dict[tuple[str, str, str], AgentDescription],
-        job_ids: Callable[[Take], Iterator[int]],
+        job_ids: Callable[[EventHandler], Iterator[int]],
         recovered: port.Recovered,
     ) -> None:
         """Create the parts that call resource agents, alert agents and fence agents."""
@@ -232,7 +232,7 @@ class Member:
     def _add_parts(
         self,
         own: Credentials,
-        job_ids: Callable[[Take], Iterator[int]],
+        job_ids: Callable[[EventHandler], Iterator[int]],
         rekeying: Rekeying,
         psks: tuple[bytes, ...],
         recovered: port.Recovered,
@@ -294,7 +294,7 @@ class Member:
         ring.views.readers_of = self.services.readers_of
         self.message_dispatch = MessageDispatch(state, parts, self.services, remote_reports)
 
-    def _add_history_parts(self, job_ids: Callable[[Take], Iterator[int]]) -> None:
+    def _add_history_parts(self, job_ids: Callable[[EventHandler], Iterator[int]]) -> None:
         """Create the parts that record the event history and send alerts about it."""
         add, state, proposals = self.parts.add, self.cluster_state, self.proposals
         controller, alert_events = self.controller, self.alert_events
@@ -370,7 +370,7 @@ class Member:
         """Handle *event*; return the effects for the I/O layer."""
         return self.turn(self._step, event, now)
 
-    def turn(self, handler: Take, event: events.Event, now: Now) -> list[Effect]:
+    def turn(self, handler: EventHandler, event: events.Event, now: Now) -> list[Effect]:
         """Pass *event* to *handler*, then run the checks that follow every event."""
         if self.gone:
             return []

@@ -14,7 +14,7 @@ from pcsx.daemon.member.alert_events import AlertEvents
 from pcsx.daemon.member.state_writer import Answer, StateWriter
 from pcsx.daemon.ports import controller as dc
 from pcsx.daemon.ports.member import MemberPort
-from pcsx.daemon.ports.part import MessageHandler, Part, StatusStored
+from pcsx.daemon.ports.part import MemberPart, MessageHandler, StatusStored
 from pcsx.daemon.state import messages
 from pcsx.daemon.state.messages import NodeStatus
 from pcsx.daemon.state.node_states import DONE, is_unprobed
@@ -22,7 +22,7 @@ from pcsx.daemon.state.takeover_wait import Takeover
 from pcsx.values import Now
 
 
-class NodeReports(Part):
+class NodeReports(MemberPart):
     """Handles the reports of all nodes. *in_transition* returns whether a transition is running."""
 
     def __init__(

@@ -10,8 +10,8 @@ from collections.abc import Callable
 from typing import Protocol, TypeVar
 
 from pcsx.daemon.effects import Effect
-from pcsx.daemon.owners import Take
-from pcsx.daemon.ports.part import MessageHandler, NewsHandler, Part
+from pcsx.daemon.owners import EventHandler
+from pcsx.daemon.ports.part import MemberPart, MessageHandler, NewsHandler
 from pcsx.values import Now, Tick
 
 
@@ -20,7 +20,7 @@ class _Timed(Protocol):
     def deadline_ms(self) -> int | None: ...
 
 
-_P = TypeVar("_P", bound=Part)
+_P = TypeVar("_P", bound=MemberPart)
 _T = TypeVar("_T", bound=_Timed)
 
 
@@ -35,7 +35,7 @@ class Parts:
     def add(self, part: _P) -> _P:
         """Register *part*, and return it."""
         # Skip parts without a timer, because every step reads all deadlines.
-        if type(part).deadline_ms is not Part.deadline_ms:
+        if type(part).deadline_ms is not MemberPart.deadline_ms:
             self._timers.append((part, part.tick))
         for kind, handler in part.message_handlers().items():
             self._message_handlers.setdefault(kind, []).append(handler)
@@ -43,7 +43,7 @@ class Parts:
             self.subscribe(kind, subscriber)
         return part
 
-    def add_machine(self, machine: _T, handler: Take) -> _T:
+    def add_machine(self, machine: _T, handler: EventHandler) -> _T:
         """Register a state *machine* whose ticks go to *handler*, and return it."""
         self._timers.append((machine, lambda now: handler(Tick(), now)))
         return machine

@@ -20,14 +20,14 @@ from pcsx.daemon.member.alert_events import AlertEvents
 from pcsx.daemon.member.history_writer import HistoryWriter
 from pcsx.daemon.member.node_events import wall_ms
 from pcsx.daemon.member.operation_events import recorded
-from pcsx.daemon.owners import Take
+from pcsx.daemon.owners import EventHandler
 from pcsx.daemon.ports.part import (
     BecameLeader,
     CibApplied,
     FencingEnded,
+    MemberPart,
     MessageHandler,
     NewsHandler,
-    Part,
     StatusStored,
 )
 from pcsx.daemon.state import messages
@@ -50,7 +50,7 @@ PAUSE_FACTOR: Final = 10
 Status = Mapping[str, Any]
 
 
-class ProblemEvents(Part):
+class ProblemEvents(MemberPart):
     """Watches the status on the leader.
 
     A problem counts once it is seen twice in a row, or when a message is about to report it.
@@ -63,7 +63,7 @@ class ProblemEvents(Part):
         cluster_state: ClusterState,
         history_writer: HistoryWriter,
         alert_events: AlertEvents,
-        job_ids: Callable[[Take], Iterator[int]],
+        job_ids: Callable[[EventHandler], Iterator[int]],
         is_idle: Callable[[], bool],
         live_status: Callable[[], dict[str, Any]],
     ) -> None:

@@ -15,13 +15,13 @@ from pcsx.daemon.fencing.pair import Pair
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.errors import Finding, Refused
 from pcsx.pe.address_problems import missing_address_advice
+from pcsx.ring.admission_proofs import ADMISSION_PROOFS, ADMISSIONS
 from pcsx.ring.config import WITNESS, RingConfig
 from pcsx.ring.exposed_keys import EXPOSED
 from pcsx.ring.force_new import must_rejoin
 from pcsx.ring.log.reconfiguration import LEFT, MUST_REJOIN, owed_votes, without_leaver
 from pcsx.ring.quorum import Voters, is_on, tally, tie_breaker
 from pcsx.ring.ring import Ring
-from pcsx.ring.vouchers import ADMISSIONS, VOUCHERS
 from pcsx.text.split_brain import force_new_advice
 from pcsx.values import Now
 
@@ -56,7 +56,7 @@ def explain_quorum(
         "admitted": ring.log.solo.is_admitted,
         "nodes": nodes,
         "options": {name: value for name, value in config.options if "_votes" not in name
-                    and name not in (LEFT, MUST_REJOIN, EXPOSED, ADMISSIONS, VOUCHERS)},
+                    and name not in (LEFT, MUST_REJOIN, EXPOSED, ADMISSIONS, ADMISSION_PROOFS)},
         "solo": pair.describe(now),
         "newer_elsewhere": newer_elsewhere(cluster_state, ring),
         "waits": waits_of(cluster_state, controller, now),

@@ -17,9 +17,9 @@ from pcsx.daemon.events import Evaluated
 from pcsx.daemon.executor.local_node import LocalNode
 from pcsx.daemon.member.own_report import OwnReport
 from pcsx.daemon.member.service_runs import ServiceRuns
-from pcsx.daemon.owners import Take
-from pcsx.daemon.ports.member import Answerer
-from pcsx.daemon.ports.part import CibApplied, MessageHandler, NewsHandler, Part, StatusStored
+from pcsx.daemon.owners import EventHandler
+from pcsx.daemon.ports.member import ReplyCallback
+from pcsx.daemon.ports.part import CibApplied, MemberPart, MessageHandler, NewsHandler, StatusStored
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.messages import AttributesChanged, OperationFinished
 from pcsx.daemon.state.reserve_reports import (
@@ -47,7 +47,7 @@ FULL_CHECK_INTERVAL_MS: Final = 3_600_000
 """Interval at which all checks are repeated, even those that have passed."""
 
 
-class ReadinessChecks(Part):
+class ReadinessChecks(MemberPart):
     """Starts the rounds of checks, one at a time, and publishes their reports.
 
     *job_ids* returns ids for background jobs whose results go to the given callback.
@@ -58,7 +58,7 @@ class ReadinessChecks(Part):
         cluster_state: ClusterState,
         local: LocalNode,
         own_report: OwnReport,
-        job_ids: Callable[[Take], Iterator[int]],
+        job_ids: Callable[[EventHandler], Iterator[int]],
     ) -> None:
         self._cluster_state, self._local, self._own_report = cluster_state, local, own_report
         self._jobs = job_ids(self._finish_round)
@@ -74,9 +74,9 @@ class ReadinessChecks(Part):
         self._is_retry = False
         self._running_checksum: str | None = None
         """The checksum of the configuration that is being checked; None if no round is running."""
-        self._next_round_clients: list[Answerer] = []
+        self._next_round_clients: list[ReplyCallback] = []
         """The clients that wait for the next round."""
-        self._round_clients: list[Answerer] = []
+        self._round_clients: list[ReplyCallback] = []
         """The clients that wait for the round under way."""
 
     @property
@@ -110,7 +110,7 @@ class ReadinessChecks(Part):
             # A resource that keeps restarting must not postpone the hourly round.
             self._due_ms = min(now.ms + SETTLE_MS, max(self._full_round_ms, now.ms))
 
-    def request_round(self, answer: Answerer, now: Now) -> list[Effect]:
+    def request_round(self, answer: ReplyCallback, now: Now) -> list[Effect]:
         """Repeat all checks, and pass the report to *answer*."""
         self._next_round_clients.append(answer)
         self._due_ms = self._full_round_ms = now.ms

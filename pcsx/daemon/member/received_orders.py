@@ -16,7 +16,7 @@ from pcsx.daemon.executor.local_node import LocalNode
 from pcsx.daemon.member.state_writer import StateWriter
 from pcsx.daemon.ports import controller as dc
 from pcsx.daemon.ports.member import MemberPort
-from pcsx.daemon.ports.part import MessageHandler, NewsHandler, Part
+from pcsx.daemon.ports.part import MemberPart, MessageHandler, NewsHandler
 from pcsx.daemon.remote.cluster_side.member_remotes import MemberRemotes
 from pcsx.daemon.state import messages
 from pcsx.daemon.state.records import STARTS, ActionOrder
@@ -25,7 +25,7 @@ from pcsx.ring import port
 from pcsx.values import Now, parse_bool
 
 
-class ReceivedOrders(Part):
+class ReceivedOrders(MemberPart):
     """Stores the orders to all nodes, and carries out those to this node and its remote nodes."""
 
     def __init__(

@@ -14,7 +14,7 @@ from pcsx.daemon.executor.local_node import LocalNode
 from pcsx.daemon.member.state_writer import StateWriter
 from pcsx.daemon.ports import controller as dc
 from pcsx.daemon.ports.member import MemberPort
-from pcsx.daemon.ports.part import MessageHandler, Part
+from pcsx.daemon.ports.part import MemberPart, MessageHandler
 from pcsx.daemon.state import messages
 from pcsx.daemon.state.takeover_wait import Takeover
 from pcsx.ring.port import Note, Priority
@@ -22,7 +22,7 @@ from pcsx.ring.transport.frames import ReachReason
 from pcsx.values import Now
 
 
-class RemoteReports(Part):
+class RemoteReports(MemberPart):
     """Stores the status, the loss and the return of remote nodes, and notifies the DC."""
 
     def __init__(

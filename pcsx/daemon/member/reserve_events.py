@@ -12,7 +12,7 @@ from typing import Any, Final
 from pcsx.daemon.border import reading_input
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.member.history_writer import HistoryWriter
-from pcsx.daemon.ports.part import Part
+from pcsx.daemon.ports.part import MemberPart
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.errors import PcsxError
 from pcsx.pe.reserve.verdict import assess_readiness
@@ -23,7 +23,7 @@ CHECK_MS: Final = 5000
 _TASKS: Final = {"lost": "reserve-lost", "whole": "reserve-whole"}
 
 
-class ReserveEvents(Part):
+class ReserveEvents(MemberPart):
     """Checks failover readiness on the leader whenever the cluster is idle.
 
     *facts* returns its inputs. A change counts once it is seen twice in a row. A cluster that was

@@ -8,7 +8,7 @@ from typing import Final
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.member.own_report import OwnReport
 from pcsx.daemon.ports.controller import ControllerIdle
-from pcsx.daemon.ports.part import NewsHandler, Part
+from pcsx.daemon.ports.part import MemberPart, NewsHandler
 from pcsx.daemon.state.reserve_reports import WAITS_FOR
 from pcsx.values import Now
 
@@ -16,7 +16,7 @@ REFRESH_MS: Final = 1000
 """Interval at which the report is refreshed while the DC is waiting."""
 
 
-class SharedWaits(Part):
+class SharedWaits(MemberPart):
     """Reports the text that *waits_for* returns. It is empty on a node that is not the DC."""
 
     def __init__(self, own_report: OwnReport, waits_for: Callable[[], str]) -> None:

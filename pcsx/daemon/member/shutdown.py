@@ -29,9 +29,9 @@ from pcsx.daemon.member.state_writer import StateWriter
 from pcsx.daemon.ports.member import MemberPort
 from pcsx.daemon.ports.part import (
     CibApplied,
+    MemberPart,
     MessageHandler,
     NewsHandler,
-    Part,
     StatusStored,
 )
 from pcsx.daemon.state import left_running, messages
@@ -58,7 +58,7 @@ FENCING_WAIT_MS: Final = 60_000
 """How long a leaving node waits for the fencing that it has begun to finish, in ms."""
 
 
-class Shutdown(Part):
+class Shutdown(MemberPart):
     """Stops all resources here when this node leaves, is rejected, or must not continue."""
 
     def __init__(

@@ -11,7 +11,7 @@ from collections.abc import Callable
 
 from pcsx.daemon.effects import Effect, ReadState, WriteState
 from pcsx.daemon.events import StateRead
-from pcsx.daemon.owners import Take
+from pcsx.daemon.owners import EventHandler
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.ledger import Ledger
 from pcsx.values import Now
@@ -28,7 +28,7 @@ class LedgerCodec:
     """
 
     def __init__(
-        self, cluster_state: ClusterState, state: bytes, new_job: Callable[[Take], int]
+        self, cluster_state: ClusterState, state: bytes, new_job: Callable[[EventHandler], int]
     ) -> None:
         self._cluster_state, self._new_job = cluster_state, new_job
         self._decoded: tuple[bytes, Ledger] | None = (state, cluster_state.ledger)

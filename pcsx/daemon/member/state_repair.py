@@ -22,8 +22,8 @@ from pcsx.daemon.ports.member import MemberPort
 from pcsx.daemon.ports.part import (
     EntryFailed,
     LedgerRestored,
+    MemberPart,
     NewsHandler,
-    Part,
 )
 from pcsx.daemon.state.node_states import LOG
 from pcsx.daemon.state.reserve_reports import NO_VOTE
@@ -42,7 +42,7 @@ DIVERGED: Final = "has diverged from the replicated state, and is fetching it ag
 """The value of the attribute `LOG` on a node that cannot apply an entry."""
 
 
-class StateRepair(Part):
+class StateRepair(MemberPart):
     """Detects that this node's state does not match the log, and fetches the cluster's."""
 
     def __init__(

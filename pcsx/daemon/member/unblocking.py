@@ -6,7 +6,7 @@ from collections.abc import Mapping
 
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.ports.member import MemberPort
-from pcsx.daemon.ports.part import BecameLeader, MessageHandler, NewsHandler, Part
+from pcsx.daemon.ports.part import BecameLeader, MemberPart, MessageHandler, NewsHandler
 from pcsx.daemon.ports.proposals import Proposals
 from pcsx.daemon.state.ledger import Unblocked
 from pcsx.daemon.state.messages import UnblockQuorum
@@ -14,7 +14,7 @@ from pcsx.ring.port import Unblock
 from pcsx.values import Now
 
 
-class Unblocking(Part):
+class Unblocking(MemberPart):
     """Ends the wait on this node. The next leader records the administrator."""
 
     def __init__(self, proposals: Proposals, member_port: MemberPort) -> None:

@@ -19,9 +19,9 @@ from pcsx.cib.replica import Change, ChangeCommitted, propose
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.ports.part import (
     CibApplied,
+    MemberPart,
     MessageHandler,
     NewsHandler,
-    Part,
 )
 from pcsx.daemon.ports.proposals import Proposals
 from pcsx.daemon.state.cluster_state import ClusterState
@@ -67,7 +67,7 @@ class UnconfirmedChanges:
         return names
 
 
-class TimedUndo(Part):
+class TimedUndo(MemberPart):
     """Undoes, as the leader, the changes that were not confirmed in time."""
 
     def __init__(self, cluster_state: ClusterState, proposals: Proposals) -> None:

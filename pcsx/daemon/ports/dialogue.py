@@ -167,8 +167,8 @@ class Dialogue:
 
     *numbers* yields stream ids, and *channel* creates the encrypted channel for each connection.
     *accepts_key* returns whether the peer's public key is accepted. Once both ends are
-    authenticated, any *vouchers* are sent, which prove to a peer that does not know this node yet
-    that it was admitted to the cluster. Then the request *question* is sent.
+    authenticated, any *admission_proofs* are sent, which show to a peer that does not know this
+    node yet that it was admitted to the cluster. Then the request *question* is sent.
 
     Release 0.2 rejects the first handshake message. If the channel allows it, the dialogue then
     reconnects on a new `stream` with that release's handshake. It also reconnects with the
@@ -183,14 +183,14 @@ class Dialogue:
         *,
         accepts_key: Callable[[bytes], bool] = lambda _key: True,
         question: dict[str, Any] | None = None,
-        vouchers: bytes = b"",
+        admission_proofs: bytes = b"",
     ) -> None:
         self.stream = 0
         """The stream id of the current connection; 0 if not connected."""
         self._stream_ids = numbers
         self._addresses = list(addresses)
         self._make_channel, self._is_trusted_key, self._question = channel, accepts_key, question
-        self._vouchers = vouchers
+        self._admission_proofs = admission_proofs
         self._channel: TrustChannel | None = None
         self._address = Address("", 0)
         self._uses_old_handshake = False
@@ -279,8 +279,8 @@ class Dialogue:
             if not self._is_trusted_key(channel.peer_key):
                 reason = f"a different machine responded at {self._address.host}"
                 return self._end(effects, DialogueEnd.STRANGER, reason)
-            if self._vouchers:
-                effects += self.send(self._vouchers)
+            if self._admission_proofs:
+                effects += self.send(self._admission_proofs)
             if self._question is not None:
                 effects += self.ask(self._question)
             return DialogueStep(effects, proven=True)

@@ -21,7 +21,7 @@ from pcsx.ring import port
 from pcsx.ring.ring import PAYLOAD_MAX
 from pcsx.values import Now
 
-Answerer = Callable[[dict[str, Any] | PcsxError, bool], list[Effect]]
+ReplyCallback = Callable[[dict[str, Any] | PcsxError, bool], list[Effect]]
 """Answers a request with an object or an error. The second argument is true for the last reply."""
 
 

@@ -19,7 +19,7 @@ NewsHandler = Callable[[Any, Now], list[Effect]]
 """Handles a committed log entry, or one of the notifications below."""
 
 
-class Part:
+class MemberPart:
     """A component of a member. Subclasses override what they need; `member/parts.py` calls it."""
 
     @property

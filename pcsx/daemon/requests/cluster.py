@@ -41,7 +41,7 @@ from pcsx.protocol import (
     Destroy,
     Diary,
     FailResource,
-    LobbyInfo,
+    NodeInfo,
     NodeStart,
     NodeStop,
     RingStatus,
@@ -78,7 +78,7 @@ def accept_answer(context: RequestContext, request: AcceptAnswer, now: Now) -> l
     return [*context.ok({}), *context.node.formation.accepted(request.code, request.same, now)]
 
 
-def info(context: RequestContext, request: LobbyInfo, now: Now) -> list[Effect]:
+def info(context: RequestContext, request: NodeInfo, now: Now) -> list[Effect]:
     """Reply with a description of this daemon."""
     config = context.life_cycle.last_config
     names = [str(node.name) for node in config.nodes] if config is not None else []

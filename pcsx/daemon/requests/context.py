@@ -23,7 +23,7 @@ from pcsx.daemon.joining.start_stop import StartStop
 from pcsx.daemon.life_cycle import LifeCycle
 from pcsx.daemon.member.leader_requests import LeaderRequest
 from pcsx.daemon.member.member import Member
-from pcsx.daemon.ports.member import Answerer, NotLeading
+from pcsx.daemon.ports.member import NotLeading, ReplyCallback
 from pcsx.daemon.requests.reading import node_named
 from pcsx.daemon.requests.tool_rights import ReadableParts
 from pcsx.errors import Failed, NoCluster, PcsxError
@@ -57,7 +57,7 @@ class RequestContext:
     node: NodePort
     request: Request
     subject: Subject
-    answer: Answerer
+    answer: ReplyCallback
     passed: bool = False
     """Whether another member forwarded the request. Then it must not be forwarded again."""
     client: int = 0
@@ -109,7 +109,7 @@ class RequestContext:
             raise NoCluster(reason, advice)
         return member
 
-    def followed_by(self, request: Request, answer: Answerer) -> RequestContext:
+    def followed_by(self, request: Request, answer: ReplyCallback) -> RequestContext:
         """Return the context of a follow-up *request*, for the same user."""
         return RequestContext(
             self.node, request, self.subject, answer, self.passed, origin=self.origin

@@ -22,8 +22,7 @@ from pcsx.daemon.effects import Effect, RemoteRequest, Reply, ServeForward
 from pcsx.daemon.joining.start_stop import StartStop
 from pcsx.daemon.life_cycle import LifeCycle
 from pcsx.daemon.member.member import Member
-from pcsx.daemon.ports.member import AGAIN, NotLeading
-from pcsx.daemon.ports.member import Answerer as RequestAnswerer
+from pcsx.daemon.ports.member import AGAIN, NotLeading, ReplyCallback
 from pcsx.daemon.requests.context import NodePort, RequestContext
 from pcsx.daemon.requests.event_history import record_when_done
 from pcsx.daemon.requests.observer_rights import check_observer_request
@@ -38,7 +37,7 @@ from pcsx.daemon.requests.rights_queue import RightsQueue, UncheckedRequest
 from pcsx.daemon.requests.table import TABLE
 from pcsx.daemon.requests.tool_rights import ReadableParts
 from pcsx.daemon.rights import OPEN, Right, require_right
-from pcsx.daemon.services.interface import Answerer
+from pcsx.daemon.services.interface import ServiceReplyCallback
 from pcsx.errors import Failed, NoCluster, NotAuthorised, PcsxError
 from pcsx.protocol import (
     Accept,
@@ -68,7 +67,7 @@ _SURVIVE_LEAVING: Final = (
 """Requests that continue when this node leaves its cluster."""
 
 
-def answerer_of(sent: events.Requested) -> Answerer:
+def answerer_of(sent: events.Requested) -> ServiceReplyCallback:
     """Return the reply callback for the process group message *sent*."""
 
     def answer(reply: PcsxError | Placed, _last: bool) -> list[Effect]:
@@ -248,7 +247,7 @@ class RequestDispatch:
         context = RequestContext(self.node_port, _UNPARSED, subject, answer, origin=origin)
         return self.serve(request.request, context, now)
 
-    def ask(self, request: Request, answer: RequestAnswerer, now: Now) -> list[Effect]:
+    def ask(self, request: Request, answer: ReplyCallback, now: Now) -> list[Effect]:
         """Serve a *request* of the node itself; *answer* gets the replies."""
         context = RequestContext(self.node_port, request, Subject(DAEMON), answer)
         return self.serve(request.to_json(), context, now)

@@ -38,12 +38,12 @@ from pcsx.protocol import (
     NodeRename,
 )
 from pcsx.ring import config_changes
+from pcsx.ring.admission_proofs import with_admission_proofs
 from pcsx.ring.config import Address, RingConfig, RingNode
 from pcsx.ring.exposed_keys import with_exposed
 from pcsx.ring.feature_levels import ANNOUNCEMENTS
 from pcsx.ring.port import Proposed
 from pcsx.ring.transport.first_trust import fingerprint, public_of
-from pcsx.ring.vouchers import with_vouchers
 from pcsx.values import Now, split_address
 
 ProposalCallback = Callable[[Proposed, Now], list[Effect]]
@@ -87,7 +87,9 @@ def admit(context: RequestContext, request: NodeAdmit, now: Now) -> list[Effect]
             if config.level < ANNOUNCEMENTS:
                 return config
             online = [*filter(member.cluster_state.is_online, member.cluster_state.members)]
-            return with_vouchers(config, context.life_cycle.own.me.identity, key, up_to_date=online)
+            return with_admission_proofs(
+                config, context.life_cycle.own.me.identity, key, up_to_date=online
+            )
 
         def on_token_used(proposed: Proposed, _: Now) -> list[Effect]:
             if not proposed.index:

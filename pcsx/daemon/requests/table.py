@@ -61,7 +61,7 @@ TABLE: Final[dict[type[ask.Request], tuple[Handler, Right]]] = {
     ask.SetupAnswer: (cluster.setup_answer, WRITE),
     ask.Accept: (cluster.accept, WRITE),
     ask.AcceptAnswer: (cluster.accept_answer, WRITE),
-    ask.LobbyInfo: (cluster.info, OPEN),
+    ask.NodeInfo: (cluster.info, OPEN),
     ask.RingStatus: (cluster.ring, OPEN),
     ask.QuorumInfo: (quorum.info, OPEN),
     ask.QuorumUpdate: (quorum.update, WRITE),

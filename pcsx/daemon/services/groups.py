@@ -13,7 +13,7 @@ from pcsx.common.group_wire import Arrived, Placed
 from pcsx.common.lean import dataclass
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.rights import OPEN, WRITE
-from pcsx.daemon.services.interface import Answerer, Service, ServiceContext
+from pcsx.daemon.services.interface import Service, ServiceContext, ServiceReplyCallback
 from pcsx.errors import Failed, PcsxError
 from pcsx.protocol import GroupJoin, GroupLeave, GroupList, GroupSend, Request
 from pcsx.ring.port import ViewId
@@ -31,8 +31,8 @@ class JoinedClient:
     """A client that is in groups, with the answerer of each group."""
 
     process: Process
-    groups: dict[str, Answerer]
-    views: list[Answerer]
+    groups: dict[str, ServiceReplyCallback]
+    views: list[ServiceReplyCallback]
     """The answerers of the groups for which the client has subscribed to view changes."""
 
 
@@ -72,7 +72,7 @@ class GroupService(Service):
         client = self._clients.get(key)
         return client is not None and group in client.groups
 
-    def ask(self, client: Process, request: Request, answer: Answerer) -> list[Effect]:
+    def ask(self, client: Process, request: Request, answer: ServiceReplyCallback) -> list[Effect]:
         """Serve a request to join, leave, send or list."""
         match request:
             case GroupSend():
@@ -153,7 +153,9 @@ class GroupService(Service):
         answers = [answer for client in clients.values() for answer in client.groups.values()]
         return [effect for answer in answers for effect in answer(error, True)]
 
-    def _join(self, process: Process, group: str, answer: Answerer, *, views: bool) -> list[Effect]:
+    def _join(
+        self, process: Process, group: str, answer: ServiceReplyCallback, *, views: bool
+    ) -> list[Effect]:
         """Join *group*. *answer* gets all changes and messages from then on."""
         if not group or len(group.encode()) > groups.NAME_MAX:
             raise Failed(f"a group name must be 1 to {groups.NAME_MAX} bytes long")
@@ -189,7 +191,9 @@ class GroupService(Service):
             *answer({"left": group}, True),
         ]
 
-    def _send(self, process: Process, sent: GroupSend, answer: Answerer) -> list[Effect]:
+    def _send(
+        self, process: Process, sent: GroupSend, answer: ServiceReplyCallback
+    ) -> list[Effect]:
         """Send a message to a group. *answer* gets its sequence number on delivery."""
         if not self.has_joined(process.key, sent.group):
             raise Failed(

@@ -20,7 +20,7 @@ from pcsx.ring.services.service_messages import Process
 UNORDERED_MAX: Final = 512
 """The limit on this node's undelivered client messages; beyond it, clients must retry."""
 
-Answerer = Callable[[Any, bool], list[Effect]]
+ServiceReplyCallback = Callable[[Any, bool], list[Effect]]
 """Receives progress, then the answer or an error. The flag is true for the last call."""
 Multicast = Callable[[Any, bool], list[Effect]]
 """Sends a message to all members in order. The flag asks for SAFE delivery."""
@@ -46,7 +46,7 @@ class ServiceContext:
         self.epoch = 0
         self.quorate = False
         self._ticket = 0
-        self._waiting: dict[int, Answerer] = {}
+        self._waiting: dict[int, ServiceReplyCallback] = {}
 
     def describe_process(self, process: Process) -> dict[str, Any]:
         """Return *process* in the form that clients receive."""
@@ -65,13 +65,13 @@ class ServiceContext:
                 "Try again in a moment.",
             )
 
-    def wait(self, answer: Answerer) -> int:
+    def wait(self, answer: ServiceReplyCallback) -> int:
         """Register *answer* for a message that is being sent; return its ticket for `delivered`."""
         self._ticket += 1
         self._waiting[self._ticket] = answer
         return self._ticket
 
-    def delivered(self, sender: int, ticket: int) -> Answerer | None:
+    def delivered(self, sender: int, ticket: int) -> ServiceReplyCallback | None:
         """Return the callback for the delivered message *ticket*, if this node is its *sender*."""
         return self._waiting.pop(ticket, None) if sender == self.me else None
 
@@ -92,7 +92,7 @@ class Service:
     def __init__(self, place: ServiceContext) -> None:
         self._context = place
 
-    def ask(self, client: Process, request: Request, answer: Answerer) -> list[Effect]:
+    def ask(self, client: Process, request: Request, answer: ServiceReplyCallback) -> list[Effect]:
         """Serve a request, or raise `PcsxError`."""
         raise NotImplementedError
 

@@ -11,7 +11,7 @@ from typing import Any, Final
 
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.rights import OPEN, WRITE
-from pcsx.daemon.services.interface import Answerer, Service, ServiceContext
+from pcsx.daemon.services.interface import Service, ServiceContext, ServiceReplyCallback
 from pcsx.errors import Failed, NoQuorum, PcsxError
 from pcsx.protocol import LockAcquire, LockList, LockRelease, Request
 from pcsx.ring.services import locks
@@ -41,7 +41,7 @@ class LockService(Service):
         """Begin without locks."""
         super().__init__(place)
         self.table = Locks(place.me)
-        self._answers: dict[Process, dict[str, Answerer]] = {}
+        self._answers: dict[Process, dict[str, ServiceReplyCallback]] = {}
         """The answerer of each lock that a client of this node holds or waits for."""
         self._awaiting_state: set[int] = set()
         """The members that have not sent their `ServiceState` in this view."""
@@ -67,7 +67,7 @@ class LockService(Service):
             holdings += [Holding(name, process, 0, 0) for name in new]
         return tuple(holdings)
 
-    def ask(self, client: Process, request: Request, answer: Answerer) -> list[Effect]:
+    def ask(self, client: Process, request: Request, answer: ServiceReplyCallback) -> list[Effect]:
         """Serve a request to acquire, release or list."""
         match request:
             case LockAcquire(name):
@@ -133,7 +133,7 @@ class LockService(Service):
         self._answers = {}
         return [effect for answer in answers for effect in answer(error, True)]
 
-    def _acquire(self, client: Process, name: str, answer: Answerer) -> list[Effect]:
+    def _acquire(self, client: Process, name: str, answer: ServiceReplyCallback) -> list[Effect]:
         """Wait for the lock *name*. *answer* receives its grant and its loss."""
         if not name or len(name.encode()) > locks.NAME_MAX:
             raise Failed(f"a lock name must be 1 to {locks.NAME_MAX} bytes long")

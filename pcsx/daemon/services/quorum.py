@@ -6,7 +6,12 @@ from typing import Any
 
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.rights import OPEN
-from pcsx.daemon.services.interface import Answerer, Service, ServiceContext, initial_updates
+from pcsx.daemon.services.interface import (
+    Service,
+    ServiceContext,
+    ServiceReplyCallback,
+    initial_updates,
+)
 from pcsx.errors import PcsxError
 from pcsx.protocol import QuorumWatch, Request
 from pcsx.ring.services.notify import Feed
@@ -23,9 +28,9 @@ class QuorumFeed(Service):
         super().__init__(place)
         self._changes: Feed[dict[str, Any]] = Feed(boot)
         self._quorum: dict[str, Any] = {"quorate": False, "view": None, "members": []}
-        self._watches: list[tuple[Process, Answerer]] = []
+        self._watches: list[tuple[Process, ServiceReplyCallback]] = []
 
-    def ask(self, client: Process, request: Request, answer: Answerer) -> list[Effect]:
+    def ask(self, client: Process, request: Request, answer: ServiceReplyCallback) -> list[Effect]:
         """Stream quorum changes to *answer*, from the requested revision or current state."""
         assert isinstance(request, QuorumWatch)
         self._watches.append((client, answer))

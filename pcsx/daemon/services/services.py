@@ -12,7 +12,7 @@ from typing import Any, Final
 
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.services.groups import GroupService
-from pcsx.daemon.services.interface import Answerer, Service, ServiceContext
+from pcsx.daemon.services.interface import Service, ServiceContext, ServiceReplyCallback
 from pcsx.daemon.services.locks import LockService
 from pcsx.daemon.services.quorum import QuorumFeed
 from pcsx.daemon.services.store import StoreService
@@ -139,7 +139,9 @@ class Services:
 
     # --- clients ----------------------------------------------------------------------------------
 
-    def ask(self, key: int, pid: int, request: Request, answer: Answerer) -> list[Effect]:
+    def ask(
+        self, key: int, pid: int, request: Request, answer: ServiceReplyCallback
+    ) -> list[Effect]:
         """Serve a request of the client whose connection is *key*, or raise `PcsxError`."""
         client = self._clients.get(key)
         if client is None:

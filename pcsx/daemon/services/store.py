@@ -7,7 +7,12 @@ from typing import Any
 
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.rights import SOME, WRITE
-from pcsx.daemon.services.interface import Answerer, Service, ServiceContext, initial_updates
+from pcsx.daemon.services.interface import (
+    Service,
+    ServiceContext,
+    ServiceReplyCallback,
+    initial_updates,
+)
 from pcsx.errors import Failed, PcsxError
 from pcsx.protocol import ProcessShow, Request, StoreSet, StoreWatch
 from pcsx.ring.services import store
@@ -50,7 +55,7 @@ class StoreService(Service):
         self.changes: Feed[dict[str, Any]] = Feed(boot)
         self._local: dict[str, StoreEntry] = {}
         """Entries that only this node's clients see, such as `stats.*` and `runtime.*`."""
-        self._watches: list[tuple[Process, str, Answerer]] = []
+        self._watches: list[tuple[Process, str, ServiceReplyCallback]] = []
         self._unordered: dict[int, Written] = {}
         """Entries that this node has sent but not yet received back, by ticket."""
 
@@ -72,7 +77,7 @@ class StoreService(Service):
                 entries[written.key] = written.key, written.kind, written.value
         return tuple(entry for _, entry in sorted(entries.items()) if entry[1])
 
-    def ask(self, client: Process, request: Request, answer: Answerer) -> list[Effect]:
+    def ask(self, client: Process, request: Request, answer: ServiceReplyCallback) -> list[Effect]:
         """Serve a request to write or watch, or to publish the state of a `pcsx sam` process."""
         match request:
             case StoreSet(key, value, kind):
@@ -132,7 +137,7 @@ class StoreService(Service):
         watches, self._watches = self._watches, []
         return [effect for _, _, answer in watches for effect in answer(error, True)]
 
-    def _write(self, key: str, kind: str, value: str, answer: Answerer) -> list[Effect]:
+    def _write(self, key: str, kind: str, value: str, answer: ServiceReplyCallback) -> list[Effect]:
         """Write an entry of the shared store, or delete it if *kind* is empty."""
         own = self.own_prefix
         prefix = own if key.startswith(own) else store.SHARED
@@ -149,7 +154,9 @@ class StoreService(Service):
         self._unordered[ticket] = written = Written(key, kind, value, ticket)
         return self._context.multicast(written, False)
 
-    def _watch(self, client: Process, prefix: str, revision: str, answer: Answerer) -> list[Effect]:
+    def _watch(
+        self, client: Process, prefix: str, revision: str, answer: ServiceReplyCallback
+    ) -> list[Effect]:
         """Send changes under *prefix* to *answer*: those after *revision*, or first all entries."""
         self._watches.append((client, prefix, answer))
         updates = [

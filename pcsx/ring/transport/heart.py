@@ -146,6 +146,8 @@ class Heart:
             if len(event.data) < OVERHEAD or event.data[0] != MAGIC:
                 raise Dropped("malformed")
             if self.ring is None:
+                # This node is waiting to join a cluster. The reason appears in JSON and metrics,
+                # so it keeps its released name.
                 raise Dropped("lobby")
             self.ring.incoming.take(event, now_ms, out)
         except Dropped as dropped:

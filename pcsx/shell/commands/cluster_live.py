@@ -1,6 +1,6 @@
 """Subcommands of `pcsx cluster` that need a daemon: create, start, stop or leave a cluster.
 
-`LobbyInfo` is the one request that the daemon also answers while its node is stopped or not in a
+`NodeInfo` is the one request that the daemon also answers while its node is stopped or not in a
 cluster. In the fencing history, a `case` is the number of one fencing operation.
 """
 
@@ -23,7 +23,7 @@ from pcsx.protocol import (
     Destroy,
     FenceHistory,
     GetStatus,
-    LobbyInfo,
+    NodeInfo,
     NodeStart,
     NodeStop,
     SetupAnswer,
@@ -100,7 +100,7 @@ def _after_interrupt(run: Run) -> str:
     """Wait for the daemon to roll back an interrupted setup; return a message on the result."""
     deadline = time.monotonic() + ROLLBACK_TIMEOUT_S
     with _client(run) as client:
-        while (info := client.call(LobbyInfo())).get("setup") == "here":
+        while (info := client.call(NodeInfo())).get("setup") == "here":
             if time.monotonic() > deadline:
                 return (
                     "The setup is still being rolled back. Check each node with: pcsx cluster info"
@@ -199,7 +199,7 @@ def start(run: Run, words: list[str]) -> None:
 
 def _all_nodes(client: Client) -> list[str]:
     """Return the nodes of the cluster, with this one last. This also works on a stopped node."""
-    info = client.call(LobbyInfo())
+    info = client.call(NodeInfo())
     if not info["cluster"]:
         raise NoCluster(
             "this node is not in a cluster", "To create one, run: pcsx cluster setup NAME NODE..."
@@ -266,7 +266,7 @@ def _local_node(client: Client) -> tuple[str, bool]:
     try:
         return str(client.call(GetStatus())["cluster"]["me"]), False
     except NoCluster:
-        return str(client.call(LobbyInfo())["name"]), True
+        return str(client.call(NodeInfo())["name"]), True
 
 
 def _completed_fencings(client: Client) -> list[dict[str, Any]]:
@@ -306,7 +306,7 @@ def _wait_stopped(client: Client, name: str, limit_s: float) -> None:
 def destroy(run: Run, words: list[str]) -> None:
     """Run `cluster destroy`; its help text is in `cluster.level`."""
     client = _client(run)
-    name = str(client.call(LobbyInfo())["cluster"])
+    name = str(client.call(NodeInfo())["cluster"])
     if not name:
         run.changed = False
         run.print("This node is not in a cluster.")
@@ -382,7 +382,7 @@ def _destroy_others(run: Run, client: Client, name: str) -> None:
 
 def info(run: Run, words: list[str]) -> None:
     """Run `cluster info`; its help text is in `cluster.level`."""
-    answer = _client(run).call(LobbyInfo())
+    answer = _client(run).call(NodeInfo())
     run.give(answer)
     shown = {**answer, "nodes": " ".join(answer["nodes"])}
     run.print("\n".join(f"{key}: {value}".rstrip() for key, value in shown.items()))

@@ -38,6 +38,7 @@ TERMS: Final = {
         ("view",
             "The list of nodes that can currently reach each other, as agreed by those nodes."),
         ("ring", "The connections between the nodes. See pcsx ring links."),
+        # This word survives in JSON, metrics and the logs of earlier releases.
         ("lobby", "The state of a node that is waiting to join a cluster."),
         ("witness",
             "A program on a machine outside the cluster that provides a tie-breaking vote."),

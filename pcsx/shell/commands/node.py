@@ -170,9 +170,9 @@ def _selected_nodes(run: Run, words: list[str]) -> list[str]:
         return list(dict.fromkeys(words))
     if not run.is_live:
         raise wrong_words("Node(s) must be specified if -f is used")
-    from pcsx.protocol import LobbyInfo
+    from pcsx.protocol import NodeInfo
 
-    return [str(run.source.call(LobbyInfo())["name"])]
+    return [str(run.source.call(NodeInfo())["name"])]
 
 
 _TEXTS = {

@@ -16,7 +16,7 @@ from pcsx.cib.sections import with_configuration
 from pcsx.client import Client
 from pcsx.common.lean import dataclass
 from pcsx.errors import Failed, Finding, NoCluster, PcsxError
-from pcsx.protocol import Destroy, GetStatus, LobbyInfo, RunAgent, SetupNode, Tool, WaitIdle
+from pcsx.protocol import Destroy, GetStatus, NodeInfo, RunAgent, SetupNode, Tool, WaitIdle
 from pcsx.shell import sbd_nodes
 from pcsx.shell.takeover import compare, pacemaker
 
@@ -68,7 +68,7 @@ def _create_cluster(context: Context) -> None:
 
 
 def _local_cluster_name(client: Client) -> str:
-    return str(client.call(LobbyInfo())["cluster"])
+    return str(client.call(NodeInfo())["cluster"])
 
 
 def _destroy_cluster(context: Context) -> None:

@@ -1,4 +1,4 @@
-"""Lobbies find each other by mDNS: without a route, with a late address, with IPv6 alone."""
+"""Nodes find each other by mDNS: without a route, with a late address, with IPv6 alone."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ import pytest
 SCRIPT = """
 import asyncio, subprocess, sys
 from pcsx.daemon.effects import Announce
-from pcsx.daemon.io.discovery import LobbyDiscovery
+from pcsx.daemon.io.discovery import MdnsDiscovery
 
 def ip(words):
     subprocess.run(["ip", *words.split()], check=True)
@@ -21,18 +21,18 @@ for words in ("link set lo up", "link add eth7 type veth peer name eth8", "link 
 
 async def main():
     found = []
-    lobbies = [LobbyDiscovery(port, "", found.append) for port in (5450, 5451, 5452)]
+    daemons = [MdnsDiscovery(port, "", found.append) for port in (5450, 5451, 5452)]
     tasks = [asyncio.create_task(each.announce(Announce(True, "n1", "ab12")))
-             for each in lobbies[:2]]
+             for each in daemons[:2]]
     await asyncio.sleep(0.2)
     ip(f"address add {sys.argv[1]} dev eth7")
     async with asyncio.timeout(60):
         while len(found) < 2:
             found.clear()
-            await lobbies[2].discover(2000)
-    for lobby in sorted(found, key=lambda lobby: lobby.port):
-        print(lobby.name, lobby.port, *lobby.addresses)
-    for each in lobbies:
+            await daemons[2].discover(2000)
+    for node in sorted(found, key=lambda node: node.port):
+        print(node.name, node.port, *node.addresses)
+    for each in daemons:
         await each.close()
     await asyncio.gather(*tasks)
 
@@ -41,7 +41,7 @@ asyncio.run(main())
 
 
 @pytest.mark.parametrize("address", ["10.7.0.1/24", "2001:db8:7::1/64"])
-def test_lobbies_of_one_name_are_found_once_each(address: str) -> None:
+def test_nodes_of_one_name_are_found_once_each(address: str) -> None:
     unshare = ("unshare", "--net", "--map-root-user")
     if subprocess.run((*unshare, "true"), capture_output=True, check=False).returncode:
         pytest.skip("no network namespaces here")

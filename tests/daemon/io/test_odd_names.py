@@ -10,7 +10,7 @@ import zeroconf.asyncio
 from zeroconf import ServiceInfo, ServiceStateChange
 
 from pcsx.daemon.effects import Resolve
-from pcsx.daemon.io.discovery import SERVICE, LobbyDiscovery
+from pcsx.daemon.io.discovery import SERVICE, MdnsDiscovery
 from pcsx.daemon.io.world import World
 
 
@@ -35,7 +35,7 @@ def test_an_announcement_with_an_invalid_name_hides_no_other(monkeypatch):
 
     monkeypatch.setattr(zeroconf.asyncio, "AsyncServiceBrowser", browser)
     found = []
-    discovery = LobbyDiscovery(5450, "", found.append)
+    discovery = MdnsDiscovery(5450, "", found.append)
     library = SimpleNamespace(zeroconf=None, async_get_service_info=info)
     discovery._open_zeroconf = lambda _addresses: nullcontext(library)
     asyncio.run(discovery.discover(100))

@@ -126,7 +126,7 @@ def test_another_identity_is_not_taken_for_a_removal(state):
         read(state)
 
 
-def test_a_missing_member_file_is_named_and_the_node_waits_in_the_lobby(state):
+def test_a_missing_member_file_is_named_and_the_node_waits_to_join(state):
     harm(state.path / CLUSTER / "member.json", "missing")
     lines = []
     assert (

@@ -27,7 +27,7 @@ def town_with(**changes_by_name):
 def test_one_node_in_fips_mode_decides_the_suite(name, suites):
     town = town_with(**{name: {"suites": suites}})
     town.found()
-    config = town.houses["n2"].lobby.adoption.config
+    config = town.houses["n2"].acceptor.adoption.config
     assert config.suites == (FIPS,)
     keys = [public_of(house.own.me.identity, FIPS) for house in town.houses.values()]
     assert [node.key for node in config.nodes] == keys
@@ -37,7 +37,7 @@ def test_one_node_in_fips_mode_decides_the_suite(name, suites):
 def test_other_nodes_get_the_requested_suite(option, suite):
     town = town_with()
     town.found(cipher=option)
-    assert town.houses["n2"].lobby.adoption.config.suite is suite
+    assert town.houses["n2"].acceptor.adoption.config.suite is suite
 
 
 @pytest.mark.parametrize(

@@ -24,7 +24,7 @@ def refusal(made: Town) -> PcsxError:
 # --- the way it should go -------------------------------------------------------------------------
 
 
-def test_lobbies_with_one_key_become_one_cluster():
+def test_nodes_with_one_key_become_one_cluster():
     made = town()
     made.found()
     assert made.founded is None, "it waits until all are in"
@@ -60,7 +60,7 @@ def test_with_a_code_both_ends_show_the_same_digits_and_both_must_agree():
     made = town()
     for house in made.houses.values():
         house.key = None
-        house.lobby.code_tries = 3
+        house.acceptor.code_tries = 3
     made.found(terminal=True)
     shown = {(at, about): digits for at, about, digits in made.codes}
     digits = shown[("n1", "n2")]
@@ -217,7 +217,7 @@ def test_with_a_code_setup_waits_for_a_person_at_the_other_end():
     assert made.error is None and not made.codes
     assert "waiting for someone to run pcsx cluster accept on n2" in made.lines
     for house in made.houses.values():
-        house.lobby.code_tries = 3
+        house.acceptor.code_tries = 3
     made.wait()
     assert {about for at, about, _ in made.codes if at == "n1"} == {"n2", "n3"}
 
@@ -248,7 +248,7 @@ def test_codes_that_differ_end_it(end: str):
     made = town()
     for house in made.houses.values():
         house.key = None
-        house.lobby.code_tries = 3
+        house.acceptor.code_tries = 3
     made.found(terminal=True)
     shown = {about: digits for at, about, digits in made.codes if at == "n1"}
     if end == "here":
@@ -260,7 +260,7 @@ def test_codes_that_differ_end_it(end: str):
 
 def test_a_node_in_a_cluster_is_left_alone():
     made = town()
-    made.houses["n2"].lobby.cluster = "mail"
+    made.houses["n2"].acceptor.cluster = "mail"
     made.found()
     error = refusal(made)
     assert str(error) == "n2 already belongs to cluster mail"
@@ -269,7 +269,7 @@ def test_a_node_in_a_cluster_is_left_alone():
 
 def test_the_founder_itself_must_be_in_no_cluster():
     made = town()
-    made.houses["n1"].lobby.cluster = "mail"
+    made.houses["n1"].acceptor.cluster = "mail"
     made.found()
     assert str(refusal(made)) == "n1 already belongs to cluster mail"
 

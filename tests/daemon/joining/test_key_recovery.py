@@ -13,6 +13,7 @@ import pytest
 
 from pcsx.daemon.effects import CloseStream, OpenStream, SendStream
 from pcsx.daemon.events import StreamData, StreamOpened
+from pcsx.daemon.joining.acceptor import ConnectionAcceptor
 from pcsx.daemon.joining.answers_to_nodes import answer_as_member
 from pcsx.daemon.joining.key_recovery import (
     ISOLATION_DELAY_MS,
@@ -20,7 +21,6 @@ from pcsx.daemon.joining.key_recovery import (
     MembershipEnded,
     NewKeys,
 )
-from pcsx.daemon.joining.lobby import Lobby
 from pcsx.daemon.joining.port import PeerRequest
 from pcsx.daemon.ports.dialogue import Credentials, LocalEndpoint
 from pcsx.ring.config import Address, RingConfig, RingNode, next_lineage
@@ -124,8 +124,8 @@ class Call:
     ) -> None:
         chance = Random(1)
         self.recall = KeyRecovery(Credentials(me("n3"), chance.randbytes), count(2, 2))
-        self.lobby = Lobby(Credentials(me(answers), chance.randbytes), count(2, 2))
-        self.lobby.is_node = lambda _key: True
+        self.acceptor = ConnectionAcceptor(Credentials(me(answers), chance.randbytes), count(2, 2))
+        self.acceptor.is_node = lambda _key: True
         self.known, self.quorate, self.answers, self.former = known, quorate, answers, former
         self.got: list[Any] = []
         self.opened: list[OpenStream] = []
@@ -138,10 +138,10 @@ class Call:
             match effect:
                 case OpenStream(stream, host):
                     self.opened.append(effect)
-                    self.lobby.step(StreamOpened(stream, host, True), now(0))
+                    self.acceptor.step(StreamOpened(stream, host, True), now(0))
                     self._do(self.recall.step(StreamOpened(stream, host, False)))
                 case SendStream(stream, data):
-                    self._answer(self.lobby.step(StreamData(stream, data), now(0)))
+                    self._answer(self.acceptor.step(StreamData(stream, data), now(0)))
                 case NewKeys() | MembershipEnded() | CloseStream():
                     self.got.append(effect)
 
@@ -160,7 +160,7 @@ class Call:
                     if self.former:
                         new = public_of(identity(self.answers))
                         word["formerly"] = vouched(identity(self.former), key, new)
-                    self._answer(self.lobby.send_json(stream, word))
+                    self._answer(self.acceptor.send_json(stream, word))
 
 
 def test_nobody_is_asked_while_somebody_is_heard_or_silence_is_short():

@@ -17,7 +17,7 @@ from pcsx.daemon.effects import OpenStream, Reply, Spawn, StartNewBoot
 from pcsx.daemon.events import Caller, ChildExited, Requested
 from pcsx.daemon.joining import managers
 from pcsx.daemon.node import Brain
-from pcsx.protocol import ClusterJoin, LobbyInfo, NodeStart
+from pcsx.protocol import ClusterJoin, NodeInfo, NodeStart
 from pcsx.ring.transport.first_trust import Token
 from tests.daemon.joining.test_key_recovery import THREE, me, now
 from tests.daemon.joining.town import Town
@@ -97,14 +97,14 @@ def test_starting_and_joining_beside_pacemaker_need_force(stopped: bool, kind: A
 
 
 def test_info_lists_them_for_check_and_import():
-    (reply,) = [each for each in asked(node(), LobbyInfo(managers=True)) if isinstance(each, Reply)]
+    (reply,) = [each for each in asked(node(), NodeInfo(managers=True)) if isinstance(each, Reply)]
     assert reply.reply["ok"]["managers"][0]["code"] == managers.CODE
 
 
 def beside(town: Town, name: str) -> None:
-    lobby = town.houses[name].lobby
-    plain = lobby.surveyed
-    lobby.surveyed = lambda stream, _others, now: plain(stream, ("Pacemaker",), now)
+    acceptor = town.houses[name].acceptor
+    plain = acceptor.surveyed
+    acceptor.surveyed = lambda stream, _others, now: plain(stream, ("Pacemaker",), now)
 
 
 def test_setup_is_refused_where_another_node_runs_pacemaker_unless_it_is_taken_over():

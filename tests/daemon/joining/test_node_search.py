@@ -6,7 +6,7 @@ from dataclasses import replace
 
 import pytest
 
-from pcsx.daemon.events import LobbyFound
+from pcsx.daemon.events import NodeDiscovered
 from tests.daemon.joining.town import Town
 
 NAMES = ("n1", "n2", "n3")
@@ -112,7 +112,7 @@ def test_addresses_that_come_late_are_waited_for():
 @pytest.mark.parametrize("key", ["other", "key-n2"])
 def test_two_machines_of_one_name_are_refused_even_if_one_is_a_copy(key: str):
     made = town("172.17.0.1/16", "10.1.0.#/24")
-    made.announced.append(LobbyFound("n2", ("172.17.0.1", "10.1.0.5"), 5450, key))
+    made.announced.append(NodeDiscovered("n2", ("172.17.0.1", "10.1.0.5"), 5450, key))
     made.found(*NAMES)
     made.wait_out()
     assert "10.1.0.2 (key key-n2) and " in str(made.error) and "10.1.0.5" in str(made.error)

@@ -1,4 +1,4 @@
-"""Lobby and witness take the handshake of release 0.2 only for a cluster that may need it."""
+"""Nodes and witnesses accept the handshake of release 0.2 only for a cluster that may need it."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ def old_handshake(monkeypatch):
 
 
 @pytest.mark.parametrize("level", [1, NOISE])
-def test_lobby_is_adopted_by_the_old_handshake_only_below_its_end(level):
+def test_node_is_adopted_by_the_old_handshake_only_below_its_end(level):
     town = Town("n1", "n2")
     for house in town.houses.values():
         house.own.me = replace(house.own.me, features=(1, level))

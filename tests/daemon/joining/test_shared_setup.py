@@ -62,7 +62,7 @@ def test_different_or_interrupted_setups_leave_whole_clusters_or_nothing(seed: i
     for house in town.houses.values():
         mine = {config.cluster for config in configs if config.named(house.name)}
         assert house.stored == mine and house.in_ring == bool(mine)
-        assert not house.lobby.adopted
+        assert not house.acceptor.adopted
 
 
 def test_an_interrupt_at_any_moment_leaves_every_node_as_it_was():

@@ -12,8 +12,8 @@ from hypothesis import strategies as st
 
 from pcsx.daemon.effects import CloseStream, OpenStream, SendStream
 from pcsx.daemon.events import StreamClosed, StreamData, StreamOpened
+from pcsx.daemon.joining.acceptor import ConnectionAcceptor
 from pcsx.daemon.joining.answers_to_nodes import answer_as_member
-from pcsx.daemon.joining.lobby import Lobby
 from pcsx.daemon.joining.port import PeerRequest
 from pcsx.daemon.joining.snapshot_transfer import (
     FETCH_MS,
@@ -37,8 +37,8 @@ class Trip:
     def __init__(self, *, answers: str = "n1", asks: str = "n3") -> None:
         entropy = Random(1).randbytes
         self.fetcher = SnapshotFetcher(Credentials(me(asks), entropy), count(2, 2))
-        self.lobby = Lobby(Credentials(me(answers), entropy), count(2, 2))
-        self.lobby.is_node = lambda _key: True
+        self.acceptor = ConnectionAcceptor(Credentials(me(answers), entropy), count(2, 2))
+        self.acceptor.is_node = lambda _key: True
         self.got: list[Fetched] = []
         self.closed = 0
         self.raw = True
@@ -55,10 +55,10 @@ class Trip:
             match effect:
                 case OpenStream(stream, host):
                     assert host == "192.0.2.1"
-                    self.lobby.step(StreamOpened(stream, host, True), now(0))
+                    self.acceptor.step(StreamOpened(stream, host, True), now(0))
                     self._do(self.fetcher.step(StreamOpened(stream, host, False)))
                 case SendStream(stream, data):
-                    self._answer(self.lobby.step(StreamData(stream, data), now(0)))
+                    self._answer(self.acceptor.step(StreamData(stream, data), now(0)))
                 case CloseStream():
                     self.closed += 1
                 case Fetched():
@@ -75,11 +75,11 @@ class Trip:
                         offered=lambda: OFFERED,
                     )  # fmt: skip
                     if not isinstance(word, Snapshot):
-                        self._answer(self.lobby.send_json(stream, word or {}))
+                        self._answer(self.acceptor.send_json(stream, word or {}))
                     elif self.raw and question["raw"]:
-                        self._answer(self.lobby.send(stream, encode_snapshot(word)))
+                        self._answer(self.acceptor.send(stream, encode_snapshot(word)))
                     else:
-                        self._answer(self.lobby.send_json(stream, snapshot_as_json(word)))
+                        self._answer(self.acceptor.send_json(stream, snapshot_as_json(word)))
 
 
 @pytest.mark.parametrize("raw", [True, False])

@@ -8,8 +8,8 @@ from typing import Any
 
 from pcsx.daemon.effects import CloseStream, OpenStream, SendStream
 from pcsx.daemon.events import StreamClosed, StreamData, StreamOpened
+from pcsx.daemon.joining.acceptor import ConnectionAcceptor
 from pcsx.daemon.joining.answers_to_nodes import STRANGER, answer_as_stopped_node
-from pcsx.daemon.joining.lobby import Lobby
 from pcsx.daemon.joining.port import PeerRequest
 from pcsx.daemon.joining.start_stop import (
     REPLY_TIMEOUT_MS,
@@ -28,12 +28,14 @@ class Street:
     def __init__(self, *there: str) -> None:
         chance = Random(1)
         self.asker = StartStop(Credentials(me("n1"), chance.randbytes), count(2, 2))
-        self.lobbies = {
-            f"192.0.2.{id}": Lobby(Credentials(me(name), chance.randbytes), count(2, 2))
+        self.acceptors = {
+            f"192.0.2.{id}": ConnectionAcceptor(
+                Credentials(me(name), chance.randbytes), count(2, 2)
+            )
             for id, name in enumerate(there, 2)
         }
-        for lobby in self.lobbies.values():
-            lobby.is_node = lambda _key: True
+        for acceptor in self.acceptors.values():
+            acceptor.is_node = lambda _key: True
         self.at: dict[int, str] = {}
         self.started: list[str] = []
         self.answers: list[dict[str, dict[str, Any]]] = []
@@ -54,19 +56,19 @@ class Street:
             match effect:
                 case OpenStream(stream, host):
                     self.at[stream] = host
-                    if host not in self.lobbies:
+                    if host not in self.acceptors:
                         self._do(self.asker.step(StreamClosed(stream, "ECONNREFUSED")))
                         continue
-                    self._of_lobby(host, StreamOpened(stream, "192.0.2.1", True))
+                    self._of_acceptor(host, StreamOpened(stream, "192.0.2.1", True))
                     self._do(self.asker.step(StreamOpened(stream, host, False)))
                 case SendStream(stream, data):
-                    self._of_lobby(self.at[stream], StreamData(stream, data))
+                    self._of_acceptor(self.at[stream], StreamData(stream, data))
                 case CloseStream(stream):
                     assert self.asker.step(StreamClosed(stream)) == []
 
-    def _of_lobby(self, host: str, event: Any) -> None:
-        lobby = self.lobbies[host]
-        self._to_asker(host, lobby.step(event, now(0)))
+    def _of_acceptor(self, host: str, event: Any) -> None:
+        acceptor = self.acceptors[host]
+        self._to_asker(host, acceptor.step(event, now(0)))
 
     def _to_asker(self, host: str, effects: list[Any]) -> None:
         for effect in effects:
@@ -78,7 +80,7 @@ class Street:
                         question, key=key, cluster=cluster, config=self.known, fault=""
                     )
                     self.started += [host] if starts else []
-                    self._to_asker(host, self.lobbies[host].send_json(stream, word))
+                    self._to_asker(host, self.acceptors[host].send_json(stream, word))
 
 
 def test_stopped_nodes_start_and_one_that_is_off_is_told_with_what_to_do():

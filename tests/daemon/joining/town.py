@@ -1,4 +1,4 @@
-"""Lobbies and founders joined in memory: streams, keys, disks and clocks of a small town."""
+"""Acceptors and founders joined in memory: streams, keys, disks and clocks of a small town."""
 
 from __future__ import annotations
 
@@ -23,15 +23,15 @@ from pcsx.daemon.effects import (
 )
 from pcsx.daemon.events import (
     KeyRead,
-    LobbyFound,
+    NodeDiscovered,
     Resolved,
     Stored,
     StreamClosed,
     StreamData,
     StreamOpened,
 )
+from pcsx.daemon.joining.acceptor import ConnectionAcceptor
 from pcsx.daemon.joining.founder import Founder
-from pcsx.daemon.joining.lobby import Lobby
 from pcsx.daemon.joining.port import Compare, EnterCluster, Founded, ProgressLine, SetupFailed
 from pcsx.daemon.joining.shared_setup import SharedSetup
 from pcsx.daemon.ports.dialogue import Credentials, LocalEndpoint
@@ -45,7 +45,7 @@ NOON: Final = datetime(2030, 1, 1, 12, tzinfo=UTC)
 
 @dataclass
 class House:
-    """One node: its lobby, its bootstrap key, its clock and what is on its disk."""
+    """One node: its acceptor, its bootstrap key, its clock and what is on its disk."""
 
     name: str
     address: str
@@ -54,7 +54,7 @@ class House:
     full: str = ""
     """What its disk says when it is to store something."""
     own: Credentials = None  # type: ignore[assignment]
-    lobby: Lobby = None  # type: ignore[assignment]
+    acceptor: ConnectionAcceptor = None  # type: ignore[assignment]
     stored: set[str] = field(default_factory=set)
     in_ring: bool = False
     interfaces: tuple[str, ...] = ()
@@ -72,7 +72,7 @@ class House:
 
 
 class Town:
-    """Nodes with their lobbies, stepped until nothing moves any more. `home` is the first.
+    """Nodes with their acceptors, stepped until nothing moves any more. `home` is the first.
 
     Each stream and each disk keeps its own order. With a *seed*, chance orders them among
     each other.
@@ -87,13 +87,13 @@ class Town:
             identity = hashlib.sha256(house.name.encode()).digest()
             me = LocalEndpoint(house.name, "", 5450, identity, "0.1.0")
             house.own = Credentials(me, self.chance.randbytes)
-            house.lobby = Lobby(house.own, count(2, 2))
+            house.acceptor = ConnectionAcceptor(house.own, count(2, 2))
         self.home = self.houses[names[0]]
         self.closed: dict[str, str] = {}
         """Addresses that do not take a connection, and the errno's name that they give."""
         self.names: dict[str, str] = {}
         """What the resolver knows."""
-        self.announced: list[LobbyFound] = []
+        self.announced: list[NodeDiscovered] = []
         self.codes: list[tuple[str, str, str]] = []
         """Codes shown: (at whom, about whom, digits)."""
         self.now_ms = 1000
@@ -115,7 +115,9 @@ class Town:
     def announce(self, *names: str) -> None:
         """Have these houses announce all of their addresses."""
         for name in names:
-            self.announced.append(LobbyFound(name, self.houses[name].hosts, 5450, f"key-{name}"))
+            self.announced.append(
+                NodeDiscovered(name, self.houses[name].hosts, 5450, f"key-{name}")
+            )
 
     def begin(self, house: House, *words: str, name: str = "web", **more: Any) -> None:
         """Begin `cluster setup NAME WORDS` at *house*."""
@@ -123,11 +125,11 @@ class Town:
         for word in words or tuple(f"{h.name}={h.address}" for h in self.houses.values()):
             host, _, addresses = word.partition("=")
             nodes.append(SetupNode(host, tuple(filter(None, addresses.split(",")))))
-        request, lobby = ClusterSetup(name, tuple(nodes), **more), house.lobby
+        request, acceptor = ClusterSetup(name, tuple(nodes), **more), house.acceptor
         house.founded = house.error = None
         house.setup = SharedSetup(
-            request, house.name, lobby,
-            lambda: Founder(request, house.own, house.numbers, lobby, lobby.cluster),
+            request, house.name, acceptor,
+            lambda: Founder(request, house.own, house.numbers, acceptor, acceptor.cluster),
         )  # fmt: skip
         self._founder(house, house.setup.begin(self.now(house)))
 
@@ -195,12 +197,12 @@ class Town:
     def accept(self, name: str, code: str, same: bool) -> None:
         """Have the person at *name* judge *code*."""
         house = self.houses[name]
-        self._lobby(house, house.lobby.answer(code, same))
+        self._acceptor(house, house.acceptor.answer(code, same))
         self.settle()
 
     def as_it_was(self) -> bool:
         """Return whether no node has anything of the cluster."""
-        return not any(h.stored or h.lobby.adopted or h.in_ring for h in self.houses.values())
+        return not any(h.stored or h.acceptor.adopted or h.in_ring for h in self.houses.values())
 
     # --- effects ----------------------------------------------------------------------------------
 
@@ -222,10 +224,10 @@ class Town:
                     interfaces = house.interfaces or (f"{house.address}/24",)
                     self._later(house, Resolved(ticket, answers, interfaces * bool(house.address)))
                 case Discover():
-                    for lobby in self.announced:
-                        other = self.houses.get(lobby.name)
+                    for announcement in self.announced:
+                        other = self.houses.get(announcement.name)
                         if other is None or not other.in_ring:
-                            self._later(house, lobby)
+                            self._later(house, announcement)
                 case ReadKey(ticket):
                     problem = "" if house.key else "no bootstrap key here"
                     self._later(house, KeyRead(ticket, house.key, problem))
@@ -233,10 +235,10 @@ class Town:
                     self._open(house, stream, host)
                 case SendStream(stream, data):
                     other, number = self._ends[house.name, stream]
-                    self._to_lobby(other, StreamData(number, data))
+                    self._to_acceptor(other, StreamData(number, data))
                 case CloseStream(stream) if (house.name, stream) in self._ends:
                     other, number = self._ends[house.name, stream]
-                    self._to_lobby(other, StreamClosed(number))
+                    self._to_acceptor(other, StreamClosed(number))
                 case StoreNewCluster() | DiscardClusterState():
                     self._later(house, self._disk(house, effect))
                 case ProgressLine(_, text):
@@ -247,7 +249,7 @@ class Town:
                     house.in_ring = True
                 case Founded():
                     house.founded, house.setup = effect, None
-                    house.lobby.cluster = effect.config.name
+                    house.acceptor.cluster = effect.config.name
                 case SetupFailed(error):
                     house.error, house.setup = error, None
 
@@ -259,20 +261,20 @@ class Town:
         number = next(self._incoming)
         self._ends[house.name, stream] = other, number
         self._ends[other.name, number] = house, stream
-        self._to_lobby(other, StreamOpened(number, house.address, True))
+        self._to_acceptor(other, StreamOpened(number, house.address, True))
         self._later(house, StreamOpened(stream, host, False))
 
-    def _to_lobby(self, house: House, event: Any) -> None:
+    def _to_acceptor(self, house: House, event: Any) -> None:
         self._queues[house.name, getattr(event, "stream", type(event))].append(
-            lambda: self._lobby(house, house.lobby.step(event, self.now(house)))
+            lambda: self._acceptor(house, house.acceptor.step(event, self.now(house)))
         )
 
-    def _lobby(self, house: House, effects: list[Any]) -> None:
+    def _acceptor(self, house: House, effects: list[Any]) -> None:
         for effect in effects:
             match effect:
                 case ReadKey(ticket):
                     problem = "" if house.key else "/etc/key can be read by others"
-                    self._to_lobby(house, KeyRead(ticket, house.key, problem))
+                    self._to_acceptor(house, KeyRead(ticket, house.key, problem))
                 case SendStream(stream, data):
                     other, number = self._ends[house.name, stream]
                     self._later(other, StreamData(number, data))
@@ -280,7 +282,7 @@ class Town:
                     other, number = self._ends[house.name, stream]
                     self._later(other, StreamClosed(number))
                 case StoreNewCluster() | DiscardClusterState():
-                    self._to_lobby(house, self._disk(house, effect))
+                    self._to_acceptor(house, self._disk(house, effect))
                 case Compare(peer, digits):
                     self.codes.append((house.name, peer, digits))
                 case EnterCluster():

@@ -7,7 +7,7 @@ from types import SimpleNamespace
 
 from pcsx.daemon.member.message_dispatch import MessageDispatch
 from pcsx.daemon.member.parts import Parts
-from pcsx.daemon.ports.part import CibApplied, LedgerRestored, Part
+from pcsx.daemon.ports.part import CibApplied, LedgerRestored, MemberPart
 from pcsx.daemon.state import messages
 from pcsx.ring.port import Note
 from pcsx.values import Now, Tick
@@ -18,7 +18,7 @@ def at(ms: int) -> Now:
     return Now(ms, datetime(2030, 1, 1, tzinfo=UTC))
 
 
-class Reminder(Part):
+class Reminder(MemberPart):
     """Notes its name once at *due_ms*, and for each message and news that it asks for."""
 
     def __init__(self, name: str, due_ms: int | None = None) -> None:
@@ -60,7 +60,7 @@ def test_only_parts_that_are_due_get_a_tick_and_in_their_order():
     parts.add(Reminder("first", 20))
     parts.add(Reminder("late", 30))
     parts.add_machine(SimpleNamespace(deadline_ms=10), lambda event, _now: [event])
-    parts.add(Part())
+    parts.add(MemberPart())
     assert parts.deadline_ms == 10
     assert parts.tick(at(9)) == []
     assert parts.tick(at(20)) == [Note("reminder", "first"), Tick()]

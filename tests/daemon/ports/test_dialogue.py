@@ -11,7 +11,7 @@ import pytest
 
 from pcsx.daemon.effects import CloseStream, OpenStream, SendStream
 from pcsx.daemon.events import KeyRead, StreamClosed, StreamData, StreamOpened
-from pcsx.daemon.joining.lobby import CODE_TRIES, Lobby
+from pcsx.daemon.joining.acceptor import CODE_TRIES, ConnectionAcceptor
 from pcsx.daemon.joining.port import PeerRequest, TriesUsedUp
 from pcsx.daemon.ports.dialogue import Credentials, Dialogue, DialogueEnd, DialogueStep
 from pcsx.ring.config import Address
@@ -26,8 +26,8 @@ class Call:
 
     def __init__(self, answers: str = "n2") -> None:
         chance = Random(1)
-        self.lobby = Lobby(Credentials(me(answers), chance.randbytes), count(2, 2))
-        self.lobby.is_node = lambda _key: True
+        self.acceptor = ConnectionAcceptor(Credentials(me(answers), chance.randbytes), count(2, 2))
+        self.acceptor.is_node = lambda _key: True
         self.dialogue = Dialogue(
             count(2, 2), PLACES, Credentials(me("n1"), chance.randbytes).by_node_key(THREE.cluster),
             accepts_key=public_of(identity("n2")).__eq__, question={"ask": "anything"},
@@ -48,10 +48,10 @@ class Call:
                 case OpenStream(stream, host) if host != PLACES[-1].host:
                     self.take(StreamClosed(stream, "ECONNREFUSED"))
                 case OpenStream(stream, host):
-                    self.lobby.step(StreamOpened(stream, host, True), now(0))
+                    self.acceptor.step(StreamOpened(stream, host, True), now(0))
                     self.take(StreamOpened(stream, host, False))
                 case SendStream(stream, data):
-                    self.answer(self.lobby.step(StreamData(stream, data), now(0)))
+                    self.answer(self.acceptor.step(StreamData(stream, data), now(0)))
                 case CloseStream(stream):
                     self.closed.append(stream)
 
@@ -62,7 +62,7 @@ class Call:
                     self.take(StreamData(stream, data))
                 case PeerRequest(stream, _, _, question):
                     self.asked.append(question)
-                    self.answer(self.lobby.send_json(stream, {"ok": True}))
+                    self.answer(self.acceptor.send_json(stream, {"ok": True}))
 
 
 def test_the_next_address_is_tried_and_the_question_is_asked_once():
@@ -93,27 +93,27 @@ def test_events_of_an_earlier_connection_change_nothing(event: Any):
     assert call.steps[-1] == DialogueStep() and call.dialogue.is_open
 
 
-def test_a_lobby_answers_three_handshakes_by_code_whether_they_are_finished_or_not():
+def test_a_acceptor_answers_three_handshakes_by_code_whether_they_are_finished_or_not():
     own = Credentials(me("n2"), Random(1).randbytes)
-    lobby = Lobby(own, count(2, 2))
-    lobby.code_tries = CODE_TRIES
+    acceptor = ConnectionAcceptor(own, count(2, 2))
+    acceptor.code_tries = CODE_TRIES
     refused = []
     for stream in range(1, 2 * CODE_TRIES + 2, 2):
         channel = own.by_bootstrap(None)()
-        lobby.step(StreamOpened(stream, "192.0.2.7", True), now(0))
-        (read,) = lobby.step(StreamData(stream, channel.start()), now(0))
-        answer, *rest = lobby.step(KeyRead(read.ticket, None, ""), now(0))
+        acceptor.step(StreamOpened(stream, "192.0.2.7", True), now(0))
+        (read,) = acceptor.step(StreamData(stream, channel.start()), now(0))
+        answer, *rest = acceptor.step(KeyRead(read.ticket, None, ""), now(0))
         channel.take(answer.data)
         refused.append(bool(channel.failure))
-        lobby.step(StreamClosed(stream), now(0))
+        acceptor.step(StreamClosed(stream), now(0))
     assert refused == [False, False, False, True] and rest[-1] == TriesUsedUp("192.0.2.7")
 
 
 def test_a_member_does_not_read_the_bootstrap_key():
     own = Credentials(me("n2"), Random(1).randbytes)
-    lobby, channel = Lobby(own, count(2, 2), "web"), own.by_bootstrap(bytes(32))()
-    lobby.step(StreamOpened(1, "192.0.2.7", True), now(0))
-    answer, closing = lobby.step(StreamData(1, channel.start()), now(0))
+    acceptor, channel = ConnectionAcceptor(own, count(2, 2), "web"), own.by_bootstrap(bytes(32))()
+    acceptor.step(StreamOpened(1, "192.0.2.7", True), now(0))
+    answer, closing = acceptor.step(StreamData(1, channel.start()), now(0))
     channel.take(answer.data)
     assert (channel.failure, closing) == ("n2 is in a cluster already: web", CloseStream(1))
 

@@ -154,7 +154,7 @@ def test_a_remote_node_speaks_only_for_its_own_containers(made):
 
 
 def test_a_remote_node_acts_under_its_own_name(made):
-    assert asked(made, 4, ask.LobbyInfo())["ok"]["name"] == "n4"
+    assert asked(made, 4, ask.NodeInfo())["ok"]["name"] == "n4"
     status = asked(made, 4, ask.GetStatus())["ok"]
     assert status["cluster"]["me"] == "n4" and "MARKER" not in status["cib"]
     assert code_of(tool(made, 4, ROOT, "crm_resource -r web -z -p cpu -v 2")) == 0

@@ -14,7 +14,7 @@ from tests.fuzz.inputs import binary, dialogues, requests, texts, tools
 FUZZ_TESTS: dict[str, Callable[[Random], Iterator[object]]] = {
     "dialogues": dialogues.of_cluster,
     "strangers": dialogues.of_strangers,
-    "lobby": dialogues.of_founder,
+    "setup": dialogues.of_founder,
     "witness": dialogues.of_witness,
     "requests": requests.of_clients,
     "changes": requests.changes,

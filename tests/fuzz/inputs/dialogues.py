@@ -56,7 +56,7 @@ def spoiling(chance: Random, share: float) -> Iterator[list[bytes]]:
 
 
 def with_remote(chance: Random) -> RemoteCluster:
-    """Return a cluster of n1 and n2 with the remote node n3, and n4 in its lobby."""
+    """Return a cluster of n1 and n2 with the remote node n3, and n4 waiting to join a cluster."""
     made = RemoteCluster(chance.getrandbits(32), 2, resources=RESOURCES)
     made.boot()
     made.until(made.at_rest, 40_000)
@@ -92,7 +92,7 @@ def of_cluster(chance: Random) -> Iterator[object]:
 
 
 def of_strangers(chance: Random) -> Iterator[object]:
-    """Ask a member, a remote node and a lobby with any key, and spoil handshakes too."""
+    """Ask a member, a remote node and a waiting node with any key, and spoil handshakes too."""
     made, numbers = with_remote(chance), count(10**6 + 1, 2)
     for _ in range(150):
         machine = made.machines[chance.choice((1, 3, 4))]
@@ -122,7 +122,7 @@ def of_strangers(chance: Random) -> Iterator[object]:
 
 
 def of_founder(chance: Random) -> Iterator[object]:
-    """Spoil what a founder and the lobbies say to each other."""
+    """Spoil what a founder and the waiting nodes say to each other."""
     for _ in range(30):
         with spoiling(chance, 0.15) as spoiled:
             Town("n1", "n2", "n3").found()

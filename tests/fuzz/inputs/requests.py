@@ -112,7 +112,7 @@ def request_of(chance: Random) -> dict:
 
 
 def of_clients(chance: Random) -> Iterator[object]:
-    """Send requests of all kinds, and calls of tools, also on a remote node and in a lobby."""
+    """Send requests of all kinds, and calls of tools, also on a remote node and a waiting node."""
     made = started(chance) if chance.random() < 0.6 else with_remote(chance)
     for _ in range(150):
         text = json.dumps(request_of(chance))

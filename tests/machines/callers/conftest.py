@@ -27,7 +27,7 @@ def machines(deb: Path) -> Iterator[Machines]:
 
 
 @pytest.fixture
-def lobbies(machines: Machines) -> Cluster:
+def waiting_nodes(machines: Machines) -> Cluster:
     """Daemons without a cluster, on machines without the tools in /usr/sbin."""
     for node in machines.nodes:
         machines.cut_power(node)
@@ -43,16 +43,16 @@ def lobbies(machines: Machines) -> Cluster:
 
 
 @pytest.fixture
-def cluster(lobbies: Cluster) -> Iterator[Cluster]:
+def cluster(waiting_nodes: Cluster) -> Iterator[Cluster]:
     """A cluster of all machines, with fencing, after `pcsx compat install`."""
-    machines = lobbies.machines
+    machines = waiting_nodes.machines
     machines.everywhere("pcsx compat install")
-    found(lobbies, "callers", machines.nodes)
+    found(waiting_nodes, "callers", machines.nodes)
     for node in machines.nodes:
-        lobbies.run(
+        waiting_nodes.run(
             f"pcsx stonith create power-{node} fence_pcsx_ipmi ip={machines.bmc(node)} "
             f"username=admin password=secret pcmk_host_list={node}"
         )
-    yield lobbies
+    yield waiting_nodes
     for node in machines.nodes:  # a BMC may still be switching a fenced machine on
         until(lambda node=node: is_up(machines, node), PATIENCE_S, f"{node} is up")

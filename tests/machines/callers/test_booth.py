@@ -27,8 +27,8 @@ def manual(start: str) -> str:
     return line.replace("198.51.100.", f"{NET}.").replace("203.0.113.", f"{NET}.")
 
 
-def test_the_ticket_moves_after_the_loss_of_a_site(lobbies: Cluster, took: Took):
-    machines, run = lobbies.machines, lobbies.run
+def test_the_ticket_moves_after_the_loss_of_a_site(waiting_nodes: Cluster, took: Took):
+    machines, run = waiting_nodes.machines, waiting_nodes.run
 
     def serving() -> list[str]:
         return list(filter(is_serving, SITES))
@@ -55,7 +55,7 @@ def test_the_ticket_moves_after_the_loss_of_a_site(lobbies: Cluster, took: Took)
     machines.everywhere("tar -C /etc -xf /host/booth.tar")
     run("systemctl start booth@booth", ARBITRATOR)
     for site, address in SITES.items():
-        found(lobbies, f"site-{site}", [site])
+        found(waiting_nodes, f"site-{site}", [site])
         run(
             "pcsx property set stonith-enabled=false && "
             "pcsx resource create shop ocf:heartbeat:Dummy --disabled && "

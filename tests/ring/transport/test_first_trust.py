@@ -1,4 +1,4 @@
-"""Two lobbies trust each other by the same key or by a code that people compare, and only so."""
+"""Two new nodes trust each other by the same key or by a code that people compare, and only so."""
 
 from __future__ import annotations
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from pcsx.daemon.state.node_states import LOG
-from pcsx.protocol import ConfirmFence, Destroy, LobbyInfo, NodeStart, NodeStop
+from pcsx.protocol import ConfirmFence, Destroy, NodeInfo, NodeStart, NodeStop
 from tests.sim.chaos import EXCLUSIVE, RESOURCES
 from tests.sim.cluster import Cluster
 from tests.sim.machine import Machine
@@ -153,6 +153,6 @@ def test_a_node_keeps_its_name_when_the_host_gets_another():
     for request, name in ((NodeStop(), "n2"), (Destroy("sim"), "web02")):
         done = made.ask(2, request)
         made.until(lambda done=done: done.done, 10_000)
-        call = made.ask(2, LobbyInfo())
+        call = made.ask(2, NodeInfo())
         made.run(10)
         assert call.ok["name"] == name

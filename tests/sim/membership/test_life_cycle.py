@@ -19,7 +19,7 @@ def reachable(start: NodePhase) -> set[NodePhase]:
 
 
 def test_each_phase_can_be_reached_and_can_end():
-    assert reachable(NodePhase.LOBBY) == set(TRANSITIONS) == set(NodePhase)
+    assert reachable(NodePhase.WAITING_TO_JOIN) == set(TRANSITIONS) == set(NodePhase)
     assert all(NodePhase.EXITED in reachable(phase) for phase in NodePhase)
 
 
@@ -27,7 +27,7 @@ def test_a_node_that_got_sigterm_never_runs_on():
     for steps in TRANSITIONS.values():
         if NodeTrigger.TERMINATE in steps:
             later = reachable(steps[NodeTrigger.TERMINATE])
-            assert not later & {NodePhase.LOBBY, NodePhase.MEMBER, NodePhase.STOPPED}
+            assert not later & {NodePhase.WAITING_TO_JOIN, NodePhase.MEMBER, NodePhase.STOPPED}
 
 
 def test_a_member_can_be_ended_in_each_way_in_each_phase():
@@ -44,7 +44,7 @@ def test_requests_to_leave_are_all_answered(order):
     calls = [made.ask(2, requests[word]) for word in order.split()]
     made.until(lambda: all(call.replies for call in calls), 30_000)
     assert all(call.ok for call in calls)
-    assert made.machines[2].node.life_cycle.life.phase is NodePhase.LOBBY
+    assert made.machines[2].node.life_cycle.life.phase is NodePhase.WAITING_TO_JOIN
 
 
 def test_a_node_that_is_starting_is_not_destroyed():
@@ -65,4 +65,4 @@ def test_a_setup_that_is_undone_while_its_first_boot_is_read_makes_no_member():
     (reopen,) = node.life_cycle.reopen("00" * 16)
     node.life_cycle.drop()
     node.step(Stored(reopen.ticket, boot_record=object()), node.life_cycle.now)
-    assert node.life_cycle.life.phase is NodePhase.LOBBY
+    assert node.life_cycle.life.phase is NodePhase.WAITING_TO_JOIN

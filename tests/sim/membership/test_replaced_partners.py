@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from pcsx.protocol import ClusterForceNew, ClusterRejoin, NodeRemove, NodeStart, NodeStop
-from pcsx.ring import vouchers
+from pcsx.ring import admission_proofs
 from tests.sim.cluster import Cluster
 from tests.sim.outages import answer_to, is_complete, join_new_machine, started
 
@@ -83,12 +83,12 @@ def test_node_rejoins_through_a_new_node_after_force_new():
     assert "ok" in answer_to(cluster, 2, ClusterRejoin())
 
 
-def test_caller_without_a_valid_voucher_cannot_start_or_inform_the_node(monkeypatch):
+def test_caller_without_a_valid_proof_cannot_start_or_inform_the_node(monkeypatch):
     cluster = started(2)
     cluster.run(1000)
     assert "ok" in answer_to(cluster, 2, NodeStop())
     with monkeypatch.context() as forging:
-        forging.setattr(vouchers, "_mac", lambda *_: bytes(16))
+        forging.setattr(admission_proofs, "_mac", lambda *_: bytes(16))
         join_new_machine(cluster, by=1)
     assert "does not recognize this node" in str(answer_to(cluster, 3, NodeStart(("n2",))))
     cluster.run(6000)

@@ -144,7 +144,7 @@ def test_without_fencing_a_lost_remote_node_is_waited_for(host_dies: bool):
     assert not made.judge.fencings
 
 
-def test_a_remote_node_that_is_deleted_goes_back_to_its_lobby():
+def test_a_remote_node_that_is_deleted_waits_to_join_again():
     made = served()
     made.edit(lambda tree: _remove(tree, "n4"))
     made.until(lambda: made.active("db") not in ([], ["n4"]), 20_000)
@@ -157,14 +157,14 @@ def test_a_remote_node_that_is_deleted_goes_back_to_its_lobby():
 
 
 @pytest.mark.parametrize("is_added_again", [False, True])
-def test_a_removed_machine_that_answers_from_its_lobby_is_called_again(is_added_again, monkeypatch):
+def test_a_removed_machine_that_answers_while_waiting_is_called_again(is_added_again, monkeypatch):
     made = served()
     key = made.machines[1].node.member.ledger.remotes.named("n4").key
     made.edit(lambda tree: _remove(tree, "n4"))
     made.until(lambda: made.active("db") not in ([], ["n4"]), 20_000)
     made.until(made.at_rest, 20_000)
-    with monkeypatch.context() as lobby:
-        lobby.setattr(RemoteNode, "_release", lambda node, to, _: node._send(to, {"error": "no"}))
+    with monkeypatch.context() as patch:
+        patch.setattr(RemoteNode, "_release", lambda node, to, _: node._send(to, {"error": "no"}))
         made.ask(1, RemoteRemove("n4", "10.0.0.4"))
         made.run(1000)
         if is_added_again:
@@ -230,9 +230,9 @@ def test_a_remote_node_that_is_away_holds_the_feature_level_back():
     made.until(lambda: member.cluster_state.config.level == NEW[1], 15_000)
 
 
-def test_a_member_that_starts_as_stopped_is_no_lobby():
+def test_a_member_that_starts_as_stopped_rejects_setups():
     made = served()
     made.kill(2)
     made.machines[2].out = True
     made.boot(2)
-    assert made.machines[2].node.visitors.lobby.cluster == "sim"
+    assert made.machines[2].node.visitors.acceptor.cluster == "sim"

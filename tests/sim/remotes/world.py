@@ -1,4 +1,4 @@
-"""Clusters with remote nodes: further machines, adopted from their lobbies, judged by M1 to M9."""
+"""Clusters with remote nodes: further machines, added as remote nodes, judged by M1 to M9."""
 
 from __future__ import annotations
 
@@ -300,7 +300,7 @@ class RemoteCluster(Cluster):
         }
 
     def _adopted(self) -> Machine:
-        """Return a new machine that has left its lobby to serve this cluster."""
+        """Return a new machine that has become a remote node of this cluster."""
         machine = self.add()
         self.boot(machine.id)
         self.run(200)

@@ -12,12 +12,12 @@ from typing import Any
 from pcsx.daemon.effects import CloseStream, Effect, Kill, OpenStream, SendStream, Spawn
 from pcsx.daemon.events import ChildExited
 from pcsx.daemon.executor.local_node import LocalNode
-from pcsx.daemon.owners import Take
+from pcsx.daemon.owners import EventHandler
 from pcsx.daemon.ports.dialogue import Credentials
 from pcsx.daemon.ports.member import MemberPort
 from pcsx.daemon.ports.part import (
+    MemberPart,
     MessageHandler,
-    Part,
 )
 from pcsx.daemon.remote.cluster_side.absent import AbsentRemotes
 from pcsx.daemon.remote.cluster_side.adopting import ADOPT_MS, Adoption, AdoptionAnswer
@@ -43,7 +43,7 @@ from pcsx.ring.transport.frames import Boot
 from pcsx.values import Now, earlier
 
 
-class MemberRemotes(Part):
+class MemberRemotes(MemberPart):
     """Connects the remote nodes and containers of this member with the cluster.
 
     *numbers* allocates stream and child ids whose events are passed to the given callback.
@@ -56,7 +56,7 @@ class MemberRemotes(Part):
         local: LocalNode,
         takeover: Takeover,
         own: Credentials,
-        numbers: Callable[[Take], Iterator[int]],
+        numbers: Callable[[EventHandler], Iterator[int]],
         member_port: MemberPort,
         boot: Boot,
     ) -> None:

@@ -17,7 +17,7 @@ from pcsx.common.lean import dataclass
 from pcsx.daemon.effects import CloseStream, Effect, Kill, Spawn
 from pcsx.daemon.events import ChildExited
 from pcsx.daemon.executor.local_node import LocalNode
-from pcsx.daemon.owners import Take
+from pcsx.daemon.owners import EventHandler
 from pcsx.daemon.remote.containers import ContainerFacts, Containers, node_of
 from pcsx.daemon.remote.port import ConnectionEffect, ConnectionEnded, ConnectionFailed, Report
 from pcsx.daemon.remote.wire_format import (
@@ -43,7 +43,7 @@ class ContainerHost:
     boot: Boot
     rules: Callable[[], RemoteRules]
     sees_lease: Callable[[int, Now], bool]
-    numbers: Callable[[Take], Iterator[int]]
+    numbers: Callable[[EventHandler], Iterator[int]]
     run: Callable[[ChildExited, Now], list[Effect]]
     """Passes the end of an operation to the node's own executor."""
     fail: Callable[[str, Now], list[Effect]]

@@ -1,6 +1,6 @@
 """Subcommands of `pcsx cluster` for membership, links and keys, and `cluster check`.
 
-A node that is not in a cluster yet is in the *lobby*, where its daemon still answers `LobbyInfo`.
+The daemon answers `NodeInfo` even while its node is waiting to join a cluster.
 `QuorumInfo` predicts, under `foreseen`, what would happen to quorum without the given nodes.
 """
 
@@ -38,7 +38,7 @@ from pcsx.protocol import (
     KeyRotate,
     KeyStatus,
     LinkChange,
-    LobbyInfo,
+    NodeInfo,
     NodeKeyRotate,
     NodeRemove,
     NodeRename,
@@ -167,12 +167,12 @@ def discover(run: Run, words: list[str]) -> None:
     Example:
         pcsx cluster discover
     """
-    lobbies = _client(run).call(ClusterDiscover())["lobbies"]
-    run.give(lobbies)
-    for lobby in lobbies:
-        where = " ".join(lobby["addresses"])
-        run.print(f"{lobby['name']}: {where} port {lobby['port']}, key {lobby['fingerprint']}")
-    if not lobbies:
+    nodes = _client(run).call(ClusterDiscover())["lobbies"]  # the key keeps its released name
+    run.give(nodes)
+    for node in nodes:
+        where = " ".join(node["addresses"])
+        run.print(f"{node['name']}: {where} port {node['port']}, key {node['fingerprint']}")
+    if not nodes:
         run.print(
             "No machines waiting to join were found. mDNS requires multicast and UDP port 5353."
         )
@@ -242,7 +242,7 @@ def _set_local_autostart(run: Run, word: str) -> None:
 def _set_autostart_on_nodes(run: Run, words: list[str], word: str) -> None:
     """Enable or disable the daemon at boot on the named nodes, or on all nodes."""
     client = _client(run)
-    info = client.call(LobbyInfo())
+    info = client.call(NodeInfo())
     names = info["nodes"] if run.flag("all") else list(dict.fromkeys(words))
     for name in names:
         if name == info["name"]:
@@ -660,7 +660,7 @@ def check(run: Run, words: list[str]) -> None:
         in_cluster += reserve_findings(client, in_cluster)
     except NoCluster:
         in_cluster = []
-        me = str(client.call(LobbyInfo())["name"])
+        me = str(client.call(NodeInfo())["name"])
         nodes = [{"name": me, "addresses": [], "id": 0, "online": False}]
     findings = [
         *_check_names(run, nodes, me),
@@ -779,7 +779,7 @@ def _check_ring(client: Client, nodes: list[dict[str, Any]]) -> Iterator[Finding
 
 def other_managers(client: Client) -> Iterator[Finding]:
     """Yield a finding for each other cluster manager that is running on this machine."""
-    for finding in client.call(LobbyInfo(managers=True))["managers"]:
+    for finding in client.call(NodeInfo(managers=True))["managers"]:
         yield Finding.from_json(finding)
 
 

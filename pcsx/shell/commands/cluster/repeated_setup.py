@@ -8,7 +8,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
 
 from pcsx.errors import Different, Failed
-from pcsx.protocol import GetStatus, LobbyInfo, QuorumInfo, QuorumUpdate
+from pcsx.protocol import GetStatus, NodeInfo, QuorumInfo, QuorumUpdate
 from pcsx.shell.core.run import Run
 from pcsx.shell.foreign.corosync_conf import Setup
 from pcsx.values import split_address
@@ -25,7 +25,7 @@ def is_set_up(run: Run, wanted: Setup) -> bool:
 
     Raise `Different` if its cluster has that name but other settings.
     """
-    info = run.source.call(LobbyInfo())
+    info = run.source.call(NodeInfo())
     if info["cluster"] != wanted.name or "setup" in info:
         return False
     immutable = dict(_node_differences(run, wanted, info["nodes"]))

@@ -102,9 +102,9 @@ def _require_cluster(run: Run, path: str) -> None:
 
 def _other_managers(run: Run) -> list[Finding]:
     """Return a finding for each other cluster manager that is still running here."""
-    from pcsx.protocol import LobbyInfo
+    from pcsx.protocol import NodeInfo
 
-    info = run.source.call(LobbyInfo(managers=True))
+    info = run.source.call(NodeInfo(managers=True))
     return [Finding.from_json(entry) for entry in info.get("managers", ())]
 
 

@@ -81,9 +81,9 @@ def _run_manually(run: Run, words: list[str], task: str) -> None:
 
 
 def _local_node(run: Run) -> str:
-    from pcsx.protocol import LobbyInfo
+    from pcsx.protocol import NodeInfo
 
-    return str(run.source.call(LobbyInfo()).get("name", ""))
+    return str(run.source.call(NodeInfo()).get("name", ""))
 
 
 def _print_result(run: Run, what: str, task: str, answer: dict[str, Any]) -> None:

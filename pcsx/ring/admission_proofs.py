@@ -1,8 +1,8 @@
-"""Vouchers, with which a node that was offline authenticates nodes that joined in the meantime.
+"""Admission proofs, with which a node authenticates the nodes that joined while it was offline.
 
-The leader that admits a node vouches for its public key to every other node. A voucher is a MAC
+The leader that admits a node vouches for its public key to every other node. A proof is a MAC
 under the Diffie-Hellman secret of the leader and the receiver, so it need not be kept secret, and
-is only useful to the holder of the new node's private key. Vouchers are stored in the
+is only useful to the holder of the new node's private key. Proofs are stored in the
 configuration, and form a chain when a new node admits the next one. Trust is therefore preserved
 even if every node that the receiver knew has been replaced.
 """
@@ -25,17 +25,20 @@ from pcsx.ring.transport.first_trust import public_of, vouched
 from pcsx.values import count_of
 
 ADMISSIONS: Final = "admissions"
-"""Option with the serial number of the last admission that issued vouchers."""
-VOUCHERS: Final = "vouchers"
-"""Option with the vouchers as hexadecimal words, the oldest first."""
+"""Option with the serial number of the last admission that issued proofs."""
+ADMISSION_PROOFS: Final = "vouchers"
+"""Option with the proofs as hexadecimal words, the oldest first.
+
+The name is stored on disk and sent to other nodes, so it must not change.
+"""
 CHAIN_MARK: Final = b"\x02"
-"""First byte of a message that consists of vouchers."""
+"""First byte of a message that consists of proofs."""
 
 _FORMAT: Final = struct.Struct(">BI32s32s16s")
 
 
 @dataclass(frozen=True, slots=True)
-class Voucher:
+class AdmissionProof:
     """The node with the key *issuer* tells the node *receiver* that it admitted *subject*."""
 
     receiver: int
@@ -45,7 +48,7 @@ class Voucher:
     mac: bytes
 
     def to_bytes(self) -> bytes:
-        """Return the voucher in its format of fixed width."""
+        """Return the proof in its format of fixed width."""
         return _FORMAT.pack(self.receiver, self.serial, self.issuer, self.subject, self.mac)
 
 
@@ -54,43 +57,43 @@ def admissions(config: RingConfig) -> int:
     return count_of(option(config, ADMISSIONS) or "0")
 
 
-def with_vouchers(
+def with_admission_proofs(
     config: RingConfig, identity: bytes, newcomer: bytes, *, up_to_date: Collection[int]
 ) -> RingConfig:
-    """Return *config* with vouchers for the public key *newcomer*, issued by *identity*.
+    """Return *config* with proofs for the public key *newcomer*, issued by *identity*.
 
-    Earlier vouchers are dropped for removed nodes, and for the nodes in *up_to_date*. Those still
-    get the new voucher, because they may crash before this admission reaches them.
+    Earlier proofs are dropped for removed nodes, and for the nodes in *up_to_date*. Those still
+    get the new proof, because they may crash before this admission reaches them.
     """
     serial, issuer = admissions(config) + 1, public_of(identity, config.suite)
-    vouchers = [
-        voucher
-        for voucher in _stored_vouchers(config)
-        if config.has(voucher.receiver) and voucher.receiver not in up_to_date
+    proofs = [
+        proof
+        for proof in _stored_proofs(config)
+        if config.has(proof.receiver) and proof.receiver not in up_to_date
     ]
     for node in config.nodes:
         if node.key not in (issuer, newcomer):
             with suppress(InvalidKey):  # nobody can own that key
                 claim = _encode_claim(config, node.key, serial, newcomer)
                 mac = _mac(identity, node.key, claim, config.suite)
-                vouchers.append(Voucher(node.id, serial, issuer, newcomer, mac))
-    encoded = " ".join(voucher.to_bytes().hex() for voucher in vouchers)
-    options = dict(config.options) | {ADMISSIONS: str(serial), VOUCHERS: encoded}
+                proofs.append(AdmissionProof(node.id, serial, issuer, newcomer, mac))
+    encoded = " ".join(proof.to_bytes().hex() for proof in proofs)
+    options = dict(config.options) | {ADMISSIONS: str(serial), ADMISSION_PROOFS: encoded}
     return replace(config, options=tuple(sorted(options.items())))
 
 
-def without_vouchers(config: RingConfig) -> RingConfig:
-    """Return *config* without any voucher."""
-    options = tuple((name, value) for name, value in config.options if name != VOUCHERS)
+def without_admission_proofs(config: RingConfig) -> RingConfig:
+    """Return *config* without any proof."""
+    options = tuple((name, value) for name, value in config.options if name != ADMISSION_PROOFS)
     return replace(config, options=options)
 
 
 def chain_for(config: RingConfig, receiver: int, subject: bytes) -> bytes:
     """Return the message that introduces the key *subject* to *receiver*; empty if none does."""
-    vouchers = [voucher for voucher in _stored_vouchers(config) if voucher.receiver == receiver]
-    if all(voucher.subject != subject for voucher in vouchers):
+    proofs = [proof for proof in _stored_proofs(config) if proof.receiver == receiver]
+    if all(proof.subject != subject for proof in proofs):
         return b""
-    return CHAIN_MARK + b"".join(voucher.to_bytes() for voucher in vouchers[-MAX_NODES:])
+    return CHAIN_MARK + b"".join(proof.to_bytes() for proof in proofs[-MAX_NODES:])
 
 
 def verify_chain(
@@ -113,29 +116,29 @@ def verify_chain(
         {key for node in config.nodes for key in node.keys},
     )
     for fields in _FORMAT.iter_unpack(message[len(CHAIN_MARK) :]):
-        voucher = Voucher(*fields)
+        proof = AdmissionProof(*fields)
         # If this node has seen the admission, the subject is in its configuration or was removed.
-        # Without this check, a removed node could get back in with its old voucher.
-        if voucher.serial <= admissions(config):
+        # Without this check, a removed node could get back in with its old proof.
+        if proof.serial <= admissions(config):
             continue
         # Without this check, a removed node or a stranger could vouch for itself.
-        if voucher.issuer not in trusted:
+        if proof.issuer not in trusted:
             continue
         try:
-            claim = _encode_claim(config, own_key, voucher.serial, voucher.subject)
-            mac = _mac(identity, voucher.issuer, claim, suite)
+            claim = _encode_claim(config, own_key, proof.serial, proof.subject)
+            mac = _mac(identity, proof.issuer, claim, suite)
         except InvalidKey:
             return 0
-        if not hmac.compare_digest(mac, voucher.mac):
+        if not hmac.compare_digest(mac, proof.mac):
             return 0
-        if voucher.subject == caller:
-            return voucher.serial
-        trusted.add(voucher.subject)
+        if proof.subject == caller:
+            return proof.serial
+        trusted.add(proof.subject)
     return 0
 
 
 def _encode_claim(config: RingConfig, receiver: bytes, serial: int, subject: bytes) -> bytes:
-    """Return the data that a voucher authenticates.
+    """Return the data that a proof authenticates.
 
     It is longer than a key, so its MAC cannot be mistaken for a proof of key rotation, which covers
     a bare key.
@@ -147,7 +150,7 @@ def _mac(private: bytes, public: bytes, claim: bytes, suite: CipherSuite) -> byt
     return bytes.fromhex(vouched(private, public, claim, suite))[:16]
 
 
-def _stored_vouchers(config: RingConfig) -> Iterator[Voucher]:
-    for encoded in (option(config, VOUCHERS) or "").split():
+def _stored_proofs(config: RingConfig) -> Iterator[AdmissionProof]:
+    for encoded in (option(config, ADMISSION_PROOFS) or "").split():
         with suppress(ValueError, struct.error):
-            yield Voucher(*_FORMAT.unpack(bytes.fromhex(encoded)))
+            yield AdmissionProof(*_FORMAT.unpack(bytes.fromhex(encoded)))

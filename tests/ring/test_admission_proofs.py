@@ -1,14 +1,14 @@
-"""Vouchers introduce the nodes that joined in a node's absence, and nobody else."""
+"""Admission proofs introduce the nodes that joined in a node's absence, and nobody else."""
 
 from __future__ import annotations
 
 from dataclasses import replace
 from random import Random
 
+from pcsx.ring.admission_proofs import chain_for, verify_chain, with_admission_proofs
 from pcsx.ring.config import Address, RingConfig
 from pcsx.ring.config_changes import with_newcomer, without_node
 from pcsx.ring.transport.first_trust import public_of
-from pcsx.ring.vouchers import chain_for, verify_chain, with_vouchers
 from tests.sim.cluster import configuration, identity_of
 
 FIRST = configuration(2)
@@ -22,7 +22,7 @@ def key(id: int) -> bytes:
 def admit(config: RingConfig, id: int, *, by: int, up_to_date=()) -> RingConfig:
     addresses = (Address(f"10.0.0.{id}", 5450),)
     config = with_newcomer(config, name=f"n{id}", addresses=addresses, key=key(id), used=range(id))
-    return with_vouchers(config, identity_of(by), key(id), up_to_date=up_to_date)
+    return with_admission_proofs(config, identity_of(by), key(id), up_to_date=up_to_date)
 
 
 def is_trusted(caller: int, config: RingConfig, *, known: RingConfig = FIRST) -> bool:
@@ -36,7 +36,7 @@ def test_trust_passes_through_nodes_that_were_removed_since():
     assert is_trusted(4, without_node(admit(config, 4, by=3), "n3"))
 
 
-def test_voucher_of_another_key_does_not_help_a_stranger():
+def test_proof_of_another_key_does_not_help_a_stranger():
     chain = chain_for(admit(FIRST, 3, by=1), ABSENT, key(3))
     assert not verify_chain(FIRST, identity_of(ABSENT), key(9), chain)
     assert not verify_chain(FIRST, identity_of(ABSENT), key(9), chain.replace(key(3), key(9)))
@@ -46,18 +46,18 @@ def test_stranger_cannot_vouch_for_another():
     assert not is_trusted(3, admit(FIRST, 3, by=9))
 
 
-def test_node_that_is_known_to_be_removed_can_neither_use_nor_issue_a_voucher():
+def test_node_that_is_known_to_be_removed_can_neither_use_nor_issue_a_proof():
     admitted = admit(FIRST, 3, by=1)
     removed = without_node(admitted, "n3")
     assert not is_trusted(3, admitted, known=removed)
     assert not is_trusted(4, admit(admitted, 4, by=3), known=removed)
 
 
-def test_voucher_of_another_cluster_is_rejected():
+def test_proof_of_another_cluster_is_rejected():
     assert not is_trusted(3, admit(replace(FIRST, cluster="d" * 32), 3, by=1))
 
 
-def test_next_admission_drops_the_vouchers_of_nodes_that_are_up_to_date():
+def test_next_admission_drops_the_proofs_of_nodes_that_are_up_to_date():
     config = admit(admit(FIRST, 3, by=1), 4, by=1, up_to_date=[ABSENT])
     assert not chain_for(config, ABSENT, key(3)) and chain_for(config, ABSENT, key(4))
 
@@ -65,7 +65,7 @@ def test_next_admission_drops_the_vouchers_of_nodes_that_are_up_to_date():
 def test_damaged_or_oversized_chain_is_rejected():
     chain, random = chain_for(admit(FIRST, 3, by=1), ABSENT, key(3)), Random(1)
     damaged = [chain[:size] for size in range(len(chain))] + [chain + chain[1:] * 64]
-    for at in range(2, len(chain)):  # the receiver's id only sorts the stored vouchers
+    for at in range(2, len(chain)):  # the receiver's id only sorts the stored proofs
         damaged.append(
             chain[:at] + bytes((chain[at] ^ random.randrange(1, 256),)) + chain[at + 1 :]
         )

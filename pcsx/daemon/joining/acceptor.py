@@ -1,9 +1,9 @@
-"""The lobby: the accepting end of all TCP connections that need authentication.
+"""Accepts all incoming TCP connections that need authentication.
 
 It authenticates each connection by the bootstrap key, a code that users compare, a join token, or a
-node key. An unknown node key is accepted with *vouchers*, which prove that a known node admitted
-it. While this node is in no cluster, a *founder* (the node that runs `pcsx cluster setup`) may
-*adopt* it, which means storing the new cluster here, or a member may make it a remote node.
+node key. An unknown node key is accepted with *admission proofs*, which show that a known node
+admitted it. While this node is in no cluster, a *founder* (the node that runs `pcsx cluster setup`)
+may *adopt* it, which means storing the new cluster here, or a member may make it a remote node.
 Requests from joining nodes and from known nodes are passed on as `JoinRequested` and `PeerRequest`.
 """
 
@@ -40,6 +40,7 @@ from pcsx.daemon.joining.port import (
 from pcsx.daemon.joining.survey import IN_A_CLUSTER, build_survey
 from pcsx.daemon.ports.dialogue import Credentials
 from pcsx.daemon.remote.seat import RemoteSeat
+from pcsx.ring.admission_proofs import CHAIN_MARK
 from pcsx.ring.cipher_suites import CipherSuite
 from pcsx.ring.config import RingConfig
 from pcsx.ring.port import Note, Snapshot
@@ -49,7 +50,6 @@ from pcsx.ring.transport.first_trust import (
     cluster_of,
     token_id,
 )
-from pcsx.ring.vouchers import CHAIN_MARK
 from pcsx.text.json_input import json_object, natural
 from pcsx.values import Now
 
@@ -68,11 +68,11 @@ class _Connection:
     first_message: bytes = b""
     accepted: bool = False
     serial: int = 0
-    """The serial number of the valid voucher for its key, or 0."""
+    """The serial number of the valid admission proof for its key, or 0."""
 
 
 @dataclass(slots=True)
-class LobbyAdoption:
+class ClusterAdoption:
     """The new cluster *config*, which a founder on another node has stored here at *at_ms*."""
 
     config: RingConfig
@@ -81,7 +81,7 @@ class LobbyAdoption:
     is_undone: bool = False
 
 
-class Lobby:
+class ConnectionAcceptor:
     """Answers founders while this node is in no cluster, and until its new cluster is confirmed."""
 
     def __init__(self, own: Credentials, numbers: Iterator[int], cluster: str = "") -> None:
@@ -90,7 +90,7 @@ class Lobby:
         """The name of this node's cluster, or empty. A member refuses all founders."""
         self.adopted = ""
         """The new cluster's UUID, from *adopt* until the founder confirms it or disconnects."""
-        self.adoption: LobbyAdoption | None = None
+        self.adoption: ClusterAdoption | None = None
         """The last adoption by another node, also after it was confirmed."""
         self._founder_stream = 0
         """The stream of the founder that adopted this node. Only it may continue or roll back."""
@@ -103,7 +103,7 @@ class Lobby:
         """Returns the shared key of the valid token with that id, if this node is a member."""
         self.is_node: Callable[[bytes], bool] = lambda _key: False
         """Returns whether a public key is that of a node of this node's cluster."""
-        self.verify_vouchers: Callable[[bytes, bytes, CipherSuite], int] = lambda *_: 0
+        self.verify_admission_proofs: Callable[[bytes, bytes, CipherSuite], int] = lambda *_: 0
         """Returns the serial number under which a message vouches for a public key, or 0."""
         self.checks_managers = False
         """Whether to search for other cluster managers (`AskSurvey`) before answering a survey."""
@@ -179,7 +179,7 @@ class Lobby:
             self._end_adoption(undo=False)
             return []
         return [
-            Note("lobby", "the node that was running the setup has disconnected"),
+            Note("setup", "the node that was running the setup has disconnected"),
             self._roll_back(0),
         ]
 
@@ -236,7 +236,7 @@ class Lobby:
         if payload is not None and is_node and payload.startswith(CHAIN_MARK):
             if not self._is_authenticated(connection):
                 key, suite = connection.channel.peer_key, connection.channel.suite
-                connection.serial = self.verify_vouchers(key, payload, suite)
+                connection.serial = self.verify_admission_proofs(key, payload, suite)
                 effects += [TrustStream(stream)] if connection.serial else []
         elif payload is not None:
             effects += self._on_request(stream, connection, payload, now)
@@ -272,7 +272,7 @@ class Lobby:
                     "its bootstrap key is missing, is not 32 bytes long, or does not have mode 0600"
                 )
             ]
-            notes = [Note("lobby", f"rejected a cluster setup from {connection.peer}: {problem}")]
+            notes = [Note("setup", f"rejected a cluster setup from {connection.peer}: {problem}")]
         elif channel.way is TrustMethod.CODE and not channel.failure:
             # This answer reveals the code. Without a limit, an attacker could repeat the handshake
             # until the code matches the one that the user sees.
@@ -335,7 +335,7 @@ class Lobby:
             case "begin" if stream == self._remote_setup_stream:
                 self._remote_setup_stream = 0
                 return [
-                    Note("lobby", "this machine is starting as a remote node"),
+                    Note("setup", "this machine is starting as a remote node"),
                     BeginRemote(EXIT_RESTART),
                 ]
             case "release" if stream == self._remote_setup_stream:
@@ -373,14 +373,14 @@ class Lobby:
         if fault := channel.fault_at(config.level):
             return [*self.send_json(stream, {"error": fault})]
         self.adopted, self._founder_stream = config.cluster, stream
-        self.adoption = LobbyAdoption(config, now.ms)
+        self.adoption = ClusterAdoption(config, now.ms)
         ticket = next(self._numbers)
         self._store_tickets[ticket] = stream
         return [
             StoreNewCluster(
                 ticket, config.cluster, me, (("psk", psk),), Snapshot(1, 1, config, state)
             ),
-            Note("lobby", f"added to cluster {config.name} as {own_node.name}"),
+            Note("setup", f"added to cluster {config.name} as {own_node.name}"),
         ]
 
     def _become_remote_node(
@@ -396,7 +396,7 @@ class Lobby:
         self._remote_setup_stream, ticket = stream, next(self._numbers)
         self._store_tickets[ticket] = stream
         text = f"added to cluster {seat.config.name} as remote node {seat.name}"
-        return [StoreRemote(ticket, seat.to_bytes()), Note("lobby", text)]
+        return [StoreRemote(ticket, seat.to_bytes()), Note("setup", text)]
 
     def surveyed(self, stream: int, managers: tuple[str, ...], now: Now) -> list[Effect | Outcome]:
         """Answer the survey on *stream*, with the other cluster *managers* on this machine."""
