@@ -277,7 +277,7 @@ def test_the_founder_itself_must_be_in_no_cluster():
 def test_a_daemon_of_another_name_is_told():
     made = town()
     made.found("n1=192.0.2.1", "db=192.0.2.2", "n3=192.0.2.3")
-    assert str(refusal(made)) == "the daemon that was found for db is named n2"
+    assert str(refusal(made)) == "the daemon that was found for db reports its name as n2"
 
 
 def test_a_copied_identity_is_refused():

@@ -179,7 +179,7 @@ def test_bytes_are_counted_and_who_finds_no_room_is_told() -> None:
     alone.deliver()
     alone.write("view.shared.b", "é" * 65_000)
     alone.deliver()
-    with pytest.raises(Failed, match="is full"):
+    with pytest.raises(Failed, match="has been used up"):
         alone.write("view.shared.c", "é" * 10_000)
     assert alone.keys("view.shared.") == ["view.shared.a", "view.shared.b"]
 
