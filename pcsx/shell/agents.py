@@ -232,7 +232,7 @@ class Agents:
         if is_systemd_target(name):
             load_errors, hint = (
                 TARGET_REFUSED,
-                "Create a group with one resource for each of its services.",
+                "Create a group with one resource for each of the target's services.",
             )
         return Finding.error(
             "agent-not-installed",

@@ -78,7 +78,7 @@ def keep(run: Run, words: list[str]) -> None:
     run.changed = True
     run.give(response)
     for name in response["kept"]:
-        run.print(f"Change {name} is kept.")
+        run.print(f"Change {name} has been confirmed and will be kept.")
 
 
 def _require_kept(run: Run, name: str) -> None:
@@ -188,8 +188,8 @@ def _undo_or_redo_transient(
         return
     run.changed = False
     text = (
-        f"Nothing to {'undo' if back else 'repeat'}: '{command}' did not leave any changes in the "
-        "configuration."
+        f"Nothing to {'undo' if back else 'repeat'}: '{command}' did not make any lasting changes "
+        "to the configuration."
     )
     with suppress(Failed):
         if back:

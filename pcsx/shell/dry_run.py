@@ -72,7 +72,7 @@ def is_repeated(run: Run, request: ask.Request) -> bool:
     if not (run.flag("idempotent") and is_done(run, request)):
         return False
     run.changed = False
-    run.note("Nothing to do, because the cluster already has this change")
+    run.note("Nothing to do, because this change has already been applied")
     return True
 
 

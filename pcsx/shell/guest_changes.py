@@ -68,6 +68,6 @@ def _check_memory(cib: Cib, id: str, old_xml: str, new_xml: str) -> Iterator[Fin
     if room_mib and size_mib > max(room_mib):
         text = (
             f"{id} would be unable to restart, because it would need {size_mib} MiB of memory and "
-            f"no host has more than {max(room_mib)} MiB available for it"
+            f"no host has more than {max(room_mib)} MiB available"
         )
         yield Finding.error("cannot-start", id, text, force="cannot-start")

@@ -75,7 +75,9 @@ def read_on_nodes(id: str, nodes: Sequence[MachineFacts], path: str) -> str:
     if len(copies) > 1:
         versions = " and ".join(f"one version on {', '.join(names)}" for names in copies.values())
         hint = "Keep only the correct file. A single copy on any node is enough."
-        raise Failed(f"the definition of {id} in {path} has {versions}", hint)
+        raise Failed(
+            f"the definition of {id} in {path} differs between nodes: there is {versions}", hint
+        )
     return next(iter(copies), "")
 
 
@@ -130,12 +132,14 @@ def refuse_shared_identity(cib: Cib, id: str, xml: str) -> None:
             continue
         # libvirt allows one guest of a name on a host, so a failover could fail.
         if other_domain.name == domain.name:
-            raise Failed(f"the resource {other} already has a guest named {domain.name}")
+            raise Failed(f"the resource {other} already manages a guest named {domain.name}")
         # QEMU's locks do not reach across hosts on a block device, so both would write to it.
         for path, is_shareable in domain.written_disks.items():
             if path in (disks := other_domain.written_disks) and not (is_shareable and disks[path]):
                 hint = "Give each guest its own disk, or mark it <shareable/> in both definitions."
-                raise Failed(f"the guest of the resource {other} already writes to {path}", hint)
+                raise Failed(
+                    f"the guest managed by the resource {other} already writes to {path}", hint
+                )
 
 
 def _name_in(nodes: Sequence[MachineFacts], config: str) -> str:

@@ -41,8 +41,8 @@ class EventSelection:
         """Return why the history may be incomplete on this node, or ""."""
         if not self.facts.get("is_kept"):
             return (
-                "Until all nodes are upgraded, failures and moves come only from the recent "
-                "scheduling decisions of this node and the DC."
+                "Until all nodes are upgraded, the history shows only the failures and moves "
+                "found in recent scheduler decisions on this node and the DC."
             )
         if not self.facts["is_current"]:
             return "This node has no quorum, so other nodes might have newer events."

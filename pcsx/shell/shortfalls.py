@@ -118,7 +118,11 @@ class Shortfalls:
         if running and not nodes:
             return [_error(name, f"is not {verb} on any node")]
         if running and expectation.on and expectation.on not in nodes:
-            return [_error(name, f"is not {verb} on {expectation.on}, but on: {', '.join(nodes)}")]
+            return [
+                _error(
+                    name, f"is not {verb} on {expectation.on}; it is {verb} on: {', '.join(nodes)}"
+                )
+            ]
         if expectation.off in nodes:
             return [_error(name, f"is still {verb} on {expectation.off}")]
         location = f"is {verb} on: {', '.join(nodes)}." if nodes else "is not running on any node"

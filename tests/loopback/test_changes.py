@@ -35,7 +35,10 @@ def test_a_trial_outlives_its_leader_and_is_taken_back_by_the_next(cluster: Town
         if "batch-limit=7" in line
     )
     ran = cluster.run(other, "confirm", kept)
-    assert (ran.returncode, ran.stdout) == (0, f"Change {kept} is kept.\n"), ran.stderr
+    assert (ran.returncode, ran.stdout) == (
+        0,
+        f"Change {kept} has been confirmed and will be kept.\n",
+    ), ran.stderr
     for _ in range(200):
         properties = cluster.run(other, "property", "config").stdout
         if "x: 1" not in properties:

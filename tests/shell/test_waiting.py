@@ -30,5 +30,5 @@ class Restless(LiveSource):
 
 
 def test_failures_end_a_wait():
-    with pytest.raises(Failed, match="web failed 3 times during this wait"):
+    with pytest.raises(Failed, match="web failed 3 times while this command was waiting"):
         Restless(1).settle(3600)

@@ -47,7 +47,7 @@ def test_what_needs_the_cluster_refuses_the_file(
     monkeypatch.setenv("CIB_file", str(shell.path))
     ran = shell.bare(*words.split())
     assert ran.status == 1
-    assert "needs the running cluster" in ran.err
+    assert "cannot be used while the file" in ran.err
     assert "CIB_file" in ran.err
 
 

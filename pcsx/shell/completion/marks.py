@@ -93,7 +93,7 @@ class Marker:
             ):
                 level_name = " ".join(match.path)
                 why = (
-                    f"unknown command '{rest[0].word}' at the level {level_name}"
+                    f"unknown command '{rest[0].word}' at the {level_name} level"
                     if level_name
                     else f"unknown command '{rest[0].word}'"
                 )

@@ -14,8 +14,8 @@ _TABLE: Final = """
 failed: The command failed; the message gives the reason. Exit status 1.
 elsewhere: pcsx does not provide this function; the message suggests an alternative. Exit status \
 1.
-refused: The input has errors, which are listed in the output (as findings in JSON). Exit status \
-1. Correct them, or use --force if the errors can be overridden.
+refused: The input has errors, which are listed in the output (under findings in JSON output). \
+Exit status 1. Correct them, or use --force if the errors can be overridden.
 different: With --idempotent, the object already exists but has different settings. Exit status 3. \
 Use --update to change it.
 usage: The command line is invalid. Add --help to see the syntax.
@@ -28,7 +28,7 @@ no-cluster: The daemon is not running on this node, or the node is not in a clus
 5. Start the daemon with systemctl start pcsx, create a cluster with pcsx cluster setup, or work \
 on a file with -f.
 timed-out: The expected state was not reached before the timeout, but the cluster is still working \
-on it. Exit status 6. pcsx status shows the progress.
+toward it. Exit status 6. To see the progress, run pcsx status.
 no-quorum: This partition does not have a majority, or has not elected a leader yet. Exit status \
 7. pcsx quorum explain shows which nodes are missing.
 internal-error: This is a bug in pcsx. Exit status 70. Please report it, and attach the file named \
@@ -44,11 +44,11 @@ dry-run: The effect of this command cannot be predicted, so it does not support 
 deprecated: This form of the command still works, but is deprecated. The message shows the new \
 form.
 hidden: The text contains asterisks in place of a secret that is not stored in the cluster yet. \
-Enter the actual value, or use the output of pcsx configure save FILE.
+Enter the actual value, or start from a file written by pcsx configure save FILE.
 bundled-alert: A pcsx:mail or pcsx:webhook alert has an unknown option or an invalid value. pcsx \
 alert create --help lists the options.
-json: The text is not valid JSON, or is not in the format that pcsx writes. The message shows \
-where.
+json: The text is not valid JSON, or is not in the format that pcsx writes. The message shows the \
+location of the error.
 empty-text: The input does not contain any definitions, so loading it would delete everything. It \
 might be the result of a failed export or template. Use --force to load it anyway.
 copy-name: A shadow configuration name can contain only letters, digits, dots, dashes and \
@@ -58,15 +58,15 @@ expressed in the requested format.
 
 # booth, SCSI reservations, backups and recipes
 booth-line: A line in the booth configuration is not in the form NAME = VALUE.
-booth-peers: A booth configuration needs at least two sites, and an odd number of sites and \
-arbitrators.
+booth-peers: A booth configuration needs at least two sites, and the total number of sites and \
+arbitrators must be odd.
 booth-ticket: This ticket cannot be added to booth's configuration, or removed from it.
 booth-option: The ticket option is unknown, or its value is invalid. See booth's manual for the \
 options.
 booth-exists: The file already exists. Use --force to replace it.
-needs-corosync: The agent works only partly with pcsx, because the program that it manages no \
-longer exists, or because it fences only storage. The resource is kept in the configuration, and \
-the message describes the limitation.
+needs-corosync: The agent has limited functionality with pcsx, either because the program that it \
+manages no longer exists or because it fences only storage. The resource is kept in the \
+configuration, and the message describes the limitation.
 no-description: Elements of this kind cannot have a description.
 not-scsi: The fence device does not use SCSI reservations.
 not-there: The disk that you want to remove is not configured for this fence device.
@@ -81,8 +81,8 @@ ticket-name: A ticket name can contain only letters, digits, dots, dashes and un
 ticket-attribute: The ticket attribute is unknown, or its value is invalid.
 ticket-unused: The ticket was granted or revoked, but no resource depends on it. Add a constraint \
 with pcsx constraint ticket.
-ticket-elsewhere: If two sites hold the same ticket, the same service can run twice. Make sure \
-that no other site holds it, then use --force.
+ticket-elsewhere: If two sites hold the same ticket, the same service can run at both sites. Make \
+sure that no other site holds the ticket, then use --force.
 ticket-loss: When the ticket is revoked, the resources that depend on it are immediately stopped, \
 demoted or frozen, or their nodes are fenced. Put the ticket in standby first, or use --force.
 no-such-ticket: The ticket does not exist, and no constraint refers to it.
@@ -115,13 +115,13 @@ valid: The configuration has no errors.
 # The configuration as XML
 cib-not-xml: The text is not well-formed XML. The message gives the line and column.
 cib-not-a-cib: The XML is not a cluster configuration. Its root element must be cib.
-cib-doctype: Document type declarations and entities are not allowed, because they could read \
-files or expand without limit. Use literal values.
+cib-doctype: Document type declarations and entities are not allowed, because they could be used \
+to read files or could expand without limit. Use literal values.
 cib-too-large: The configuration exceeds the size limit.
 cib-text: The XML contains text where only elements are allowed.
 cib-bad-character: A value contains a character that XML does not allow.
-schema: The configuration contains an element or attribute that the schema does not allow. pcsx \
-cluster verify lists all of them.
+schema: The configuration contains an element or attribute that the schema does not allow. To list \
+all schema violations, run pcsx cluster verify.
 import-fault: The configuration being imported contains an error. Use --force to import it anyway.
 patch-garbled: The patch cannot be read. It is incomplete, or was not created by pcsx.
 committed-garbled: A replicated log entry cannot be read, so the affected node stops.
@@ -141,7 +141,7 @@ member-twice: A resource is listed twice.
 taken: The resource is already in another container.
 no-resource: The resource does not exist.
 no-group: This is not a group.
-rename: Only elements that have an id can be renamed with this command. It cannot rename nodes.
+rename: This command can rename only elements that have an id. It cannot rename nodes.
 
 # Resources
 agent-ambiguous: Several agents have this name. Specify the class and provider, as in \
@@ -151,21 +151,22 @@ agent-metadata: The agent's metadata cannot be read. The agent might be broken, 
 other output before the metadata.
 agent-missing: The resource has neither an agent nor a template.
 agent-name: This is not a valid agent name. Use CLASS:TYPE or ocf:PROVIDER:TYPE.
-agent-not-installed: The agent is missing on some nodes. Install its package there, or ban the \
-resource from them.
+agent-not-installed: The agent is missing on some nodes. Install its package on those nodes, or \
+ban the resource from them.
 agent-provider: OCF agents require a provider, and agents of other classes must not have one.
 agent-unknown: The agent is not installed on this node, so its parameters and operations cannot be \
 checked.
 edit-kept: The edited text has errors and was saved to a file. Correct that file, then load it.
 utilization-value: The value is not an integer, and is treated as 0.
-merged: Other users committed changes while you were editing. Your working copy now contains both.
+merged: Other users committed changes while you were editing. Your working copy now contains both \
+their changes and yours.
 named-like-node: A resource has the same name as a node, which makes messages ambiguous. Rename \
 it.
 meta-unknown: The meta attribute has no effect, and looks like a misspelling of a known one.
 parameter-missing: The agent requires this parameter. pcsx resource describe AGENT lists all \
 parameters.
-parameter-unknown: The agent does not have this parameter. pcsx resource describe AGENT lists all \
-parameters.
+parameter-unknown: The agent does not accept this parameter. pcsx resource describe AGENT lists \
+all parameters.
 parameter-value: The value is not of the type that the agent requires.
 parameter-empty: The parameter has no value. Remove it, or set a value.
 parameter-deprecated: The parameter is deprecated. Use its replacement.
@@ -178,8 +179,8 @@ value-shared: Two resources have the same value for a parameter that their agent
 unique.
 switch-shared: Fence devices for different nodes have the same address, so fencing one node would \
 also power off the others. Give each node its own address or plug.
-timeout-short: The operation's timeout is shorter than the agent recommends. A slow operation \
-would be treated as failed.
+timeout-short: The operation's timeout is shorter than the agent recommends, so a slow operation \
+could be treated as a failure.
 operation-name: The agent does not support this operation.
 operation-option: The operation option is unknown.
 operation-value: The value is invalid for this operation option.
@@ -193,8 +194,8 @@ check-exists: The resource already has this health check. Use --idempotent --upd
 options.
 check-fails: The new health check is currently failing. To try it again, run `pcsx resource check \
 run ID`.
-check-too-strict: A virtual machine would fail this health check while it is rebooting. Increase \
-the interval or misses option, using --idempotent --update.
+check-too-strict: A virtual machine would fail this health check while it is rebooting. Add the \
+check again with --idempotent --update and a higher value for interval or misses.
 check-untried: The new health check could not be run on a node, for example because that node is \
 running pcsx 0.2.
 no-such-check: The resource does not have this health check. `pcsx resource check list` shows all \
@@ -203,7 +204,7 @@ no-such-operation: The resource does not have this operation.
 not-by-person: The change that you want to undo or redo was made by an agent or by the cluster. \
 Restoring an old value can mislead the agent, for example about which replica has the latest data. \
 Use --force to proceed anyway.
-not-safe: With --safe, a change that would affect other resources is refused. The message lists \
+not-safe: The change would affect other resources, which --safe does not allow. The message lists \
 the effects.
 no-monitor: The resource does not have an enabled monitor operation, so the cluster will not \
 detect its failures.
@@ -214,7 +215,7 @@ supports promote and demote.
 remote-by-create: This command would only partly create a remote or guest node. Use pcsx cluster \
 node add-remote or add-guest.
 resource-inside: The resource is in a clone or bundle, and cannot be moved separately.
-resource-tagged: The resource belongs to a tag. Releases up to 0.2.0 refused to delete tagged \
+resource-tagged: The resource belongs to a tag. pcsx 0.2.0 and earlier refused to delete tagged \
 resources.
 agent-refuses: The agent rejected the parameters; the message gives its reason.
 runs-elsewhere: The resource is running on another node. Starting a second instance can corrupt \
@@ -230,15 +231,15 @@ group-empty: A group needs at least one member.
 group-member: A group can contain only primitives.
 group-member-twice: A resource is listed twice.
 group-beside-itself: A resource cannot be placed before or after itself.
-group-referenced: The group would be deleted with its last member, but constraints refer to it. \
-Delete them first, or use --force.
+group-referenced: Removing the last member would delete the group, but constraints still refer to \
+the group. Delete them first, or use --force.
 in-group: The resource is already in a group.
 not-in-group: The resource is not in this group.
 not-a-group: This is not a group.
 no-such-group: The group does not exist.
 bundle-engine: A bundle needs exactly one container engine, podman or docker.
 bundle-exclusive: Two of the options are mutually exclusive.
-bundle-full: The bundle already has a resource; it can have only one.
+bundle-full: A bundle can contain only one resource, and this bundle already has one.
 bundle-image: A bundle needs a container image.
 bundle-kind: The container engine of the bundle is not supported.
 bundle-option: The option is not valid in this part of a bundle.
@@ -257,7 +258,7 @@ move.
 no-diary: A node's operation history could not be read; the message gives the reason.
 
 # Constraints and rules
-constraint-duplicate: An identical constraint already exists. --force adds another one.
+constraint-duplicate: An identical constraint already exists. Use --force to add a duplicate.
 constraint-dropped: When a group or clone is deleted, its constraints are deleted too, even if its \
 members are kept. Recreate the constraints for the members.
 group-split: The members of a group run on the same node, so a colocation cannot keep them apart.
@@ -267,10 +268,10 @@ constraint-option: The constraint option is unknown.
 constraint-value: The value is invalid for this option.
 colocation-self: A resource is colocated with itself.
 order-self: A resource is configured to start or stop after itself.
-against-group: An order constraint contradicts the order of a group, so its members wait for each \
-other and cannot be stopped. Delete the constraint, or reorder the group.
-same-group: The members of a group start in the group's order, and cannot have a separate order \
-constraint. Reorder the group instead.
+against-group: An order constraint contradicts the order of a group's members, so they wait for \
+each other and cannot be stopped. Delete the constraint, or reorder the group.
+same-group: The members of a group start in the order in which they are listed, so you cannot add \
+an order constraint between them. Reorder the group instead.
 never-promoted: The constraint refers to the promoted role, which this resource does not have. \
 Specify the promotable clone, or remove the role.
 members-changed: Editing the configuration cannot add, delete or rename cluster members. Nodes \
@@ -284,7 +285,7 @@ rule-loop: A rule refers to itself through id-ref. Remove the reference.
 inside-a-clone: The resource is in a clone or bundle. Set the constraint on the clone or bundle, \
 or use --force.
 location-nowhere: The constraint has neither a node nor a rule.
-node-unknown: A node with this name does not exist yet.
+node-unknown: There is no node with this name yet.
 no-such-constraint: There is no constraint with this id.
 no-such-rule: There is no rule with this id.
 pattern: The regular expression is invalid.
@@ -302,11 +303,12 @@ ticket-missing: The constraint does not specify a ticket.
 
 # Options, defaults, nodes
 option-rule: This property cannot have a rule, because all nodes must agree on its value even if \
-their clocks differ. With --force, the rule is stored, but it can only select the safer value.
+their clocks differ. If you use --force, the rule is stored but not evaluated, and its value is \
+used only if it is the safer one.
 option-no-effect: pcsx accepts this option for compatibility with Pacemaker, but ignores it.
 option-overridden: The option is overridden by a different value, which is set either in an option \
-set with higher precedence or under the option's newer name. pcsx property set removes the \
-duplicates.
+set with higher precedence or under the option's newer name. To remove the duplicates, set the \
+option with pcsx property set.
 option-too-long: Timers are limited to 49.7 days. Operation timeouts and start delays are limited \
 to 24.9 days. A longer duration is stored, but is capped at the limit when it is used.
 option-twice: An option is set twice in the same set; only one of the values is used.
@@ -314,7 +316,7 @@ option-value: The value is invalid for this option.
 property-unknown: The cluster property does not exist. pcsx property describe lists all \
 properties.
 property-value: The value is invalid for this property.
-property-internal: This property is set by the cluster itself.
+property-internal: This property is managed by the cluster itself.
 property-not-set: The property already has its default value.
 property-watchdog: The stonith-watchdog-timeout property must be 0 unless a watchdog is used for \
 fencing.
@@ -343,12 +345,12 @@ no-such-permission: There is no permission with this id.
 role-assigned: The user or group already has the role.
 no-such-alert: There is no alert with this id.
 no-such-recipient: There is no recipient with this id.
-recipient-exists: The alert already has this recipient; --force adds it a second time.
+recipient-exists: The alert already has this recipient. Use --force to add it again.
 
 # Fencing
 fencing-missing: Fencing is enabled but there is no fence device, so the resources of a lost node \
-cannot be recovered. Create one with pcsx stonith create. Without fencing (stonith-enabled=false), \
-resources can run twice and corrupt their data.
+cannot be recovered. Create a device with pcsx stonith create. If you disable fencing \
+(stonith-enabled=false), resources can run on two nodes at once and corrupt their data.
 locks-need-fencing: The lock manager starts only if fencing is enabled (stonith-enabled), because \
 it must not release a lost node's locks until that node is fenced.
 fence-host: A fence device lists a host that is not a cluster node. Compare pcmk_host_list and \
@@ -367,8 +369,8 @@ is-up: The node is still responding, so you cannot confirm that it is powered of
 use --force.
 cannot-fence: No device can fence this node.
 not-answered-for: The lost node has not been confirmed as powered off, so any services that are \
-still running on it would run twice. Make sure that the node is powered off, and then list it in \
-the command.
+still running on it would be started a second time. Make sure that the node is powered off, and \
+then list it in the command.
 not-asked: The fence devices could not be tested from one of the nodes; the message gives the \
 reason.
 slow: The device took more than half of its timeout to respond, so a real fencing operation may \
@@ -380,8 +382,8 @@ or guest nodes.
 # Creating the cluster, and its nodes
 address: The address is invalid, or other machines cannot reach it.
 address-in-use: A virtual IP is the same as the address of a node, a fence device or the witness. \
-Choose an unused address. You can override this with --force, but the resource will remove the \
-address when it stops.
+Choose an unused address. You can override this with --force, but the address will be removed when \
+the resource stops.
 address-removed: The change stops a virtual IP that is also a node's own address, which would \
 disconnect that node. The hint shows how to delete the resource without stopping it.
 address-twice: Two nodes have the same address.
@@ -397,7 +399,7 @@ corosync-links: The link settings are inconsistent with each other or with the t
 corosync-nodes: A cluster needs at least one node.
 corosync-option: The option is not valid in corosync.conf, or its value is invalid.
 corosync-transport: The transport is unknown. Use knet, udp or udpu.
-demo-kept: A demo is still running. Stop it with pcsx demo stop.
+demo-kept: A demo cluster is still running. Stop it with pcsx demo stop.
 demo-nodes: The demo supports 3 to 9 nodes.
 in-a-cluster: The node is already in a cluster. Remove it from that cluster first, or destroy that \
 cluster.
@@ -406,21 +408,21 @@ loopback: The name resolves to a loopback address such as 127.0.0.1, which other
 reach. Correct /etc/hosts, or specify an address.
 cannot-start: A node would be unable to start a resource that it might have to take over. Fix the \
 cause on that node, and rerun pcsx cluster check.
-start-risk: A resource can start on the node, but one of its files differs between nodes, or its \
-systemd unit is not suitable for a cluster. To disable one of these checks, use the \
-pcsx-skip-checks meta attribute.
-extra-copy: A service is running or promoted on a node where the cluster did not start or promote \
-it. Stop it there, or let the cluster recover it with pcsx resource refresh.
+start-risk: The resource can start on the node, but there is a risk of failure. Either one of its \
+files differs between nodes, or its systemd unit is not suitable for a cluster. To disable one of \
+these checks, use the pcsx-skip-checks meta attribute.
+extra-copy: A service is running or promoted on a node, but the cluster did not start or promote \
+it there. Stop it on that node, or let the cluster recover it by running pcsx resource refresh.
 not-checked: A node could not run a check, or did not respond. If this is reported as an error, \
 the change was refused because it could not be verified. Use --force to apply it anyway.
-reserve: A service would not, or might not, be able to fail over after the loss of one node, one \
-link or the witness.
+reserve: A service cannot fail over, or might not be able to, if a single node, a single link or \
+the witness fails.
 mtu: Large packets are being dropped on this link.
 name: This machine's name does not resolve to an address that other machines can reach.
 no-nodes: A cluster needs at least one node.
 node-address: A node's address is invalid, or is specified twice.
-node-unresolved: The node's name cannot be resolved on this machine, so the name was stored as it \
-is.
+node-unresolved: The node's name cannot be resolved on this machine, so the name was stored as \
+given.
 not-among-them: This machine is not one of the nodes of the new cluster.
 not-found: A node was not found. Its daemon is not running, or a firewall is blocking it.
 other-cluster: The node is in another cluster.
@@ -435,7 +437,8 @@ version: The nodes are running different versions of pcsx.
 
 # Quorum and settings
 derived: The value is computed from other settings, and cannot be set directly.
-expected-votes: This number of votes cannot be reached by excluding the offline nodes.
+expected-votes: The requested number of expected votes does not match the number that would remain \
+without the offline nodes.
 no-votes: No node would have a vote, so the cluster could never have quorum.
 profile: The timing profile is unknown. Use fast, standard, vm or wan.
 settings-port: A port setting is not a valid port number.
@@ -450,25 +453,26 @@ in-this-cluster: The node is already a member of this cluster. Exit status 1, or
 quorum-lost: The change would leave too few votes for quorum, and all resources would stop. Use \
 --force if that is intended.
 needed-by-unmanaged: A managed resource on the node cannot stop, because an unmanaged resource \
-depends on it. Make both resources managed, or both unmanaged. With --force, both keep running, \
-and the node may be fenced.
-left-running: The node would leave unmanaged services running, and would be fenced when the \
-cluster resumes managing them. Take the services out of maintenance first.
+depends on it. Make both resources managed, or both unmanaged. If you use --force, both keep \
+running, and the node may be fenced.
+left-running: Unmanaged services would be left running on the node, and the node would be fenced \
+when the cluster resumes managing them. Take the services out of maintenance first.
 stops-unmanaged: Deleting an unmanaged resource stops it, unless stop-orphan-resources is false. \
-For a virtual machine, use --force to confirm.
-replaces-disk: The change would start a virtual machine from a different disk image. A definition \
-file or backup that predates a snapshot refers to an outdated image; `pcsx vm show ID` prints the \
-current definition. Use --force if you do want to replace the disk.
-held-dependent: A resource that is colocated with the primary is unmanaged on another node, so the \
-cluster would move the primary there. Take that resource out of maintenance first.
-takeover-failed: A resource has failed in Pacemaker. Clean it up there before the takeover, or use \
---force to take it over as it is.
+If the resource is a virtual machine, you must confirm with --force.
+replaces-disk: The change would start a virtual machine from a different disk image. This can \
+happen if you load a definition file or backup that was created before a snapshot. Run `pcsx vm \
+show ID` to print the current definition, or use --force if you do want to replace the disk.
+held-dependent: A resource that is colocated with the primary is unmanaged and running on another \
+node, so the cluster would move the primary to that node. Take the resource out of maintenance \
+first.
+takeover-failed: A resource has failed in Pacemaker. Clear the failure in Pacemaker before the \
+takeover, or use --force to take over the resource in its current state.
 fence-device-unusable: A fence device cannot work, because a node is not running an SBD reader, or \
 because the agent is not installed or not supported. Start the readers, or replace the device.
 quorum-device-lost: A quorum device works only with Corosync. Remove it before the takeover, and \
 add a witness instead with pcsx quorum witness add.
-sbd-lost: SBD fencing would stop working, either because its disks are in use, or because diskless \
-SBD stops when Corosync does. Disable SBD first.
+sbd-lost: SBD fencing would stop working, either because its disks are in use or because diskless \
+SBD depends on Corosync. Disable SBD first.
 takeover-keys: By default, fence_scsi derives a node's key from the node id. pcsx and Corosync use \
 different node ids, so the wrong node could be fenced. Set key_value=hash in Pacemaker first.
 takeover-locks: The lock manager (DLM) cannot be taken over while it is running, because every \
@@ -478,7 +482,7 @@ takeover-lost: pcsx does not support part of the configuration. Remove that part
 --force to omit it.
 takeover-node: A node is offline or unclean in Pacemaker. Bring it back online before the \
 takeover.
-takeover-place: A resource would run on another node after the takeover. Use --force to let it \
+takeover-place: A resource would run on another node after the takeover. Use --force to allow the \
 move.
 takeover-remote: Remote nodes, guest nodes and bundles cannot be taken over while they are \
 running. Remove the nodes and stop the bundles first.

@@ -247,7 +247,7 @@ class CommandContext:
         if self.option("f"):
             raise Failed(f"Specified option '-f' is not supported in this command: {what}")
         raise Failed(
-            f"this command needs the running cluster, but the file {self.file} is selected: {what}",
+            f"this command cannot be used while the file {self.file} is selected: {what}",
             "That file was selected with CIB_file, CIB_shadow, --shadow or 'pcsx cib use'.",
         )
 

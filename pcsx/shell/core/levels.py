@@ -20,7 +20,7 @@ Create and change
   group         Create and change groups
   ungroup       Remove resources from a group
   clone         Run a resource on several nodes
-  unclone       Run a cloned resource on one node again
+  unclone       Turn a clone back into a single resource
   promotable    Clone a resource and promote some of its instances
   bundle        Run containers, and resources inside them
   meta          Set meta attributes
@@ -59,12 +59,12 @@ Show
   verify        Check the configuration
 Create a cluster
   setup         Create a new cluster
-  accept        Accept a cluster setup with a confirmation code
+  accept        Accept a setup request using a confirmation code
   token         Create a join token for a new node
-  join          Join with a token
+  join          Join a cluster using a token
   discover      List machines that are waiting to join a cluster
   import        Import a Pacemaker configuration
-  takeover      Replace a running Pacemaker
+  takeover      Take over from a running Pacemaker cluster
 Start and stop
   start         Start nodes
   stop          Stop nodes, and move their resources
@@ -79,7 +79,7 @@ Nodes, links, keys
   nodekey       Rotate the key of a node
   rename        Rename the cluster
 After a disaster
-  force-new     Restart the cluster after most nodes are lost
+  force-new     Restart the cluster after losing most of its nodes
   rejoin        Rejoin a cluster after force-new
 Files
   cib           Print or save the configuration as XML

@@ -9,7 +9,7 @@ FIRST: Final[Mapping[str, Mapping[str, str]]] = {
     "Show": {
         "status": "Show problems, nodes, resources and failover readiness.",
         "web": "Open the web UI.",
-        "why": "Explain where a resource is running and why, or why it is stopped.",
+        "why": "Explain why a resource is running on a node, or why it is stopped.",
         "logs": "Show the logs of a resource.",
         "history": "Show changes, failures, fencing events and moves.",
     },
@@ -31,7 +31,7 @@ FIRST: Final[Mapping[str, Mapping[str, str]]] = {
         "undo": "Undo a configuration change.",
     },
     "Get started": {
-        "demo": "Try a cluster on this machine, and watch a failover.",
+        "demo": "Start a demo cluster on this machine, and watch a failover.",
         "shell": "Open the interactive shell, with completion.",
     },
 }
@@ -66,7 +66,7 @@ MORE: Final[Mapping[str, Mapping[str, str]]] = {
         "ticket": "Grant and revoke tickets at this site.",
     },
     "Programs and services": {
-        "compat": "Make pcsx available as pcs, crm and Pacemaker's tools.",
+        "compat": "Make pcsx available under the names of pcs, crm and Pacemaker's tools.",
         "completion": "Print the completion script for a shell.",
         "corosync": "Support programs that were built for Corosync.",
         "daemon": "Run the cluster daemon in the foreground.",
@@ -76,7 +76,7 @@ MORE: Final[Mapping[str, Mapping[str, str]]] = {
         "metrics": "Print or serve Prometheus metrics.",
         "panic": "Report a kernel panic from the crash kernel.",
         "sam": "Run a program and restart it when it fails.",
-        "store": "Read and write values that all nodes share.",
+        "store": "Read and write values in the cluster-wide key-value store.",
         "witness": "Run a witness, which provides a tie-breaking vote.",
     },
 }

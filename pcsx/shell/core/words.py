@@ -50,14 +50,14 @@ GLOBAL: Final = (
     CommandOption(
         "f", "Work on this file instead of the running cluster.", "yes", "FILE", short="f"
     ),
-    CommandOption("force", "Override errors that can be overridden."),
+    CommandOption("force", "Override errors where this is allowed."),
     CommandOption("json", "Print the result as one JSON object, even on failure."),
     CommandOption("dry-run", "Show what would change, without changing anything."),
     CommandOption("exit-code", "With --dry-run, exit with status 2 if there are changes."),
     CommandOption(
         "idempotent", "Succeed if the object already exists or has already been deleted."
     ),
-    CommandOption("update", "With --idempotent, update an existing object that differs."),
+    CommandOption("update", "With --idempotent, update an existing object if its settings differ."),
     CommandOption("confirmed", "Undo the change after TIME unless it is confirmed.", "yes", "TIME"),
     CommandOption(
         "shadow", "Work on this shadow configuration (see pcsx cib).", "yes", "NAME", short="c"

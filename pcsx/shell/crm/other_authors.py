@@ -88,7 +88,7 @@ def _changes_between(session: Session, base: Cib, present: Cib) -> list[Record]:
 
 def _format_changes(records: list[Record]) -> Iterator[str]:
     if len(records) > _LISTED_MAX:
-        yield f"  {len(records) - _LISTED_MAX} earlier changes: history --changes"
+        yield f"  {len(records) - _LISTED_MAX} earlier changes are not shown; see history --changes"
     yield from (f"  {format_record(record)}" for record in records[-_LISTED_MAX:])
 
 

@@ -120,13 +120,13 @@ SHAPES: Final = (
     ),
     RedundancyShape(
         "n+1",
-        "Run each service on its own node, and keep one node free",
+        "Run each service on its own node, with one shared spare node",
         _SPARE_NODE_PARAMETERS,
         _spare_nodes,
     ),
     RedundancyShape(
         "n+m",
-        "Run each service on its own node, and keep several nodes free",
+        "Run each service on its own node, with several shared spare nodes",
         _SPARE_NODE_PARAMETERS,
         _spare_nodes,
     ),
@@ -135,12 +135,12 @@ SHAPES: Final = (
         "Run each service on its own node, with one dedicated spare",
         """services: the services, separated by commas
         nodes: the home node of each service, in the same order
-        spare: the node that takes over""",
+        spare: the node that takes over from a failed node""",
         _n_to_1,
     ),
     RedundancyShape(
         "n-to-n",
-        "Use all nodes, and spread a failed node's services across the others",
+        "Run services on all nodes, and spread a failed node's services across the others",
         """services: the services, separated by commas
         nodes: the nodes; each is the home node for a share of the services""",
         _n_to_n,

@@ -140,7 +140,7 @@ DEFINITIONS: Final[dict[str, Synopsis]] = {
     ),
     "role": Synopsis(
         "ID (read|write|deny SELECTOR... [attribute:NAME])...",
-        "Define what the users with a role can read and change.",
+        "Define a role, which specifies what its users can read and change.",
         'role watcher read xpath:"/cib"',
     ),
     "acl_target": Synopsis(

@@ -204,7 +204,7 @@ class Workspace:
                     _error(
                         "group-empty",
                         name,
-                        f"{member} is the only member of {name}: delete {name} instead",
+                        f"{member} is the only member of {name}; delete {name} instead",
                     )
                 ]
             )
@@ -241,7 +241,7 @@ class Workspace:
                 _error(
                     "no-attribute",
                     path,
-                    f"{owner} does not have an attribute {name} that can be set",
+                    f"{owner} does not have a settable attribute named {name}",
                 )
             ]
         )

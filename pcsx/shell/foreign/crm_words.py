@@ -177,7 +177,7 @@ _UNSUPPORTED: Final = {
         "TOKEN",
     ),
     "cluster add": (
-        "pcsx adds nodes with a join token instead",
+        "pcsx uses join tokens to add nodes",
         "On this node, run: pcsx cluster token. Then, on the new node: pcsx cluster join TOKEN",
     ),
     "cluster init": (
@@ -206,7 +206,7 @@ _UNSUPPORTED: Final = {
     ),
     "corosync": (
         "pcsx does not use Corosync",
-        "pcsx ring status, pcsx cluster config, pcsx quorum",
+        "Use pcsx ring status, pcsx cluster config, or pcsx quorum.",
     ),
     "options": (
         "pcsx uses command-line options instead of crm's user preferences",
@@ -218,12 +218,12 @@ _UNSUPPORTED: Final = {
         "Use pcsx recipe list and pcsx recipe show NAME.",
     ),
     "cibstatus": (
-        "pcsx uses the options of pcsx simulate to simulate a cluster state",
+        "pcsx provides this function through the options of pcsx simulate",
         "pcsx simulate --help",
     ),
     "history": (
         "pcsx does not provide this view of the history",
-        "pcsx history, pcsx transition list",
+        "For events, run pcsx history. For scheduler decisions, run pcsx transition list.",
     ),
 }
 """Commands without an equivalent: the reason, and the command to use instead."""

@@ -105,7 +105,7 @@ def _lines(
     )  # fmt: skip
     yield from family(
         f"{_COROSYNC}quorum_votes",
-        "The expected votes, the votes in this partition, and the votes needed for quorum.",
+        "The number of expected votes, votes in this partition, and votes needed for quorum.",
         (({"type": name}, count) for name, count in votes.items() if count),
     )
     errors = sum(not link["reaches"] or _is_silent(link) for link in links)

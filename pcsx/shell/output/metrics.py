@@ -102,7 +102,7 @@ def _lines(
 def _readiness_metrics(readiness: Json) -> Iterator[str]:
     yield from family(
         "pcsx_reserve",
-        "Whether failover readiness is in this state. The state whole means that there are no "
+        "Whether failover readiness is in this state. The value 'whole' means that there are no "
         "known problems.",
         (({"state": state}, readiness["state"] == state) for state in ("whole", "lost", "unknown")),
     )
@@ -113,8 +113,8 @@ def _readiness_metrics(readiness: Json) -> Iterator[str]:
     )
     yield from family(
         "pcsx_failover_readiness",
-        "Whether this is the worst readiness result among all services, standbys and fence "
-        "devices.",
+        "The worst readiness result among all services, standbys and fence devices, indicated by "
+        "the value 1.",
         (({"answer": answer}, readiness.get("answer") == answer) for answer in ANSWERS),
     )
     standbys = [
@@ -129,7 +129,7 @@ def _readiness_metrics(readiness: Json) -> Iterator[str]:
     ):
         yield from family(
             f"pcsx_{name}_readiness",
-            f"The readiness for {subject}: tested, checked, unverified or will-fail.",
+            f"The readiness result for {subject} (tested, checked, unverified or will-fail).",
             ((labels | {"answer": row["answer"]}, 1) for labels, row in rows),
         )
         yield from family(
@@ -169,7 +169,7 @@ def _upkeep_metrics(value: Json) -> Iterator[str]:
     )
     yield from family(
         "pcsx_last_drill_timestamp_seconds",
-        "When the last drill with this result finished, or 0 if none is recorded.",
+        "The time at which the last drill with this result finished, or 0 if none is recorded.",
         (
             ({"result": name}, _epoch_s(drill["at"]) if drill else 0)
             for name, drill in records.items()

@@ -89,7 +89,7 @@ class CibExplanation:
 
     def _unknown_node_error(self, name: str) -> Failed:
         known = [node.name for node in self.work.nodes]
-        return Failed(*unknown("node", name, known, "pcsx status lists the nodes."))
+        return Failed(*unknown("node", name, known, "To list the nodes, run pcsx status."))
 
     def of_resource(self, name: str, on: str = "", *, advise: bool = True) -> list[str]:
         """Explain why the resource *name* is where it is, or not *on* a node, and how to fix it."""
@@ -97,7 +97,7 @@ class CibExplanation:
             raise self._unknown_node_error(on)
         primitives = self.explainer.find_primitives(name)
         if not primitives:
-            hint = "pcsx resource status lists the resources."
+            hint = "To list the resources, run pcsx resource status."
             raise Failed(*unknown("resource", name, self.work.by_id, hint))
         explanations = [self.explainer.explain(primitive, on) for primitive in primitives]
         takeovers = self._find_takeovers(primitives) if advise else {}
@@ -161,7 +161,7 @@ class CibExplanation:
         """Add the nodes that could take *rsc* over, and those on which it is known not to start."""
         texts, rows = explanation.texts, []
         if takeovers:
-            limit = " at least" if len(takeovers) == NODES_MAX else ""
+            limit = " include" if len(takeovers) == NODES_MAX else ""
             texts += (f"Nodes that could take over{limit}: {', '.join(takeovers)}.",)
         elif takeovers is not None and not any("is the only node" in text for text in texts):
             texts += ("No other node could take over.",)
@@ -207,7 +207,8 @@ class CibExplanation:
             ):
                 continue
             lines.append(
-                "Its deep checks need parameters that are not set. To remove these checks:"
+                "Its in-depth monitor operations need parameters that are not set. To remove "
+                "these operations:"
             )
             lines += [f"  pcsx resource op delete {id}" for id in deep]
             lines.append(f"  pcsx resource cleanup {primitive.base_id}")

@@ -290,7 +290,7 @@ class Interpreter:
             )
         if not line:
             raise Failed(
-                "this line cannot be undone separately", "Run refresh to discard all changes."
+                "this line cannot be undone on its own", "Run refresh to discard all changes."
             )
         follow(self.level.session, quietly=True)
         run.note(f"Undone in the working copy: {line}")
@@ -308,11 +308,16 @@ class Interpreter:
                 return root
         names = [name for name, _ in self.tree.words(self.tree.level(self.path))]
         if words[0].lower() in READERS:
-            hint = f"This is a definition. Type: configure {words[0]} ..."
+            hint = (
+                "This looks like a configuration statement. To enter it, type: configure "
+                f"{words[0]} ..."
+            )
         else:
             hint = did_you_mean(words[:1], names)
-            hint = hint or "Type ls to list the commands at this level, or help to describe them."
-        where = f" at the level {' '.join(self.path)}" if self.path else ""
+            hint = hint or (
+                "Type ls to list the commands at this level, or help for their descriptions."
+            )
+        where = f" at the {' '.join(self.path)} level" if self.path else ""
         text = f"unknown command '{words[0]}'{where}"
         raise Refused([Finding.error("unknown-command", words[0], text, hint=hint)])
 

@@ -42,7 +42,10 @@ class PromptState:
     def greeting(self) -> str:
         """Return the first line that the shell prints."""
         lead = f"{self.why} " if self.why else ""
-        return f"{lead}TAB completes, ? explains, help lists the commands, quit exits."
+        return (
+            f"{lead}Press TAB to complete or ? for hints. Type help to list the commands, or quit "
+            "to exit."
+        )
 
 
 def read_prompt_state(run: Run) -> tuple[PromptState, Cib | None]:

@@ -75,7 +75,9 @@ class WorkingCopySource(MemorySource):
             text = (
                 "this command takes effect immediately, so it cannot be added to the working copy"
             )
-            raise Failed(text, "Commit your changes, type up, and repeat the command.")
+            raise Failed(
+                text, "Commit your changes, type 'up' to leave this level, and repeat the command."
+            )
         return self._real.call(request, timeout_s)
 
 
@@ -115,7 +117,7 @@ class CommandGate:
     def _require_consent(self, command: str, target: str) -> None:
         text = f"'{command}' acts on {target} immediately, and will not be part of the next commit"
         if self._ask is None:
-            raise Failed(text, "Type up to leave the configure level first.")
+            raise Failed(text, "Type 'up' to leave the configure level first.")
         if not self._ask(f"{text}. Run it? [y]es [n]o"):
             raise Failed("nothing was done")
         self._is_agreed = True

@@ -103,7 +103,9 @@ class FileSource:
     ) -> Version:
         """Replace the file by *new* with the next epoch; return the new version."""
         if self._is_stdin:
-            raise Failed("a configuration from standard input cannot be changed", "Use a file.")
+            raise Failed(
+                "a configuration from standard input cannot be changed", "Use a file instead."
+            )
         if confirm_s is not None:
             raise Failed(
                 "Cannot use '-f' together with '--confirmed': changes to a file cannot be rolled "

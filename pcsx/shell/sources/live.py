@@ -172,16 +172,18 @@ class LiveSource:
             before = counts if before is None else before
             for name, count in counts.items():
                 if (times := count - before.get(name, 0)) >= FAILURES_MAX:
-                    text = f"{name} failed {times} times during this wait"
+                    text = f"{name} failed {times} times while this command was waiting"
                     raise Failed(text, f"pcsx why --failed {name}")
             if not response["in_charge"]:  # the responding node is no longer the DC
                 time.sleep(0.1)
         if not waits_for and (reason := missing_quorum(self.call)):
-            hint = "pcsx status shows which nodes are missing."
+            hint = "To see which nodes are missing, run pcsx status."
             raise TimedOut(f"this node has no quorum ({reason})", wait_s, hint)
         what = f"the cluster is {waits_for}" if waits_for else "the cluster is still busy"
         raise TimedOut(
-            what, wait_s, "The cluster is still working. pcsx status shows the progress."
+            what,
+            wait_s,
+            "The cluster is still applying the changes. To see the progress, run pcsx status.",
         )
 
     def _report_migrations(self) -> None:

@@ -209,7 +209,7 @@ def test_copied_guest_cannot_keep_the_name_or_the_disk_of_the_original():
 
     with pytest.raises(Failed, match="already writes to /shared/a"):
         check(GUEST, domain_xml("copy", devices=DISK))
-    with pytest.raises(Failed, match="already has a guest named vm1"):
+    with pytest.raises(Failed, match="already manages a guest named vm1"):
         check(GUEST, domain_xml("vm1"))
     for mark in ("<shareable/>", "<readonly/>"):
         disk = DISK.replace("</disk>", f"{mark}</disk>")

@@ -106,7 +106,7 @@ class ComingUp:
     def _pause_or_time_out(self, pending: list[str]) -> None:
         """Sleep briefly, or raise an error that lists *pending* on a timeout or a stall."""
         now_s = time.monotonic()
-        hint = "The cluster is still working. pcsx status shows the progress."
+        hint = "The cluster is still applying the changes. To see the progress, run pcsx status."
         if now_s - self._started_at_s >= self._wait_s:
             raise TimedOut("; ".join(pending), self._wait_s, hint)
         if now_s - self._last_progress_s >= STALL_TIMEOUT_S:

@@ -26,8 +26,8 @@ def _needs(values: Values, node: MachineFacts) -> Iterator[Unmet]:
 
 def _advice(values: Values) -> str:
     return (
-        f"pcsx status shows which node has {values['directory']} mounted. To run a service on "
-        f"that node: pcsx resource group add GROUP {values['id']} SERVICE"
+        f"To see which node has {values['directory']} mounted, run pcsx status. To run a service "
+        f"on that node: pcsx resource group add GROUP {values['id']} SERVICE"
     )
 
 

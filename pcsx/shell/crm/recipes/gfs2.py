@@ -65,7 +65,7 @@ def _needs(values: Values, node: MachineFacts) -> Iterator[Unmet]:
 
 
 def _advice(values: Values) -> str:
-    return f"pcsx status shows the nodes that have {values['directory']} mounted."
+    return f"To see which nodes have {values['directory']} mounted, run pcsx status."
 
 
 RECIPE: Final = Recipe(

@@ -86,9 +86,8 @@ def _needs(values: Values, node: MachineFacts) -> Iterator[Unmet]:
 def _advice(values: Values) -> str:
     address = f"{values['host']}:{values['port']}" if values["port"] else values["ip"]
     return (
-        f"HAProxy is listening on {address}, and pcsx status shows which node is running it. "
-        f"After you change {_CONFIG} on all nodes, run this on the active node: systemctl reload "
-        "haproxy"
+        f"HAProxy is listening on {address}. To see which node is active, run pcsx status. After "
+        f"you change {_CONFIG} on all nodes, run this on the active node: systemctl reload haproxy"
     )
 
 

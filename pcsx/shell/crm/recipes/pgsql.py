@@ -90,8 +90,8 @@ def _needs(values: Values, node: MachineFacts) -> Iterator[Unmet]:
     yield from pgsql.replication_settings(node, data, config, values["repuser"], has_vip=True)
     if node.kind(_LOCK):
         yield Unmet(
-            f"{_LOCK} marks the data as belonging to a former primary; rebuild it with "
-            "pg_basebackup"
+            f"{_LOCK} marks the data as belonging to a former primary; rebuild the data directory "
+            "with pg_basebackup"
         )
 
 
@@ -99,7 +99,7 @@ def _identity(values: Values, node: MachineFacts) -> Values:
     """Return the system identifier, which is the same in all replicas of one database."""
     identifier = node.head(f"{values['pgdata']}/global/pg_control")
     return (
-        {"their system identifier, so they are not replicas of the same database": identifier}
+        {"their system identifiers, so they are not replicas of the same database": identifier}
         if identifier
         else {}
     )
@@ -107,9 +107,9 @@ def _identity(values: Values, node: MachineFacts) -> Values:
 
 def _advice(values: Values) -> str:
     return (
-        f"The primary is listening on {values['host']}:{values['port']}, and pcsx status shows "
-        "which node is running it.\nA former primary does not rejoin automatically; rebuild it "
-        "with pg_basebackup. The postgresql recipe does that for you."
+        f"The primary is listening on {values['host']}:{values['port']}. To see which node it is "
+        "on, run pcsx status.\nA former primary does not rejoin automatically; you must rebuild "
+        "it with pg_basebackup. The postgresql recipe automates this step."
     )
 
 

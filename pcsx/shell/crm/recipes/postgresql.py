@@ -11,12 +11,12 @@ from pcsx.errors import Finding, Refused
 from pcsx.shell.crm.recipes.recipe import Recipe, Values, nodes_in, service_values
 
 _VALUES: Final = """ip: the virtual IP of the primary
-    nodes=: the nodes that can run it, separated by commas; defaults to all nodes
+    nodes=: the nodes that can run the database, separated by commas; defaults to all nodes
     first=: the node that creates or already has the database; defaults to the first node
     mode=sync: sync, strict (writes block if no replica is up) or async (commits may be lost)
     data=: the data directory; defaults to a directory named ID in the postgres user's home
     config=: the path to your postgresql.conf, if it is not in the data directory
-    port=5432: the port
+    port=5432: the TCP port
     prefix=: the prefix length of the network, such as 24
     nic=: the interface for the virtual IP"""
 
@@ -71,9 +71,9 @@ def _advice(values: Values) -> str:
     """Return how to use the new database."""
     port = "" if values["port"] == "5432" else f" -p {values['port']}"
     return (
-        f"The primary is listening on {values['ip']}. It starts on {values['first']}, and pcsx "
-        "status shows where it is now. On that node, create a user and a database:\n    sudo -u "
-        f"postgres createuser{port} --pwprompt app\n    sudo -u postgres createdb{port} "
+        f"The primary is listening on {values['ip']}. It initially runs on {values['first']}; "
+        "pcsx status shows its current node. On that node, create a user and a database:\n    "
+        f"sudo -u postgres createuser{port} --pwprompt app\n    sudo -u postgres createdb{port} "
         f"--owner=app app\nThen connect: psql -h {values['ip']}{port} -U app app"
     )
 

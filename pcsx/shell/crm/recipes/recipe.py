@@ -138,7 +138,9 @@ class Recipe:
 
 
 _ID: Final = Value("id", "the prefix of all resource ids")
-_NODES: Final = Value("nodes", "the nodes that can run it, separated by commas (default: all)", "")
+_NODES: Final = Value(
+    "nodes", "the nodes that can run the service, separated by commas (default: all)", ""
+)
 
 
 def parse_values(text: str) -> Iterator[Value]:

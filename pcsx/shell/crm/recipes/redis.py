@@ -114,14 +114,14 @@ def _data_needs(values: Values, node: MachineFacts, settings: Values) -> Iterato
     elif has_dump and not has_aof:
         yield Unmet(
             f"Redis would start empty, because it does not read {dump} when appendonly is on. "
-            "Start it without that setting, run CONFIG SET appendonly yes, and stop it once the "
-            "rewrite has finished"
+            "Start Redis with appendonly off, run CONFIG SET appendonly yes, and stop Redis once "
+            "the AOF rewrite has finished"
         )
     if has_dump and not values.get("last_primary") and len(nodes_in(values)) != 1:
         yield Unmet(
-            f"{dump} contains data that a sync from the first primary may overwrite. To keep the "
-            "data, run the recipe with only this node in nodes=, then run it again with all nodes "
-            "and --idempotent --update"
+            f"{dump} contains data that may be overwritten when this node syncs with the initial "
+            "primary. To keep the data, run the recipe with only this node in nodes=, then run it "
+            "again with all nodes and --idempotent --update"
         )
 
 

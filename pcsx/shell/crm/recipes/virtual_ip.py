@@ -22,5 +22,5 @@ RECIPE: Final = Recipe(
     "A floating virtual IP",
     service_values(_VALUES),
     _TEXT,
-    advice=lambda values: f"pcsx status shows which node currently holds {values['ip']}.",
+    advice=lambda values: f"To see which node currently holds {values['ip']}, run pcsx status.",
 )

@@ -57,8 +57,8 @@ def _needs(values: Values, node: MachineFacts) -> Iterator[Unmet]:
 def _advice(values: Values) -> str:
     port = "" if values["port"] in ("", "80") else f":{values['port']}"
     return (
-        f"The server is listening on http://{values['host']}{port}/, and pcsx status shows which "
-        "node is running it."
+        f"The server is listening on http://{values['host']}{port}/. To see which node it is on, "
+        "run pcsx status."
     )
 
 
