@@ -213,7 +213,7 @@ def delete_permission(run: Run, words: list[str]) -> None:
 
 @command.verb("can", usage="USER PATH [read|write]")
 def can(run: Run, words: list[str]) -> None:
-    """Check whether a user can read or change the elements that an XPath selects.
+    """Check whether a user can read or change the elements that match an XPath expression.
 
     Each element is checked separately, and the exit status is 2 if access is denied. While access
     control is disabled, every user has full access.
@@ -231,7 +231,8 @@ def can(run: Run, words: list[str]) -> None:
     access_by_path = permissions_by_element(run.cib(), Subject.of_account(user, groups), path)
     if not access_by_path:
         raise wrong_words(
-            f"'{path}' does not match anything in this configuration, or is not a valid XPath"
+            f"'{path}' does not match anything in this configuration, or is not a valid XPath "
+            "expression"
         )
     for element_path, mode in access_by_path:
         rights = [f"may {word}" if word in mode else f"may not {word}" for word in modes]

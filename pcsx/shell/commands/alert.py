@@ -53,7 +53,7 @@ def config(run: Run, words: list[str]) -> None:
     alerts = Document(run.cib()).alerts
     for alert in alerts if run.output_format == "cmd" else ():
         if alert.select is not None:
-            run.warn(f"{alert.id} has an event filter, which these commands omit")
+            run.warn(f"{alert.id} has an event filter, which is not included in these commands")
     run.print(alerts_as(run.output_format, alerts))
 
 
@@ -150,7 +150,7 @@ def test(run: Run, words: list[str]) -> None:
         outcome = (
             "ok"
             if delivery["ok"]
-            else delivery["error"] or f"failed, exit status {delivery['code']}"
+            else delivery["error"] or f"failed with exit status {delivery['code']}"
         )
         if delivery["timed_out"]:
             outcome = "timed out"

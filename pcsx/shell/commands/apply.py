@@ -123,15 +123,15 @@ def _confirm(run: Run, session: Session) -> bool:
 
 command = changes_command(
     "apply",
-    """Make the configuration match a file in crm syntax, XML or JSON (- is standard input).
+    """Apply the configuration in a crm, XML or JSON file (use - for standard input).
 
-    Objects that the file defines are created or updated, and all others are kept. Resources that an
-    operator has disabled, set to unmanaged or put into maintenance keep that state, unless the file
-    sets target-role, is-managed or maintenance. --prune deletes objects that an earlier apply
-    created (and marked with a comment) and that are no longer in the file. If you apply several
-    files, use a different --owner for each, so that --prune deletes only that owner's objects.
-    --plan shows the diff and the resulting actions without changing anything, and exits with status
-    2 if there is anything to do.
+    Objects defined in the file are created or updated, and all other objects are left unchanged.
+    Resources that an operator has disabled, set to unmanaged or put into maintenance keep that
+    state, unless the file sets target-role, is-managed or maintenance. --prune deletes objects that
+    an earlier apply created (and marked with a comment) and that are no longer in the file. If you
+    apply several files, use a different --owner for each, so that --prune deletes only that owner's
+    objects. --plan shows the diff and the resulting actions without changing anything, and exits
+    with status 2 if there are changes to apply.
 
     \b
     Example:

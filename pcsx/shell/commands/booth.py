@@ -286,7 +286,7 @@ unsupported.register(
     command,
     {
         "status": (
-            "pcsx does not report the state of booth",
+            "pcsx does not report booth's status",
             "Use booth status, booth peers or booth list."),
         "restart": (
             "booth's resources are restarted like any other resource", "pcsx resource restart ID"),

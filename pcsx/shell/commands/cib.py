@@ -76,7 +76,7 @@ def use(run: Run, words: list[str]) -> None:
     run.ignores_copies = True
     if words[0] != shadows.LIVE:
         shadows.existing(words[0])
-    if not run.acts(f"switch this terminal to {words[0]}"):
+    if not run.acts(f"switch this terminal to the configuration {words[0]}"):
         return
     shadows.use(words[0])
     if words[0] != shadows.LIVE:
@@ -184,7 +184,7 @@ def delete(run: Run, words: list[str]) -> None:
 def import_(run: Run, words: list[str]) -> None:
     """Create a shadow configuration from a file. By default, it is named after the file.
 
-    A commit applies the differences between the file and the current configuration.
+    Committing it applies the differences between the file and the current configuration.
 
     \b
     Example:

@@ -8,7 +8,7 @@ from pcsx.shell.foreign.unsupported import report_no_op
 
 command = CommandGroup(
     "client",
-    """Show how the daemon identifies users.
+    """Show how the daemon authenticates users.
 
     \b
     Example:
@@ -19,12 +19,13 @@ command = CommandGroup(
 
 @command.verb("local-auth", usage="[PORT]", options={"u": IGNORED, "p": IGNORED})
 def local_auth(run: Run, words: list[str]) -> None:
-    """Report that no password is needed, because the daemon identifies users through its socket.
+    """Report that no password is needed. Users are authenticated through the local socket.
 
     \b
     Example:
         pcsx client local-auth
     """
     report_no_op(
-        run, "No password is needed, because the daemon identifies users through its socket."
+        run,
+        "No password is needed, because the daemon authenticates users through its local socket.",
     )

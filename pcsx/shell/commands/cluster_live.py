@@ -317,7 +317,9 @@ def destroy(run: Run, words: list[str]) -> None:
     if not run.flag("all"):
         _require_quorum_without_me(run, client)
     nodes = "every online node" if run.flag("all") else "this node"
-    if not run.acts(f"stop all resources on {nodes}, and delete the cluster {name} there"):
+    if not run.acts(
+        f"stop all resources on {nodes}, and permanently delete the cluster {name} there"
+    ):
         return
     if not (
         words or run.flag("yes") or run.force or typed(name, "to leave the cluster permanently")
@@ -341,8 +343,8 @@ def _destroy_node(run: Run, client: Client, request: Destroy) -> None:
     except Failed as error:
         where = f" on {request.node}" if request.node else ""
         hint = (
-            f"Manually stop any resources that are still running{where}, then run this on that "
-            "node: pcsx cluster destroy"
+            f"Manually stop any resources that are still running{where}, then run this command on "
+            "the same node: pcsx cluster destroy"
         )
         raise Failed(str(error), error.hint or hint) from None
     run.has_acted = True
@@ -415,7 +417,7 @@ def wait_online(run: Run, limit_s: float, names: list[str] | None = None) -> Non
     raise TimedOut(
         f"waiting for {who} to be online with quorum",
         limit_s,
-        "To see which node is missing, run: pcsx status",
+        "To see which nodes are missing, run: pcsx status",
     )
 
 

@@ -39,10 +39,10 @@ def install(run: Run, words: list[str]) -> None:
     """Link pcs, crm, crm_mon and the other tools to pcsx, in /usr/sbin and /usr/local/sbin.
 
     Hooks, such as those of DRBD and SAP HANA, look for these tools in /usr/sbin. If you specify
-    DIRECTORY, the links are created only there. If the original programs are installed, you need
-    --force, because scripts will then call pcsx instead. The original programs in /usr/sbin are
-    renamed to NAME.distrib until you run `compat remove`. They are not replaced while Pacemaker or
-    Corosync is running. Programs in other directories are never replaced.
+    DIRECTORY, the links are created only there. If the original programs are installed, --force is
+    required, because existing scripts will start calling pcsx instead. The original programs in
+    /usr/sbin are renamed to NAME.distrib until you run `compat remove`. They are not replaced while
+    Pacemaker or Corosync is running. Programs in other directories are never replaced.
 
     \b
     Example:
@@ -52,8 +52,8 @@ def install(run: Run, words: list[str]) -> None:
     if (originals := _real_programs(program[0])) and not run.force:
         raise Failed(
             f"the original programs are installed: {', '.join(originals)}",
-            "Remove their packages, or run pcsx under its own name. With --force, the programs in "
-            f"{SBIN} are moved aside until you run pcsx compat remove.",
+            "Remove their packages, or use the pcsx command directly. With --force, the programs "
+            f"in {SBIN} are moved aside until you run pcsx compat remove.",
         )
     if len(program) > 1:
         raise Failed(
@@ -65,7 +65,10 @@ def install(run: Run, words: list[str]) -> None:
             if not _is_sbin(directory):
                 _install_in_directory(run, directory, program[0])
             elif managers := displacing.running_managers():
-                text = f"{SBIN} was not changed, because {' and '.join(managers)} might need it"
+                text = (
+                    f"{SBIN} was not changed, because {' and '.join(managers)} might need the "
+                    "programs in it"
+                )
                 run.warn(f"{text}. To stop them, run: systemctl disable --now pacemaker corosync")
             elif not words and not os.access(SBIN, os.W_OK):
                 run.warn(

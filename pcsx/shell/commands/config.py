@@ -108,7 +108,7 @@ def _indent_defaults(lines: list[Any]) -> list[str]:
     "save", usage="FILE [ID]...", options={"format": "The file format: crm, xml, cmd or json."}
 )
 def save(run: Run, words: list[str]) -> None:
-    """Save the configuration, or the specified objects, to a file (- is standard output).
+    """Save the configuration, or the specified objects, to a file (use - for standard output).
 
     The default format is crm syntax. To select another, use --format or a file extension (.xml,
     .json). Because the file contains passwords, it is readable only by you.
@@ -144,7 +144,7 @@ def _warn_left_out(run: Run, cib: Cib, form: str) -> None:
 
     for section in omitted_sections(cib, form):
         run.warn(
-            f"omitted {section}, which cannot be expressed as commands in this format",
+            f"omitted {section}, which cannot be exported as commands",
             code="left-out",
         )
 
@@ -166,10 +166,10 @@ def _write_output(run: Run, path: str, text: str) -> None:
     },
 )
 def load(run: Run, words: list[str]) -> None:
-    """Load a file in crm syntax, XML or JSON into the configuration (- is standard input).
+    """Load a crm, XML or JSON file into the configuration (use - for standard input).
 
     Objects that are not in the file are kept, unless you use --replace (or --push). The whole file
-    is applied as one change, which --dry-run previews.
+    is applied as a single change, which you can preview with --dry-run.
 
     \b
     Example:
@@ -254,7 +254,7 @@ def draw(run: Run, configuration: Element, words: list[str]) -> None:
 
 @command.verb("backup", usage="[FILE]")
 def backup(run: Run, words: list[str]) -> None:
-    """Write the configuration to an archive, which contains passwords but no keys.
+    """Write the configuration to an archive. It includes passwords, but not the cluster's keys.
 
     Without a file, the archive is written to standard output.
 
@@ -329,7 +329,7 @@ command.add_command(checkpoint)
 
 @checkpoint.verb("list", usage="", options={"limit": "Show at most N entries."})
 def list_checkpoints(run: Run, words: list[str]) -> None:
-    """List the checkpoints. There is one for each change.
+    """List the checkpoints. A checkpoint is created for every change.
 
     \b
     Example:

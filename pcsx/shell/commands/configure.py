@@ -238,7 +238,7 @@ class ConfigureLevel:
         self.run.print(self.session.document().tree.get("validate-with", ""))
 
     def load(self, words: list[str]) -> None:
-        """Load a file (- is standard input). replace and push discard the old configuration."""
+        """Load a file (- for stdin). `replace` and `push` discard the existing configuration."""
         is_xml = bool(words) and words[0] == "xml"
         rest = words[1:] if is_xml else words
         if len(rest) == 1:
@@ -286,7 +286,7 @@ class ConfigureLevel:
         self.session.filter(words[0], words[1:])
 
     def set_value(self, words: list[str]) -> None:
-        """Change one value of a resource, a node or an operation."""
+        """Change a single setting of a resource, a node or an operation."""
         if len(words) == 1 and "=" in words[0]:
             words = list(words[0].split("=", 1))
         if len(words) != 2 or "." not in words[0]:
@@ -317,11 +317,11 @@ class ConfigureLevel:
             raise _usage("rename")
         old, new = map(self.session.workspace.find, words)
         is_done = new is not None and (old is None or old is new)
-        if not (is_done and self.run.is_settled(f"{words[1]} already has this id")):
+        if not (is_done and self.run.is_settled(f"the element is already named {words[1]}")):
             self.session.workspace.rename(*words)
 
     def modgroup(self, words: list[str]) -> None:
-        """Add a resource to a group, or remove one."""
+        """Add a resource to a group, or remove it from the group."""
         workspace = self.session.workspace
         if self.run.flag("idempotent") and self._is_grouped_as(words):
             return
@@ -415,7 +415,7 @@ class ConfigureLevel:
             self.run.print(text)
 
     def graph(self, words: list[str]) -> None:
-        """Draw resources and their constraints to a file, or print the graph in dot format."""
+        """Write a graph of the resources and constraints to a file, or print it in dot format."""
         from pcsx.shell.commands.config import draw
 
         if words[:1] == ["dot"]:  # crm accepts the name of the format here
@@ -427,9 +427,9 @@ class ConfigureLevel:
     def commit(self, words: list[str]) -> None:
         """Commit the changes. The shell first shows the diff and the resulting actions.
 
-        -y skips the confirmation, and force overrides errors that can be forced. --wait waits for
-        the cluster, and fails if a resource fails. With --confirmed, the changes are undone after
-        TIME unless you run config keep.
+        -y skips the confirmation, and `force` commits despite any errors that can be overridden.
+        --wait waits for the cluster to apply the changes, and fails if a resource fails. With
+        --confirmed, the changes are undone after TIME unless you run config keep.
         """
         from pcsx.shell.crm.other_authors import catch_up, follow
 

@@ -15,9 +15,10 @@ def command(allow: tuple[str, ...]) -> None:
     """Provide Corosync's C APIs for process groups, quorum and configuration on this node.
 
     This lets programs built for Corosync, such as corosync-quorumtool and corosync-cpgtool, run
-    unchanged. The command requires libqb (libqb100 on Debian), runs as root until you stop it, and
-    refuses to run alongside Corosync. ocf:pacemaker:controld starts it automatically for the
-    distributed lock manager (DLM). For other programs, enable pcsx-corosync.service.
+    unchanged. The command requires libqb (libqb100 on Debian), must be run as root, and keeps
+    running until you stop it. It does not start if Corosync is running. ocf:pacemaker:controld
+    starts it automatically for the distributed lock manager (DLM). For other programs, enable
+    pcsx-corosync.service.
 
     \b
     Example:

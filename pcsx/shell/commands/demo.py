@@ -46,10 +46,10 @@ def command(
     """Watch a cluster survive a node failure. This takes 20 seconds and does not need root.
 
     The demo starts three real daemons on loopback addresses in a temporary directory. They form a
-    cluster, and run a clone and a group that contains a small web service. A client sends requests
-    to that service continuously. The demo then kills every process on the active node. You can
-    watch the other nodes detect the failure, fence the node and take over, and then watch the node
-    rejoin. You can press Ctrl-C at any time to clean everything up.
+    cluster that runs a small web service in a group, as well as a cloned resource. A client sends
+    requests to that service continuously. The demo then kills every process on the active node. You
+    can watch the other nodes detect the failure, fence the node and take over, and then watch the
+    node rejoin. You can press Ctrl-C at any time to clean everything up.
 
     --web shows the demo in the web UI. Afterwards you can drag the service to another node, browse
     the timeline, and see why a service is running on a particular node.
@@ -138,7 +138,7 @@ def _refuse_if_running() -> None:
 def _wait_for_interrupt(play: DemoRun) -> None:
     """Keep the cluster and its web UI running until Ctrl-C."""
     play.timeline.print(
-        "yours", "you can now try the web UI. Press Ctrl-C to stop it and the cluster."
+        "yours", "you can now try out the web UI. Press Ctrl-C to stop the web UI and the cluster."
     )
     with contextlib.suppress(KeyboardInterrupt):
         while True:
@@ -154,8 +154,8 @@ def _next_steps(node: str, socket: str) -> Iterator[str]:
     yield ""
     if socket:
         yield (
-            f"The cluster keeps running until you run {pcsx} demo stop. To use commands like pcsx "
-            "why web, first run:"
+            f"The cluster will keep running until you run {pcsx} demo stop. To use commands such "
+            "as pcsx why web, first run:"
         )
         yield f"  export PCSX_SOCKET={socket}"
     yield "Things to try next:"

@@ -8,9 +8,9 @@ command = changes_command(
     "diff",
     """Compare two versions of the configuration, in crm syntax.
 
-    Without arguments, this shows the last change. A version is a file, a shadow configuration (see
-    pcsx cib), a change number, or `live`. With --exit-code, the exit status is 2 if the versions
-    differ.
+    Without arguments, this shows the last change. A version can be a file, a shadow configuration
+    (see pcsx cib), a change number, or `live`. With --exit-code, the exit status is 2 if the
+    versions differ.
 
     \b
     Example: since change 17

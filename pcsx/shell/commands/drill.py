@@ -46,7 +46,7 @@ def drill(run: Run, words: list[str]) -> None:
     from pcsx.shell.upkeep.session import UpkeepSession, interruptible, timestamp
 
     if run.option("node") and (words or not run.flag("fence")):
-        raise wrong_words("--node requires --fence, and cannot be used if a service is specified")
+        raise wrong_words("--node requires --fence, and cannot be combined with a service name")
     session = UpkeepSession(run)
     work = Drill(session)
     result: dict[str, Any] = {"passed": False, "plan": [], "left_out": [], "steps": work.rows}
@@ -85,7 +85,7 @@ def drill(run: Run, words: list[str]) -> None:
     finally:
         _show_outages(run, work.rows)
     result |= {"passed": True, "at": at, "scope": scope}
-    run.print(f"The drill passed: {scope}.")
+    run.print(f"The drill passed (tested {scope}).")
 
 
 def _plan(session: UpkeepSession, named: Sequence[str]) -> DrillPlan:
@@ -97,12 +97,14 @@ def _plan(session: UpkeepSession, named: Sequence[str]) -> DrillPlan:
     plan = plan_drill(session.cib(), wall, named=named, fenced=fenced, moves=not run.option("node"))
     if fenced and not run.option("node"):
         own_node_note = (
-            f"{me} is running this drill; to test fencing that node, run this on {fenced[0]}: "
-            f"pcsx drill --fence --node={me}"
+            f"{me} cannot be fenced, because it is running this drill. To test it, run this "
+            f"command on {fenced[0]}: pcsx drill --fence --node={me}"
         )
         plan = plan._replace(left_out=[*plan.left_out, own_node_note])
     if not plan.steps:
-        reasons = "; ".join(plan.left_out) or "no service is running on exactly one node"
+        reasons = "; ".join(plan.left_out) or (
+            "there is no service that is running on exactly one node"
+        )
         raise Failed(f"the drill has nothing to test: {reasons}")
     return plan
 
@@ -123,7 +125,7 @@ def _nodes_to_fence(session: UpkeepSession) -> list[str]:
 
 def _show_plan(run: Run, plan: DrillPlan, result: dict[str, Any]) -> None:
     result |= {"plan": [step._asdict() for step in plan.steps], "left_out": plan.left_out}
-    run.print("Plan (the services move back after each step):")
+    run.print("Plan (the services are moved back after each step):")
     for number, step in enumerate(plan.steps, 1):
         run.print(f"{number:>3}. {step.text}")
     for text in plan.left_out:
@@ -176,6 +178,6 @@ command = Command(
     options={
         "yes": "Do not ask for confirmation.",
         "fence": "Also fence each of the other nodes, one at a time.",
-        "node": "With --fence, fence only this node, without moving anything first.",
+        "node": "With --fence, fence only the specified node, and do not move any services first.",
     },
 )

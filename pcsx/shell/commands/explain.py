@@ -29,8 +29,9 @@ TERMS: Final = {
             "The node that schedules resources. If it fails, the other nodes elect a new one."),
         ("maintenance",
             "Resources keep running, but the cluster does not monitor, start or stop them."),
-        ("standby", "A node in standby votes, but does not run any resources."),
-        ("unclean", "The state of this node is unknown, and it has to be fenced."),
+        ("standby",
+            "A node in standby still counts toward quorum, but does not run any resources."),
+        ("unclean", "A node whose state is unknown, and which must therefore be fenced."),
         ("score infinity -infinity",
             "How strongly a resource prefers a node. INFINITY means always, and -INFINITY means "
             "never."),
@@ -43,7 +44,7 @@ TERMS: Final = {
         ("witness",
             "A program on a machine outside the cluster that provides a tie-breaking vote."),
         ("ticket",
-            "Permission to run a service, which only one of several sites can hold at a time."),
+            "Permission for a site to run a service. Only one site can hold a ticket at a time."),
     )
     for name in names.split()
 }  # fmt: skip
@@ -74,7 +75,8 @@ command = changes_command(
     "explain",
     """Explain an error or warning code, and how to fix the problem.
 
-    Every message has a code, which --json prints. Without CODE, this lists all codes.
+    Every message has a code, which is included in the --json output. Without CODE, this lists all
+    codes.
 
     \b
     Example:

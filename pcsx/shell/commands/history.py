@@ -9,10 +9,10 @@ command = changes_command(
     """Show what happened, newest first: changes, failures, fencing, moves and node events.
 
     Each configuration change is shown with its number, author, node and command, and you can revert
-    it with pcsx undo. Specify a number to see what that change did, or a node or resource to see
-    only its events. All nodes store the same history. A `gap` line marks a period for which events
-    are missing. With --json, or if the output is not a terminal, only configuration changes are
-    listed unless you add --all, --since or a name.
+    it with pcsx undo. Specify a change number to see what that change did. Specify a node or
+    resource to see only its events. All nodes store the same history. A `gap` line marks a period
+    for which events are missing. With --json, or if the output is not a terminal, only
+    configuration changes are listed unless you add --all, --since or a name.
 
     \b
     Example: what happened last night?

@@ -31,7 +31,7 @@ UNITS = (
 @click.option(
     "--restart",
     is_flag=True,
-    help=("Only restart the daemon if it is running, without installing anything."),
+    help=("Restart the daemon if it is running, but do not install anything."),
 )
 @click.pass_obj
 def command(run: Run, remove: bool, root: str, restart: bool) -> None:
@@ -144,7 +144,10 @@ def _restart(run: Run) -> bool:
     outcome = (
         "kept running"
         if is_kept
-        else "were moved away first, because another node is running an older version of pcsx"
+        else (
+            "were first moved to other nodes, because another node is running an older version of "
+            "pcsx"
+        )
     )
     run.print(f"The daemon was restarted. Its resources {outcome}.")
     return True

@@ -16,7 +16,7 @@ command = CommandGroup(
 
     While it has quorum, the cluster grants a lock to one process at a time, together with an
     increasing fencing token. Send the token with every write to a shared service, so that the
-    service can reject a former holder, whose token is lower.
+    service can reject writes from a previous holder, whose token is lower.
 
     \b
     Example:
@@ -50,7 +50,7 @@ def show(run: Run, words: list[str]) -> None:
 
 @command.verb("acquire", usage="NAME")
 def acquire(run: Run, words: list[str]) -> None:
-    """Acquire a lock, print its token, and hold it until this process exits or loses it.
+    """Acquire a lock and print its token. The lock is held until it is lost or pcsx exits.
 
     Press Ctrl-C to release it. --wait=N waits at most N seconds for the lock.
 
@@ -108,12 +108,12 @@ def release(run: Run, words: list[str]) -> None:
 
 @command.verb("run", usage="NAME -- COMMAND...")
 def hold(run: Run, words: list[str]) -> None:
-    """Run a command while holding a lock. PCSX_LOCK_TOKEN contains the token as EPOCH.PLACE.
+    """Run a command while holding a lock.
 
-    The exit status is that of the command. The lock is held until the command and its background
-    jobs have exited. Any daemons that the command started keep running. If the lock is lost, all of
-    the command's processes receive SIGTERM, followed by SIGKILL after 0.1 s, and the exit status is
-    75.
+    The command receives the fencing token in PCSX_LOCK_TOKEN, in the form EPOCH.SEQUENCE. pcsx
+    exits with the command's exit status. The lock is held until the command and its background jobs
+    have exited. Any daemons that the command started keep running. If the lock is lost, all of the
+    command's processes receive SIGTERM, followed by SIGKILL after 0.1 s, and the exit status is 75.
 
     \b
     Example:

@@ -28,8 +28,8 @@ command = CommandGroup(
     usage="",
     options={
         "for": "Turn off maintenance mode automatically after TIME.",
-        "node": "Apply to this node only.",
-        "resource": "Apply to this resource only.",
+        "node": "Apply only to the specified node.",
+        "resource": "Apply only to the specified resource.",
     },
 )
 def turn_on(run: Run, words: list[str]) -> None:
@@ -50,7 +50,10 @@ def turn_on(run: Run, words: list[str]) -> None:
 @command.verb(
     "off",
     usage="",
-    options={"node": "Apply to this node only.", "resource": "Apply to this resource only."},
+    options={
+        "node": ("Apply only to the specified node."),
+        "resource": ("Apply only to the specified resource."),
+    },
 )
 def turn_off(run: Run, words: list[str]) -> None:
     """Turn off maintenance mode for the cluster, or for one node or resource.

@@ -36,7 +36,7 @@ def metrics(run: Run, words: list[str]) -> None:
     if listen := run.option("listen"):
         from pcsx.shell.monitor.metrics_server import serve
 
-        run.live_only("--listen needs a running cluster")
+        run.live_only("--listen requires a running cluster")
         serve(listen, lambda failovers: collect_metrics(run, failovers), run.print)
         return
     text = collect_metrics(run)

@@ -29,7 +29,7 @@ def monitor(run: Run, words: list[str]) -> None:
     from pcsx.shell.monitor.monitor import Monitor
 
     if not sys.stdin.isatty() or not sys.stdout.isatty():
-        raise Failed("the live view needs a terminal", "In scripts, use: pcsx status --json")
+        raise Failed("the live view requires a terminal", "In scripts, use: pcsx status --json")
 
     def read_status() -> dict[str, Any]:
         run.reread()

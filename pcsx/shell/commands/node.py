@@ -83,7 +83,7 @@ def attribute(run: Run, words: list[str]) -> None:
     },
 )
 def utilization(run: Run, words: list[str]) -> None:
-    """Show or set the capacities of a node, as integers.
+    """Show or set a node's capacity (utilization attributes). Values must be integers.
 
     \b
     Example:

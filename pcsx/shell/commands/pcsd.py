@@ -24,9 +24,12 @@ unsupported.register_no_ops(
     {
         "certkey": "There are no certificates, because nodes authenticate with the cluster's keys.",
         "sync-certificates": (
-            "There are no certificates to send, because nodes authenticate with the cluster's keys."
+            "There are no certificates to synchronize, because nodes authenticate with the "
+            "cluster's keys."
         ),
-        "deauth": "There are no tokens, because the daemon identifies users through its socket.",
+        "deauth": (
+            "There are no tokens, because the daemon authenticates users through its local socket."
+        ),
     },
 )
 NOT_ALL_ONLINE: Final = 2

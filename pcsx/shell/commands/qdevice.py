@@ -44,7 +44,7 @@ unsupported.register(
             "On the third machine, run pcsx witness and pcsx witness token. Then, on this node, "
             "run pcsx quorum witness add TOKEN.",
         ),
-        "status": ("the status of a witness is available only on its own host",
+        "status": ("the status of a witness is available only on the witness host",
             "On the witness host, run: pcsx witness status"),
         "destroy": (
             "clusters must be removed from a witness one at a time",
@@ -53,7 +53,7 @@ unsupported.register(
         ),
         **{
             verb: (
-                f"a witness is a systemd service on its own machine ({_SERVICE})",
+                f"a witness runs as a systemd service on a separate machine ({_SERVICE})",
                 f"On the witness host, run: systemctl {action} pcsx-witness",
             )
             for verb, action in (

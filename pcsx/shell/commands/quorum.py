@@ -56,7 +56,7 @@ def status(run: Run, words: list[str]) -> None:
     run.print(f"Votes: {info['votes']} of {info['expected_votes']}")
     run.print(f"Needed: {info['needed_votes']}")
     if info["reason"]:
-        run.print(f"Because: {info['reason']}")
+        run.print(f"Reason: {info['reason']}")
     if info["flags"]:
         run.print(f"Flags: {' '.join(info['flags'])}")
     if info["two_node"]:
@@ -81,7 +81,7 @@ def status(run: Run, words: list[str]) -> None:
     if info["newer_elsewhere"]:
         run.print(f"Configuration: {info['newer_elsewhere']}")
     if info["solo"]:
-        run.print(f"Alone: {info['solo']}")
+        run.print(f"Partner unreachable: {info['solo']}")
     for wait in info["waits"]:
         run.print(_format_takeover_wait(wait))
     for name, value in sorted(info["options"].items()):
@@ -109,7 +109,7 @@ def _format_voter(node: dict[str, Any]) -> str:
     if node.get("must_rejoin"):
         notes.append("excluded by force-new until it runs `pcsx cluster rejoin`")
     elif node["owed"]:
-        notes.append(f"{node['owed']} more pending until the node has caught up")
+        notes.append(f"{node['owed']} more once the node has caught up")
     if node["tie_breaker"]:
         notes.append("tie-breaker")
     more = f" ({', '.join(notes)})" if notes else ""
@@ -119,7 +119,7 @@ def _format_voter(node: dict[str, Any]) -> str:
 
 @command.verb("explain", usage="")
 def explain(run: Run, words: list[str]) -> None:
-    """Explain the state of quorum, and the effect of losing each node.
+    """Explain the current quorum state, and the effect of losing each node.
 
     \b
     Example:
@@ -172,7 +172,7 @@ def update(run: Run, words: list[str]) -> None:
 
 @command.verb("expected-votes", usage="VOTES")
 def expected_votes(run: Run, words: list[str]) -> None:
-    """Lower the expected votes to VOTES. Offline nodes do not count until they return.
+    """Lower the expected votes to VOTES. Offline nodes are not counted until they return.
 
     Like any other change, this one requires quorum, so you cannot use it to regain quorum.
 
@@ -195,8 +195,8 @@ def expected_votes(run: Run, words: list[str]) -> None:
 def unblock(run: Run, words: list[str]) -> None:
     """Stop waiting for all voters (wait_for_all), and continue with the nodes that are online.
 
-    This does not add votes. The online nodes might not know about the latest decisions of the
-    offline nodes. If an offline node is still running a resource, that resource could be started a
+    This does not add votes. The online nodes might be unaware of decisions that the offline nodes
+    made recently. If an offline node is still running a resource, that resource could be started a
     second time, so check those nodes first. The command is recorded in the history.
 
     If only one node of a two-node cluster is online, this is the same as running pcsx stonith
@@ -356,7 +356,7 @@ def device_add(run: Run, words: list[str]) -> None:
 
 @DEVICE.verb("remove", "delete", usage="", options=_COROSYNC_CONF_OPTION)
 def device_remove(run: Run, words: list[str]) -> None:
-    """Remove the witness, or a quorum device from a corosync.conf.
+    """Remove the witness from this cluster, or a quorum device from a corosync.conf.
 
     \b
     Example:

@@ -96,11 +96,11 @@ def show(run: Run, words: list[str]) -> None:
     options={"plan": "Show what would be done, without changing anything."},
 )
 def run_recipe(run: Run, words: list[str]) -> None:
-    """Create the resources of a recipe as one change. --plan only previews it.
+    """Create a recipe's resources in a single change. Use --plan to preview the change.
 
-    Every node that can run the service must be reachable, and is checked first. --force overrides
-    failed checks. With --wait, the command fails unless the service starts and passes its health
-    check.
+    All nodes that can run the service are checked first, so they must be reachable. --force
+    overrides failed checks. With --wait, the command fails unless the service starts and passes its
+    health check.
 
     With --idempotent, running the recipe again has no effect. Add --update to apply changed values.
 

@@ -13,7 +13,7 @@ from pcsx.shell.core.words import CommandGroup
 
 command = CommandGroup(
     "ring",
-    """Show this node's cluster connections, with membership, links and counters.
+    """Show this node's view of the cluster: membership, links and packet counters.
 
     \b
     Example:

@@ -18,7 +18,7 @@ from pcsx.shell.core.words import CommandGroup
 
 command = CommandGroup(
     "rule",
-    """Evaluate rules now or at another time, and find out when their result changes.
+    """Evaluate rules now or at another time, and find out when their results will change.
 
     Specify a rule by its id, or as an expression with the same syntax as in a constraint.
 
@@ -83,7 +83,10 @@ def _contexts_by_node(run: Run, words: list[str]) -> list[tuple[str, Rule, RuleC
 @command.verb(
     "check",
     usage="ID | RULE",
-    options={"at": "Evaluate the rule at TIME.", "node": "Evaluate the rule for this node."},
+    options={
+        "at": "Evaluate the rule at TIME.",
+        "node": ("Evaluate the rule for the specified node."),
+    },
 )
 def check(run: Run, words: list[str]) -> None:
     """Evaluate a rule now, or at the time specified with --at.
@@ -112,7 +115,10 @@ def check(run: Run, words: list[str]) -> None:
 @command.verb(
     "next",
     usage="ID | RULE",
-    options={"at": "Evaluate the rule at TIME.", "node": "Evaluate the rule for this node."},
+    options={
+        "at": "Evaluate the rule at TIME.",
+        "node": ("Evaluate the rule for the specified node."),
+    },
 )
 def next_(run: Run, words: list[str]) -> None:
     """Show when the result of a rule will next change.

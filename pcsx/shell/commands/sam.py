@@ -51,10 +51,11 @@ def command(
     """Run a program, and restart it if it fails or stops reporting that it is healthy.
 
     The program receives its instance number in PCSX_SAM_INSTANCE, and the previous instance's data
-    (in hexadecimal) in PCSX_SAM_DATA. It writes the lines `healthy` and `keep HEX` to PCSX_SAM_FD,
-    where HEX is the data for the next instance. In Python, use pcsx.client.Instance. The program is
-    stopped with SIGTERM, followed by SIGKILL. The exit status is that of the last instance, or 1 if
-    that instance was stopped because it was unhealthy or the node did not have quorum.
+    (in hexadecimal) in PCSX_SAM_DATA. To report that it is healthy, it writes the line `healthy` to
+    the file descriptor in PCSX_SAM_FD. To save data for the next instance, it writes `keep HEX`. In
+    Python, use pcsx.client.Instance. The program is stopped with SIGTERM, followed by SIGKILL. The
+    exit status is that of the last instance, or 1 if that instance was stopped because it was
+    unhealthy or the node did not have quorum.
 
     \b
     Example:

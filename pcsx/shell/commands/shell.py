@@ -42,7 +42,10 @@ def shell(run: Run, words: list[str]) -> None:
         run.exit_status = run_script(tree, options, script, level=run.option("level"))
         return
     if run.option("level"):
-        raise Usage("--level is only for scripts; at the prompt, type the name of the level")
+        raise Usage(
+            "--level can be used only with scripts; at the interactive prompt, type the name of "
+            "the level instead"
+        )
     from pcsx.shell.prompt.app import Prompt
 
     run.exit_status = Prompt(tree, options).loop(configures=run.words[:1] == ["configure"])

@@ -58,26 +58,28 @@ TICKET_HELP = "Set a ticket to granted, revoked, standby or active."
 @click.option("-c", "--show-failcounts", is_flag=True, help="Show failures and fail counts.")
 @click.option("-Q", "--quiet", is_flag=True, help="Show only scores and errors.")
 @click.option("-G", "--save-graph", metavar="FILE", help="Write the actions to FILE, as XML.")
-@click.option("-D", "--save-dotfile", metavar="FILE", help="Draw the actions in dot format.")
+@click.option(
+    "-D", "--save-dotfile", metavar="FILE", help=("Write the action graph to FILE, in dot format.")
+)
 @click.option(
     "--graph",
     metavar="FILE",
-    help="Draw the actions as .svg, .dot or .xml, depending on the extension of FILE.",
+    help="Write the action graph to FILE. The extension (.svg, .dot or .xml) selects the format.",
 )
 @click.option(
     "-a",
     "--all-actions",
     is_flag=True,
-    help=("With -D, also draw the actions that do not need to run."),
+    help=("With -D, also include actions that do not need to run."),
 )
 @click.option(
-    "-I", "--save-input", metavar="FILE", help=("Save the CIB as it is before the actions run.")
+    "-I", "--save-input", metavar="FILE", help=("Save the CIB before the actions are simulated.")
 )
 @click.option(
     "-O",
     "--save-output",
     metavar="FILE",
-    help=("Save the CIB as it is after the actions have run."),
+    help=("Save the CIB after the actions have been simulated."),
 )
 @click.option(
     "-t", "--set-datetime", metavar="TIME", help="Simulate the cluster at TIME (ISO 8601)."
@@ -90,14 +92,14 @@ TICKET_HELP = "Set a ticket to granted, revoked, standby or active."
     "--op-inject",
     multiple=True,
     metavar="OP",
-    help="Inject the result RSC_TASK_MS@NODE=RC.",
+    help="Inject an operation result, specified as RSC_TASK_MS@NODE=RC.",
 )
 @click.option(
     "-F",
     "--op-fail",
     multiple=True,
     metavar="OP",
-    help="Make the operation RSC_TASK_MS@NODE=RC fail.",
+    help="Simulate the failure of an operation, specified as RSC_TASK_MS@NODE=RC.",
 )
 @click.option(
     "-q", "--quorum", metavar="BOOL", help=("Set whether the simulated cluster has quorum.")
@@ -134,7 +136,7 @@ def command(**options: Any) -> None:
     \b
     Example: what happens if node b fails?
         pcsx simulate -S --node-fail b
-    Example: draw the actions after web fails on b and the site loses a ticket
+    Example: draw the actions taken if web fails on b and the site loses a ticket
         pcsx simulate -R -i web:monitor@b=7 --ticket T=revoked --graph out.svg
     Example: show the scores for another cluster's CIB
         pcsx simulate -x cib.xml -s

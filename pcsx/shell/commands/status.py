@@ -239,7 +239,7 @@ def _print_members(run: Run, value: dict[str, Any]) -> None:
 
 @command.verb("cluster", usage="", options={"full": IGNORED})
 def cluster(run: Run, words: list[str]) -> None:
-    """Show a summary and the nodes.
+    """Show a cluster summary and the state of each node.
 
     \b
     Example:
@@ -313,8 +313,8 @@ _add_alias(
     "quorum",
     "witness status",
 )
-_add_alias("booth", "Explain how to see booth's state.", "booth", "status")
-_add_alias("tickets", "Show the tickets of this site.", "ticket", "show")
+_add_alias("booth", "Explain how to check booth's status.", "booth", "status")
+_add_alias("tickets", "Show this site's tickets.", "ticket", "show")
 
 
 @command.verb("pcsd", usage="[NODE]...")

@@ -67,7 +67,7 @@ def _one_line(value: str) -> str:
 
 @command.verb("set", usage="KEY [TYPE] VALUE")
 def put(run: Run, words: list[str]) -> None:
-    """Set a key to a string, or to a value of TYPE (i8 to u64, float, double, str, or hex bytes).
+    """Set a key. TYPE is str (the default), i8 to u64, float, double, or bytes (in hex).
 
     \b
     Example:
@@ -100,8 +100,8 @@ def delete(run: Run, words: list[str]) -> None:
 def watch(run: Run, words: list[str]) -> None:
     """Show the keys that begin with PREFIX, and then follow changes until you press Ctrl-C.
 
-    --revision R resumes after that revision. If it is too old, the command prints `resync` and
-    shows all keys again.
+    --revision R resumes after that revision. If that revision is too old, the command prints
+    `resync` and shows all keys again.
 
     \b
     Example:

@@ -94,7 +94,7 @@ def grant(run: Run, words: list[str]) -> None:
 
 @command.verb("revoke", usage="TICKET")
 def revoke(run: Run, words: list[str]) -> None:
-    """Revoke a ticket from this site. The loss-policy determines what happens to its resources.
+    """Revoke a ticket from this site. The loss-policy is applied to the dependent resources.
 
     \b
     Example:

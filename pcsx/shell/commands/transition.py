@@ -44,7 +44,7 @@ def list_(run: Run, words: list[str]) -> None:
     """
     from pcsx.protocol import Transitions
 
-    run.live_only("transitions are stored by the daemon")
+    run.live_only("transitions are available only from a running daemon")
     rows: list[dict[str, Any]] = run.source.call(Transitions())["transitions"]
     limit = run.option("limit")
     if limit and not limit.isdecimal():
@@ -73,7 +73,7 @@ def _format_row(row: dict[str, Any]) -> str:
     "show", usage="NUMBER", options={"full": "Also explain the resources that did not change."}
 )
 def show(run: Run, words: list[str]) -> None:
-    """Show the actions of a transition in order, and the reasons for them.
+    """Show a transition's actions in order, with the reason for each.
 
     --full also explains the resources that the transition did not change.
 
@@ -175,7 +175,7 @@ def replay(run: Run, words: list[str]) -> None:
     if past.transition is None:
         run.give({"number": past.number, "same": None, "outcome": past.outcome})
         run.print(
-            f"The scheduler originally failed ({past.outcome}). It now produces "
+            f"The scheduler failed in the original run ({past.outcome}). The replay produced "
             f"{len(replayed.actions)} actions."
         )
         return

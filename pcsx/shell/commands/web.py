@@ -47,7 +47,7 @@ def command(listen: str, read_only: bool, wall: bool, on_paper: bool) -> None:
         pcsx web --listen 0.0.0.0 --read-only
     """
     run: Run = click.get_current_context().obj
-    run.live_only("the web UI shows the running cluster")
+    run.live_only("the web UI requires a running cluster")
     root = click.get_current_context().find_root().command
     assert isinstance(root, click.Group)
     if on_paper:
@@ -62,7 +62,7 @@ def command(listen: str, read_only: bool, wall: bool, on_paper: bool) -> None:
         from pcsx.shell.installing import package_advice
 
         hint = f"Install it: {package_advice('aiohttp')}"
-        raise Failed("pcsx web needs the Python package aiohttp", hint) from error
+        raise Failed("pcsx web requires the Python package aiohttp", hint) from error
     from pcsx.client import Client, socket_path
     from pcsx.shell.core.user_dirs import directory
     from pcsx.web.program import WebOptions, serve_page

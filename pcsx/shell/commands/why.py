@@ -29,8 +29,12 @@ ALL_RESOURCES: Final = "*"
 
 @click.command("why", context_settings={"help_option_names": ["-h", "--help"]})
 @click.argument("resource", required=False, metavar="[RESOURCE|NODE]")
-@click.option("--on", default="", metavar="NODE", help="Limit the explanation to this node.")
-@click.option("--fenced", metavar="NODE", help="Explain why this node was or was not fenced.")
+@click.option(
+    "--on", default="", metavar="NODE", help=("Limit the explanation to the specified node.")
+)
+@click.option(
+    "--fenced", metavar="NODE", help=("Explain why the specified node was or was not fenced.")
+)
 @click.option("--moved", metavar="RESOURCE", help="Explain why the resource moved or is moving.")
 @click.option(
     "--failed", metavar="[RESOURCE]", is_flag=False, flag_value=ALL_RESOURCES,
@@ -54,7 +58,7 @@ def command(
     at: str | None,
     as_json: bool,
 ) -> None:
-    """Explain where a resource is running and why, or why it is stopped and how to fix that.
+    """Explain why a resource is running where it is, or why it is stopped and how to fix it.
 
     If you specify a node, this explains the state of that node. Without a name, it explains all
     current problems. Each suggested fix is first verified in a simulation. --transition N explains

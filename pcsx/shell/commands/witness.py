@@ -24,11 +24,10 @@ def command(run: Run, arguments: tuple[str, ...]) -> None:
     """Run a witness, which gives other clusters a tie-breaking vote.
 
     Without a subcommand, the witness runs in the foreground and serves any number of clusters.
-    `token` prints a single-use token with which one cluster can register, `tokens` lists the valid
+    `token` prints a single-use token for registering a cluster, `tokens` lists the valid
     tokens, and `revoke ID` revokes one. `status` lists the clusters, and `forget UUID` removes one.
-    Votes are written to disk before they are sent, so a witness that has lost its state directory
-    is treated as a new witness and must be added again. To see all options, run: pcsx witness
-    --help
+    The witness records each vote on disk before sending it. If it loses its state directory, it is
+    treated as a new witness and must be added again. To see all options, run: pcsx witness --help
 
     \b
     Example: on the third machine

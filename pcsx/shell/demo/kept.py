@@ -95,7 +95,7 @@ def show(nodes: Nodes) -> None:
     """Print the status as one of the running nodes sees it."""
     running = [node for node in nodes.nodes if node.is_running]
     if not running:
-        raise Failed("no demo node is running", f"{program_name()} demo start n1")
+        raise Failed("none of the demo's nodes are running", f"{program_name()} demo start n1")
     print(flush=True)
     _run_pcsx(running[0], "status")
 

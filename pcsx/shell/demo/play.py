@@ -141,7 +141,7 @@ class DemoRun:
             node.new_lines()
         killed_at = time.monotonic()
         self.nodes.strike(victim)
-        self.timeline.print("kill", f"sent SIGKILL to all processes of {victim.name}", at=killed_at)
+        self.timeline.print("kill", f"sent SIGKILL to all processes on {victim.name}", at=killed_at)
         stage_times: dict[str, float] = {}
         deadline = killed_at + LIMIT_S
         while time.monotonic() < deadline and not (
@@ -191,7 +191,9 @@ class DemoRun:
             if time.monotonic() - began > LIMIT_S:
                 raise TimedOut(f"powering on {victim}", LIMIT_S)
             self._sleep(0.02)
-        self.timeline.print("power", f"{victim} is powered on again, and its daemon is starting")
+        self.timeline.print(
+            "power", f"{victim} has been powered on again, and its daemon is starting"
+        )
         self._wait_until(
             lambda: self._count_online() == self.options.nodes, f"waiting for {victim} to rejoin"
         )
@@ -230,7 +232,7 @@ class DemoRun:
                     return client.call(GetStatus())
             except (NoCluster, TimedOut):
                 continue
-        raise NoCluster("no demo daemon is responding")
+        raise NoCluster("none of the demo's daemons are responding")
 
     def _count_online(self) -> int:
         try:
@@ -260,7 +262,7 @@ class DemoRun:
             for node in self.nodes.nodes:
                 if node.daemon is not None and node.daemon.poll() is not None and not node.dead:
                     last = node.log.read_text(errors="replace").strip().splitlines()[-1:]
-                    raise Failed(f"the daemon of {node.name} exited: {' '.join(last)}")
+                    raise Failed(f"the daemon on {node.name} exited: {' '.join(last)}")
             self._sleep(0.02)
 
     def _sleep(self, seconds: float) -> None:

@@ -34,7 +34,7 @@ def past_decision(run: Run, number: int) -> StoredTransition:
     """Return decision *number* from the local daemon; raises `Failed`."""
     from pcsx.protocol import Transitions
 
-    run.live_only("transitions are stored by the daemon")
+    run.live_only("transitions are available only from a running daemon")
     answer = run.source.call(Transitions(number))
     encoded = base64.b64decode(answer["transition"])
     return StoredTransition(

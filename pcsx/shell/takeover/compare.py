@@ -144,10 +144,10 @@ def _check_scsi_keys(cib: Cib) -> Iterator[Finding]:
     """Yield an error for each `fence_scsi` to which the two clusters would give different keys."""
     for device in with_numbered_keys(cib.tree):
         id = device.get("id", "")
-        text = f"{id} derives its keys from node ids, which are different in pcsx"
+        text = f"{id} derives its reservation keys from node ids, which are different in pcsx"
         hint = (
-            "Configure it to use node names instead, which makes Pacemaker restart the resources "
-            "that use the disks: "
+            "Configure it to use node names instead. Pacemaker will then restart the resources "
+            "that use the disks. Run: "
         )
         hint += f"crm_resource -r {id} -p key_value -v hash"
         yield Finding.error("takeover-keys", id, text, hint=hint)

@@ -24,9 +24,10 @@ QUORUM_DEVICE: Final = "quorum.device"
 _ARM_WATCHDOGS: Final = 'set watchdog = "/dev/watchdog" in /etc/pcsx/pcsx.toml on each node'
 _ENABLE_WATCHDOG_FENCING: Final = "pcsx property set stonith-watchdog-timeout=-1"
 _DISABLE_SBD_HINT: Final = (
-    "Add another fence device to Pacemaker, unset stonith-watchdog-timeout, disable sbd.service "
-    "on all nodes (pcs stonith sbd disable does both), and restart Corosync on all nodes. To use "
-    f"the watchdogs afterwards, {_ARM_WATCHDOGS}, and run: {_ENABLE_WATCHDOG_FENCING}"
+    "Add another fence device to Pacemaker. Then unset stonith-watchdog-timeout and disable "
+    "sbd.service on all nodes (pcs stonith sbd disable does both). Finally, restart Corosync on "
+    f"all nodes. To use the watchdogs after the takeover, {_ARM_WATCHDOGS}, and run: "
+    f"{_ENABLE_WATCHDOG_FENCING}"
 )
 
 
@@ -69,11 +70,14 @@ def running_sbd(cib: Cib, *, runs_here: bool) -> Iterator[Finding]:
     if devices := sbd_devices(cib):
         if not runs_here:
             text = f"{devices[0]} cannot fence any node, because sbd is not running on this node"
-            hint = "Start sbd on all nodes, so that pcsx can take its place, or delete the device."
+            hint = (
+                "Either start sbd on all nodes, so that pcsx can take over from it, or delete the "
+                "device."
+            )
             yield _error("fence-device-unusable", devices[0], text, hint)
     elif runs_here or uses_sbd(cib):
         text = (
-            "sbd is running in diskless mode, so it stops when Corosync stops, and its watchdogs "
+            "sbd is running in diskless mode and will stop when Corosync stops, so its watchdogs "
             "could reset the nodes during the takeover"
         )
         force = "" if runs_here else "sbd-lost"
@@ -96,7 +100,8 @@ def imported_sbd(cib: Cib) -> Iterator[Finding]:
     """Yield an error if *cib* relies on diskless sbd. Call this unless watchdogs are armed."""
     if uses_sbd(cib) and not sbd_devices(cib):
         text = (
-            "this configuration relies on the watchdogs of sbd, which does not run without Corosync"
+            "this configuration relies on watchdog fencing by sbd, which cannot run without "
+            "Corosync"
         )
         hint = (
             f"pcsx can feed the watchdogs itself. To enable this, {_ARM_WATCHDOGS}, restart the "
@@ -114,8 +119,8 @@ def lost_quorum_device(rows: Iterable[TakeoverRow], *, is_running: bool) -> Iter
     if any(row.what == QUORUM_DEVICE for row in rows):
         text = "the quorum device would stop voting, because it works only with Corosync"
         witness = (
-            "run pcsx witness on the quorum device's host, and then run this on this node: pcsx "
-            "quorum witness add TOKEN"
+            "run pcsx witness on the quorum device's host, and then run the following on this "
+            "node: pcsx quorum witness add TOKEN"
         )
         hint = (
             "Before the takeover, run pcs quorum device remove (with crmsh, crm cluster remove "

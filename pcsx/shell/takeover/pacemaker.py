@@ -29,7 +29,10 @@ def configuration() -> Cib:
     try:
         return Cib.from_bytes(_run("cibadmin", "--query").encode())
     except Failed as error:
-        hint = "Run this on a machine where Pacemaker is running: systemctl status pacemaker"
+        hint = (
+            "Run this command on a machine where Pacemaker is running. To check, run: systemctl "
+            "status pacemaker"
+        )
         raise Failed(f"cannot read Pacemaker's configuration: {error}", hint) from error
 
 

@@ -186,8 +186,8 @@ def _link_tools(context: Context) -> None:
         _run_on_nodes(context, [node.name for node in context.nodes], "stop", "tools")
     except Failed as error:
         context.run.warn(
-            f"hooks still call Pacemaker's tools ({error}). On those nodes, run: pcsx --force "
-            "compat install"
+            f"hooks will still call Pacemaker's tools ({error}). On the affected nodes, run: pcsx "
+            "--force compat install"
         )
 
 
@@ -233,7 +233,7 @@ STEPS: Final = (
         "freeze", "put Pacemaker into maintenance mode", _enter_maintenance, _leave_maintenance
     ),
     TakeoverStep(
-        "import", "import the configuration and find the running resources", _import, _undo_import
+        "import", "import the configuration and detect the running resources", _import, _undo_import
     ),
     TakeoverStep(
         "stop",
@@ -281,7 +281,7 @@ def hand_over(context: Context) -> None:
     if steps and not run.force:
         listed = "; ".join(step.sentence for step in steps[:5])
         raise Failed(
-            f"pcsx would change running services: {listed}",
+            f"pcsx would take these actions on running services: {listed}",
             f"Use --force to accept this. {ROLLBACK_HINT}",
         )
     value = context.progress.maintenance

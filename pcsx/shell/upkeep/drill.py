@@ -158,7 +158,7 @@ class Drill:
                     self._run_step(step)
                 except Failed as error:  # the other services must still be moved home
                     errors.append(
-                        Failed(f"moving back to {step.node} failed, because {error}", error.hint)
+                        Failed(f"could not move back to {step.node}: {error}", error.hint)
                     )
         finally:
             self._relocator.remove_scores()

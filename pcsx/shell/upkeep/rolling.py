@@ -200,7 +200,8 @@ class RollingUpdate:
         def guarded(cib: Cib) -> Cib:
             if turn_of(cib, self._me) is None:
                 raise Failed(
-                    f"{self._me}'s turn was ended by another command in the meantime", "pcsx status"
+                    f"another command has ended {self._me}'s turn in the rolling update",
+                    "pcsx status",
                 )
             return edit(cib)
 
@@ -277,7 +278,7 @@ class RollingUpdate:
         except KeyboardInterrupt:
             if turn.phase == REBOOTING and machine.awaits_reboot(turn.since):
                 return REBOOTING  # the signal came from the shutdown
-            raise self._fail(turn, Failed("it was interrupted")) from None
+            raise self._fail(turn, Failed("the update was interrupted")) from None
         except PcsxError as error:
             raise self._fail(turn, error) from None
         machine.resume_at_boot(wanted=False)
@@ -376,7 +377,7 @@ class RollingUpdate:
                 self._test_canary(id, relocator)
         except NotAuthorised:
             session.report(
-                f"{self._me} is not permitted to move {tried[-1]}, which remains untested."
+                f"{self._me} is not permitted to move {tried[-1]}, so that service was not tested."
             )
             return
         finally:

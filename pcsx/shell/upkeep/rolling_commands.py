@@ -22,12 +22,11 @@ def register(level: CommandGroup) -> None:
 def rolling(run: Run, words: list[str]) -> None:
     """Update the nodes one at a time. Run this command on all nodes at once.
 
-    Each node waits for its turn and for the cluster to be ready for a failover, and then goes into
-    standby. Once its services pass their health checks on other nodes, the node runs the command
-    after --, and reboots if you specified --reboot. It then verifies that it can run the services,
-    leaves standby, and lets the next node proceed. As a canary, the first node to be updated also
-    runs each service that has a health check, for 15 s. A node that was already in standby stays in
-    standby.
+    Each node enters standby when its turn comes and the cluster is ready for a failover. Once its
+    services pass their health checks on other nodes, the node runs COMMAND, and reboots if you
+    specified --reboot. It then verifies that it can run the services, leaves standby, and lets the
+    next node proceed. The first node to be updated also acts as a canary: each service that has a
+    health check is run on it for 15 s. A node that was already in standby stays in standby.
 
     If the update fails on a node, the other nodes do not proceed, so the update cannot break a
     second node. Repeat the command on the failed node, or use pcsx node rolling-release to let the
@@ -49,7 +48,7 @@ def rolling(run: Run, words: list[str]) -> None:
     session = UpkeepSession(run)
     machine.check_prerequisites(words, reboots=reboots)
     steps = [f"move the services off {session.me}", *(f"run {program}" for program in words[:1])]
-    if not run.acts(", ".join([*steps, *["reboot"] * reboots]) + " and bring it back online"):
+    if not run.acts(", ".join([*steps, *["reboot"] * reboots]) + " and bring the node back online"):
         status = session.status()
         require(lambda: rolling_plan.refusal_reason(status, session.me))
         if blocker := rolling_plan.wait_reason(status, session.me):

@@ -78,7 +78,7 @@ def test_a_bad_level_or_device_is_refused(shell: Shell, line: str, text: str) ->
     ("target", "before", "warning"),
     [
         ("n2", (), ""),
-        ("n1", (), "cannot fence n1, because the device f covers only other nodes"),
+        ("n1", (), "cannot fence n1, because the device f is configured only for other nodes"),
         ("regexp%n[12]", (), "cannot fence n1, because"),
         ("n2", ("stonith disable f",), "cannot fence n2, because the device f is disabled"),
     ],

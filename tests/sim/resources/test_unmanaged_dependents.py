@@ -33,7 +33,8 @@ def test_cluster_stop_is_refused_until_the_dependency_is_unmanaged_too(monkeypat
     ran = typed(cluster, other, f"cluster stop {name}")
     assert (
         ran.status == 1
-        and f"vip cannot be stopped on {name} while web is running there unmanaged" in ran.err
+        and f"vip cannot be stopped on {name}, because it is required by web, which is unmanaged"
+        in ran.err
     )
     assert "pcsx resource unmanage vip" in ran.err and len(cluster.members()) == 3
     assert typed(cluster, other, "resource unmanage vip").status == 0

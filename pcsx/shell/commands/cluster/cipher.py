@@ -40,8 +40,8 @@ def set_suite(run: Run, words: list[str]) -> None:
     The fips cipher suite uses only P-256, AES-GCM and SHA-256. Switch to it before you enable FIPS
     mode on any machine. All nodes, remote nodes and the witness must be online. The command returns
     once the cluster accepts only the new cipher suite. If a machine goes down in the meantime, the
-    change waits until the machine is back. To cancel a change that is waiting in its first stage,
-    set the previous cipher suite again.
+    change waits until the machine is back. While the change is still waiting in its first stage,
+    you can cancel it by setting the previous cipher suite again.
 
     \b
     Example:

@@ -25,16 +25,18 @@ def register(level: CommandGroup) -> None:
     level.verb(
         "cib",
         usage="[FILE] [scope=SECTION]",
-        options={"config": "Use only the configuration section."},
+        options={"config": "Operate only on the configuration section of the CIB."},
     )(cib)
     level.verb(
         "cib-push",
         usage="FILE [scope=SECTION | diff-against=FILE]",
-        options={"config": "Use only the configuration section."},
+        options={"config": "Operate only on the configuration section of the CIB."},
     )(cib_push)
     level.verb("cib-upgrade")(cib_upgrade)
     level.verb(
-        "edit", usage="[scope=SECTION]", options={"config": "Use only the configuration section."}
+        "edit",
+        usage="[scope=SECTION]",
+        options={"config": ("Operate only on the configuration section of the CIB.")},
     )(edit)
     level.verb("verify", usage="[FILE]", options={"full": "List the checks that were run."})(verify)
 
@@ -53,7 +55,7 @@ def _parse_scope(run: Run, options: dict[str, str]) -> str:
 
 
 def cib(run: Run, words: list[str]) -> None:
-    """Print the CIB, or save it to a file to work on with -f.
+    """Print the CIB, or save it to a file that you can then modify with -f.
 
     \b
     Example:

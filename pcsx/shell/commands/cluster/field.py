@@ -11,7 +11,7 @@ from pcsx.shell.core.words import IGNORED, CommandGroup
 from pcsx.shell.foreign import unsupported
 
 _RENAME: Final = (
-    "this step is not needed, because pcsx renames a node everywhere with a single command",
+    "this step is not needed, because pcsx updates all references when you rename a node",
     "pcsx cluster node rename NODE NEW_NAME",
 )
 ELSEWHERE: Final = {
@@ -30,9 +30,9 @@ ELSEWHERE: Final = {
         "setup --corosync_conf FILE.",
     ),
     "uidgid": (
-        "the daemon does not use a list of users; it grants access to root and to members of the "
-        "pcsx group",
-        "To restrict a user, run: pcsx acl user create NAME ROLE...",
+        "the daemon does not maintain a list of users; it grants access to root and to members of "
+        "the pcsx group",
+        "To restrict a user's access, run: pcsx acl user create NAME ROLE...",
     ),
     "run": (
         "pcsx does not run commands on other nodes",

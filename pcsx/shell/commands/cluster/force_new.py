@@ -35,12 +35,12 @@ def register(level: CommandGroup) -> None:
 def force_new(run: Run, words: list[str]) -> None:
     """Restart the cluster with only this node, after most nodes are permanently lost.
 
-    This overrides quorum. Another part of the cluster may still have quorum. That part could
-    include nodes that this node does not know about, because they joined while it was offline.
-    Resources would then run twice and corrupt their data (split brain). First verify that no other
-    machine is running this cluster, and then list every other node on the command line. Changes
-    that exist only on the lost nodes are discarded. Each listed node is recorded as manually fenced
-    by you, and is rejected until you run pcsx cluster rejoin on it.
+    This overrides quorum. If another partition still has quorum, resources will run in both
+    partitions and corrupt their data (split brain). That partition could even include nodes that
+    joined while this node was offline, and that this node does not know about. First verify that no
+    other machine is running this cluster, and then list every other node on the command line.
+    Changes that exist only on the lost nodes are discarded. Each listed node is recorded as
+    manually fenced by you, and is rejected until you run pcsx cluster rejoin on it.
 
     \b
     Example:
@@ -55,7 +55,7 @@ def force_new(run: Run, words: list[str]) -> None:
     if not run.flag("accept-loss"):
         raise Failed(
             "changes that exist only on the lost nodes will be discarded, and any services that "
-            "are still running on those nodes will run twice",
+            "are still running on those nodes will be active in two places at once",
             advice,
         )
     run.note(f"{SPLIT_BRAIN_WARNING}.")
@@ -84,10 +84,10 @@ def force_new(run: Run, words: list[str]) -> None:
 
 
 def rejoin(run: Run, words: list[str]) -> None:
-    """Rejoin a cluster that was restarted without this node by force-new.
+    """Rejoin a cluster after force-new was used to restart it without this node.
 
-    This node's copy of the configuration is moved to `forgotten` in its state directory, and
-    replaced with the cluster's configuration. The node then regains its vote.
+    This node's copy of the configuration is moved to the `forgotten` subdirectory of the state
+    directory, and replaced with the cluster's configuration. The node then regains its vote.
 
     \b
     Example:

@@ -36,7 +36,7 @@ def take_over(run: Run, words: list[str]) -> None:
 
     First install pcsx and start its daemon on all nodes. This command checks for unsupported
     settings, puts Pacemaker into maintenance mode, creates a pcsx cluster on the same nodes,
-    imports the configuration, and verifies that pcsx finds every resource running. After you
+    imports the configuration, and verifies that pcsx detects all running resources. After you
     confirm, it stops Pacemaker and Corosync on all nodes, links their tools in /usr/sbin to pcsx,
     and starts managing the resources. Until that last step, `takeover back` rolls everything back
     to Pacemaker. --dry-run only runs the checks, and --yes skips the confirmation.
@@ -77,7 +77,8 @@ def take_over(run: Run, words: list[str]) -> None:
     steps.run_steps(context, final_steps)
     steps.hand_over(context)
     run.print(
-        f"pcsx is now managing the cluster {progress.cluster}. Pacemaker is disabled at boot."
+        f"pcsx is now managing the cluster {progress.cluster}. Pacemaker will no longer start at "
+        "boot."
     )
     if progress.maintenance.lower() in ("true", "yes", "on", "y", "1"):
         run.warn(
@@ -99,7 +100,7 @@ def _prepare(run: Run, progress: TakeoverProgress) -> Context:
     from pcsx.shell.takeover import compare, fencing, pacemaker, steps
 
     if progress.done:
-        run.note(f"Resuming the takeover (last completed step: {progress.done[-1]})")
+        run.note("Resuming the takeover that was started earlier")
         return _context(run, progress.cluster, progress)
     cib = pacemaker.configuration()
     context = _context(run, "", progress, cib)

@@ -63,8 +63,8 @@ def require_stoppable(run: Run, client: Client, names: Collection[str]) -> None:
         if needed := _primitives(needed_by(cib, unmanaged, managed)):
             dependents = _primitives([id for id in unmanaged if needed_by(cib, [id], managed)])
             text = (
-                f"{needed} cannot be stopped on {name} while {dependents} is running there "
-                "unmanaged"
+                f"{needed} cannot be stopped on {name}, because it is required by {dependents}, "
+                "which is unmanaged"
             )
             hint = (
                 f"To move both, run pcsx resource manage {dependents}. To leave both running, run "
@@ -95,7 +95,7 @@ def _consequence(run: Run, remaining: list[str]) -> str:
     running = sorted({id for name in remaining for id in running_on(cib, name)})
     match policy:
         case "ignore":
-            return f"the configuration could not be changed on {who}"
+            return f"it would not be possible to change the configuration on {who}"
         case "freeze":
             return f"{who} would be unable to start or recover any resources"
         case "fence" | "suicide":

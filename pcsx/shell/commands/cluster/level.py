@@ -26,7 +26,8 @@ LIVE: Final = {
     "accept": (
         "",
         {},
-        "Wait to be added to a new cluster, and confirm that both machines show the same code.",
+        "Wait for this machine to be added to a new cluster, and confirm that both machines show "
+        "the same code.",
     ),
     "start": (
         "[NODE]...",

@@ -84,7 +84,7 @@ def register(level: CommandGroup, node: CommandGroup) -> None:
     link.verb("status")(link_status)
     level.add_command(link)
     key = CommandGroup(
-        "authkey", "Rotate the cluster key, and show the progress.", default="status"
+        "authkey", "Rotate the cluster key, or show the progress of a rotation.", default="status"
     )
     key.verb("rotate")(key_rotate)
     key.verb("status")(key_status)
@@ -174,7 +174,8 @@ def discover(run: Run, words: list[str]) -> None:
         run.print(f"{node['name']}: {where} port {node['port']}, key {node['fingerprint']}")
     if not nodes:
         run.print(
-            "No machines waiting to join were found. mDNS requires multicast and UDP port 5353."
+            "No machines were found that are waiting to join a cluster. Discovery uses mDNS, "
+            "which requires multicast and UDP port 5353."
         )
 
 
@@ -278,8 +279,8 @@ def add(run: Run, words: list[str]) -> None:
     run.give(answer)
     newcomer = words[0] if words else "the new node"
     run.print(
-        f"Make sure that the pcsx daemon is running on {newcomer}, and run this there within an "
-        "hour:"
+        f"Make sure that the pcsx daemon is running on {newcomer}, and run this command there "
+        "within an hour:"
     )
     run.print(f"  pcsx cluster join {answer['token']}")
 
@@ -288,8 +289,8 @@ def remove(run: Run, words: list[str]) -> None:
     """Permanently remove a node from the cluster, and move its resources to other nodes.
 
     The command fails if the remaining nodes would lose quorum. It revokes the node's key and join
-    tokens, and rotates the cluster key. A node that cannot be stopped must first be fenced or
-    confirmed to be powered off. With --force, you confirm that it is powered off.
+    tokens, and rotates the cluster key. If the node cannot be stopped, either fence it first or use
+    --force to confirm that it is powered off.
 
     \b
     Example:
@@ -331,7 +332,9 @@ def _retire(run: Run, client: Client, status: dict[str, Any], name: str) -> None
         )
         raise Refused([Finding.error("quorum-lost", name, text, hint=hint if absent else "")])
     run.judge(_check_unmanaged(status, name))
-    if not run.acts(f"stop all resources on {name}, and delete the cluster there"):
+    if not run.acts(
+        f"stop all resources on {name}, and delete the cluster configuration from that node"
+    ):
         return
     votes = next(node["votes"] for node in answer["nodes"] if node["name"] == name)
     wait_s = run.wait_s or 600.0
@@ -446,8 +449,8 @@ def _verify_addresses(run: Run, addresses: tuple[tuple[str, str], ...], link: in
             answer = client.call(LinkChange("try", link, ((name, address),)))
             if listens := answer.get("listens"):
                 run.note(
-                    f"{name} accepts TCP connections only at {listens}. Set address to {address} "
-                    "in its /etc/pcsx/pcsx.toml, and restart pcsx there"
+                    f"{name} accepts TCP connections only on {listens}. In /etc/pcsx/pcsx.toml on "
+                    f"that node, set `address` to {address}, and then restart pcsx"
                 )
         except Refused as error:
             run.judge(error.findings)
@@ -501,7 +504,10 @@ def link_update(run: Run, words: list[str]) -> None:
 
 def _await_new_addresses(run: Run) -> None:
     """Wait until the nodes have found each other at their new addresses, and committed them."""
-    run.note("This node has no quorum. Waiting for the other nodes at their new addresses...")
+    run.note(
+        "This node does not have quorum. Waiting for the other nodes to respond at their new "
+        "addresses..."
+    )
     client, wait_s = _client(run), run.wait_s or JOIN_S
     deadline = time.monotonic() + wait_s
     while client.call(QuorumInfo())["uncommitted_addresses"]:
@@ -545,7 +551,7 @@ def link_remove(run: Run, words: list[str]) -> None:
 
 
 def link_status(run: Run, words: list[str]) -> None:
-    """Show the state of every link to every peer.
+    """Show the state of all links to the other nodes.
 
     \b
     Example:
@@ -591,7 +597,7 @@ def node_key_rotate(run: Run, words: list[str]) -> None:
     """Rotate the identity key of NODE, or of this node, without downtime.
 
     The new key is written to that node's disk, and then to the configuration. From then on, the old
-    key and any older copy of that disk are no longer accepted.
+    key is rejected, so a machine started from an older copy of that disk cannot connect.
 
     \b
     Example:
@@ -635,9 +641,9 @@ def key_status(run: Run, words: list[str]) -> None:
 def check(run: Run, words: list[str]) -> None:
     """Check names, clocks, MTU, ports, watchdogs and other common causes of failures.
 
-    Each node also checks whether it could take over the services, without starting them. --fix adds
-    node names that do not resolve to the local /etc/hosts. The exit status is 1 if there is an
-    error, such as a service that is running twice.
+    Each node also checks whether it could take over the services, without starting them. If a node
+    name cannot be resolved, --fix adds it to the local /etc/hosts. The exit status is 1 if there is
+    an error, such as a service that is unexpectedly active on two nodes.
 
     \b
     Example:
@@ -673,7 +679,7 @@ def check(run: Run, words: list[str]) -> None:
     run.give({"checked": checked})
     run.judge(findings)
     if all(finding.severity is Severity.INFO for finding in findings):
-        run.print("No problems were found by the checks on this node.")
+        run.print("The checks on this node found no problems.")
 
 
 def _check_names(run: Run, nodes: list[dict[str, Any]], me: str) -> Iterator[Finding]:
@@ -769,8 +775,8 @@ def _check_ring(client: Client, nodes: list[dict[str, Any]]) -> Iterator[Finding
                 )
     if not stats["rt"]:
         text = (
-            "the heartbeat process does not have real-time priority, so other nodes might declare "
-            "this node dead under load"
+            "the heartbeat process does not have real-time priority, so under heavy load the "
+            "other nodes might declare this node dead"
         )
         yield Finding.warning(
             "rt", "heart", text, hint="Allow pcsx.service to use real-time scheduling."
@@ -786,8 +792,8 @@ def other_managers(client: Client) -> Iterator[Finding]:
 def _check_bootstrap_key() -> Iterator[Finding]:
     if os.path.lexists(BOOTSTRAP_KEY):
         text = (
-            f"{BOOTSTRAP_KEY} still exists. Anyone who has this key can get root access to "
-            "machines that use the same key and have not joined a cluster yet"
+            f"{BOOTSTRAP_KEY} still exists. Anyone who has this key can gain root access to any "
+            "machine that uses the same key and has not joined a cluster yet"
         )
         hint = (
             "Unless you plan to add remote or guest nodes, run this on each node: rm "

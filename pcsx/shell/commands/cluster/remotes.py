@@ -103,7 +103,7 @@ def _enroll_machine(run: Run, name: str, host: str, port: str) -> Iterator[None]
         # The first remote node makes all nodes switch to the protocol that supports remote nodes.
         if time.monotonic() > deadline:
             raise Failed(
-                "the cluster did not enable remote nodes in time",
+                "timed out waiting for the cluster to enable support for remote nodes",
                 "To see why, run: pcsx ring status",
             )
         time.sleep(0.01)

@@ -19,7 +19,7 @@ from pcsx.shell.foreign import corosync_conf
 KEYWORDS: Final = ("transport", "totem", "quorum")
 IN_TRANSPORT: Final = ("link", "compression", "crypto")
 OPTIONS: Final = {
-    "corosync_conf": "Only write this corosync.conf, without changing any node.",
+    "corosync_conf": "Write the configuration to this corosync.conf, without changing any node.",
     "overwrite": "Replace an existing corosync.conf.",
     "no-cluster-uuid": "Do not write a UUID into corosync.conf.",
     "no-keys-sync": "Accepted for compatibility with pcs. Nodes always get new keys.",
@@ -27,7 +27,10 @@ OPTIONS: Final = {
     "enable": "Start the daemon at boot on all nodes.",
     "keep": "Do not roll back the nodes if setup fails.",
     "profile": "The timing profile for failure detection: fast, standard, vm or wan.",
-    "cipher": "The cipher suite: default or fips. If any node is in FIPS mode, fips is selected.",
+    "cipher": (
+        "The cipher suite: default or fips. If any node is in FIPS mode, fips is selected "
+        "automatically."
+    ),
     "name": IGNORED,
 }
 
@@ -44,12 +47,13 @@ def register(level: CommandGroup) -> None:
 
 
 def setup(run: Run, words: list[str]) -> None:
-    """Create a cluster from machines that are waiting to join a cluster.
+    """Create a cluster from machines that are running pcsx but are not in a cluster yet.
 
-    Nodes are located by the specified address, by host name or by mDNS. Use --wait to wait for
-    nodes that are still booting. Nodes authenticate with a shared bootstrap key, or with
-    confirmation codes that you compare. The cluster starts immediately. You can run the same
-    command on all nodes at once. If an error occurs or you press Ctrl-C, the setup is rolled back.
+    Each node is contacted at the address that you specify, or is looked up by host name or mDNS.
+    Use --wait to wait for nodes that are still booting. Nodes authenticate with a shared bootstrap
+    key, or with confirmation codes that you compare. The cluster starts immediately. You can run
+    the same command on all nodes at once. If an error occurs or you press Ctrl-C, the setup is
+    rolled back.
 
     Quorum options are applied. Totem and transport options have no effect, and cause a warning.
     --corosync_conf FILE only writes a file in Corosync's format, without changing any node.

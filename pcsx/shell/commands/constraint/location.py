@@ -66,7 +66,7 @@ def config(run: Run, words: list[str]) -> None:
 
 
 def set_location(run: Run, words: list[str]) -> None:
-    """Make a resource prefer or avoid nodes, with scores or with a rule.
+    """Make a resource prefer or avoid nodes, using scores or a rule.
 
     \b
     Example:

@@ -11,7 +11,7 @@ from pcsx.shell.core.words import CommandGroup
 
 def register(level: CommandGroup) -> None:
     """Add this module's subcommands to the command group *level*."""
-    group = CommandGroup("ticket", "Set which resources need a ticket to run.", default="config")
+    group = CommandGroup("ticket", "Make resources depend on a ticket.", default="config")
     group.verb(
         "config",
         "show",

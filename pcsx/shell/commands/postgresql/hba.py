@@ -15,7 +15,7 @@ def register(level: CommandGroup) -> None:
     """Add this module's subcommands to the command group *level*."""
     hba = CommandGroup(
         "hba",
-        """Change the cluster-wide pg_hba rules, which apply before each node's own pg_hba.conf.
+        """Change the cluster-wide pg_hba rules, which are matched before each node's pg_hba.conf.
 
         A RULE is one line of pg_hba.conf, in quotes. PostgreSQL validates the rules on every node
         before they are stored. `pcsx postgresql show` lists them.
@@ -32,7 +32,7 @@ def register(level: CommandGroup) -> None:
 
 
 def add(run: Run, words: list[str]) -> None:
-    """Append cluster-wide rules. The first rule that matches a connection applies.
+    """Append cluster-wide rules. Each connection uses the first rule that matches.
 
     \b
     Example:

@@ -58,7 +58,7 @@ def promote(run: Run, words: list[str]) -> None:
         return
     if primary := _primary_of(servers):
         raise Failed(
-            f"{primary} is the primary of {database.id}, so there is nothing to force",
+            f"{primary} is the primary of {database.id}, so a forced promotion is not needed",
             f"To switch over, run: pcsx resource move {database.id} {node} --promoted",
         )
     if "excluded from failover" in servers[node].health:
@@ -150,8 +150,8 @@ def describe_losses(
     recorded = {record.primary, *record.replicas} if record else set()
     if unknown_nodes := sorted(recorded - set(positions)):
         yield (
-            f"Lost: any later commits on {', '.join(unknown_nodes)}. It is not known how many "
-            "there are."
+            f"Lost: any later commits on {', '.join(unknown_nodes)}. The number of such commits "
+            "is unknown."
         )
     for name in sorted(preview.abandoned):
         position = positions.get(name, target)
@@ -159,16 +159,16 @@ def describe_losses(
         amount = f"{format_size(position.lsn - target.lsn)} of WAL" if is_ahead else "the WAL"
         yield f"Lost: {amount} on {name} that {node} cannot fetch."
     yield (
-        "Any node that has additional commits will save its diverged WAL, or keep its data, "
-        "before it rejoins."
+        "Before a node with additional commits rejoins, it will either save its diverged WAL or "
+        "keep its data unchanged."
     )
 
 
 def rejoin(run: Run, words: list[str]) -> None:
     """Rewind a diverged replica, discarding the commits that the primary does not have.
 
-    The replica's data was kept because of those commits. Its diverged WAL is saved next to the data
-    directory.
+    Use this for a replica that was not rewound automatically because it has such commits. Its
+    diverged WAL is saved next to the data directory.
 
     \b
     Example:
@@ -194,7 +194,8 @@ def _request_rebuild(run: Run, words: list[str], kind: str) -> None:
     record, primary = _read_record(run, database), _primary_of(servers)
     if not primary or record is None:
         raise Failed(
-            f"{database.id} has no primary to follow", "To see why, run: pcsx postgresql status"
+            f"{database.id} has no primary to replicate from",
+            "To see why, run: pcsx postgresql status",
         )
     if node == primary:
         raise Failed(

@@ -34,7 +34,7 @@ _ACTION: Final = "reload-agent"
 
 def register(level: CommandGroup) -> None:
     """Add this module's subcommands to the command group *level*."""
-    options = {"node": "Restart only the server on this node."}
+    options = {"node": "Restart only the server on the specified node."}
     level.verb("restart", usage="[ID]", options=options)(restart)
 
 
@@ -84,7 +84,7 @@ def _require_ready(run: Run, database: Database, nodes: list[str]) -> None:
     reports = await_reports(run, database, lambda reports: set(nodes) <= set(reports), APPLY_S)
     if silent := [node for node in nodes if node not in reports]:
         raise Failed(
-            f"the server on {', '.join(silent)} cannot be restarted now",
+            f"the server on {', '.join(silent)} cannot be restarted at the moment",
             "The server is being reinitialized or is in recovery, or its node is running pcsx "
             "0.3.0. For details, run: pcsx postgresql status",
         )

@@ -27,8 +27,8 @@ def register(level: CommandGroup) -> None:
 def show(run: Run, words: list[str]) -> None:
     """Show the cluster's server parameters and pg_hba rules, and the state of each server.
 
-    For each server, this shows any pending restart, any configuration error, and any parameters
-    that are set differently in its own configuration files than in the primary's.
+    For each server, this shows any pending restart, any configuration error, and any parameters for
+    which its configuration files differ from the primary's.
 
     \b
     Example:
@@ -78,7 +78,7 @@ def _summary(server: dict[str, Any]) -> str:
         parts.append(f"pending restart for {', '.join(server['pending_restart'])}")
     if server["differences"]:
         parts.append(
-            "its configuration files differ from the primary's for "
+            "its configuration files and the primary's have different values for "
             f"{', '.join(server['differences'])}"
         )
     return "; ".join(parts)

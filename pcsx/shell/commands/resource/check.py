@@ -23,7 +23,7 @@ def register(level: CommandGroup) -> None:
     """Add the commands of this file to *level*."""
     check = CommandGroup(
         "check",
-        """Manage health checks, which test that a service responds and its node has connectivity.
+        """Manage health checks, which monitor service responses and network connectivity.
 
         A service whose health check fails is restarted or moved, unless the check fails on every
         node. If a network check fails, the service is moved to a node where the check passes.
@@ -49,7 +49,7 @@ def add(run: Run, words: list[str]) -> None:
 
     \b
     Service checks run on the node that runs the service:
-        http://HOST[:PORT][/PATH], https://…   the status is from 200 to 399
+        http://HOST[:PORT][/PATH], https://…   the HTTP status is 200 to 399
         tcp://HOST:PORT                        the port accepts a connection
         -- COMMAND                             the command exits with status 0
     Network checks run on every node:
@@ -57,9 +57,9 @@ def add(run: Run, words: list[str]) -> None:
         ping:HOST                              the host responds
 
     \b
-    Specify options after the check or, for a command, before the --:
+    Put options after the check. If the check is a command, put them before the --:
         interval=1s timeout=10s  both default to 500ms for network checks
-        misses=3                 consecutive misses before the check fails
+        misses=3                 consecutive failed attempts before the check fails
         start=60s                grace period after the service starts
         role=Promoted            check only in this role (or Unpromoted)
         on-fail=warn             only warn; never restart or move the service
@@ -90,7 +90,7 @@ def add(run: Run, words: list[str]) -> None:
     added = checks.twin_of(run.cib(), id, check)
     assert added is not None
     if is_new and added.resource != id:
-        run.note(f"The check was added to {added.resource}, which is in {id}.")
+        run.note(f"The check was added to {added.resource}, which is a member of {id}.")
     if is_new:
         _warn_of_guest_reboots(run, added)
     if is_new and run.is_live and not run.flag("dry-run"):
@@ -125,8 +125,8 @@ def _warn_of_guest_reboots(run: Run, added: ConfiguredCheck) -> None:
     is_guest = read.agent_of(run.cib(), id) in (VM_AGENT, VIRTUAL_DOMAIN)
     if is_guest and (limit_ms := check.misses * check.interval_ms) < _GUEST_REBOOT_MS:
         text = (
-            f"The check can fail after {limit_ms / 1000:g} s, so {id} might be powered off if you "
-            "reboot it from inside the guest. To allow 90 s for a reboot, use interval=10s "
+            f"The check can fail after only {limit_ms / 1000:g} s, so {id} might be powered off "
+            "if you reboot it from inside the guest. To allow 90 s for a reboot, use interval=10s "
             "misses=9."
         )
         run.warn(text, code="check-too-strict", subject=id)
@@ -180,7 +180,10 @@ def remove(run: Run, words: list[str]) -> None:
         hint = f"pcsx resource check list {id}"
         raise Refused([Finding.error("no-such-check", id, text, hint=hint)])
     if words[1:] and len(owners := dict.fromkeys(entry.resource for entry in selected)) > 1:
-        raise Failed(f"{' and '.join(owners)} have this check; specify one of them instead of {id}")
+        raise Failed(
+            f"this check is configured on {' and '.join(owners)}; specify one of them instead of "
+            f"{id}"
+        )
     run.change(lambda cib: checks.remove(cib, selected))
 
 

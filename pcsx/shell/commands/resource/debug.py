@@ -129,7 +129,7 @@ def _agent_call_settings(
     primitives = list(resource.primitives()) if resource is not None else []
     if len(primitives) != 1 and not all(p.base_id == id for p in primitives):
         raise Failed(
-            f"'{id}' is not a primitive; specify one of its members",
+            f"'{id}' is not a primitive resource; specify one of its members",
             f"Members: {', '.join(dict.fromkeys(p.base_id for p in primitives))}",
         )
     primitive = primitives[0]

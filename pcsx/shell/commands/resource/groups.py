@@ -137,7 +137,7 @@ def check_promotable(run: Run, id: str) -> list[Finding]:
 
 
 def unclone(run: Run, words: list[str]) -> None:
-    """Convert a clone back into a single resource or group.
+    """Convert a clone back into an ordinary resource or group.
 
     If you specify a member of a cloned group, it is removed from the group, and the other members
     remain cloned.

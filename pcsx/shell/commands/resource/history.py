@@ -108,7 +108,7 @@ def _is_of(id: str, resource: str) -> bool:
 
 
 def reset(run: Run, words: list[str]) -> None:
-    """Clear the failures of one or all operations, so that the cluster retries them.
+    """Clear the failures of one operation or of all operations, so that the cluster retries them.
 
     \b
     Example:
@@ -128,7 +128,7 @@ def reset(run: Run, words: list[str]) -> None:
 
 
 def set_count(run: Run, words: list[str]) -> None:
-    """Set a resource's fail count on a node. If only one operation has failed, it is the default.
+    """Set a resource's fail count on a node. If several operations have failed, specify one.
 
     \b
     Example: record two failures of the 10 s monitor
@@ -152,7 +152,10 @@ def set_count(run: Run, words: list[str]) -> None:
     if len(operation) == 2:
         keys = [f"{id}#{operation[0]}_{interval_ms_of({'interval': operation[1]})}"]
     if len(keys) > 1:
-        raise Failed(f"several operations of {id} have failed on {node}", f"Usage: {run.usage}")
+        raise Failed(
+            f"several operations of {id} have failed on {node}, so you must specify one",
+            f"Usage: {run.usage}",
+        )
     name = keys[0] if keys else f"{id}#{operation[0] if operation else 'monitor'}_0"
     set_transient(run, node, f"fail-count-{name}", count)
 

@@ -50,9 +50,9 @@ def register(level: CommandGroup) -> None:
 def move(run: Run, words: list[str]) -> None:
     """Move a resource to another node, without leaving a constraint behind.
 
-    The move uses a temporary constraint, which is removed when the move finishes or --wait expires,
-    unless you use --keep-constraint. Without --force, the command fails if the resource could not
-    run on the target node or would not stay there.
+    The move uses a temporary constraint, which is removed when the move finishes or the --wait
+    timeout expires. To keep the constraint, use --keep-constraint. Without --force, the command
+    fails if the resource could not run on the target node or would not stay there.
 
     \b
     Example:
@@ -61,7 +61,7 @@ def move(run: Run, words: list[str]) -> None:
     if run.flag("keep-constraint"):
         move_with_constraint(run, words)
         return
-    run.live_only("it waits for the resource to move; use move-with-constraint")
+    run.live_only("it waits for the resource to move; use move-with-constraint instead")
     id, node, _ = _parse_arguments(run, words, lifetime=False)
     wait_s = run.wait_s if run.wait_s is not None else 3600.0
     add_constraint = _make_move_edit(run, id, node, "")
@@ -102,7 +102,7 @@ def move(run: Run, words: list[str]) -> None:
 
 
 def move_with_constraint(run: Run, words: list[str]) -> None:
-    """Move a resource with a constraint that remains until it expires or you clear it.
+    """Move a resource by adding a constraint, which remains until it expires or you clear it.
 
     \b
     Example:

@@ -30,7 +30,7 @@ def promote(run: Run, words: list[str]) -> None:
 
 
 def demote(run: Run, words: list[str]) -> None:
-    """Demote all instances of a promotable clone until you run `promote`.
+    """Demote all instances of a promotable clone. They stay demoted until you run `promote`.
 
     \b
     Example:

@@ -81,7 +81,7 @@ def dry_run(run: Run, words: list[str]) -> None:
 
 
 def relocate_now(run: Run, words: list[str]) -> None:
-    """Move some or all resources to the nodes that they would choose without stickiness.
+    """Move some or all resources to the nodes where they would run without stickiness.
 
     \b
     Example:
@@ -92,7 +92,7 @@ def relocate_now(run: Run, words: list[str]) -> None:
     if run.flag("dry-run") or not relocations:
         run.changed = bool(relocations)
         return
-    run.live_only("it waits for the resources to move; use relocate dry-run")
+    run.live_only("it waits for the resources to move; use relocate dry-run instead")
 
     def add_constraints(base: Cib) -> Cib:
         for id, (_, target) in relocations.items():

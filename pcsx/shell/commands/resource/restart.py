@@ -25,8 +25,8 @@ def restart(run: Run, words: list[str]) -> None:
     """Restart a resource. For a clone, specify NODE to restart only the instance on that node.
 
     Resources that depend on it are restarted too. The command returns when all of them are running
-    again, or when --wait expires. If you specify several resources, they are restarted one at a
-    time.
+    again, or when the --wait timeout expires. If you specify several resources, they are restarted
+    one at a time.
 
     \b
     Example:
@@ -46,7 +46,7 @@ def restart(run: Run, words: list[str]) -> None:
     kind = read.require_resource(run.cib(), id)
     if node and kind not in ("clone", "master", "bundle"):
         raise Failed(
-            f"'{id}' is not a clone or bundle, so it cannot be restarted on one node only",
+            f"'{id}' is not a clone or bundle, so you cannot specify a node",
             f"To restart the whole resource, run: pcsx resource restart {id}",
         )
     before = nodes_running(run, id)

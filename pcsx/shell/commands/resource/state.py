@@ -59,7 +59,7 @@ def register(level: CommandGroup) -> None:
         "cleanup",
         usage=CLEANUP,
         options={
-            "node": "Clear failures on this node only.",
+            "node": "Clear failures only on the specified node.",
             "strict": "Do not affect the other members of the same group or clone.",
         },
     )(cleanup)
@@ -67,7 +67,7 @@ def register(level: CommandGroup) -> None:
         "refresh",
         usage="[ID] [node=NODE]",
         options={
-            "node": "Clear failures on this node only.",
+            "node": "Clear failures only on the specified node.",
             "strict": "Do not affect the other members of the same group or clone.",
             "full": IGNORED,
         },
@@ -219,8 +219,8 @@ def cleanup(run: Run, words: list[str]) -> None:
     """Clear failures, so that the cluster tries to start a resource again.
 
     For a member of a group, clone or bundle, this clears the failures of all members unless you use
-    --strict. It also unblocks a resource that was prevented from starting because it caused a node
-    to be fenced twice.
+    --strict. The command also unblocks a resource that is not allowed to start because it has twice
+    caused a node to be fenced.
 
     \b
     Example:

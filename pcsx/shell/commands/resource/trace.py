@@ -29,8 +29,8 @@ def register(level: CommandGroup) -> None:
         "trace",
         """Trace the execution of a resource's agent, and show the traces.
 
-        Tracing does not restart the resource. Each node keeps its traces and the last output of
-        failed operations. To see them, run: pcsx resource trace show ID
+        Tracing does not restart the resource. Each node stores its own traces, along with the last
+        output of any failed operations. To see them, run: pcsx resource trace show ID
 
         \b
         Example:
@@ -65,7 +65,7 @@ def on(run: Run, words: list[str]) -> None:
 
 
 def off(run: Run, words: list[str]) -> None:
-    """Stop tracing a resource, or one of its traced operations.
+    """Stop tracing all operations of a resource, or only the specified one.
 
     \b
     Example:
@@ -100,8 +100,8 @@ def show(run: Run, words: list[str]) -> None:
     run.give(records)
     if not records:
         run.print(
-            f"No operations of '{names[0]}' have been traced or have failed since the daemons "
-            "started."
+            f"No traces or failed operations have been recorded for '{names[0]}' since the "
+            "daemons started."
         )
     for record in records:
         run.print("\n".join(record_lines(record)))

@@ -156,7 +156,7 @@ def meta(run: Run, words: list[str]) -> None:
 
 
 def utilization(run: Run, words: list[str]) -> None:
-    """Show or set how much of a node's capacity a resource needs, as integers.
+    """Show or set how much of a node's capacity a resource needs. Values must be integers.
 
     \b
     Example:

@@ -137,7 +137,8 @@ def show(run: Run, words: list[str]) -> None:
     for node in answer.get("unfenced", ()):
         if not words or node == words[0]:
             run.print(
-                f"{node} has not been fenced yet. Repair the device, or {confirm_advice(node)}"
+                f"{node} has not been fenced yet. Repair the fence device, or "
+                f"{confirm_advice(node)}"
             )
 
 

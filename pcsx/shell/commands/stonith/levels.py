@@ -62,7 +62,7 @@ def config(run: Run, words: list[str]) -> None:
 
 
 def add(run: Run, words: list[str]) -> None:
-    """Add a fencing level. Its devices are used together if all lower levels have failed.
+    """Add a fencing level. All of its devices are used if every lower level has failed.
 
     The target is a node, `regexp%PATTERN` or `attrib%NAME=VALUE`.
 
@@ -123,7 +123,7 @@ def _useless_devices(cib: Cib, target: LevelTarget, ids: Sequence[str]) -> Itera
         if device is None:
             unfenceable, why = targets, "is disabled or cannot be run"
         elif unfenceable := [name for name in targets if is_configured_for(device, name) is False]:
-            why = "covers only other nodes. Check its pcmk_host_list and pcmk_host_map"
+            why = "is configured only for other nodes. Check its pcmk_host_list and pcmk_host_map"
         else:
             usable_from = {*names} - {*device.banned}
             unfenceable = [name for name in targets if device.banned and usable_from <= {name}]

@@ -54,7 +54,7 @@ def register(level: CommandGroup) -> None:
 
 
 def enable(run: Run, words: list[str]) -> None:
-    """Start the SBD reader on each node for one to three shared disks, and enable it at boot.
+    """Start the SBD reader on each node, and enable it at boot. It watches one to three disks.
 
     The settings are stored in /etc/default/sbd or /etc/sysconfig/sbd on each node, and any that you
     do not specify are kept. The options are SBD_STARTMODE, SBD_DELAY_START, SBD_TIMEOUT_ACTION and

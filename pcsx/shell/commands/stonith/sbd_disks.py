@@ -23,8 +23,9 @@ _TIMEOUTS: Final = {
 _WATCHDOG_S: Final = 5
 _MESSAGES: Final = ("test", "reset", "off", "crashdump", "exit", "clear")
 _ALL_AT_ONCE: Final = (
-    "the SBD disks can only be changed all at once",
-    "List all disks with pcsx stonith sbd enable device=PATH..., and then update the fence device.",
+    "SBD disks cannot be added or removed individually",
+    "Specify the complete list of disks with pcsx stonith sbd enable device=PATH..., and then "
+    "update the fence device.",
 )
 
 

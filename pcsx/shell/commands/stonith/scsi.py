@@ -48,9 +48,13 @@ def update(run: Run, words: list[str]) -> None:
     ]
     missing = [disk for disk in removed if disk not in present]
     if missing:
-        text = f"'{id}' does not include {', '.join(missing)}"
+        text = f"the fence device '{id}' does not use {', '.join(missing)}"
         raise Refused(
-            [Finding.error("not-there", id, text, hint=f"It has these disks: {', '.join(present)}")]
+            [
+                Finding.error(
+                    "not-there", id, text, hint=(f"It uses these disks: {', '.join(present)}")
+                )
+            ]
         )
     disks = replacement or [disk for disk in present if disk not in removed]
     disks = list(dict.fromkeys([*disks, *added]))

@@ -17,7 +17,7 @@ def register(level: CommandGroup) -> None:
         "cleanup",
         usage=state.CLEANUP,
         options={
-            "node": "Clear failures on this node only.",
+            "node": "Clear failures only on the specified node.",
             "strict": "Do not affect the other members of the same group or clone.",
         },
     )(state.cleanup)
@@ -25,7 +25,7 @@ def register(level: CommandGroup) -> None:
         "refresh",
         usage="[ID] [node=NODE]",
         options={
-            "node": "Clear failures on this node only.",
+            "node": "Clear failures only on the specified node.",
             "strict": "Do not affect the other members of the same group or clone.",
         },
     )(state.refresh)

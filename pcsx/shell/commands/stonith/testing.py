@@ -28,9 +28,9 @@ def register(level: CommandGroup) -> None:
 def test(run: Run, words: list[str]) -> None:
     """Check that every node can query every fence device, without fencing any node.
 
-    Each device is asked for the power state, and each response is shown with its duration and its
-    timeout. The exit status is 1 if a device does not respond or reports an error, or if there is a
-    node that no other node could fence.
+    The command requests the power status from each device, and shows each response along with the
+    response time and the timeout. The exit status is 1 if a device does not respond or reports an
+    error, or if there is a node that no other node could fence.
 
     \b
     Example:
