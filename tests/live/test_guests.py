@@ -123,4 +123,4 @@ def test_a_guest_node_that_is_removed_leaves_nothing_behind(hosted: Cluster):
     assert hosted.where("vm") == before and hosted.lab["n4"].is_on
     assert "guest1" not in hosted.lab["n1"].run("/run/pcsx/compat/cibadmin -Q -o status").out
     assert "guest1" not in hosted.pcsx("status").out
-    assert "no cluster" in hosted.pcsx("status", hosted.lab["n4"], check=False).err
+    assert "not in a cluster" in hosted.pcsx("status", hosted.lab["n4"], check=False).err

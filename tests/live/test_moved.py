@@ -23,7 +23,7 @@ def test_a_node_with_a_new_address_comes_back_and_the_log_has_it(count: int):
 
         def is_back() -> bool:
             links = made.pcsx("cluster link status", first, check=False).out
-            return f"{NET}.33:5450): heard" in links and len(made.online(first)) == count
+            return f"{NET}.33:5450): last heartbeat" in links and len(made.online(first)) == count
 
         until(is_back, 90, "the node that moved comes back")
         made.pcsx("cluster restart --wait=60", last)

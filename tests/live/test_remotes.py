@@ -128,6 +128,7 @@ def test_a_connection_moves_and_services_do_not_notice(served: Cluster, figure: 
 
 def test_loss_of_the_connection_host_stops_nothing(served: Cluster, figure: Figure):
     n4 = served.lab["n4"]
+    n4.run("/run/pcsx/compat/crm_attribute -N n4 -n site -v east -l reboot")
     host, before = served.lab[connected(served, "n4")], pids(n4)
     served.settle()
     replicas = containers(n4)

@@ -276,6 +276,6 @@ def test_alerts_tell_each_recipient_what_they_select_and_a_hanging_one_is_ended(
     tested = made.pcsx("alert test tell attribute")
     assert tested.out.count(": ok") == 2
     hangs = made.pcsx("alert test hang", check=False)
-    assert hangs.status == 1 and "did not finish in time" in hangs.out
+    assert hangs.status == 1 and "timed out" in hangs.out
     made.pcsx("alert delete tell hang quiet")
     made.pcsx("resource delete told")
