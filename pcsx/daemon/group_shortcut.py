@@ -3,7 +3,7 @@
 Such a message only needs to be totally ordered and handed to the local members of its group. A
 `GroupShortcut` does that on raw bytes, bypassing the node's other components, and caches its
 lookups. The caches cannot go stale, because the object is closed at the first event that it cannot
-handle itself. An *answerer* is the callback that sends replies to a client.
+handle itself.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from pcsx.common.group_wire import NO_ANSWER, Placed, pack_reply
 from pcsx.daemon import events
 from pcsx.daemon.effects import Effect, PackedReplies, Reply, SendToHeart
 from pcsx.daemon.member.member import Member
-from pcsx.daemon.requests.dispatch import answerer_of, surely_may_send
+from pcsx.daemon.requests.dispatch import group_reply_callback, surely_may_send
 from pcsx.daemon.services.interface import ServiceReplyCallback
 from pcsx.daemon.state.compression import PACK_FROM
 from pcsx.protocol import HEADER, GroupSend
@@ -55,15 +55,15 @@ class GroupShortcut:
         self._other_deadline_ms = other_deadline_ms
         self._member, self._me = member, member.me
         self._views, self._out = member.ring.views, member.ring.out
-        self._service_context = member.services.place
+        self._service_context = member.services.context
         self._data_header = head_of(DATA, order.view.id)
         self._ordered_header = head_of(ORDERED, order.view.id)
         self._boots: dict[int, Boot] = {}
         """By node, the incarnation that is known to be in the current membership."""
         self._senders: dict[tuple[int, bytes], ServiceReplyCallback] = {}
-        """Each authorized (client, group), with its answerer for messages that need no reply."""
-        self._silent_answerers: set[ServiceReplyCallback | None] = {None}
-        """The same answerers as a set. They send no reply when a message is delivered."""
+        """Each authorized (client, group), with its callback for messages that need no reply."""
+        self._silent_callbacks: set[ServiceReplyCallback | None] = {None}
+        """The same callbacks as a set. They send no reply when a message is delivered."""
         self._receivers: dict[tuple[int, bytes, int, bytes], list[tuple[int, bytes]]] = {}
         """The local receivers and their reply headers, by a message's node, mark, key and group."""
         self._effects: list[Effect] = []
@@ -146,8 +146,12 @@ class GroupShortcut:
             return False
         if (client, name) not in self._senders and not self._authorize_sender(event, request.group):
             return False
-        answer = self._senders[client, name] if event.id == NO_ANSWER else answerer_of(event)
-        header = _pack_sent(SENT_MARK, client, self._service_context.wait(answer), len(name))
+        answer = (
+            self._senders[client, name] if event.id == NO_ANSWER else group_reply_callback(event)
+        )
+        header = _pack_sent(
+            SENT_MARK, client, self._service_context.register_reply(answer), len(name)
+        )
         self._out.batching = more
         self._views.multicast(header + name + message, safe=False, now_ms=now_ms)
         return True
@@ -158,9 +162,9 @@ class GroupShortcut:
             return False
         if not self._member.services.groups.has_joined(event.client, group):
             return False
-        answer = answerer_of(replace(event, id=NO_ANSWER, request=GroupSend(group, b"")))
+        answer = group_reply_callback(replace(event, id=NO_ANSWER, request=GroupSend(group, b"")))
         self._senders[event.client, group.encode()] = answer
-        self._silent_answerers.add(answer)
+        self._silent_callbacks.add(answer)
         return True
 
     def _tick(self, now_ms: int) -> bool:
@@ -194,8 +198,8 @@ class GroupShortcut:
             for client, head in receivers:
                 self._replies[client] += _pack_length(len(head) + len(message)) + head + message
             if sender == self._me:
-                answer = self._service_context.delivered(sender, ticket)
-                if answer not in self._silent_answerers:
+                answer = self._service_context.pop_reply(sender, ticket)
+                if answer not in self._silent_callbacks:
                     assert answer is not None
                     self._collect_effects(
                         answer(Placed(self._service_context.epoch, sequence), True)

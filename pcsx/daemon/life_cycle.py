@@ -88,16 +88,16 @@ class NodeLife:
 class LifeObserver(Protocol):
     """Receives phase changes on behalf of the components that exist in all phases."""
 
-    def entered(self, cluster_name: str) -> None:
+    def on_entered(self, cluster_name: str) -> None:
         """Note that this node has become a member."""
 
-    def left(self) -> list[Effect]:
+    def on_left(self) -> list[Effect]:
         """Fail the requests that wait for the member, which has left the ring."""
 
-    def stays_out(self, cluster_name: str) -> None:
+    def on_stopped(self, cluster_name: str) -> None:
         """Note that this node is stopped."""
 
-    def forgotten(self, failure: str) -> list[Effect]:
+    def on_state_discarded(self, failure: str) -> list[Effect]:
         """Note that the cluster's state was moved aside, or the *failure* that prevented it."""
 
 
@@ -161,32 +161,32 @@ class LifeCycle:
         return self.life.cluster
 
     @property
-    def away(self) -> RingConfig | None:
+    def stopped_config(self) -> RingConfig | None:
         """Return the last configuration of the cluster, while this node is stopped in it."""
         return None if self.life.phase in ARCHIVING else self.life.config
 
     @property
-    def forgetting(self) -> RingConfig | None:
+    def archiving_config(self) -> RingConfig | None:
         """Return the last configuration of the cluster whose state is being moved aside."""
         return self.life.config if self.life.phase in ARCHIVING else None
 
     @property
-    def stopped(self) -> str:
+    def stopped_cluster_name(self) -> str:
         """Return the name of the cluster in which this node is stopped, or an empty string."""
-        return str(self.away.name) if self.away is not None else ""
+        return str(self.stopped_config.name) if self.stopped_config is not None else ""
 
     @property
-    def superseded(self) -> str:
+    def superseded_reason(self) -> str:
         """Return why the cluster no longer accepts this node; empty if no reason is known."""
         return self.life.reason if self.life.verdict == "SUPERSEDED" else ""
 
     @property
     def rejection_reason(self) -> str:
         """Return why the cluster rejects this pcsx version or this clone; empty if it does not."""
-        return "" if self.superseded else self.life.reason
+        return "" if self.superseded_reason else self.life.reason
 
     @property
-    def is_copy(self) -> bool:
+    def is_clone(self) -> bool:
         """Return whether this machine stays out because it is a clone of another node."""
         return self.life.verdict == "COPY"
 
@@ -194,7 +194,7 @@ class LifeCycle:
     def last_config(self) -> RingConfig | None:
         """Return the newest known configuration of this node's cluster, even if it is stopped."""
         member = self.life.member
-        return member.cluster_state.config if member is not None else self.away
+        return member.cluster_state.config if member is not None else self.stopped_config
 
     @property
     def last_cib(self) -> Cib | None:
@@ -202,9 +202,9 @@ class LifeCycle:
         member = self.life.member
         return member.ledger.replica.cib if member is not None else self.life.cib
 
-    def with_announced(self, config: RingConfig) -> RingConfig:
+    def with_announced_peers(self, config: RingConfig) -> RingConfig:
         """Return *config* plus the peers that have announced themselves, as nodes to contact."""
-        peers = self.announced.beyond(config, self.now)
+        peers = self.announced.missing_from(config, self.now)
         return replace(config, nodes=(*peers, *config.nodes)) if peers else config
 
     def _feature_level(self) -> int:
@@ -258,16 +258,16 @@ class LifeCycle:
         if boot_record is not None:
             self._transition(NodeTrigger.LOAD_STATE)
             return self._enter(boot_record, now)
-        if self.is_copy:
+        if self.is_clone:
             note = Note("node", f"{self.life.reason}. {CLONE_HINT}", Priority.ERROR)
             return [note, NotifyServiceManager(self.life.reason, True)]
         text = (
-            f"stopped (member of cluster {self.stopped})"
-            if self.stopped
+            f"stopped (member of cluster {self.stopped_cluster_name})"
+            if self.stopped_cluster_name
             else ("waiting to join a cluster")
         )
         return [
-            *self.announce(on=not self.stopped),
+            *self.announce(on=not self.stopped_cluster_name),
             Note("node", text),
             NotifyServiceManager(text, True),
         ]
@@ -284,11 +284,11 @@ class LifeCycle:
 
         if self.life.phase is not NodePhase.STOPPED:
             return self._refuse_start(answer)
-        if self.superseded:
-            return answer(NoCluster(self.superseded, "pcsx cluster rejoin"), True)
+        if self.superseded_reason:
+            return answer(NoCluster(self.superseded_reason, "pcsx cluster rejoin"), True)
         try:
-            if self.away is not None:
-                require_suite(self.away, self.own.me.suites)
+            if self.stopped_config is not None:
+                require_suite(self.stopped_config, self.own.me.suites)
         except Failed as error:
             return answer(error, True)
         return self.find_managers(on_managers_found, now)
@@ -349,7 +349,7 @@ class LifeCycle:
         self._transition(
             NodeTrigger.STATE_LOADED, NodeLife(self.life.phase, config.cluster, member)
         )
-        self._observer.entered(config.name)
+        self._observer.on_entered(config.name)
         text = f"member of cluster {config.name}, incarnation {boot_record.boot.counter}"
         entering = [*self.announce(on=False), Note("node", text), NotifyServiceManager(text, True)]
         return entering + member.begin(now)
@@ -414,7 +414,7 @@ class LifeCycle:
         effects = [*member.fences.fencer.end_agents(), *member.shutdown.dismiss_watchdog()]
         answers = [*self._answer_stops(), *self._answer_destroys("")]
         answers += [
-            *self._observer.forgotten(""),
+            *self._observer.on_state_discarded(""),
             NotifyServiceManager("waiting to join a cluster"),
         ]
         return [*effects, SendToHeart(Unconfigure()), *answers, *self._exit_if_terminated()]
@@ -431,9 +431,11 @@ class LifeCycle:
         )
         if not keeps_cluster:
             self._transition(_TRIGGERS.get(verdict, NodeTrigger.REFUSED), life)
-        effects: list[Effect] = [*member.services.ended(NoCluster("this node has left the ring"))]
+        effects: list[Effect] = [
+            *member.services.fail_requests(NoCluster("this node has left the ring"))
+        ]
         effects += member.forwards.end()
-        effects += self._observer.left()
+        effects += self._observer.on_left()
         effects += member.fences.fencer.end_agents()
         if before is NodePhase.MEMBER_TO_EXIT:
             return [*effects, ExitDaemon(EXIT_REFUSED if effect.refused else EXIT_OK)]
@@ -457,7 +459,7 @@ class LifeCycle:
     def _stay_stopped(self, verdict: str, member: Member) -> list[Effect]:
         """Stay stopped in the cluster. *verdict*, if set, is why the others reject this node."""
         name = member.cluster_state.config.name
-        self._observer.stays_out(name)
+        self._observer.on_stopped(name)
         effects: list[Effect] = [RememberStopped(True, lasting=True)]
         match verdict:
             case "SUPERSEDED":
@@ -520,7 +522,7 @@ class LifeCycle:
             failure, was_asked = stored.failure, bool(self._destroy_waiters)
             if not self._transition(NodeTrigger.ARCHIVED, NodeLife(self.life.phase)):
                 return self._answer_destroys(failure)  # SIGTERM arrived in the meantime
-            effects = [*self._answer_destroys(failure), *self._observer.forgotten(failure)]
+            effects = [*self._answer_destroys(failure), *self._observer.on_state_discarded(failure)]
             if not was_asked:
                 removal_text = (
                     f"removed from cluster {name}; this node's state was moved aside, and the "

@@ -202,7 +202,7 @@ def run_brain(
     from pcsx.daemon.node import Brain
     from pcsx.daemon.ports.dialogue import LocalEndpoint
     from pcsx.daemon.remote.node_side.remote_node import RemoteNode
-    from pcsx.daemon.remote.seat import RemoteSeat
+    from pcsx.daemon.remote.seat import RemoteCredentials
     from pcsx.pe.state import state_of
     from pcsx.system.priority import raise_priority
     from pcsx.system.watchdog import allow_reset
@@ -230,7 +230,7 @@ def run_brain(
             suites=usable_suites(),
         )
 
-    def remote_node(seat: RemoteSeat) -> RemoteNode:
+    def remote_node(seat: RemoteCredentials) -> RemoteNode:
         """Return the daemon of the remote node that has the credentials *seat*."""
         nonce = int.from_bytes(os.urandom(7), "big")
         return RemoteNode(local_endpoint(), seat, nonce, host=host, entropy=os.urandom)

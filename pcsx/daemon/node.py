@@ -77,13 +77,13 @@ class Brain:
         self.shortcut: Shortcut | None = None
         """The fast path for group messages and log heartbeats; dropped at any other event."""
         self.contacts = Contacts(life_cycle, self._serve_own_request)
-        self.visitors = IncomingConnections(
+        self.incoming = IncomingConnections(
             life_cycle,
             self.contacts,
             self._serve_own_request,
             lambda code: self.formation.on_acceptor_outcome(code),
         )
-        self.formation: Formation = Formation(life_cycle, self.visitors, discovery=discovery)
+        self.formation: Formation = Formation(life_cycle, self.incoming, discovery=discovery)
         self.start_stop = StartStop(
             self.own, self.owners.numbers(lambda event, _: self.start_stop.step(event))
         )
@@ -104,7 +104,7 @@ class Brain:
             ToWitness: self.contacts.send_to_witness,
             FetchSnapshot: self.contacts.fetch,
             ServeForward: self.requests.forwarded,
-            RemoteRequest: self.requests.remote_asks,
+            RemoteRequest: self.requests.on_remote_request,
         }
         """Handlers of effects that are for the node itself."""
 
@@ -151,7 +151,10 @@ class Brain:
         # The checks below run only once, after the last queued request.
         if more and event.__class__ is events.Requested:
             return effects
-        follow_ups = [*self.formation.watch(now), *self.contacts.poll(self.member, now)]
+        follow_ups = [
+            *self.formation.report_cluster_state(now),
+            *self.contacts.poll(self.member, now),
+        ]
         effects += self._apply_internal_effects(follow_ups, now)
         is_quiet = self.formation.running is None and self.requests.unchecked.is_empty
         if self.member is not None and is_quiet:
@@ -186,7 +189,7 @@ class Brain:
         """Accept an incoming stream. Close an outgoing one, because it no longer has an owner."""
         opened = cast(events.StreamOpened, event)
         if opened.incoming:
-            return self.visitors.opened(opened, now)
+            return self.incoming.opened(opened, now)
         return [CloseStream(opened.stream)]
 
     def _use_identity(self, effect: UseIdentity, _now: Now) -> list[Effect]:
@@ -235,20 +238,20 @@ class Brain:
 
     # --- the observer of the life cycle -----------------------------------------------------------
 
-    def entered(self, cluster_name: str) -> None:
+    def on_entered(self, cluster_name: str) -> None:
         """Make the acceptor reject cluster setups, unless one is still in progress."""
-        acceptor = self.visitors.acceptor
+        acceptor = self.incoming.acceptor
         acceptor.cluster = "" if acceptor.adopted else cluster_name
 
-    def left(self) -> list[Effect]:
+    def on_left(self) -> list[Effect]:
         """Fail the requests that are waiting for the member."""
         return self.requests.member_gone()
 
-    def stays_out(self, cluster_name: str) -> None:
+    def on_stopped(self, cluster_name: str) -> None:
         """Make the acceptor reject cluster setups."""
-        self.visitors.acceptor.cluster = cluster_name
+        self.incoming.acceptor.cluster = cluster_name
 
-    def forgotten(self, failure: str) -> list[Effect]:
+    def on_state_discarded(self, failure: str) -> list[Effect]:
         """Accept cluster setups again, and reply to the nodes that were waiting for that."""
-        self.visitors.acceptor.cluster = ""
-        return self.visitors.forgotten(failure)
+        self.incoming.acceptor.cluster = ""
+        return self.incoming.on_state_discarded(failure)

@@ -32,7 +32,7 @@ class Right:
 
 OPEN: Final = Right("", Mode.READ, "")
 """Granted to all users, or checked by the handler itself."""
-SOME: Final = Right("", Mode.READ, "read the state of the cluster")
+READ_ANY: Final = Right("", Mode.READ, "read the state of the cluster")
 """Granted to every user who may read some part of the CIB."""
 READ: Final = Right("//*", Mode.READ, "read the whole configuration")
 STATUS: Final = Right("/cib/status", Mode.WRITE, "change the status section")
@@ -61,7 +61,7 @@ def require_right(
         full_cib = document() if document is not None else cib
         is_allowed = (
             Rights(full_cib, subject).may_read_any
-            if right is SOME
+            if right is READ_ANY
             else can(full_cib, subject, right.xpath, right.mode)
         )
     if not is_allowed:

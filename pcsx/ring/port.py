@@ -488,6 +488,11 @@ class Proposed:
     index: int
     refusal: str = ""
 
+    @property
+    def is_committed(self) -> bool:
+        """Whether an entry was committed. False after a refusal, or if nothing had to change."""
+        return self.index != 0
+
 
 @dataclass(frozen=True, slots=True)
 class FenceIntentRecorded:

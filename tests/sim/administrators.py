@@ -439,7 +439,11 @@ class Administrators:
             if not machine.is_up:
                 machine.out = ""
                 self.cluster.boot(machine.id)
-            elif node is not None and node.member is None and node.life_cycle.away is not None:
+            elif (
+                node is not None
+                and node.member is None
+                and node.life_cycle.stopped_config is not None
+            ):
                 self.ask(NodeStart(), machine)
         for machine in self._waiting_machines:
             others = {each.name for each in self._members if each is not machine}

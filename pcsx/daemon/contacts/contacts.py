@@ -31,7 +31,7 @@ from pcsx.daemon.joining.moved_addresses import (
     probe_command,
 )
 from pcsx.daemon.joining.original import OriginalSearch, SearchEnded
-from pcsx.daemon.joining.snapshot_transfer import Fetched, SnapshotFetcher
+from pcsx.daemon.joining.snapshot_transfer import FetchResult, SnapshotFetcher
 from pcsx.daemon.joining.unknown_callers import UnknownCallers
 from pcsx.daemon.life_cycle import LifeCycle
 from pcsx.daemon.member.member import Member
@@ -101,7 +101,7 @@ class Contacts:
         self._checked_boot: Boot | None = None
         """The last boot for which the clone check was started."""
         self._moving: dict[int, tuple[int, str]] = {}
-        """By node that requested a new address: when it did, and why that was refused."""
+        """For each node that requested a new address, the time and the reason for any refusal."""
         self._enrolment: Enrolment | None = None
         self._on_enrolled: Callable[[Enrolled | SeatRefused, Now], list[Effect]] | None = None
         self._address_check_ms = 0
@@ -141,7 +141,9 @@ class Contacts:
         # is old. With quorum, it may have joined through a member that still accepted the old key.
         is_cut_off = is_isolated or not cluster_state.quorum.quorate or member.keys.is_outdated
         recovery_config = (
-            self._life_cycle.with_announced(_addressed_config(member)) if is_cut_off else config
+            self._life_cycle.with_announced_peers(_addressed_config(member))
+            if is_cut_off
+            else config
         )
         effects += self._recovery.poll(recovery_config, member.me, is_isolated=is_cut_off, now=now)
         level = member.ring.log.voters.newest.level  # its commit may not be on this disk yet
@@ -224,7 +226,7 @@ class Contacts:
         self._announcer.hurry(now)
         return [*self.move(member, addresses, replace_all=True), *self._recovery.hurry()]
 
-    def asked_to_move(
+    def handle_move_request(
         self, member: Member, new: Addresses, nonce: object, now: Now
     ) -> tuple[list[Effect], str]:
         """Start using the *new* addresses of a node, as its boot with *nonce* has asked.
@@ -240,7 +242,8 @@ class Contacts:
             can_fence=state.fencing and bool(member.fences.fencer.known.devices_on_any_node(name)),
             moving={id, *(n for n, (ms, _) in self._moving.items() if now.ms < ms + MOVING_MS)},
         )  # fmt: skip
-        is_new_reason = reason != self._moving.get(id, (0, ""))[1]
+        _, last_reason = self._moving.get(id, (0, ""))
+        is_new_reason = reason != last_reason
         self._moving[id] = now.ms, reason
         if not reason:
             return self.move(member, new), ""
@@ -385,15 +388,16 @@ class Contacts:
             self._fetcher.begin(order, member.cluster_state.config, now), now
         )
 
-    def _apply_fetch_results(self, results: list[Effect | Fetched], now: Now) -> list[Effect]:
+    def _apply_fetch_results(self, results: list[Effect | FetchResult], now: Now) -> list[Effect]:
         """Give fetched snapshots to the log."""
         effects: list[Effect] = []
         member = self._life_cycle.member
         for result in results:
-            if not isinstance(result, Fetched):
+            if not isinstance(result, FetchResult):
                 effects.append(result)
                 continue
             index, size = result.order.index, len(result.snapshot.state) if result.snapshot else 0
+            # Index 0 was a request for the current state, not for an offered Raft snapshot.
             if index:
                 method = f"{size >> 10} KiB over TCP" if size else f"in chunks ({result.failure})"
                 effects.append(Note("log", f"receiving the snapshot at index {index}: {method}"))
@@ -416,8 +420,12 @@ class Contacts:
             match result:
                 case WitnessMessage(payload):
                     effects += member.on_witness_message(payload, now) if member is not None else []
-                case WitnessReachability(here):
-                    effects += member.set_witness_reachable(here, now) if member is not None else []
+                case WitnessReachability(is_reachable):
+                    effects += (
+                        member.set_witness_reachable(is_reachable, now)
+                        if member is not None
+                        else []
+                    )
                 case _:
                     effects.append(result)
         return effects

@@ -19,10 +19,22 @@ from pcsx.common.lean import dataclass
 from pcsx.daemon.contacts.incoming_connections import IncomingConnections
 from pcsx.daemon.effects import DiscardClusterState, Discover, Effect
 from pcsx.daemon.events import NodeDiscovered
-from pcsx.daemon.joining import managers, port
+from pcsx.daemon.joining import managers
 from pcsx.daemon.joining.acceptor import CODE_TRIES
 from pcsx.daemon.joining.founder import Founder
 from pcsx.daemon.joining.join import BaseJoiner, Joiner, cluster_of_token, in_this_cluster
+from pcsx.daemon.joining.outcomes import (
+    ConfirmCode,
+    EnterCluster,
+    HandshakeLimitReached,
+    JoinRequested,
+    Outcome,
+    PeerRequest,
+    ProgressLine,
+    SetupFailed,
+    SetupSucceeded,
+    SurveyRequested,
+)
 from pcsx.daemon.joining.rejoin import Rejoiner
 from pcsx.daemon.joining.shared_setup import SharedSetup
 from pcsx.daemon.life_cycle import LifeCycle
@@ -53,9 +65,9 @@ class Formation:
     """The setup, join or rejoin that runs on this node, and the clients that wait for it."""
 
     def __init__(
-        self, life_cycle: LifeCycle, visitors: IncomingConnections, *, discovery: bool
+        self, life_cycle: LifeCycle, incoming: IncomingConnections, *, discovery: bool
     ) -> None:
-        self._life_cycle, self._visitors, self._discovery = life_cycle, visitors, discovery
+        self._life_cycle, self._incoming, self._discovery = life_cycle, incoming, discovery
         self.running: SharedSetup | BaseJoiner | None = None
         self._answer: ReplyCallback | None = None
         """The client that waits for the result. While there is one, another setup is refused."""
@@ -65,7 +77,7 @@ class Formation:
         """The request of the current setup, for as long as its client is connected."""
         self._acceptance: _Acceptance | None = None
         self._discovery_run: _Discovery | None = None
-        self._numbers = life_cycle.owners.numbers(self.take)
+        self._numbers = life_cycle.owners.numbers(self.step)
 
     @property
     def deadline_ms(self) -> int | None:
@@ -80,7 +92,7 @@ class Formation:
         """Return `here` while a setup runs on this node, `elsewhere` while another node's does."""
         if isinstance(self.running, SharedSetup):
             return "here"
-        return "elsewhere" if self._visitors.acceptor.adopted else ""
+        return "elsewhere" if self._incoming.acceptor.adopted else ""
 
     # --- requests of clients ---
 
@@ -91,7 +103,7 @@ class Formation:
         def begin(other_managers: tuple[str, ...], later: Now) -> list[Effect]:
             if self._setup is None:
                 return self._finish(Failed("the setup was interrupted"))
-            acceptor = self._visitors.acceptor
+            acceptor = self._incoming.acceptor
 
             def founder() -> Founder:
                 return Founder(
@@ -104,7 +116,7 @@ class Formation:
                     discovery=self._discovery,
                 )
 
-            if life_cycle.stopped:
+            if life_cycle.stopped_cluster_name:
                 acceptor.adoption = None
             return self._begin(
                 SharedSetup(request, life_cycle.own.me.name, acceptor, founder), later
@@ -146,7 +158,7 @@ class Formation:
 
     def rejoin(self, request: ClusterRejoin, answer: ReplyCallback, now: Now) -> list[Effect]:
         """Start rejoining a cluster that was forced to restart without this node."""
-        away = self._life_cycle.away
+        away = self._life_cycle.stopped_config
         if away is None:
             hint = (
                 "Only a node that was excluded by force-new has to rejoin. Other nodes reconnect "
@@ -156,7 +168,7 @@ class Formation:
         if self._answer is not None:
             return answer(_busy_error(), True)
         self._answer = answer
-        away = self._life_cycle.with_announced(away)
+        away = self._life_cycle.with_announced_peers(away)
         return self._begin(Rejoiner(request, self._life_cycle.own, self._numbers, away), now)
 
     def _prepare(
@@ -171,10 +183,10 @@ class Formation:
         self._answer = answer
         return self._life_cycle.find_managers(begin, now)
 
-    def compared(self, node: str, same: bool, now: Now) -> list[Effect]:
+    def on_code_compared(self, node: str, same: bool, now: Now) -> list[Effect]:
         """Pass on whether the user here saw the same code as on *node*."""
         return (
-            self._apply_outcomes(self.running.compared(node, same, now), now)
+            self._apply_outcomes(self.running.on_code_compared(node, same, now), now)
             if self.running
             else []
         )
@@ -185,12 +197,12 @@ class Formation:
             text = f"this node already belongs to cluster {self._life_cycle.cluster_name}"
             return answer(Failed(text), True)
         self._acceptance = _Acceptance(answer, until_ms)
-        acceptor = self._visitors.acceptor
+        acceptor = self._incoming.acceptor
         acceptor.code_tries = CODE_TRIES
-        if (waiting_founder := acceptor.waiting()) is None:
+        if (waiting_founder := acceptor.find_unconfirmed_founder()) is None:
             return []
         # A setup connected during an earlier `pcsx cluster accept`, and is still waiting.
-        return self._show_code(port.Compare(*waiting_founder))
+        return self._show_code(ConfirmCode(*waiting_founder))
 
     def client_gone(self, request: Request) -> list[Effect]:
         """Cancel the wait or the setup of *request*, whose client has disconnected."""
@@ -205,36 +217,36 @@ class Formation:
                     )
         return []
 
-    def on_acceptor_outcome(self, outcome: port.Compare | port.TriesUsedUp) -> list[Effect]:
+    def on_acceptor_outcome(self, outcome: ConfirmCode | HandshakeLimitReached) -> list[Effect]:
         """Pass an *outcome* of the acceptor to the user who waits for a founder's code."""
         return (
             self._show_code(outcome)
-            if isinstance(outcome, port.Compare)
+            if isinstance(outcome, ConfirmCode)
             else self._abort_acceptance(outcome)
         )
 
-    def _show_code(self, compare: port.Compare) -> list[Effect]:
+    def _show_code(self, compare: ConfirmCode) -> list[Effect]:
         """Show a founder's code to the user who waits here."""
         if self._acceptance is None:
             return []
-        code = {"progress": {"code": compare.digits, "peer": compare.node}}
+        code = {"progress": {"code": compare.code, "peer": compare.node}}
         return self._acceptance.answer(code, False)
 
-    def _abort_acceptance(self, tries: port.TriesUsedUp) -> list[Effect]:
+    def _abort_acceptance(self, tries: HandshakeLimitReached) -> list[Effect]:
         """End the user's wait for a founder, because somebody may be guessing the code."""
         text = f"more than {CODE_TRIES} setup attempts were made, the last from {tries.peer}"
         hint = "Someone might be guessing the code. Check the network, or use a bootstrap key."
         return self._end_acceptance(Failed(text, hint))
 
-    def accepted(self, code: str, same: bool, now: Now) -> list[Effect]:
+    def on_code_accepted(self, code: str, same: bool, now: Now) -> list[Effect]:
         """Pass the user's answer about the founder's *code* to the acceptor."""
-        if not self._visitors.acceptor.knows(code):
+        if not self._incoming.acceptor.has_founder_with_code(code):
             text = (
                 "The node that was running the setup has disconnected. Waiting for another setup."
             )
             wait = self._acceptance
             return wait.answer({"progress": {"text": text}}, False) if wait is not None else []
-        effects = self._visitors.accepted(code, same, now)
+        effects = self._incoming.on_code_accepted(code, same, now)
         result = (
             {"accepted": same}
             if same
@@ -246,7 +258,7 @@ class Formation:
         if self._acceptance is None:
             return []
         answer, self._acceptance = self._acceptance.answer, None
-        self._visitors.acceptor.code_tries = None
+        self._incoming.acceptor.code_tries = None
         return answer(result, True)
 
     def discover(self, for_ms: int, answer: ReplyCallback, now: Now) -> list[Effect]:
@@ -263,11 +275,11 @@ class Formation:
         """Handle a waiting node that was found by mDNS."""
         if self._discovery_run is not None and asdict(event) not in self._discovery_run.nodes:
             self._discovery_run.nodes.append(asdict(event))
-        return self.take(event, now)
+        return self.step(event, now)
 
     # --- the running setup, join or rejoin ---
 
-    def take(self, event: Any, now: Now) -> list[Effect]:
+    def step(self, event: Any, now: Now) -> list[Effect]:
         """Pass an event to the running setup, join or rejoin."""
         return (
             self._apply_outcomes(self.running.step(event, now), now)
@@ -279,7 +291,7 @@ class Formation:
         """End the waits that have timed out, and let the running setup check its own timeouts."""
         effects: list[Effect] = []
         if self.running is not None and (self.running.deadline_ms or now.ms + 1) <= now.ms:
-            effects += self.take(Tick(), now)
+            effects += self.step(Tick(), now)
         if self._acceptance is not None and self._acceptance.until_ms <= now.ms:
             error = Failed(
                 "timed out waiting for a connection from pcsx cluster setup",
@@ -293,7 +305,7 @@ class Formation:
             effects += search.answer({"lobbies": nodes}, True)
         return effects
 
-    def watch(self, now: Now) -> list[Effect]:
+    def report_cluster_state(self, now: Now) -> list[Effect]:
         """Report to the running setup which nodes are online in the new cluster."""
         member = self._life_cycle.member
         if self.running is None or self.running.stage != "await" or member is None:
@@ -314,21 +326,21 @@ class Formation:
         self.running = operation
         return self._apply_outcomes(operation.begin(now), now)
 
-    def _apply_outcomes(self, outcomes: list[Effect | port.Outcome], now: Now) -> list[Effect]:
+    def _apply_outcomes(self, outcomes: list[Effect | Outcome], now: Now) -> list[Effect]:
         """Carry out the effects and results of the running setup, join or rejoin."""
         effects: list[Effect] = []
         life_cycle, answer = self._life_cycle, self._answer
         assert answer is not None
         for outcome in outcomes:
             match outcome:
-                case port.ProgressLine(stage, text):
+                case ProgressLine(stage, text):
                     effects += answer({"progress": {"stage": stage, "text": text}}, False)
-                case port.Compare(peer, digits):
-                    effects += answer({"progress": {"code": digits, "node": peer}}, False)
-                case port.EnterCluster():
+                case ConfirmCode(peer, code):
+                    effects += answer({"progress": {"code": code, "node": peer}}, False)
+                case EnterCluster():
                     assert self.running is not None
                     effects += life_cycle.reopen(self.running.cluster)
-                case port.Founded(config, warnings, by_another):
+                case SetupSucceeded(config, warnings, by_another):
                     effects += self._finish(
                         {
                             "cluster": config.name,
@@ -338,17 +350,12 @@ class Formation:
                         }
                         | ({"by_another": True} if by_another else {})
                     )
-                case port.SetupFailed(error):
+                case SetupFailed(error):
                     effects += self._finish(error)
                     effects += life_cycle.announce(
-                        on=life_cycle.member is None and not life_cycle.stopped
+                        on=life_cycle.member is None and not life_cycle.stopped_cluster_name
                     )
-                case (
-                    port.JoinRequested()
-                    | port.PeerRequest()
-                    | port.AskSurvey()
-                    | port.TriesUsedUp()
-                ):
+                case JoinRequested() | PeerRequest() | SurveyRequested() | HandshakeLimitReached():
                     raise AssertionError(
                         f"unexpected message {outcome} for a node that is setting up a cluster"
                     )
@@ -366,7 +373,7 @@ class Formation:
 
 
 def _answer_both(first: ReplyCallback, second: ReplyCallback) -> ReplyCallback:
-    """Return an answerer for two clients that wait for the same result."""
+    """Return a reply callback for two clients that wait for the same result."""
 
     def answer(reply: dict[str, Any] | PcsxError, last: bool) -> list[Effect]:
         return [*first(reply, last), *second(reply, last)]

@@ -17,7 +17,7 @@ from typing import Any
 from pcsx.daemon.contacts.contacts import AskNode, Contacts
 from pcsx.daemon.effects import DiscardClusterState, Effect, SendToHeart
 from pcsx.daemon.events import StreamOpened
-from pcsx.daemon.joining import announcements, original, port
+from pcsx.daemon.joining import announcements, original
 from pcsx.daemon.joining.acceptor import ConnectionAcceptor
 from pcsx.daemon.joining.answers_to_nodes import (
     NOT_IN_CLUSTER,
@@ -26,6 +26,18 @@ from pcsx.daemon.joining.answers_to_nodes import (
 )
 from pcsx.daemon.joining.join import check_newcomer
 from pcsx.daemon.joining.moved_addresses import addresses_as_json, moved
+from pcsx.daemon.joining.outcomes import (
+    ConfirmCode,
+    EnterCluster,
+    HandshakeLimitReached,
+    JoinRequested,
+    Outcome,
+    PeerRequest,
+    ProgressLine,
+    SetupFailed,
+    SetupSucceeded,
+    SurveyRequested,
+)
 from pcsx.daemon.joining.snapshot_transfer import encode_snapshot, snapshot_as_json
 from pcsx.daemon.joining.start_stop import error_as_answer, result_as_answer
 from pcsx.daemon.joining.survey import is_numeric
@@ -51,7 +63,7 @@ class IncomingConnections:
         life_cycle: LifeCycle,
         contacts: Contacts,
         ask: AskNode,
-        to_user: Callable[[port.Compare | port.TriesUsedUp], list[Effect]],
+        to_user: Callable[[ConfirmCode | HandshakeLimitReached], list[Effect]],
     ) -> None:
         """*to_user* passes a founder's code to the user who waits for it."""
         self._life_cycle, self._contacts, self._serve_request, self._to_user = (
@@ -61,7 +73,7 @@ class IncomingConnections:
             to_user,
         )
         self.acceptor = ConnectionAcceptor(
-            life_cycle.own, life_cycle.owners.numbers(self.take), life_cycle.cluster_name
+            life_cycle.own, life_cycle.owners.numbers(self.step), life_cycle.cluster_name
         )
         self.acceptor.tokens = self._token_key
         self.acceptor.is_node = self._is_node
@@ -75,18 +87,18 @@ class IncomingConnections:
 
     def opened(self, event: StreamOpened, now: Now) -> list[Effect]:
         """Take over a stream that another machine has opened."""
-        self._life_cycle.owners.own(event.stream, self.take)
-        return self.take(event, now)
+        self._life_cycle.owners.own(event.stream, self.step)
+        return self.step(event, now)
 
-    def take(self, event: Any, now: Now) -> list[Effect]:
+    def step(self, event: Any, now: Now) -> list[Effect]:
         """Pass an event to the acceptor."""
         return self._apply_outcomes(self.acceptor.step(event, now), now)
 
-    def accepted(self, code: str, same: bool, now: Now) -> list[Effect]:
+    def on_code_accepted(self, code: str, same: bool, now: Now) -> list[Effect]:
         """Pass the user's answer about the founder's *code* to the acceptor."""
         return self._apply_outcomes(self.acceptor.answer(code, same), now)
 
-    def forgotten(self, failure: str) -> list[Effect]:
+    def on_state_discarded(self, failure: str) -> list[Effect]:
         """Reply to the nodes that waited until the cluster's state was moved aside."""
         streams, self._discard_waiters = self._discard_waiters, []
         answer = {"error": failure} if failure else {"ok": True}
@@ -95,14 +107,14 @@ class IncomingConnections:
     def _send(self, stream: int, message: dict[str, Any]) -> list[Effect]:
         return self.acceptor.send_json(stream, message)
 
-    def _apply_outcomes(self, outcomes: list[Effect | port.Outcome], now: Now) -> list[Effect]:
+    def _apply_outcomes(self, outcomes: list[Effect | Outcome], now: Now) -> list[Effect]:
         """Carry out the effects and results of the acceptor."""
         life_cycle, effects = self._life_cycle, list[Effect]()
         for outcome in outcomes:
             match outcome:
-                case port.Compare() | port.TriesUsedUp():
+                case ConfirmCode() | HandshakeLimitReached():
                     effects += self._to_user(outcome)
-                case port.EnterCluster():
+                case EnterCluster():
                     effects += life_cycle.reopen(self.acceptor.adopted)
                 case DiscardClusterState():
                     effects += [
@@ -110,15 +122,15 @@ class IncomingConnections:
                         outcome,
                         *life_cycle.announce(on=True),
                     ]
-                case port.AskSurvey(stream):
+                case SurveyRequested(stream):
                     effects += life_cycle.find_managers(
                         partial(self._on_managers_found, stream), now
                     )
-                case port.JoinRequested():
+                case JoinRequested():
                     effects += self._admit_newcomer(outcome, now)
-                case port.PeerRequest():
+                case PeerRequest():
                     effects += self._answer_cluster_node(outcome, now)
-                case port.ProgressLine() | port.Founded() | port.SetupFailed():
+                case ProgressLine() | SetupSucceeded() | SetupFailed():
                     raise AssertionError(f"unexpected message {outcome} for a node that is joining")
                 case _:
                     effects.append(outcome)
@@ -127,7 +139,7 @@ class IncomingConnections:
         return effects
 
     def _on_managers_found(self, stream: int, managers: tuple[str, ...], now: Now) -> list[Effect]:
-        return self._apply_outcomes(self.acceptor.surveyed(stream, managers, now), now)
+        return self._apply_outcomes(self.acceptor.answer_survey(stream, managers, now), now)
 
     # --- new nodes --------------------------------------------------------------------------------
 
@@ -150,7 +162,7 @@ class IncomingConnections:
             else None
         )
 
-    def _admit_newcomer(self, newcomer: port.JoinRequested, now: Now) -> list[Effect]:
+    def _admit_newcomer(self, newcomer: JoinRequested, now: Now) -> list[Effect]:
         """Have the leader admit a new node that has authenticated with a token, and answer it."""
         introduction = newcomer.question
         try:
@@ -175,7 +187,7 @@ class IncomingConnections:
         return self._serve_request(request, partial(self._answer_newcomer, newcomer, name), now)
 
     def _answer_newcomer(
-        self, newcomer: port.JoinRequested, name: str, reply: dict[str, Any] | PcsxError, last: bool
+        self, newcomer: JoinRequested, name: str, reply: dict[str, Any] | PcsxError, last: bool
     ) -> list[Effect]:
         """Send the new node the keys and the state, or the reason why it is refused."""
         if not last:
@@ -207,7 +219,7 @@ class IncomingConnections:
 
     def _is_node(self, key: bytes) -> bool:
         """Return whether *key* is in the last configuration, even one being discarded."""
-        config = self._life_cycle.last_config or self._life_cycle.forgetting
+        config = self._life_cycle.last_config or self._life_cycle.archiving_config
         return config is not None and config.node_with_key(key) is not None
 
     def _verify_admission_proofs(self, key: bytes, message: bytes, suite: CipherSuite) -> int:
@@ -215,16 +227,16 @@ class IncomingConnections:
         config, identity = self._life_cycle.last_config, self._life_cycle.own.me.identity
         return verify_chain(config, identity, key, message, suite) if config is not None else 0
 
-    def _on_announcement(self, caller: port.PeerRequest, now: Now) -> list[Effect]:
+    def _on_announcement(self, caller: PeerRequest, now: Now) -> list[Effect]:
         """Remember where an authenticated node is, and ask it what this node has missed."""
         is_new = self._life_cycle.announced.record(caller.key, caller.serial, caller.question, now)
         recovery_effects = self._contacts.hurry_recovery() if is_new else []
         return [*recovery_effects, *self._send(caller.stream, {"ok": True})]
 
-    def _answer_cluster_node(self, caller: port.PeerRequest, now: Now) -> list[Effect]:
+    def _answer_cluster_node(self, caller: PeerRequest, now: Now) -> list[Effect]:
         """Answer a node that has authenticated with its own key."""
         life_cycle, member = self._life_cycle, self._life_cycle.member
-        if life_cycle.forgetting and caller.question.get("ask") == "forgotten":
+        if life_cycle.archiving_config and caller.question.get("ask") == "forgotten":
             self._discard_waiters.append(caller.stream)
             return []
         if caller.question.get("ask") == original.ASK and life_cycle.own.me.has_key(caller.key):
@@ -233,7 +245,7 @@ class IncomingConnections:
         # proof.
         if caller.question.get("ask") == announcements.ASK and caller.cluster == life_cycle.cluster:
             return self._on_announcement(caller, now)
-        if member is None and life_cycle.away is not None:
+        if member is None and life_cycle.stopped_config is not None:
             return self._answer_while_stopped(caller, now)
         if member is None or member.cluster_state.config.cluster != caller.cluster:
             text = f"{life_cycle.own.me.name} {NOT_IN_CLUSTER}"
@@ -268,28 +280,28 @@ class IncomingConnections:
         member.stats_waits.append(send)
         return [SendToHeart(AskStats())]
 
-    def _answer_clone(self, caller: port.PeerRequest, now: Now) -> list[Effect]:
+    def _answer_clone(self, caller: PeerRequest, now: Now) -> list[Effect]:
         """Tell a clone, which has this node's key, that this is the original; log a warning."""
         member = self._life_cycle.member
         # This daemon reaches itself if its missing address has just been configured.
         is_own = member is not None and caller.question.get("nonce") == member.boot.nonce
-        if is_own or self._life_cycle.is_copy:
+        if is_own or self._life_cycle.is_clone:
             return self._send(caller.stream, {original.ASK: False})
         text = f"has a clone at {caller.host}, which was not allowed to join. Power off the clone"
         note = Note("node", f"this node {text}", Priority.WARNING)
         shown = member.crash_reports.show(text, now) if member is not None else []
         return [*self._send(caller.stream, {original.ASK: True}), note, *shown]
 
-    def _answer_while_stopped(self, caller: port.PeerRequest, now: Now) -> list[Effect]:
+    def _answer_while_stopped(self, caller: PeerRequest, now: Now) -> list[Effect]:
         """Start this stopped node if that is requested."""
         life_cycle = self._life_cycle
-        config = life_cycle.away
+        config = life_cycle.stopped_config
         assert config is not None
         if caller.serial:
             config = replace(config, nodes=(announcements.unlisted_node(caller.key), *config.nodes))
         reply, should_start = answer_as_stopped_node(
             caller.question, key=caller.key, cluster=caller.cluster, config=config,
-            fault=life_cycle.superseded or life_cycle.rejection_reason,
+            fault=life_cycle.superseded_reason or life_cycle.rejection_reason,
         )  # fmt: skip
         if "error" in reply:
             return self._send(caller.stream, reply)
@@ -302,7 +314,7 @@ class IncomingConnections:
     def _send_result(self, stream: int, result: Any, _last: bool) -> list[Effect]:
         return self._send(stream, result_as_answer(result))
 
-    def _answer_as_member(self, member: Member, caller: port.PeerRequest, now: Now) -> list[Effect]:
+    def _answer_as_member(self, member: Member, caller: PeerRequest, now: Now) -> list[Effect]:
         """Answer a node that asks for keys, a snapshot, or to rejoin."""
         cluster_state, stream = member.cluster_state, caller.stream
         lacks_key = caller.question.get("ask") == "recall" and member.keys.is_outdated
@@ -340,7 +352,7 @@ class IncomingConnections:
         node = config.node_with_key(caller.key)
         if node is not None and (new := moved(config, node, caller.question, caller.host)):
             nonce = caller.question.get("nonce")
-            effects, reason = self._contacts.asked_to_move(member, new, nonce, now)
+            effects, reason = self._contacts.handle_move_request(member, new, nonce, now)
             reply |= {"not_followed": reason} if reason else {}
         addresses = {
             other.id: other.addresses for other in config.nodes

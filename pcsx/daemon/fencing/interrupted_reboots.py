@@ -131,7 +131,7 @@ class InterruptedReboots:
             reboot.is_power_on_requested = bool(answer.index)  # 0 if it was refused
             return []
 
-        effects = self._proposals.decide(intent, now, on_proposed)
+        effects = self._proposals.propose(intent, now, on_proposed)
         return [Note("fencer", text, Priority.NOTICE), *effects]
 
     # --- without quorum ---------------------------------------------------------------------------

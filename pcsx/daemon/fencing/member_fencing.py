@@ -37,7 +37,7 @@ from pcsx.daemon.fencing.unattended_nodes import UnattendedNodes
 from pcsx.daemon.fencing.unfencing import unfencers
 from pcsx.daemon.owners import EventHandler
 from pcsx.daemon.ports import controller as dc
-from pcsx.daemon.ports.member import MemberPort, ReplyCallback, Then
+from pcsx.daemon.ports.member import MemberPort, ProposalCallback, ReplyCallback
 from pcsx.daemon.ports.part import (
     FencingEnded,
     MemberPart,
@@ -361,7 +361,9 @@ class MemberFencing(MemberPart):
                     effects.append(effect)
         return effects
 
-    def prove(self, fact: FencedAlone, now: Now, callback: Then | None = None) -> list[Effect]:
+    def prove(
+        self, fact: FencedAlone, now: Now, callback: ProposalCallback | None = None
+    ) -> list[Effect]:
         """Propose *fact* as proof of fencing. If the log accepts it, this node continues alone."""
 
         def on_proposed(answer: port.Proposed, later: Now) -> list[Effect]:

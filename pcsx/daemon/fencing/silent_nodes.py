@@ -164,7 +164,7 @@ class SilentNodes:
             fence = FenceTarget(answer.index, name, action, limit_ms, boot=boot)
             return self._fences.step(fence, later)
 
-        return self._proposals.decide(intent, now, on_proposed)
+        return self._proposals.propose(intent, now, on_proposed)
 
     def _absent_nodes(self) -> tuple[tuple[str, int], ...]:
         cluster_state = self._cluster_state

@@ -138,4 +138,4 @@ class UnattendedNodes:
         limit_ms = self.fencer.limit_ms(name, "off")
         intent = FenceIntent(id, state.newest_boot(id), "off", limit_ms, True, by, wall_s)
         text = f"{name} lost power during maintenance; fencing it to recover its services"
-        return [Note("fencer", text, Priority.NOTICE), *self.proposals.decide(intent, now)]
+        return [Note("fencer", text, Priority.NOTICE), *self.proposals.propose(intent, now)]

@@ -1,7 +1,7 @@
 """Reads and writes `remote.json`, the file that makes this machine a remote node.
 
-The file holds a `RemoteSeat`: the node's registration with the cluster, including its credentials
-and its boot counter.
+The file holds a `RemoteCredentials`: the node's registration with the cluster, including its
+credentials and its boot counter.
 """
 
 from __future__ import annotations
@@ -9,7 +9,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from pcsx.daemon.io.state import REMOTE, sync_directories, unusable_remote_error, write_secret
-from pcsx.daemon.remote.seat import RemoteSeat
+from pcsx.daemon.remote.seat import RemoteCredentials
 
 
 def store(state_dir: Path, data: bytes) -> None:
@@ -22,13 +22,13 @@ def store(state_dir: Path, data: bytes) -> None:
     sync_directories((state_dir,))
 
 
-def next_seat(state_dir: Path) -> RemoteSeat | None:
+def next_seat(state_dir: Path) -> RemoteCredentials | None:
     """Increment the stored boot counter and return the registration, or None if there is none."""
     file = state_dir / REMOTE
     if not file.exists():
         return None
     try:
-        seat = RemoteSeat.from_bytes(file.read_bytes()).next_boot
+        seat = RemoteCredentials.from_bytes(file.read_bytes()).next_boot
     except (ValueError, KeyError, TypeError, AttributeError) as error:
         raise unusable_remote_error(f"{file} is damaged: {error}", state_dir) from error
     write_secret(file, seat.to_bytes())

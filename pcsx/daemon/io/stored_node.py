@@ -13,7 +13,7 @@ from pcsx.daemon.io import disk, hardware, remote
 from pcsx.daemon.io.fips_mode import usable_suites
 from pcsx.daemon.io.late_address import has_address
 from pcsx.daemon.io.state import StateDirectory, newest_config
-from pcsx.daemon.remote.seat import RemoteSeat
+from pcsx.daemon.remote.seat import RemoteCredentials
 from pcsx.ring.config import RingConfig
 from pcsx.ring.port import Damage, Priority
 from pcsx.ring.transport.first_trust import public_of
@@ -29,7 +29,7 @@ class StoredNode:
     - *away*: the last cluster configuration of a node that is stopped.
     """
 
-    seat: RemoteSeat | None = None
+    seat: RemoteCredentials | None = None
     boot_record: BootRecord | None = None
     away: RingConfig | None = None
     copy_reason: str = ""

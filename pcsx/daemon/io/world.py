@@ -48,7 +48,7 @@ from pcsx.daemon.io.worker import WorkerProcess
 from pcsx.daemon.life_cycle import EXIT_REFUSED
 from pcsx.daemon.node import Brain
 from pcsx.daemon.remote.node_side.remote_node import RemoteNode
-from pcsx.daemon.remote.seat import RemoteSeat
+from pcsx.daemon.remote.seat import RemoteCredentials
 from pcsx.daemon.settings import Settings
 from pcsx.errors import Failed, PcsxError
 from pcsx.ring import port
@@ -113,7 +113,7 @@ class World:
         *,
         group_begins: Callable[[int], None],
         group_ends: Callable[[int], None],
-        remote_node: Callable[[RemoteSeat], RemoteNode],
+        remote_node: Callable[[RemoteCredentials], RemoteNode],
         fail: Callable[[BaseException], None] = faults.exit_with_fault,
     ) -> None:
         """Prepare to run. *fail* terminates this process at once because of an exception.

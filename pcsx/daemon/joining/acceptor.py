@@ -28,18 +28,18 @@ from pcsx.daemon.effects import (
 )
 from pcsx.daemon.events import KeyRead, Stored, StreamClosed, StreamData, StreamOpened
 from pcsx.daemon.joining.first_state import validate_state
-from pcsx.daemon.joining.port import (
-    AskSurvey,
-    Compare,
+from pcsx.daemon.joining.outcomes import (
+    ConfirmCode,
     EnterCluster,
+    HandshakeLimitReached,
     JoinRequested,
     Outcome,
     PeerRequest,
-    TriesUsedUp,
+    SurveyRequested,
 )
 from pcsx.daemon.joining.survey import IN_A_CLUSTER, build_survey
 from pcsx.daemon.ports.dialogue import Credentials
-from pcsx.daemon.remote.seat import RemoteSeat
+from pcsx.daemon.remote.seat import RemoteCredentials
 from pcsx.ring.admission_proofs import CHAIN_MARK
 from pcsx.ring.cipher_suites import CipherSuite
 from pcsx.ring.config import RingConfig
@@ -106,7 +106,7 @@ class ConnectionAcceptor:
         self.verify_admission_proofs: Callable[[bytes, bytes, CipherSuite], int] = lambda *_: 0
         """Returns the serial number under which a message vouches for a public key, or 0."""
         self.checks_managers = False
-        """Whether to search for other cluster managers (`AskSurvey`) before answering a survey."""
+        """Whether to check for other cluster managers before answering a survey."""
         self.code_tries: int | None = None
         """How many more code-based handshakes are allowed; None unless `cluster accept` is running.
         """
@@ -197,14 +197,14 @@ class ConnectionAcceptor:
                 ]
         return []
 
-    def knows(self, code: str) -> bool:
+    def has_founder_with_code(self, code: str) -> bool:
         """Return whether a founder with *code* is connected."""
         channels = (connection.channel for connection in self._connections.values())
         return any(
             channel is not None and channel.open and channel.digits == code for channel in channels
         )
 
-    def waiting(self) -> tuple[str, str] | None:
+    def find_unconfirmed_founder(self) -> tuple[str, str] | None:
         """Return (peer, code) of a founder whose code was not compared yet, or None."""
         for connection in self._connections.values():
             channel = connection.channel
@@ -216,7 +216,7 @@ class ConnectionAcceptor:
         self, stream: int, connection: _Connection, data: bytes, now: Now
     ) -> list[Effect | Outcome]:
         if connection.channel is None:
-            # the peer did not wait for the reply to its first message
+            # Close the stream if the peer did not wait for the reply to its first message.
             if connection.first_message or not data:
                 del self._connections[stream]
                 return [CloseStream(stream)]
@@ -241,7 +241,7 @@ class ConnectionAcceptor:
         elif payload is not None:
             effects += self._on_request(stream, connection, payload, now)
         elif connection.channel.open and connection.channel.way is TrustMethod.CODE:
-            effects.append(Compare(connection.peer, connection.channel.digits))
+            effects.append(ConfirmCode(connection.peer, connection.channel.digits))
         elif connection.channel.open and self._is_authenticated(connection):
             effects.append(TrustStream(stream))
         return effects
@@ -285,7 +285,7 @@ class ConnectionAcceptor:
                 replies = [
                     channel.refuse(f"{own.me.name} has reached the limit of {CODE_TRIES} attempts")
                 ]
-                notes = [TriesUsedUp(connection.peer)]
+                notes = [HandshakeLimitReached(connection.peer)]
         effects: list[Effect | Outcome] = [SendStream(stream, reply) for reply in replies]
         return [*effects, CloseStream(stream), *notes] if channel.failure else effects
 
@@ -323,11 +323,14 @@ class ConnectionAcceptor:
                     stream, {"error": ("the code has not been confirmed on this node yet")}
                 )
             ]
+        # The wire names of the requests. A founder sends survey, adopt (store the cluster), ignite
+        # (start it), and then keep (confirm) or release (roll back). A member that adds a remote
+        # node sends serve (store the credentials), and then begin or release.
         match request_type:
             case "survey" if self.checks_managers:
-                return [AskSurvey(stream)]
+                return [SurveyRequested(stream)]
             case "survey":
-                return self.surveyed(stream, (), now)
+                return self.answer_survey(stream, (), now)
             case "adopt" if not self.cluster and not self.adopted:
                 return self._adopt(stream, message, connection.channel, now)
             case "serve" if not self.cluster and not self.adopted:
@@ -388,7 +391,7 @@ class ConnectionAcceptor:
     ) -> list[Effect | Outcome]:
         """Store this machine's credentials as a remote node of the cluster that asks."""
         try:
-            seat = RemoteSeat.from_bytes(message["seat"].encode())
+            seat = RemoteCredentials.from_bytes(message["seat"].encode())
         except (ValueError, KeyError, TypeError, AttributeError) as error:
             return [*self.send_json(stream, {"error": f"its credentials are invalid: {error}"})]
         if fault := channel.fault_at(seat.config.level):
@@ -398,7 +401,9 @@ class ConnectionAcceptor:
         text = f"added to cluster {seat.config.name} as remote node {seat.name}"
         return [StoreRemote(ticket, seat.to_bytes()), Note("setup", text)]
 
-    def surveyed(self, stream: int, managers: tuple[str, ...], now: Now) -> list[Effect | Outcome]:
+    def answer_survey(
+        self, stream: int, managers: tuple[str, ...], now: Now
+    ) -> list[Effect | Outcome]:
         """Answer the survey on *stream*, with the other cluster *managers* on this machine."""
         me = replace(self._credentials.me, managers=managers)
         return [*self.send_json(stream, build_survey(me, self.cluster, now.wall))]

@@ -2,7 +2,7 @@
 
 A node that was offline may no longer know any running node, because all of them have moved or been
 replaced. It cannot fetch the current keys and addresses (`key_recovery`) until one of them connects
-to it. An announcement contains the sender's addresses and, if the sender is a new node, its
+to it. An announcement contains the sender's addresses and, if the sender is a new node,
 a chain of *admission proofs*, which show that it was admitted by nodes which the receiver knows.
 """
 
@@ -13,7 +13,7 @@ from typing import Any, Final
 
 from pcsx.common.lean import dataclass
 from pcsx.daemon.effects import Effect
-from pcsx.daemon.joining.moved_addresses import addresses_as_json, read
+from pcsx.daemon.joining.moved_addresses import addresses_as_json, addresses_from_json
 from pcsx.daemon.ports.dialogue import Credentials, Dialogue, StreamEvent
 from pcsx.ring.admission_proofs import admissions, chain_for
 from pcsx.ring.config import Address, RingConfig, RingNode
@@ -105,7 +105,7 @@ class AnnouncedPeers:
 
     def record(self, key: bytes, serial: int, question: dict[str, Any], now: Now) -> bool:
         """Store the announcement *question* from the node with *key*; return whether it is new."""
-        addresses = next(iter(read(question.get("addresses")).values()), ())
+        addresses = next(iter(addresses_from_json(question.get("addresses")).values()), ())
         self._by_key = {key: last for key, last in self._by_key.items() if last.is_valid(now)}
         if not addresses:
             return False
@@ -121,7 +121,7 @@ class AnnouncedPeers:
             if now.ms - last.at_ms <= CONSIDERED_RUNNING_MS
         }
 
-    def beyond(self, config: RingConfig, now: Now) -> tuple[RingNode, ...]:
+    def missing_from(self, config: RingConfig, now: Now) -> tuple[RingNode, ...]:
         """Return the peers that are missing from *config* or have other addresses there.
 
         The returned nodes have no id and no name.

@@ -117,7 +117,8 @@ def answer_as_stopped_node(
             return {"error": fault, "hint": "On that node, run: pcsx status"}, False
         case "start":
             return {"ok": True, "already": False}, True
-        # a node that is being destroyed is still here only if a stop failed
+        # "forgotten" asks whether a destroy has finished. The node can still be merely stopped at
+        # that point only if a resource failed to stop.
         case "stop" | "forgotten":
             return {"ok": True, "already": True}, False
     return {"error": f"this node {NOT_IN_CLUSTER}"}, False

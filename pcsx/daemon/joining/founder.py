@@ -35,25 +35,25 @@ from pcsx.daemon.events import (
 from pcsx.daemon.joining.acceptor import ConnectionAcceptor
 from pcsx.daemon.joining.managers import CODE as OTHER_MANAGER
 from pcsx.daemon.joining.node_search import NodeSearch
-from pcsx.daemon.joining.port import (
-    Compare,
+from pcsx.daemon.joining.outcomes import (
+    ConfirmCode,
     EnterCluster,
-    Founded,
     Outcome,
     ProgressLine,
     SetupFailed,
+    SetupSucceeded,
 )
 from pcsx.daemon.joining.ring_wait import RingWait
 from pcsx.daemon.joining.survey import (
     IN_A_CLUSTER,
     Survey,
+    adopted_by_another,
     build_survey,
     check_addresses,
     check_request,
     check_surveys,
     choose_suite,
     in_a_cluster,
-    taken,
 )
 from pcsx.daemon.ports.dialogue import Credentials, Dialogue, DialogueEnd, StreamEvent
 from pcsx.daemon.state.ledger import Ledger
@@ -115,7 +115,7 @@ class _Peer:
         self.pending_requests += bool(effects)
         return effects
 
-    def hang_up(self) -> list[Effect]:
+    def disconnect(self) -> list[Effect]:
         """Close the connection to the node, if there is one."""
         return self.dialogue.close() if self.dialogue is not None else []
 
@@ -211,7 +211,7 @@ class Founder:
         event: Resolved | NodeDiscovered | KeyRead | StreamEvent | Stored | Tick,
         now: Now,
     ) -> list[Effect | Outcome]:
-        """Handle an event; return effects, progress, and at the end `Founded` or `SetupFailed`."""
+        """Handle an event; return effects, progress, and finally the success or failure."""
         if self.stage == "over":
             return []
         effects: list[Effect | Outcome] = []
@@ -228,7 +228,7 @@ class Founder:
                 effects += self._tick(now)
         return effects
 
-    def compared(self, node: str, same: bool, now: Now) -> list[Effect | Outcome]:
+    def on_code_compared(self, node: str, same: bool, now: Now) -> list[Effect | Outcome]:
         """Handle the user's answer to whether *node* shows the same code."""
         peer = self._peers.get(node)
         if peer is None or peer.dialogue is None:
@@ -243,9 +243,9 @@ class Founder:
         """Roll back the setup, because its client has disconnected."""
         return self._give_up(Failed("the setup was interrupted"))
 
-    def hang_up(self) -> list[Effect]:
+    def disconnect(self) -> list[Effect]:
         """Close all connections."""
-        return [closing for peer in self._peers.values() for closing in peer.hang_up()]
+        return [closing for peer in self._peers.values() for closing in peer.disconnect()]
 
     def on_cluster_state(
         self, members: tuple[str, ...], *, quorate: bool, at_rest: bool
@@ -261,8 +261,8 @@ class Founder:
         self.stage = "over"
         return [
             *self._confirm_cluster(),
-            *self.hang_up(),
-            Founded(self._config, tuple(self._warnings)),
+            *self.disconnect(),
+            SetupSucceeded(self._config, tuple(self._warnings)),
         ]
 
     def _confirm_cluster(self) -> list[Effect]:
@@ -350,7 +350,7 @@ class Founder:
         if result.proven:
             peer.trusted, peer.last_error = True, None
             if self._bootstrap_key is None:
-                effects.append(Compare(peer.node.name, dialogue.digits))
+                effects.append(ConfirmCode(peer.node.name, dialogue.digits))
             effects += self._survey_if_trusted(now)
         if result.message is not None:
             effects += self._on_answer(peer, result.message, now)
@@ -404,7 +404,7 @@ class Founder:
             effects += self._use_next_network()
             for other in self.others:
                 if not other.trusted:
-                    effects += [*other.hang_up(), *self._connect(other)]
+                    effects += [*other.disconnect(), *self._connect(other)]
             return effects
         if not self.request.patient and (
             reason != "ECONNREFUSED" or now.ms >= self._retry_refused_until_ms
@@ -583,7 +583,7 @@ class Founder:
     def _yield_to_other_founder(self, peer: _Peer) -> list[Effect | Outcome]:
         """Give up, because another founder has adopted *peer*."""
         self.lost_to_other_founder, peer.is_adopted = True, False
-        return self._fail(taken(peer.node.name))
+        return self._fail(adopted_by_another(peer.node.name))
 
     def _on_stored_locally(self, failure: str, now: Now) -> list[Effect | Outcome]:
         self._store_ticket = 0
@@ -671,4 +671,4 @@ class Founder:
     def _end(self) -> list[Effect | Outcome]:
         assert self._error is not None
         self.stage = "over"
-        return [*self.hang_up(), SetupFailed(self._error)]
+        return [*self.disconnect(), SetupFailed(self._error)]

@@ -14,13 +14,13 @@ from typing import Any, ClassVar, Final
 from pcsx.daemon.effects import DiscardClusterState, Effect, StoreNewCluster
 from pcsx.daemon.events import Stored, StreamClosed, StreamData, StreamOpened
 from pcsx.daemon.joining.first_state import validate_state
-from pcsx.daemon.joining.port import (
+from pcsx.daemon.joining.outcomes import (
     VERSION,
     EnterCluster,
-    Founded,
     Outcome,
     ProgressLine,
     SetupFailed,
+    SetupSucceeded,
 )
 from pcsx.daemon.joining.survey import SKEW_REFUSE_MS, build_survey
 from pcsx.daemon.ports.dialogue import Credentials, Dialogue, DialogueEnd, StreamEvent
@@ -96,12 +96,12 @@ class BaseJoiner:
         self._timeout_at_ms = now.ms + self._timeout_ms
         return self._start(now)
 
-    def compared(self, _node: str, _same: bool, _now: Now) -> list[Effect | Outcome]:
+    def on_code_compared(self, _node: str, _same: bool, _now: Now) -> list[Effect | Outcome]:
         """Do nothing: only a cluster setup compares confirmation codes."""
         return []
 
     def step(self, event: Any, now: Now) -> list[Effect | Outcome]:
-        """Handle an event; return effects, progress, and at the end `Founded` or `SetupFailed`."""
+        """Handle an event; return effects, progress, and finally the success or failure."""
         if self.stage == "over":
             return []
         match event:
@@ -186,7 +186,7 @@ class BaseJoiner:
         if not quorate or self.me.name not in members:
             return []
         self.stage = "over"
-        return [*self._hang_up(), Founded(self._config, ())]
+        return [*self._disconnect(), SetupSucceeded(self._config, ())]
 
     def _on_timeout(self) -> list[Effect | Outcome]:
         seconds = self._timeout_ms / 1000
@@ -214,9 +214,9 @@ class BaseJoiner:
 
     def _end(self, error: PcsxError) -> list[Effect | Outcome]:
         self.stage = "over"
-        return [*self._hang_up(), SetupFailed(error)]
+        return [*self._disconnect(), SetupFailed(error)]
 
-    def _hang_up(self) -> list[Effect]:
+    def _disconnect(self) -> list[Effect]:
         return self._dialogue.close() if self._dialogue is not None else []
 
 

@@ -17,7 +17,7 @@ from typing import Any, Final
 
 from pcsx.common.lean import dataclass
 from pcsx.daemon.effects import Effect
-from pcsx.daemon.joining.moved_addresses import Addresses, read
+from pcsx.daemon.joining.moved_addresses import Addresses, addresses_from_json
 from pcsx.daemon.ports.dialogue import Credentials, Dialogue, StreamEvent
 from pcsx.ring.cipher_suites import CipherSuite
 from pcsx.ring.config import RingConfig
@@ -236,7 +236,7 @@ class KeyRecovery:
     def _read_answer(self, answer: dict[str, Any], suite: CipherSuite) -> Iterator[Recovered]:
         assert self._config is not None
         newer = parse_peer_config(answer, self._config, public_of(self._private_key, suite))
-        if addresses := read(answer.get("addresses")):
+        if addresses := addresses_from_json(answer.get("addresses")):
             yield ReportedAddresses(addresses, newer)
         if isinstance(reason := answer.get("not_followed"), str):
             yield MoveNotAccepted(reason)

@@ -45,7 +45,7 @@ def refusal(node: str, managers: tuple[str, ...]) -> Finding:
     names = " and ".join(managers)
     verb = "are running" if len(managers) > 1 else "is running"
     text = f"{names} {verb} on {node}, and would start, stop and fence the same services as pcsx"
-    hint = f"On {node}: systemctl disable --now pacemaker corosync"
+    hint = f"On {node}, run: systemctl disable --now pacemaker corosync"
     if managers == (UNKNOWN,):
         text = f"cannot check whether Pacemaker or Corosync is running on {node}"
         hint = "The process check failed or timed out. Run the command again."

@@ -117,7 +117,7 @@ def addresses_as_json(addresses: Addresses) -> dict[str, list[str]]:
     }
 
 
-def read(plain: Any) -> Addresses:
+def addresses_from_json(plain: Any) -> Addresses:
     """Return the addresses that `addresses_as_json` wrote; empty if they are invalid."""
     addresses: Addresses = {}
     try:

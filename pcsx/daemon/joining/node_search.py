@@ -18,7 +18,7 @@ from pcsx.daemon.joining.networks import (
     drop_shared_addresses,
     is_reachable,
 )
-from pcsx.daemon.joining.port import Outcome, ProgressLine
+from pcsx.daemon.joining.outcomes import Outcome, ProgressLine
 from pcsx.daemon.joining.survey import is_numeric, only_loopback
 from pcsx.daemon.ports.dialogue import LocalEndpoint
 from pcsx.daemon.settings import ALL_ADDRESSES

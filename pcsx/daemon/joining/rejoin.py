@@ -12,7 +12,7 @@ from typing import Any
 from pcsx.daemon.effects import DiscardClusterState, Effect, StoreNewCluster
 from pcsx.daemon.events import Stored
 from pcsx.daemon.joining.join import BaseJoiner
-from pcsx.daemon.joining.port import Outcome, ProgressLine
+from pcsx.daemon.joining.outcomes import Outcome, ProgressLine
 from pcsx.daemon.ports.dialogue import Credentials, Dialogue
 from pcsx.errors import Failed
 from pcsx.protocol import ClusterRejoin

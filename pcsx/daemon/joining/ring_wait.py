@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
-from pcsx.daemon.joining.port import ProgressLine
+from pcsx.daemon.joining.outcomes import ProgressLine
 from pcsx.errors import TimedOut
 from pcsx.ring.config import RingConfig
 from pcsx.values import Now

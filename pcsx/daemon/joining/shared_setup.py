@@ -14,9 +14,9 @@ from typing import Any, Final
 from pcsx.daemon.effects import Effect
 from pcsx.daemon.joining.acceptor import ClusterAdoption, ConnectionAcceptor
 from pcsx.daemon.joining.founder import Founder
-from pcsx.daemon.joining.port import Founded, Outcome, ProgressLine, SetupFailed
+from pcsx.daemon.joining.outcomes import Outcome, ProgressLine, SetupFailed, SetupSucceeded
 from pcsx.daemon.joining.ring_wait import RingWait
-from pcsx.daemon.joining.survey import is_numeric, taken
+from pcsx.daemon.joining.survey import adopted_by_another, is_numeric
 from pcsx.errors import Failed
 from pcsx.protocol import ClusterSetup
 from pcsx.ring.config import RingConfig
@@ -77,13 +77,13 @@ class SharedSetup:
         return self._follow_or_found(now)
 
     def step(self, event: Any, now: Now) -> list[Effect | Outcome]:
-        """Handle an event; return effects, progress, and at the end `Founded` or `SetupFailed`."""
+        """Handle an event; return effects, progress, and finally the success or failure."""
         founder = self._founder
         if founder is None:
             return self._follow_or_found(now) if isinstance(event, Tick) else []
         if founder.is_before_adoption and self._current_adoption() is not None:
             self._founder = None
-            return [*founder.hang_up(), *self._follow_or_found(now)]
+            return [*founder.disconnect(), *self._follow_or_found(now)]
         outcomes = founder.step(event, now)
         if (
             founder.stage != "over"
@@ -94,9 +94,9 @@ class SharedSetup:
         self._founder, self._poll_ms = None, now.ms + POLL_MS
         return [outcome for outcome in outcomes if not isinstance(outcome, SetupFailed)]
 
-    def compared(self, node: str, same: bool, now: Now) -> list[Effect | Outcome]:
+    def on_code_compared(self, node: str, same: bool, now: Now) -> list[Effect | Outcome]:
         """Handle the user's answer to whether *node* shows the same code."""
-        return self._founder.compared(node, same, now) if self._founder is not None else []
+        return self._founder.on_code_compared(node, same, now) if self._founder is not None else []
 
     def abandon(self, now: Now) -> list[Effect | Outcome]:
         """Abort this setup, because its client has disconnected. Another node's setup continues."""
@@ -117,7 +117,7 @@ class SharedSetup:
         if not is_ready or self._acceptor.adopted or self._current_adoption() is not self._followed:
             return []
         self._acceptor.adoption = None
-        return [Founded(self._followed.config, (), by_another=True)]
+        return [SetupSucceeded(self._followed.config, (), by_another=True)]
 
     def _current_adoption(self) -> ClusterAdoption | None:
         """Return this node's adoption by another founder, unless it has left that cluster."""
@@ -136,7 +136,7 @@ class SharedSetup:
             self._followed, self._founder = None, self._new_founder()
             return self._founder.begin(now)
         if not matches_request(self._request, adoption.config):
-            return [SetupFailed(taken(self._name))]
+            return [SetupFailed(adopted_by_another(self._name))]
         if adoption is not self._followed or self._ring_wait is None:
             self._followed, self._ring_wait = adoption, RingWait(adoption.config, now)
             self._timeout_at_ms = now.ms + self._request.timeout_ms

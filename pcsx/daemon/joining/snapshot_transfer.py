@@ -25,7 +25,7 @@ _BINARY_MARK: Final = b"\x01"
 
 
 @dataclass(frozen=True, slots=True)
-class Fetched:
+class FetchResult:
     """The result of the request *order*: the snapshot, or the reason why it failed."""
 
     order: FetchSnapshot
@@ -47,12 +47,14 @@ class SnapshotFetcher:
         """Return when the transfer times out."""
         return self._timeout_at_ms if self._order is not None else None
 
-    def begin(self, order: FetchSnapshot, config: RingConfig, now: Now) -> list[Effect | Fetched]:
+    def begin(
+        self, order: FetchSnapshot, config: RingConfig, now: Now
+    ) -> list[Effect | FetchResult]:
         """Fetch the snapshot that the leader offers. This cancels any earlier transfer."""
         closing = self._close_dialogue()
         leader = next((node for node in config.nodes if node.id == order.node), None)
         if leader is None or not leader.addresses:
-            return [*closing, Fetched(order, failure="the leader has no address")]
+            return [*closing, FetchResult(order, failure="the leader has no address")]
         self._order, self._timeout_at_ms = order, now.ms + FETCH_MS
         self._dialogue = Dialogue(
             self._stream_ids, leader.addresses[:1], self._credentials.by_node_key(config.cluster),
@@ -63,13 +65,13 @@ class SnapshotFetcher:
         )  # fmt: skip
         return [*closing, *self._dialogue.connect()]
 
-    def poll(self, now: Now) -> list[Effect | Fetched]:
+    def poll(self, now: Now) -> list[Effect | FetchResult]:
         """Abort a transfer that has timed out."""
         if self._order is None or now.ms < self._timeout_at_ms:
             return []
         return self._end(failure="the transfer timed out")
 
-    def step(self, event: StreamEvent) -> list[Effect | Fetched]:
+    def step(self, event: StreamEvent) -> list[Effect | FetchResult]:
         """Handle an event of the stream."""
         if self._dialogue is None:
             return []
@@ -91,10 +93,12 @@ class SnapshotFetcher:
             )
         return self._end(snapshot)
 
-    def _end(self, snapshot: Snapshot | None = None, failure: str = "") -> list[Effect | Fetched]:
+    def _end(
+        self, snapshot: Snapshot | None = None, failure: str = ""
+    ) -> list[Effect | FetchResult]:
         order, self._order = self._order, None
         assert order is not None
-        return [*self._close_dialogue(), Fetched(order, snapshot, failure)]
+        return [*self._close_dialogue(), FetchResult(order, snapshot, failure)]
 
     def _close_dialogue(self) -> list[Effect]:
         dialogue, self._dialogue = self._dialogue, None

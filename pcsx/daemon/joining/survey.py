@@ -14,7 +14,7 @@ from typing import Any, Final
 
 from pcsx.common.lean import dataclass
 from pcsx.daemon.joining.managers import refusal
-from pcsx.daemon.joining.port import VERSION
+from pcsx.daemon.joining.outcomes import VERSION
 from pcsx.daemon.ports.dialogue import LocalEndpoint
 from pcsx.daemon.ports.suite_report import decode_keys, encode_keys
 from pcsx.errors import Failed, Finding
@@ -28,7 +28,10 @@ from pcsx.values import split_address
 SKEW_WARN_MS: Final = 1_000
 SKEW_REFUSE_MS: Final = 60_000
 IN_A_CLUSTER: Final = " is in a cluster already: "
-"""The text between the node's and the cluster's name when a member refuses a founder."""
+"""The text between the node's and the cluster's name when a member refuses a founder.
+
+Founders of all releases parse it, so it must not be reworded.
+"""
 _NAME: Final = re.compile(r"[A-Za-z0-9](?:[A-Za-z0-9_.-]{0,62})")
 
 
@@ -128,7 +131,7 @@ def only_loopback(name: str, host: str) -> Finding:
     return Finding.error("loopback", name, text, hint=hint)
 
 
-def taken(name: str) -> Failed:
+def adopted_by_another(name: str) -> Failed:
     """Return the error that the founder of a different cluster has adopted the node *name*."""
     text = f"another setup is adding {name} to a cluster"
     return Failed(text, "Run only one setup at a time, or run an identical setup on each node.")
@@ -231,7 +234,7 @@ class Survey:
 
 def build_survey(me: LocalEndpoint, cluster: str, wall: datetime) -> dict[str, Any]:
     """Return this node's answer to a survey."""
-    # A founder of release 0.3 knows only the default suite, and reads only "key".
+    # "key" is for a founder that runs release 0.3, which knows only the default suite.
     keys = encode_keys(me.identity, me.suites if me.features[1] >= CIPHER_SUITES else me.suites[:1])
     return {
         "name": me.name,

@@ -45,7 +45,7 @@ class OfferKey:
 
 @dataclass(frozen=True, slots=True)
 class StoreClusterKeys:
-    """Store *keys* on disk, the key for outgoing connections first, then call `Rotation.kept`."""
+    """Store *keys* on disk, the active one first, then call `Rotation.on_stored`."""
 
     keys: tuple[bytes, ...]
 
@@ -127,11 +127,11 @@ class Rotation:
         """Begin to replace the newest key, as the leader. A rejected proposal is retried."""
         if self._proposed is not None or now.ms < self._next_offer_ms:
             return []
-        effects = self.decided(trust, now)  # drops the key of a rejected proposal
+        effects = self.apply_committed(trust, now)  # drops the key of a rejected proposal
         self._next_offer_ms = now.ms + OFFER_INTERVAL_MS
         return effects + self.begin(entropy(32), "a node was removed")
 
-    def offered(self, key: bytes, trust: KeyAndTokenState) -> list[RotationEffect]:
+    def on_key_offered(self, key: bytes, trust: KeyAndTokenState) -> list[RotationEffect]:
         """Accept a key from the leader, if the log has announced it."""
         digest = sha256(key).digest()
         if digest == trust.active and trust.overlaps and self._find_key(digest) is None:
@@ -144,7 +144,7 @@ class Rotation:
             return [StoreClusterKeys(self.keys)]
         return self._report(trust)
 
-    def recalled(self, keys: tuple[bytes, ...], *, sure: bool) -> list[RotationEffect]:
+    def use_recovered_keys(self, keys: tuple[bytes, ...], *, sure: bool) -> list[RotationEffect]:
         """Switch to the *keys* that a member sent to this node after an absence.
 
         If they are not *sure*, the member has no quorum and may be outdated itself. Its keys are
@@ -168,17 +168,17 @@ class Rotation:
         if self._borrowed_until_ms is None or now.ms < self._borrowed_until_ms:
             return []
         self._borrowed, self._borrowed_until_ms = (), None
-        return self.decided(trust, now)
+        return self.apply_committed(trust, now)
 
     def _with_borrowed(self, keys: tuple[bytes, ...]) -> tuple[bytes, ...]:
         return (*keys, *(key for key in self._borrowed if key not in keys))[:BORROWED_MAX]
 
-    def kept(self, keys: tuple[bytes, ...], trust: KeyAndTokenState) -> list[RotationEffect]:
+    def on_stored(self, keys: tuple[bytes, ...], trust: KeyAndTokenState) -> list[RotationEffect]:
         """Note that *keys* are on disk, and report it."""
         self._on_disk = keys
         return self._report(trust)
 
-    def heard(self, node: int, digest: bytes, *, used: bool) -> None:
+    def record_report(self, node: int, digest: bytes, *, used: bool) -> None:
         """Record the report of *node*. It is valid until the membership view changes."""
         self._reports.setdefault((digest, used), set()).add(node)
 
@@ -188,7 +188,7 @@ class Rotation:
         self._proposed = None
         return self._report(trust)
 
-    def decided(self, trust: KeyAndTokenState, now: Now) -> list[RotationEffect]:
+    def apply_committed(self, trust: KeyAndTokenState, now: Now) -> list[RotationEffect]:
         """Apply the committed state of the rotation: reorder the keys, and drop retired ones."""
         proposed = self._proposed.sha256 if isinstance(self._proposed, KeyPrepared) else b""
         # Keep a proposed key until its log entry has been committed.
@@ -245,7 +245,7 @@ class Rotation:
         self._proposed = fact
         return [CommitKeyFact(fact)]
 
-    def refused(self) -> None:
+    def on_proposal_refused(self) -> None:
         """Note that the last proposal failed."""
         self._proposed = None
 

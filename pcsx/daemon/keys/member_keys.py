@@ -109,31 +109,31 @@ class Keys(MemberPart):
         """Apply a newly committed configuration, which may contain this node's new key."""
         config = self._cluster_state.config
         return self._apply_rekeying_effects(
-            self.rekeying.decided(config, self._credentials.me.suites), now
+            self.rekeying.apply_committed(config, self._credentials.me.suites), now
         )
 
-    def on_identity_written(self, kept: events.IdentityWritten, now: Now) -> list[Effect]:
+    def on_identity_written(self, written: events.IdentityWritten, now: Now) -> list[Effect]:
         """Continue the rotation of this node's own key, which is now on disk."""
-        if kept.failure:
-            self.rekeying.failed()
-            text = f"cannot write this node's key: {kept.failure}"
+        if written.failure:
+            self.rekeying.on_store_failed()
+            text = f"cannot write this node's key: {written.failure}"
             return [port.Note("keys", text)]
-        return self._apply_rekeying_effects(self.rekeying.kept(kept.coming, now), now)
+        return self._apply_rekeying_effects(self.rekeying.on_stored(written.coming, now), now)
 
     # --- the cluster's key ------------------------------------------------------------------------
 
-    def on_keys_written(self, kept: events.KeysWritten, now: Now) -> list[Effect]:
+    def on_keys_written(self, written: events.KeysWritten, now: Now) -> list[Effect]:
         """Continue the rotation of the cluster's key, as the keys are now on disk."""
-        if kept.failure:
-            return [port.Note("keys", f"cannot write the cluster's keys: {kept.failure}")]
+        if written.failure:
+            return [port.Note("keys", f"cannot write the cluster's keys: {written.failure}")]
         return self._apply_rotation_effects(
-            self.rotation.kept(kept.keys, self._cluster_state.ledger.trust), now
+            self.rotation.on_stored(written.keys, self._cluster_state.ledger.trust), now
         )
 
     def _on_rotation_committed(self, _news: object, now: Now) -> list[Effect]:
         """Apply the committed state of the rotation."""
         return self._apply_rotation_effects(
-            self.rotation.decided(self._cluster_state.ledger.trust, now), now
+            self.rotation.apply_committed(self._cluster_state.ledger.trust, now), now
         )
 
     def view_changed(self, now: Now) -> list[Effect]:
@@ -143,13 +143,13 @@ class Keys(MemberPart):
         )
 
     def _on_key_held(self, sender: int, held: messages.KeyHeld, _now: Now) -> list[Effect]:
-        self.rotation.heard(sender, held.sha256, used=held.used)
+        self.rotation.record_report(sender, held.sha256, used=held.used)
         return []
 
     def _on_key_offer(self, _sender: int, offer: messages.KeyOffer, now: Now) -> list[Effect]:
         """Accept the next cluster key from the leader."""
         return self._apply_rotation_effects(
-            self.rotation.offered(offer.key, self._cluster_state.ledger.trust), now
+            self.rotation.on_key_offered(offer.key, self._cluster_state.ledger.trust), now
         )
 
     def rotate(self, key: bytes, why: str, now: Now) -> list[Effect]:
@@ -159,9 +159,9 @@ class Keys(MemberPart):
     def use_recovered_keys(self, keys: tuple[bytes, ...], now: Now, *, sure: bool) -> list[Effect]:
         """Use the cluster's *keys* from another member after an absence.
 
-        See `Rotation.recalled`.
+        See `Rotation.use_recovered_keys`.
         """
-        return self._apply_rotation_effects(self.rotation.recalled(keys, sure=sure), now)
+        return self._apply_rotation_effects(self.rotation.use_recovered_keys(keys, sure=sure), now)
 
     def awaited(self, now: Now) -> list[int]:
         """Return the nodes that a rotation of the cluster key waits for.
@@ -218,12 +218,12 @@ class Keys(MemberPart):
                 case cluster_key.ReportKeyHeld(digest, used):
                     effects += self._member_port.multicast(messages.KeyHeld(digest, used), now)
                 case cluster_key.CommitKeyFact(fact):
-                    effects += self._proposals.decide(fact, now, self._on_proposed)
+                    effects += self._proposals.propose(fact, now, self._on_proposed)
         return effects
 
     def _on_proposed(self, proposed: port.Proposed, _: Now) -> list[Effect]:
-        if not proposed.index:
-            self.rotation.refused()
+        if not proposed.is_committed:
+            self.rotation.on_proposal_refused()
         return []
 
     # --- this node's own key ----------------------------------------------------------------------

@@ -74,14 +74,14 @@ class Rekeying:
         self.coming, self._next_request_ms = key, None
         return [WriteIdentity(self.identity, self.former, key)]
 
-    def kept(self, coming: bytes, now: Now) -> list[RekeyingEffect]:
+    def on_stored(self, coming: bytes, now: Now) -> list[RekeyingEffect]:
         """Note that *coming* is on disk, and start asking the leader to commit it."""
         if not coming or coming != self.coming:
             return []
         self._next_request_ms = now.ms
         return [AcceptIdentities(self.identities)]
 
-    def failed(self) -> None:
+    def on_store_failed(self) -> None:
         """Note that the key could not be stored. Nothing changes."""
         if self._next_request_ms is None:
             self.coming = b""
@@ -96,7 +96,7 @@ class Rekeying:
         # During a change, the leader would mistake a key of the old suite for one of the new suite.
         return [AskForKey(public_of(self.coming, suite))] if suite is not None else []
 
-    def decided(
+    def apply_committed(
         self, config: RingConfig, usable: CipherSuites = ALL_SUITES
     ) -> list[RekeyingEffect]:
         """Apply the committed *config*, which may contain this node's new key."""

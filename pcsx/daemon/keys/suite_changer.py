@@ -38,7 +38,7 @@ _STAGE_TEXTS: Final = {
     SuiteStage.SETTLED: "only the cipher suite {} is now accepted",
 }
 
-Started = Callable[[PcsxError | None], list[Effect]]
+StartCallback = Callable[[PcsxError | None], list[Effect]]
 """Called with the reason why a change was refused, or with None once it has started."""
 
 
@@ -71,7 +71,7 @@ class SuiteChanger(MemberPart):
         self._cluster_state, self._proposals, self._credentials = cluster_state, proposals, own
         self._stream_ids = numbers(self._on_stream)
         self._remote_address, self._config_index = remote_address, config_index
-        self._request: tuple[CipherSuite, Started] | None = None
+        self._request: tuple[CipherSuite, StartCallback] | None = None
         """The change whose keys are being collected."""
         self._dialogues: list[tuple[int, Dialogue]] = []
         """The open connections of this round, each with the id of its machine."""
@@ -94,7 +94,7 @@ class SuiteChanger(MemberPart):
         has_work = state.config.is_changing_suite and state.leading and not self._is_proposing
         return self._due_ms if has_work or self._is_polling else None
 
-    def begin(self, suite: CipherSuite, started: Started, now: Now) -> list[Effect]:
+    def begin(self, suite: CipherSuite, started: StartCallback, now: Now) -> list[Effect]:
         """Collect all machines' keys in *suite*, and commit the first stage of a change to it."""
         assert not self.is_busy and not self._cluster_state.config.is_changing_suite
         self._request, self._reports, self._failures = (suite, started), {}, {}
@@ -218,7 +218,8 @@ class SuiteChanger(MemberPart):
         """Return why *machine* cannot take part in a change to *suite*; empty if it can."""
         if machine.id not in self._reports:
             return self._failures.get(machine.id, _NOT_RESPONDING)
-        if suite not in self._reports[machine.id][0].keys:
+        report, _ = self._reports[machine.id]
+        if suite not in report.keys:
             why = (
                 "is in FIPS mode"
                 if suite is CipherSuite.DEFAULT
@@ -243,7 +244,9 @@ class SuiteChanger(MemberPart):
             return "still has a connection that uses the old cipher suite"
         return ""
 
-    def _propose_first_stage(self, suite: CipherSuite, started: Started, now: Now) -> list[Effect]:
+    def _propose_first_stage(
+        self, suite: CipherSuite, started: StartCallback, now: Now
+    ) -> list[Effect]:
         machines = self._list_machines()
         # A machine without a key in the new suite would be cut off. A remote node or a witness of
         # an earlier release could not even read the configuration of the first stage.
@@ -274,7 +277,7 @@ class SuiteChanger(MemberPart):
 
         def then(proposed: Proposed, later: Now) -> list[Effect]:
             self._stage_ended(later)
-            if not proposed.index:
+            if not proposed.is_committed:
                 return started(
                     Failed(f"the change could not be started: {proposed.refusal}", "Try again.")
                 )
@@ -286,7 +289,7 @@ class SuiteChanger(MemberPart):
         for machine in machines:
             if machine.id > WITNESS and keys[machine.id][suite] not in machine.keys:
                 fact = RemoteKeyAdded(machine.id, keys[machine.id][suite])
-                effects += self._proposals.decide(fact, now)
+                effects += self._proposals.propose(fact, now)
         return effects + self._proposals.edit(edit, now, then)
 
     def _propose_next_stage(self, now: Now) -> list[Effect]:
@@ -300,7 +303,7 @@ class SuiteChanger(MemberPart):
 
         def then(proposed: Proposed, later: Now) -> list[Effect]:
             self._stage_ended(later)
-            if not proposed.index:
+            if not proposed.is_committed:
                 return []
             config = advance_change(confirmed)
             text = _STAGE_TEXTS[config.suite_stage].format(config.suite)

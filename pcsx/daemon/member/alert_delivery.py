@@ -250,4 +250,4 @@ class AlertDelivery(MemberPart):
             return []
 
         recipient.is_committing = True
-        return self._proposals.decide(IncidentDelivered(composed.number, key), now, on_proposed)
+        return self._proposals.propose(IncidentDelivered(composed.number, key), now, on_proposed)

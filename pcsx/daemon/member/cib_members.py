@@ -78,4 +78,4 @@ class CibMembers:
             return [Note("node", f"cannot update the node list in the CIB: {error}")]
         if not isinstance(validated, Change):
             return []
-        return self._proposals.decide(CibChange(validated.to_bytes()), now)
+        return self._proposals.propose(CibChange(validated.to_bytes()), now)

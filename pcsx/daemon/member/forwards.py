@@ -23,7 +23,7 @@ from pcsx.daemon.ports.member import (
     MemberPort,
     NotLeading,
     ReplyCallback,
-    carried,
+    require_sendable,
 )
 from pcsx.daemon.ports.part import (
     MemberPart,
@@ -127,7 +127,7 @@ class Forwards(MemberPart):
         self._ticket += 1
         if straight:
             direct = messages.DirectRequest(self._boot.counter, self._ticket, request, caller)
-            payload = carried(messages.encode(direct))
+            payload = require_sendable(messages.encode(direct))
             self._direct_requests.send(to, direct, now)
             effects = self._member_port.step_ring(port.SendTo(to, payload), now)
         else:
@@ -154,7 +154,7 @@ class Forwards(MemberPart):
                 request.boot, request.ticket, text, self._cluster_state.ledger.index
             )
             try:
-                payload = carried(messages.encode(direct_reply))
+                payload = require_sendable(messages.encode(direct_reply))
             except Failed as error:
                 direct_reply = replace(
                     direct_reply, reply=json.dumps({"error": error.to_json()}).encode()

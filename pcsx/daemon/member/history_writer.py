@@ -284,7 +284,7 @@ class HistoryWriter(MemberPart):
             self._check_ms = self._urgent_ms
         self._is_writing = True
         entry = HistoryWritten(tuple(events), tuple(sorted(online.items())), self._is_reported(now))
-        return self._proposals.decide(entry, now, self._on_proposed, awaited=False)
+        return self._proposals.propose(entry, now, self._on_proposed, awaited=False)
 
     def _on_proposed(self, _proposed: port.Proposed, _now: Now) -> list[Effect]:
         self._is_writing = False

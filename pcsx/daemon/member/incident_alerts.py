@@ -171,7 +171,7 @@ class IncidentAlerts(MemberPart):
 
         self._is_composing = True
         fact = self._build_message(f"{events[-1].number}.{events[-1].at_ms}", events, problems, now)
-        return self._proposals.decide(fact, now, on_proposed, awaited=False)
+        return self._proposals.propose(fact, now, on_proposed, awaited=False)
 
     def _report_lost_quorum(self, now: Now) -> list[Effect]:
         state, no_quorum = self._cluster_state, self._history_writer.no_quorum

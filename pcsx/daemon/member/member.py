@@ -89,7 +89,7 @@ from pcsx.daemon.member.unconfirmed_changes import TimedUndo
 from pcsx.daemon.owners import EventHandler, Owners
 from pcsx.daemon.ports import controller as dc
 from pcsx.daemon.ports.dialogue import Credentials
-from pcsx.daemon.ports.member import MemberPort, ReplyCallback, carried
+from pcsx.daemon.ports.member import MemberPort, ReplyCallback, require_sendable
 from pcsx.daemon.ports.part import (
     BecameLeader,
     CibApplied,
@@ -802,12 +802,12 @@ class Member:
         return str(id)
 
     def _multicast_served(self, message: bytes, safe: bool) -> list[Effect]:
-        payload = carried(messages.encode(messages.Served(message)))
+        payload = require_sendable(messages.encode(messages.Served(message)))
         return self.step_ring(port.Multicast(payload, safe), self._now)
 
     def client_gone(self, client: int) -> list[Effect]:
         """Release the groups, locks and watches of a client that closed its connection."""
-        return self.services.gone(client)
+        return self.services.on_disconnect(client)
 
     def _publish_stats(self, stats: dict[str, Any]) -> list[Effect]:
         """Send the heart's counters to the waiting clients, and to the key-value store."""
@@ -818,7 +818,7 @@ class Member:
         effects: list[Effect] = []
         for entry in stats_to_entries(stats):
             shown = replace(entry, key=f"stats.{_stats_key(entry.key)}")
-            effects += self.services.store.show(shown)
+            effects += self.services.store.set_local(shown)
         waiters, self.stats_waits = self.stats_waits, []
         for answer in waiters:
             effects += answer({"stats": stats}, True)
@@ -884,7 +884,7 @@ class Member:
                 case dc.ReleaseNode(node):
                     effects += self._release(node, now)
                 case dc.CommitFact(fact):
-                    effects += self.proposals.decide(fact, now)
+                    effects += self.proposals.propose(fact, now)
                 case dc.RunProgress(text, done, of):
                     effects += self.idle_waiters.send_progress(text, done, of)
                 case dc.ControllerIdle():

@@ -13,7 +13,7 @@ from itertools import starmap
 from typing import Final
 
 from pcsx.cib.transient import Update
-from pcsx.daemon.ports.member import carried
+from pcsx.daemon.ports.member import require_sendable
 from pcsx.daemon.state import messages
 from pcsx.daemon.state.messages import AttributesChanged, Orders, ViewMessage
 from pcsx.errors import Failed
@@ -41,7 +41,7 @@ def split_message(message: ViewMessage) -> Iterator[bytes]:
             yield from split_message(replace(message, attributes=message.attributes[:half]))
             yield from split_message(replace(message, attributes=message.attributes[half:]))
             return
-    yield carried(payload)
+    yield require_sendable(payload)
 
 
 def check_attributes(node: str, current: Mapping[str, str], updates: Iterable[Update]) -> None:

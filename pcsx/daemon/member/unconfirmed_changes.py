@@ -130,7 +130,7 @@ class TimedUndo(MemberPart):
             fact, text = undo_trial(state.ledger, name, now, origin=state.name)
             effects.append(Note("cib", text))
             if fact is not None:
-                effects += self._proposals.decide(fact, now, partial(self._on_proposed, fact))
+                effects += self._proposals.propose(fact, now, partial(self._on_proposed, fact))
         return effects
 
     def _on_proposed(

@@ -25,7 +25,7 @@ ReplyCallback = Callable[[dict[str, Any] | PcsxError, bool], list[Effect]]
 """Answers a request with an object or an error. The second argument is true for the last reply."""
 
 
-Then = Callable[[port.Proposed, Now], list[Effect]]
+ProposalCallback = Callable[[port.Proposed, Now], list[Effect]]
 """Called with the result of a proposal. Its index is 0 if the proposal was refused."""
 
 
@@ -59,7 +59,7 @@ class MemberPort:
     """Publishes a notification (*news*) to the parts that subscribe to it (`part.py`)."""
 
 
-def carried(payload: bytes) -> bytes:
+def require_sendable(payload: bytes) -> bytes:
     """Return *payload*, or raise `Failed` if it is too large for one message of the ring."""
     if len(payload) > PAYLOAD_MAX:
         text = f"the message is too large: {len(payload) >> 10} KiB when compressed"

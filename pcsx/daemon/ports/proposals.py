@@ -11,7 +11,7 @@ from collections.abc import Callable
 from functools import partial
 
 from pcsx.daemon.effects import Effect
-from pcsx.daemon.ports.member import MemberPort, Then
+from pcsx.daemon.ports.member import MemberPort, ProposalCallback
 from pcsx.daemon.state import ledger
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.ledger import Fact, FencedAlone
@@ -30,11 +30,11 @@ class Proposals:
     def __init__(self, cluster_state: ClusterState, ring: Ring, member_port: MemberPort) -> None:
         self._cluster_state, self._ring, self._member_port = cluster_state, ring, member_port
         self._ticket = 0
-        self._callbacks: dict[int, Then] = {}
-        self._extra_callbacks: dict[int, list[Then]] = {}
+        self._callbacks: dict[int, ProposalCallback] = {}
+        self._extra_callbacks: dict[int, list[ProposalCallback]] = {}
         self._barriers: dict[int, Callable[[port.ReadBarrierResult, Now], list[Effect]]] = {}
         self._applied_waits: list[tuple[int, Callable[[], list[Effect]]]] = []
-        self._edits: deque[tuple[Edit, Then | None]] = deque()
+        self._edits: deque[tuple[Edit, ProposalCallback | None]] = deque()
         self._is_editing = False
 
     @property
@@ -42,11 +42,11 @@ class Proposals:
         """Return the number of open proposals."""
         return len(self._callbacks)
 
-    def decide(
+    def propose(
         self,
         fact: Fact | bytes,
         now: Now,
-        then: Then | None = None,
+        then: ProposalCallback | None = None,
         *,
         awaited: bool = True,
     ) -> list[Effect]:
@@ -60,7 +60,9 @@ class Proposals:
         payload = fact if isinstance(fact, bytes) else ledger.encode(fact)
         return self._member_port.step_ring(port.Propose(self._ticket, payload, awaited), now)
 
-    def prove(self, node: int, boot: int, fact: Fact, then: Then, now: Now) -> list[Effect]:
+    def prove(
+        self, node: int, boot: int, fact: Fact, then: ProposalCallback, now: Now
+    ) -> list[Effect]:
         """Continue without *node*, which is fenced up to *boot*, if the log accepts *fact*."""
         self._ticket += 1
         self._callbacks[self._ticket] = then
@@ -74,7 +76,7 @@ class Proposals:
         facts: tuple[FencedAlone, ...],
         by: str,
         now: Now,
-        then: Then,
+        then: ProposalCallback,
     ) -> list[Effect]:
         """Force a new cluster with only this node, as the administrator *by* has requested.
 
@@ -103,7 +105,7 @@ class Proposals:
         self,
         edit: Edit,
         now: Now,
-        then: Then | None = None,
+        then: ProposalCallback | None = None,
     ) -> list[Effect]:
         """Propose the configuration that results from *edit*.
 
@@ -166,7 +168,7 @@ class Proposals:
         ]
         return [effect for callback in callbacks for effect in callback(answer, now)]
 
-    def watch_last_proposal(self, then: Then) -> bool:
+    def watch_last_proposal(self, then: ProposalCallback) -> bool:
         """Also pass the last pending proposal's result to *then*; return whether one exists."""
         if self._callbacks:
             self._extra_callbacks.setdefault(max(self._callbacks), []).append(then)

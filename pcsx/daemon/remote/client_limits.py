@@ -34,11 +34,12 @@ def check_request_limits(
 
 def limit_reply_size(reply: dict[str, Any]) -> dict[str, Any]:
     """Return *reply*, or an error in its place if the remote node could not read it."""
-    error = _size_error("answer", reply)
+    error = _size_error("response", reply)
     return reply if error is None else {"error": error.to_json()}
 
 
 def _size_error(kind: str, value: dict[str, Any]) -> Failed | None:
+    # The padding stands in for the envelope in which the value is sent.
     text = json.dumps({"in": {"its": value, "envelope": [0] * 100}})
     try:
         if len(text) > MESSAGE_MAX:

@@ -30,10 +30,10 @@ from pcsx.daemon.remote import inside
 from pcsx.daemon.remote.port import (
     ConnectionEffect,
     ConnectionEnded,
+    ConnectionEventHandler,
     ConnectionFailed,
     Numbers,
     Report,
-    TakeEvent,
 )
 from pcsx.daemon.remote.wire_format import Claim
 from pcsx.daemon.state.messages import (
@@ -105,7 +105,7 @@ class Containers:
         """The containers by the name of their node."""
         self._newly_started: set[str] = set()
         """Containers that have been started since their node was last online."""
-        self._ended: set[str] = set()
+        self._exited: set[str] = set()
         """Containers whose init process has exited, and which have not been stopped since."""
         self._start_deadlines: dict[int, int] = {}
         """The deadline of each start that is waiting for the container's tools to be written."""
@@ -137,20 +137,20 @@ class Containers:
             return None
         host, command = self._host_node.executor.host, spawn.invocation
         if order.task == "stop":
-            if order.resource in self._ended:
-                self._ended.discard(order.resource)
+            if order.resource in self._exited:
+                self._exited.discard(order.resource)
                 command = inside.wrap_in_engine_script(
                     command, order.agent[2], order.resource, host
                 )
             return [LeaveContainer(order.resource), replace(spawn, invocation=command)]
         if order.task == "monitor" and order.interval_ms:
-            if order.resource in self._ended or self._host_node.executor.is_traced(order):
+            if order.resource in self._exited or self._host_node.executor.is_traced(order):
                 return None
             return [replace(spawn, invocation=inside.monitor_inside(command, order.resource))]
         if order.task != "start":
             return None
         self._newly_started.add(order.resource)
-        self._ended.discard(order.resource)
+        self._exited.discard(order.resource)
         command = inside.with_tools_mounted(command, order.resource, host)
         command = inside.wrap_in_engine_script(command, order.agent[2], order.resource, host)
         until_ms = now.ms + command.timeout_ms
@@ -199,7 +199,7 @@ class Containers:
                 done = ConnectionEnded(child, Exit(code=0))
                 if hosted is None:
                     return [done]
-                return [*_ended(hosted), _report_gone(hosted, ReachReason.HEARD), done]
+                return [*_kill_calls(hosted), _report_gone(hosted, ReachReason.HEARD), done]
             case "monitor":
                 return [ConnectionEnded(child, Exit(code=0 if self.is_up(order.resource) else 7))]
         return [ConnectionEnded(child, Exit(code=0))]
@@ -242,12 +242,12 @@ class Containers:
             (number,) = self._new_child_ids(partial(self._on_inspected, hosted), 1)
             return [Spawn(number, inspect_command)]
 
-        effects = _ended(old) if old is not None else []
+        effects = _kill_calls(old) if old is not None else []
         until_ms = now.ms + order.timeout_ms
         return [*effects, *self._serve_tools(child, container_id, remote.name, until_ms, begin)]
 
-    def _new_child_ids(self, take: TakeEvent, count: int) -> list[int]:
-        numbers = self._numbers(take)
+    def _new_child_ids(self, callback: ConnectionEventHandler, count: int) -> list[int]:
+        numbers = self._numbers(callback)
         return [next(numbers) for _ in range(count)]
 
     def _local_node(self, remote: RemoteEntry) -> LocalNode:
@@ -302,7 +302,7 @@ class Containers:
     def _watch_init_process(self, hosted: _Container, process: int) -> list[ConnectionEffect]:
         def on_exit(event: ChildExited, now: Now) -> list[ConnectionEffect]:
             if not event.exit.timed_out:
-                self._ended.add(hosted.id)
+                self._exited.add(hosted.id)
             if self._running.get(hosted.remote.name) is not hosted:
                 return []
             if event.exit.timed_out:
@@ -311,7 +311,7 @@ class Containers:
             text = f"the container {hosted.id} has exited"
             return [
                 Note("remote", text, Priority.WARNING),
-                *_ended(hosted),
+                *_kill_calls(hosted),
                 _report_gone(hosted, ReachReason.SILENCE),
                 ConnectionFailed(hosted.id),
                 ConnectionFailed(hosted.remote.name),
@@ -423,7 +423,7 @@ class Containers:
 
     def drop(self, name: str) -> list[ConnectionEffect]:
         """Take the node *name* offline, and kill the calls in its container."""
-        return _ended(self._running.pop(name)) if self.is_up(name) else []
+        return _kill_calls(self._running.pop(name)) if self.is_up(name) else []
 
     def drop_pending_orders(self, name: str, now: Now) -> list[ConnectionEffect]:
         """Decline the orders for the node *name* that have not started."""
@@ -440,7 +440,7 @@ class Containers:
 
     def poll(self, now: Now) -> list[ConnectionEffect]:
         """Start recurring operations that are due, and fail starts that have timed out."""
-        text = b"the tools for agents in the container could not be written in time"
+        text = b"timed out writing the tools for the agents in the container"
         timed_out = [
             child for child, until_ms in self._start_deadlines.items() if until_ms <= now.ms
         ]
@@ -459,7 +459,7 @@ def node_of(container: str, agent: tuple[str, str, str]) -> str:
     return f"{bundle}-{rest}" if agent[2] in inside.ENGINES and bundle else ""
 
 
-def _ended(hosted: _Container) -> list[ConnectionEffect]:
+def _kill_calls(hosted: _Container) -> list[ConnectionEffect]:
     """Return the effects that kill the calls in a container that is no longer used."""
     return [Kill(child) for child in hosted.calls]
 

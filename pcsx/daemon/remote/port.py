@@ -35,6 +35,6 @@ class ConnectionFailed:
 
 
 ConnectionEffect = Effect | ConnectionEnded | Report | ConnectionFailed
-TakeEvent = Callable[[Any, Now], list[ConnectionEffect]]
-Numbers = Callable[[TakeEvent], Iterator[int]]
+ConnectionEventHandler = Callable[[Any, Now], list[ConnectionEffect]]
+Numbers = Callable[[ConnectionEventHandler], Iterator[int]]
 """Yields stream and child ids, whose events are passed to the given callback."""

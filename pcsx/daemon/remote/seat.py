@@ -11,7 +11,7 @@ from pcsx.text.json_input import json_object, natural
 
 
 @dataclass(frozen=True, slots=True)
-class RemoteSeat:
+class RemoteCredentials:
     """This machine's credentials in a cluster: its *name* there, and the nodes that it trusts."""
 
     name: str
@@ -30,7 +30,7 @@ class RemoteSeat:
     """
 
     @property
-    def next_boot(self) -> RemoteSeat:
+    def next_boot(self) -> RemoteCredentials:
         """Return the seat for the next boot."""
         return replace(self, boot=self.boot + 1)
 
@@ -47,7 +47,7 @@ class RemoteSeat:
         return json.dumps(plain, sort_keys=True, separators=(",", ":")).encode()
 
     @classmethod
-    def from_bytes(cls, data: bytes) -> RemoteSeat:
+    def from_bytes(cls, data: bytes) -> RemoteCredentials:
         """Return the seat that `to_bytes` wrote; raise ValueError, KeyError or TypeError."""
         plain = json_object(data)
         config = RingConfig.from_bytes(str(plain["config"]).encode())

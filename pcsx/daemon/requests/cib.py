@@ -148,9 +148,13 @@ def cib(context: RequestContext, request: GetCib, now: Now) -> list[Effect]:
 
 def commit(context: RequestContext, request: Commit, now: Now) -> list[Effect]:
     """Check the change and propose it to the log. Reply when this node has applied it."""
-    if not context.passed:  # a forwarded request was already checked by the node that received it
+    if (
+        not context.was_forwarded
+    ):  # a forwarded request was already checked by the node that received it
         check_size(request.patch.encode())
-        if context.subject.node is not None:  # a leader of release 0.2.0 knows only the user
+        if (
+            context.subject.node is not None
+        ):  # a 0.2.0 leader would not apply the remote node's rights
             cib = context.member.ledger.replica.cib
             check = partial(require_patch, cib, request.patch.encode(), context.subject)
             return context.with_rights(
@@ -224,12 +228,14 @@ def _commit(context: RequestContext, request: Commit, now: Now) -> list[Effect]:
             )
 
         def on_proposed(proposed: Proposed, _: Now) -> list[Effect]:
-            if not proposed.index:
+            if not proposed.is_committed:
                 replica.forget_pending(change)
                 return context.fail(NoQuorum(f"the change was not committed: {proposed.refusal}"))
             return context.ok(_commit_answer(change.version, change.digest, changed=True))
 
-        return list(member.proposals.decide(entry, now, on_proposed, awaited=context.passed))
+        return list(
+            member.proposals.propose(entry, now, on_proposed, awaited=context.was_forwarded)
+        )
 
     serve = partial(propose, now=now, is_dry_run_done=False)
     return context.on_leader(serve, now, straight=True, repeatable=True, lookup="pcsx history")
@@ -284,13 +290,13 @@ def _confirm(
 
             def on_proposed(proposed: Proposed, _: Now, name: str = name) -> list[Effect]:
                 pending.discard(name)
-                if not proposed.index:
+                if not proposed.is_committed:
                     return context.fail(
                         NoQuorum(f"the change was not confirmed: {proposed.refusal}")
                     )
                 return [] if pending else context.ok({"kept": names})
 
-            effects += member.proposals.decide(
+            effects += member.proposals.propose(
                 ChangeConfirmed(name, f"confirmed by {context.user}"), now, on_proposed
             )
         return effects

@@ -63,7 +63,7 @@ def set_suite(context: RequestContext, request: CipherSet, now: Now) -> list[Eff
 
             def on_proposed(proposed: Proposed, _now: Now) -> list[Effect]:
                 error = NoQuorum(f"the change was not cancelled: {proposed.refusal}")
-                return on_started(None if proposed.index else error)
+                return on_started(None if proposed.is_committed else error)
 
             _cancel(member.ring.log.voters.newest)  # a dry run, so that errors are reported at once
             return member.proposals.edit(_cancel, now, on_proposed)

@@ -23,7 +23,7 @@ from pcsx.daemon.effects import Effect
 from pcsx.daemon.events import ChildExited
 from pcsx.daemon.joining import managers
 from pcsx.daemon.joining.answers_to_nodes import NOT_IN_CLUSTER, STRANGER
-from pcsx.daemon.joining.port import describe
+from pcsx.daemon.joining.outcomes import describe
 from pcsx.daemon.joining.start_stop import NodeAnswers, result_as_answer
 from pcsx.daemon.member.member import Member
 from pcsx.daemon.requests.context import RequestContext, reporting
@@ -65,7 +65,10 @@ def setup(context: RequestContext, request: ClusterSetup, now: Now) -> list[Effe
 
 def setup_answer(context: RequestContext, request: SetupAnswer, now: Now) -> list[Effect]:
     """Pass on whether the user who runs the setup saw the same code as on the other node."""
-    return [*context.ok({}), *context.node.formation.compared(request.node, request.same, now)]
+    return [
+        *context.ok({}),
+        *context.node.formation.on_code_compared(request.node, request.same, now),
+    ]
 
 
 def accept(context: RequestContext, request: Accept, now: Now) -> list[Effect]:
@@ -75,7 +78,10 @@ def accept(context: RequestContext, request: Accept, now: Now) -> list[Effect]:
 
 def accept_answer(context: RequestContext, request: AcceptAnswer, now: Now) -> list[Effect]:
     """Pass on whether the user here saw the same code as on the node that runs the setup."""
-    return [*context.ok({}), *context.node.formation.accepted(request.code, request.same, now)]
+    return [
+        *context.ok({}),
+        *context.node.formation.on_code_accepted(request.code, request.same, now),
+    ]
 
 
 def info(context: RequestContext, request: NodeInfo, now: Now) -> list[Effect]:
@@ -86,7 +92,7 @@ def info(context: RequestContext, request: NodeInfo, now: Now) -> list[Effect]:
         **describe(context.life_cycle.own, context.life_cycle.cluster_name),
         "nodes": names,
     }
-    # the other fields would describe the member, not the remote node
+    # For a client on a remote node, hide the fields that would describe this member instead.
     if (remote := context.subject.node) is not None:
         identity = {"name": remote.name, "address": "", "port": 0, "fingerprint": "", "version": ""}
         return context.ok(result | identity | ({"managers": []} if request.managers else {}))
@@ -196,7 +202,7 @@ def at_boot(context: RequestContext, request: AtBoot, now: Now) -> list[Effect]:
     def serve(member: Member) -> list[Effect]:
         name = member.cluster_state.name
         hint = f"On {name}, run: systemctl {word} {SERVICE}"
-        if context.life_cycle.host.var_run:
+        if not context.life_cycle.is_system_daemon:
             raise Failed(f"the daemon on {name} is not running as a system service", hint)
 
         def on_exit(event: ChildExited) -> list[Effect]:
@@ -364,13 +370,17 @@ def ring(context: RequestContext, _request: RingStatus, now: Now) -> dict[str, A
 def transitions(context: RequestContext, request: Transitions, now: Now) -> list[Effect]:
     """Reply with the last scheduler runs, from this node and from the DC."""
     member = context.member
-    dc = 0 if context.passed or member.cluster_state.dc == member.me else member.cluster_state.dc
+    dc = (
+        0
+        if context.was_forwarded or member.cluster_state.dc == member.me
+        else member.cluster_state.dc
+    )
     payload = json.dumps(request.to_json()).encode()
     caller = context.subject.to_text()
     if not request.number:
         with reading_input():
             rows = _decision_rows(member)
-        while context.passed and len(json.dumps(rows)) > _FORWARDED_MAX:
+        while context.was_forwarded and len(json.dumps(rows)) > _FORWARDED_MAX:
             rows.pop()
         if not dc:
             return context.ok({"transitions": rows})
@@ -420,7 +430,7 @@ def _decision_json(context: RequestContext, decision: Decision) -> dict[str, Any
         "cib": document,
         "transition": decision.transition_base64(),
     }
-    if context.passed and len(json.dumps(result)) > _FORWARDED_MAX:
+    if context.was_forwarded and len(json.dumps(result)) > _FORWARDED_MAX:
         raise Failed(
             f"transition {decision.number} is too large to transfer between nodes",
             f"Run the command on {context.member.cluster_state.name}, where the transition is "

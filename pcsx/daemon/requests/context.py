@@ -58,7 +58,7 @@ class RequestContext:
     request: Request
     subject: Subject
     answer: ReplyCallback
-    passed: bool = False
+    was_forwarded: bool = False
     """Whether another member forwarded the request. Then it must not be forwarded again."""
     client: int = 0
     """The number of the client's connection, if it is a client of this node."""
@@ -82,7 +82,7 @@ class RequestContext:
         """Return this node's `Member`; raise `NoCluster` if it is not running in a cluster."""
         member = self.life_cycle.member
         if member is None:
-            stopped = self.life_cycle.stopped
+            stopped = self.life_cycle.stopped_cluster_name
             reason = (
                 f"the cluster {stopped} is not running on this node"
                 if stopped
@@ -93,12 +93,12 @@ class RequestContext:
                 if stopped
                 else "To create one, run: pcsx cluster setup NAME NODE..."
             )
-            if self.life_cycle.superseded:
-                reason = self.life_cycle.superseded
+            if self.life_cycle.superseded_reason:
+                reason = self.life_cycle.superseded_reason
                 advice = (
                     "To discard this node's state and join that cluster, run: pcsx cluster rejoin"
                 )
-            elif self.life_cycle.is_copy:
+            elif self.life_cycle.is_clone:
                 reason, advice = self.life_cycle.rejection_reason, CLONE_HINT
             elif self.life_cycle.rejection_reason:
                 reason = self.life_cycle.rejection_reason
@@ -112,7 +112,7 @@ class RequestContext:
     def followed_by(self, request: Request, answer: ReplyCallback) -> RequestContext:
         """Return the context of a follow-up *request*, for the same user."""
         return RequestContext(
-            self.node, request, self.subject, answer, self.passed, origin=self.origin
+            self.node, request, self.subject, answer, self.was_forwarded, origin=self.origin
         )
 
     def ok(self, answer: dict[str, Any]) -> list[Effect]:
@@ -144,14 +144,15 @@ class RequestContext:
     ) -> list[Effect]:
         """Call *serve* if this node is the leader (with *dc*: the DC), else forward the request.
 
-        *straight*: the request has one reply and may overtake others. *repeatable*: it is
-        idempotent. *lookup*: the command that shows whether it took effect.
+        Set *straight* if the request has a single reply and may overtake other requests, and
+        *repeatable* if it is idempotent. *lookup* is the command that shows the user whether the
+        request took effect.
         """
         member = self.member
         is_leader = member.cluster_state.leading or (dc and member.cluster_state.in_charge)
-        if self.passed and not is_leader:
+        if self.was_forwarded and not is_leader:
             raise NotLeading(f"{member.cluster_state.name} is not the leader")
-        if self.passed or (is_leader and not repeatable):
+        if self.was_forwarded or (is_leader and not repeatable):
             return serve(member)
         caller = self.subject.to_text()
         leader_request = LeaderRequest(
@@ -210,7 +211,7 @@ class RequestContext:
         Raise `Refused` if the node does not exist, and `Failed` if it is offline.
         """
         member = self.member
-        if not name or name == member.cluster_state.name or self.passed:
+        if not name or name == member.cluster_state.name or self.was_forwarded:
             return serve(member)
         node = node_named(member.cluster_state.config, name)
         if node.id not in member.cluster_state.members:

@@ -38,6 +38,7 @@ from pcsx.daemon.requests.table import TABLE
 from pcsx.daemon.requests.tool_rights import ReadableParts
 from pcsx.daemon.rights import OPEN, Right, require_right
 from pcsx.daemon.services.interface import ServiceReplyCallback
+from pcsx.daemon.services.services import REQUESTS
 from pcsx.errors import Failed, NoCluster, NotAuthorised, PcsxError
 from pcsx.protocol import (
     Accept,
@@ -59,7 +60,7 @@ OPEN_MAX: Final = 4096
 """Limit of one user's unanswered requests, such as waits, watches and locks."""
 _UNPARSED: Final = Request()
 """The placeholder for a client's request until it is parsed."""
-_SEND_RIGHT: Final = TABLE[GroupSend][1]
+_SEND_RIGHT: Final = REQUESTS[GroupSend]
 
 _SURVIVE_LEAVING: Final = (
     Accept, ClusterDiscover, ClusterJoin, ClusterRejoin, ClusterSetup, Destroy, NodeStart, NodeStop,
@@ -67,7 +68,7 @@ _SURVIVE_LEAVING: Final = (
 """Requests that continue when this node leaves its cluster."""
 
 
-def answerer_of(sent: events.Requested) -> ServiceReplyCallback:
+def group_reply_callback(sent: events.Requested) -> ServiceReplyCallback:
     """Return the reply callback for the process group message *sent*."""
 
     def answer(reply: PcsxError | Placed, _last: bool) -> list[Effect]:
@@ -163,11 +164,11 @@ class RequestDispatch:
         self, event: events.Requested, request: GroupSend, member: Member, now: Now
     ) -> list[Effect]:
         """Serve a process group message, which needs no `RequestContext`."""
-        answer, effects = answerer_of(event), member.publish_cib_changes(now)
+        answer, effects = group_reply_callback(event), member.publish_cib_changes(now)
         subject = Subject.of_account(event.caller.user, event.caller.groups)
 
         def send(_: Now) -> list[Effect]:
-            return member.services.ask(event.client, event.caller.pid, request, answer)
+            return member.services.handle_request(event.client, event.caller.pid, request, answer)
 
         unchecked = UncheckedRequest(
             event.client, _SEND_RIGHT, GroupSend.do, send, lambda error: answer(error, True)
@@ -178,7 +179,7 @@ class RequestDispatch:
         """Drop the requests of a client whose connection has closed."""
         effects: list[Effect] = []
         self.unchecked.client_gone(event.client)
-        for key in [key for key in self._open if key[0] == event.client]:
+        for key in [(client, id) for client, id in self._open if client == event.client]:
             effects += self.node_port.formation.client_gone(self._open.pop(key).request)
         member = self._life_cycle.member
         return effects + (member.client_gone(event.client) if member is not None else [])
@@ -216,7 +217,7 @@ class RequestDispatch:
         context = RequestContext(self.node_port, _UNPARSED, subject, answer, True, origin=origin)
         return self.serve(json.loads(forward.request), context, now)
 
-    def remote_asks(self, request: RemoteRequest, now: Now) -> list[Effect]:
+    def on_remote_request(self, request: RemoteRequest, now: Now) -> list[Effect]:
         """Serve the request of a client of a remote node."""
         member = self._life_cycle.member
         if member is None:
@@ -270,7 +271,8 @@ class RequestDispatch:
 
         def handle(later: Now) -> list[Effect]:
             record_when_done(context)
-            return TABLE[type(request)][0](context, request, later)
+            handler, _ = TABLE[type(request)]
+            return handler(context, request, later)
 
         unchecked = UncheckedRequest(context.client, right, request.do, handle, context.fail)
         return effects + self._if_allowed(context.subject, unchecked, now)

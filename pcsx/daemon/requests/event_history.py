@@ -69,7 +69,7 @@ def story(context: RequestContext, request: ask.GetStory, _now: Now) -> dict[str
 def record_when_done(context: RequestContext) -> None:
     """Arrange for the request of *context* to be recorded, if it is in `_COMMANDS` and succeeds."""
     command_line, answer = _COMMANDS.get(type(context.request)), context.answer
-    if command_line is None or context.passed or context.user == DAEMON:
+    if command_line is None or context.was_forwarded or context.user == DAEMON:
         return
     text = " ".join(filter(None, command_line(context.request)))
 

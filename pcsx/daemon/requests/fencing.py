@@ -53,9 +53,10 @@ def fence(context: RequestContext, request: Fence, now: Now) -> list[Effect]:
                 )
             member.fences.wait_for_case(case.case, context.answer)
             return []
-        proposed_case = member.fences.asked.get(target)
-        if proposed_case is not None and proposed_case[0] == request.action:
-            proposed_case[1].append(context.answer)
+        # Join an identical request that has been proposed but is not committed yet.
+        proposed_action, proposed_waiters = member.fences.asked.get(target, ("", []))
+        if proposed_action == request.action:
+            proposed_waiters.append(context.answer)
             return []
         intent = FenceIntent(
             target,
@@ -73,14 +74,14 @@ def fence(context: RequestContext, request: Fence, now: Now) -> list[Effect]:
         def on_proposed(proposed: Proposed, _: Now) -> list[Effect]:
             if member.fences.asked.get(target) == (request.action, waiters):
                 del member.fences.asked[target]
-            if not proposed.index:
+            if not proposed.is_committed:
                 error = NoQuorum(f"fencing was not started: {proposed.refusal}")
                 return [effect for answer in waiters for effect in answer(error, True)]
             for answer in waiters:
                 member.fences.wait_for_case(proposed.index, answer)
             return []
 
-        return list(member.proposals.decide(intent, now, on_proposed))
+        return list(member.proposals.propose(intent, now, on_proposed))
 
     return context.on_leader(serve, now, lookup="pcsx stonith history")
 
@@ -97,14 +98,14 @@ def confirm(context: RequestContext, request: ConfirmFence, now: Now) -> list[Ef
         boot = member.cluster_state.newest_boot(target)
 
         def on_proposed(proposed: Proposed, _: Now) -> list[Effect]:
-            if not proposed.index:
+            if not proposed.is_committed:
                 return context.fail(NoQuorum(f"the request was not recorded: {proposed.refusal}"))
             return context.ok({"confirmed": request.node, "by": context.user})
 
         # A single entry records the whole case. An open case could fail for lack of a device, or
         # cause another node to act.
         fact = FencedAlone(target, boot, "off", "a human", 0, 0, context.user, wall_s, wall_s)
-        return list(member.proposals.decide(fact, now, on_proposed))
+        return list(member.proposals.propose(fact, now, on_proposed))
 
     return _confirm_alone(context, request, now) or context.on_leader(
         serve, now, lookup="pcsx stonith history"
@@ -129,7 +130,7 @@ def _confirm_alone(context: RequestContext, request: ConfirmFence, now: Now) -> 
     confirmation = ConfirmedFencing(*target, "off", "a human", 0, wall_s, wall_s)
 
     def on_proposed(proposed: Proposed, _: Now) -> list[Effect]:
-        if not proposed.index:
+        if not proposed.is_committed:
             return context.fail(NoQuorum(f"the request was not recorded: {proposed.refusal}"))
         return context.ok({"confirmed": request.node, "by": context.user})
 
@@ -169,12 +170,12 @@ def forget(context: RequestContext, request: ForgetFences, now: Now) -> list[Eff
         count += member.fences.pair.solo.forget_failures(target)
 
         def on_proposed(proposed: Proposed, _: Now) -> list[Effect]:
-            if not proposed.index:
+            if not proposed.is_committed:
                 return context.fail(NoQuorum(f"the request was not recorded: {proposed.refusal}"))
             return context.ok({"forgotten": count})
 
         fact = FencesForgotten(target, context.user, int(now.wall.timestamp()))
-        return list(member.proposals.decide(fact, now, on_proposed))
+        return list(member.proposals.propose(fact, now, on_proposed))
 
     state = context.member.cluster_state
     # The leader cannot delete the failures that only this node has recorded.

@@ -62,7 +62,7 @@ def force_new(context: RequestContext, request: ClusterForceNew, now: Now) -> li
     lineage = next_lineage(config.lineage, context.life_cycle.own.entropy(LINEAGE_BYTES))
 
     def on_proposed(proposed: Proposed, _: Now) -> list[Effect]:
-        if not proposed.index:
+        if not proposed.is_committed:
             return list(context.fail(Failed(f"force-new failed: {proposed.refusal}")))
         return list(context.ok({"lineage": f"{lineage:016x}", "lost": list(others)}))
 

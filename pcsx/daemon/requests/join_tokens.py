@@ -85,13 +85,13 @@ def record(context: RequestContext, request: TokenRecord, now: Now) -> list[Effe
         fact = TokenMade(id, shared, request.until_s, context.user)
 
         def on_proposed(proposed: Proposed, _: Now) -> list[Effect]:
-            if not proposed.index:
+            if not proposed.is_committed:
                 return list(
                     context.fail(NoQuorum(f"the token was not recorded: {proposed.refusal}"))
                 )
             return list(context.ok({"until_s": request.until_s}))
 
-        return list(member.proposals.decide(fact, now, on_proposed))
+        return list(member.proposals.propose(fact, now, on_proposed))
 
     return context.on_leader(serve, now, repeatable=True)
 
@@ -119,4 +119,4 @@ def revoke_known_to(node: int, member: Member, by: str, now: Now) -> list[Effect
     """Revoke the tokens whose keys *node* can read, as the leader."""
     valid = member.ledger.trust.valid(now.wall.timestamp())
     revocations = [TokenMade(token.id, b"", 0, by) for token in valid if token.issuer in (0, node)]
-    return [effect for fact in revocations for effect in member.proposals.decide(fact, now)]
+    return [effect for fact in revocations for effect in member.proposals.propose(fact, now)]

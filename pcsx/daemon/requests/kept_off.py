@@ -32,11 +32,11 @@ def forget_fencings(
         return callback(now)
 
     def on_proposed(proposed: Proposed, later: Now) -> list[Effect]:
-        if not proposed.index:
+        if not proposed.is_committed:
             return context.fail(NoQuorum(f"nothing was cleaned up: {proposed.refusal}"))
         return callback(later)
 
     def serve(member: Member) -> list[Effect]:
-        return member.proposals.decide(CausesForgotten(counted), now, on_proposed)
+        return member.proposals.propose(CausesForgotten(counted), now, on_proposed)
 
     return context.on_leader(serve, now, repeatable=True)

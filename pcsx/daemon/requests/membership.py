@@ -19,6 +19,7 @@ from pcsx.daemon.joining.moved_addresses import parse_probe_output, probe_comman
 from pcsx.daemon.joining.survey import is_numeric
 from pcsx.daemon.member.member import Member
 from pcsx.daemon.member.quorum_messages import require_quorum
+from pcsx.daemon.ports.member import ProposalCallback
 from pcsx.daemon.requests.context import RequestContext, reporting
 from pcsx.daemon.requests.join_tokens import revoke_known_to
 from pcsx.daemon.requests.readdressing import update_without_quorum
@@ -45,8 +46,6 @@ from pcsx.ring.feature_levels import ANNOUNCEMENTS
 from pcsx.ring.port import Proposed
 from pcsx.ring.transport.first_trust import fingerprint, public_of
 from pcsx.values import Now, split_address
-
-ProposalCallback = Callable[[Proposed, Now], list[Effect]]
 
 
 def join(context: RequestContext, request: ClusterJoin, now: Now) -> list[Effect]:
@@ -92,14 +91,14 @@ def admit(context: RequestContext, request: NodeAdmit, now: Now) -> list[Effect]
             )
 
         def on_token_used(proposed: Proposed, _: Now) -> list[Effect]:
-            if not proposed.index:
+            if not proposed.is_committed:
                 return list(
                     context.fail(NoQuorum(f"the node could not be added: {proposed.refusal}"))
                 )
             return list(context.ok({"node": request.name}))
 
         def on_admitted(proposed: Proposed, later: Now) -> list[Effect]:
-            if not proposed.index:
+            if not proposed.is_committed:
                 return list(
                     context.fail(NoQuorum(f"the node could not be added: {proposed.refusal}"))
                 )
@@ -115,7 +114,7 @@ def admit(context: RequestContext, request: NodeAdmit, now: Now) -> list[Effect]
                 effects += member.cib_members.change(change, later)
             return [
                 *effects,
-                *member.proposals.decide(TokenUsed(id, request.name), later, on_token_used),
+                *member.proposals.propose(TokenUsed(id, request.name), later, on_token_used),
             ]
 
         edit(member.ring.log.voters.newest)  # a dry run, so that errors are reported at once
@@ -159,7 +158,7 @@ def remove(context: RequestContext, request: NodeRemove, now: Now) -> list[Effec
             return with_exposed(changed, member.keys.rotation.digests(member.ledger.trust))
 
         def on_proposed(proposed: Proposed, later: Now) -> list[Effect]:
-            if not proposed.index:
+            if not proposed.is_committed:
                 return list(context.fail(NoQuorum(f"the node was not removed: {proposed.refusal}")))
             effects = member.cib_members.change(
                 lambda cib: nodes.without_core_node(cib, request.node), later
@@ -168,7 +167,7 @@ def remove(context: RequestContext, request: NodeRemove, now: Now) -> list[Effec
             return [*effects, *context.ok({"removed": request.node})]
 
         # The tokens are revoked first, so that no crash of this node leaves them valid.
-        edit(config)
+        edit(config)  # a dry run, so that errors are reported at once
         revoked = revoke_known_to(node.id, member, context.user, now)
         return [*revoked, *member.proposals.edit(edit, now, on_proposed)]
 
@@ -306,7 +305,7 @@ def link(context: RequestContext, request: LinkChange, now: Now) -> list[Effect]
         )
 
     is_move = request.action == "update" and request.addresses and request.priority < 0
-    if is_move and not context.passed and not context.member.cluster_state.quorum.quorate:
+    if is_move and not context.was_forwarded and not context.member.cluster_state.quorum.quorate:
         addresses = _parse_addresses(context.member, request)
         return update_without_quorum(
             context, request.link, addresses, lambda later: context.on_leader(serve, later)
@@ -497,7 +496,7 @@ def _reply_when_committed(
     renames: tuple[str, str] | None = None,
 ) -> ProposalCallback:
     def on_proposed(proposed: Proposed, later: Now) -> list[Effect]:
-        if not proposed.index:
+        if not proposed.is_committed:
             # `--idempotent` recognises this exact text, in the shells of earlier releases too.
             reason = proposed.refusal or "nothing had to change"
             return list(context.fail(Failed(f"not changed: {reason}")))

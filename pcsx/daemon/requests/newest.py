@@ -46,7 +46,7 @@ def unchanged(
         return when_newest(context, lambda _: context.ok({**answer, "changed": False}), later)
 
     def on_proposed(proposed: Proposed, later: Now) -> list[Effect]:
-        if not proposed.index:
+        if not proposed.is_committed:
             return context.fail(NoQuorum(f"the change was not committed: {proposed.refusal}"))
         return answer_when_current(later)
 

@@ -152,7 +152,7 @@ def _reply_when_committed(
     def on_proposed(proposed: Proposed, now: Now) -> list[Effect]:
         if proposed.refusal:
             return context.fail(NoQuorum(f"not changed: {proposed.refusal}"))
-        if not proposed.index:
+        if not proposed.is_committed:
             return unchanged(context, answer, now)
         return context.ok({**answer, "changed": True})
 

@@ -19,7 +19,7 @@ def check(context: RequestContext, request: CheckReadiness, now: Now) -> list[Ef
     """Reply with a node's start checks of the committed configuration, or of the given one."""
 
     def on_checked(event: Evaluated, _now: Now) -> list[Effect]:
-        result = event.result
+        result = event.result  # an error, or the report and the cache of passed checks
         return context.fail(result) if isinstance(result, PcsxError) else context.ok(result[0])
 
     def serve(member: Member) -> list[Effect]:

@@ -2,7 +2,8 @@
 
 A remote node runs resources without being a cluster member, as with Pacemaker Remote. The machine
 must run a daemon that belongs to no cluster. *Adoption* is the dialogue in which it receives its
-credentials.
+credentials. The *feature level* is the protocol version that all members have agreed on.
+`context.on_leader(serve, ...)` calls `serve` on the leader, forwarding the request if needed.
 """
 
 from __future__ import annotations
@@ -15,7 +16,7 @@ from pcsx.daemon.effects import Effect
 from pcsx.daemon.member.member import Member
 from pcsx.daemon.remote.cluster_side.adopting import Adopted
 from pcsx.daemon.remote.cluster_side.bundle_nodes import with_remote_nodes
-from pcsx.daemon.remote.seat import RemoteSeat
+from pcsx.daemon.remote.seat import RemoteCredentials
 from pcsx.daemon.requests.context import RequestContext
 from pcsx.daemon.requests.reading import bytes_of
 from pcsx.daemon.state.remote_registry import RemoteAdded, RemoteRemoved
@@ -33,7 +34,11 @@ _UPGRADE_HINT: Final = (
 
 
 def add(context: RequestContext, request: RemoteAdd, now: Now) -> list[Effect]:
-    """Connect to the machine, give it its credentials, and commit its public key."""
+    """Connect to the machine, give it its credentials, and commit its public key.
+
+    The reply has `ready: false` if only the feature level was raised, which the first remote node
+    requires. The client then repeats the request.
+    """
     member = context.member
     if not member.cluster_state.quorum.quorate:
         raise NoQuorum("adding a remote node requires quorum")
@@ -41,20 +46,21 @@ def add(context: RequestContext, request: RemoteAdd, now: Now) -> list[Effect]:
         return _raise_level(context, now)
     require_settled_suite(member.cluster_state.config, "add a remote node")
     address = _validated_address(member, request)
-    credentials = RemoteSeat(request.name, member.cluster_state.config, member.config_index)
+    credentials = RemoteCredentials(request.name, member.cluster_state.config, member.config_index)
 
     def on_adopted(result: Adopted | Failed, later: Now) -> list[Effect]:
         if isinstance(result, Failed):
             return list(context.fail(result))
-        # The machine has authenticated in the cipher suite of its credentials, and would be unknown
-        # in another.
+        # The machine's key is valid only for the cipher suite in its credentials, so it could not
+        # authenticate after a change of the suite.
         if member.cluster_state.config.suites != credentials.config.suites:
             error = Failed("the cipher suite was changed in the meantime", "Try again.")
-            return [*adoption.end(begins=False), *context.fail(error)]
+            return [*adoption.finish(start_remote=False), *context.fail(error)]
         remote_record = RemoteRecord(request.name, result.key.hex())
 
         def on_recorded(answer: dict[str, Any] | PcsxError, last: bool) -> list[Effect]:
-            return [*adoption.end(begins=isinstance(answer, dict)), *context.answer(answer, last)]
+            is_added = not isinstance(answer, PcsxError)
+            return [*adoption.finish(start_remote=is_added), *context.answer(answer, last)]
 
         try:
             return list(
@@ -85,9 +91,9 @@ def _raise_level(context: RequestContext, now: Now) -> list[Effect]:
     """Raise the cluster's feature level to that of remote nodes, if all nodes support it."""
 
     def serve(member: Member) -> list[Effect]:
-        if behind := member.ring.held_back:
+        if blocking_nodes := member.ring.held_back:
             names = ", ".join(
-                f"{member.cluster_state.name_of(id)} {why}" for id, why in behind.items()
+                f"{member.cluster_state.name_of(id)} {why}" for id, why in blocking_nodes.items()
             )
             raise Failed(f"the cluster does not support remote nodes yet: {names}", _UPGRADE_HINT)
 
@@ -96,11 +102,14 @@ def _raise_level(context: RequestContext, now: Now) -> list[Effect]:
                 return list(
                     context.fail(NoQuorum(f"the change was not committed: {proposed.refusal}"))
                 )
+            # No node has been added yet. The client repeats its request at the new level.
             return list(context.ok({"ready": False}))
 
         return list(member.proposals.edit(with_remote_nodes, now, on_proposed))
 
-    if context.passed:
+    # A forwarded request is served even if this node is no longer the leader, in which case the
+    # proposal is refused.
+    if context.was_forwarded:
         return serve(context.member)
     return context.on_leader(serve, now)
 
@@ -118,11 +127,11 @@ def record(context: RequestContext, request: RemoteRecord, now: Now) -> list[Eff
         fact = RemoteAdded(request.name, key, context.user)
 
         def on_proposed(proposed: Proposed, _: Now) -> list[Effect]:
-            if not proposed.index:
+            if not proposed.is_committed:
                 return list(context.fail(NoQuorum(f"the node was not added: {proposed.refusal}")))
             return list(context.ok({"added": request.name, "ready": True}))
 
-        return list(member.proposals.decide(fact, now, on_proposed))
+        return list(member.proposals.propose(fact, now, on_proposed))
 
     return context.on_leader(serve, now)
 
@@ -134,12 +143,13 @@ def remove(context: RequestContext, request: RemoteRemove, now: Now) -> list[Eff
         remote = member.ledger.remotes.named(request.name)
         if remote is None:
             return list(context.ok({"removed": request.name, "already": True}))
-        if (implied := member.cluster_state.implied.get(request.name)) is not None:
+        # `implied` has the nodes that resources in the CIB define.
+        if (cib_node := member.cluster_state.implied.get(request.name)) is not None:
             hint = (
                 "To remove both the node and its connection, run: pcsx cluster node delete-remote "
                 f"{request.name}"
             )
-            if implied.kind is NodeKind.GUEST:
+            if cib_node.kind is NodeKind.GUEST:
                 hint = (
                     "To remove both the node and its connection, run: pcsx cluster node "
                     f"delete-guest {request.name}"
@@ -149,15 +159,17 @@ def remove(context: RequestContext, request: RemoteRemove, now: Now) -> list[Eff
             request.address, member.cluster_state.config.nodes[0].addresses[0].port
         )
         effects: list[Effect] = []
+        # Best effort, and only if the client knows the machine's address. The removal is committed
+        # whether or not the machine responds.
         if split is not None:
-            effects += member.remotes.absent.release(remote, Address(*split), now)
+            effects += member.remotes.absent.tell_to_leave(remote, Address(*split), now)
 
         def on_proposed(proposed: Proposed, _: Now) -> list[Effect]:
-            if not proposed.index:
+            if not proposed.is_committed:
                 return list(context.fail(NoQuorum(f"the node was not removed: {proposed.refusal}")))
             return list(context.ok({"removed": request.name}))
 
         fact = RemoteRemoved(remote.id, context.user)
-        return [*effects, *member.proposals.decide(fact, now, on_proposed)]
+        return [*effects, *member.proposals.propose(fact, now, on_proposed)]
 
     return context.on_leader(serve, now)

@@ -17,8 +17,10 @@ from pcsx.values import Now
 
 def ask(context: RequestContext, request: Request, _now: Now) -> list[Effect]:
     """Pass the request to the service that handles it."""
-    assert not context.passed, "services are served by the client's own node"
-    return context.member.services.ask(context.client, context.pid, request, context.answer)
+    assert not context.was_forwarded, "services are served by the client's own node"
+    return context.member.services.handle_request(
+        context.client, context.pid, request, context.answer
+    )
 
 
 def stats(context: RequestContext, _request: RingStats, _now: Now) -> list[Effect]:

@@ -32,7 +32,7 @@ from pcsx.daemon.requests import (
     witness,
 )
 from pcsx.daemon.requests.context import Handler
-from pcsx.daemon.rights import OPEN, READ, SOME, STATUS, WRITE, Right
+from pcsx.daemon.rights import OPEN, READ, READ_ANY, STATUS, WRITE, Right
 from pcsx.daemon.services.services import REQUESTS
 
 TABLE: Final[dict[type[ask.Request], tuple[Handler, Right]]] = {
@@ -43,7 +43,7 @@ TABLE: Final[dict[type[ask.Request], tuple[Handler, Right]]] = {
     ask.Commit: (cib.commit, OPEN),
     ask.Confirm: (cib.confirm, OPEN),
     ask.Changes: (cib.changes, READ),
-    ask.WaitIdle: (cib.wait, SOME),
+    ask.WaitIdle: (cib.wait, READ_ANY),
     ask.Cleanup: (cluster.cleanup, STATUS),
     ask.FailResource: (cluster.fail_resource, STATUS),
     ask.Fence: (fencing.fence, WRITE),
@@ -90,7 +90,7 @@ TABLE: Final[dict[type[ask.Request], tuple[Handler, Right]]] = {
     ask.KeyStatus: (membership.key_status, WRITE),
     ask.ClusterDiscover: (membership.discover, WRITE),
     ask.RingStats: (services.stats, OPEN),
-    ask.StoreGet: (services.store_get, SOME),
+    ask.StoreGet: (services.store_get, READ_ANY),
     **{request: (services.ask, right) for request, right in REQUESTS.items()},
     ask.Diary: (cluster.diary, READ),
     ask.RunAgent: (agents.run, WRITE),

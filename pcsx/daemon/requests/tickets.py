@@ -32,7 +32,7 @@ def change(context: RequestContext, request: TicketSet, now: Now) -> list[Effect
             return unchanged(context, {"state": state}, now)
 
         def on_proposed(proposed: Proposed, _: Now) -> list[Effect]:
-            if not proposed.index:
+            if not proposed.is_committed:
                 return context.fail(NoQuorum(f"the ticket was not changed: {proposed.refusal}"))
             return context.ok({"changed": True, "state": state})
 
@@ -44,6 +44,6 @@ def change(context: RequestContext, request: TicketSet, now: Now) -> list[Effect
             context.user,
             wall_s,
         )
-        return list(member.proposals.decide(fact, now, on_proposed))
+        return list(member.proposals.propose(fact, now, on_proposed))
 
     return context.on_leader(serve, now)

@@ -82,7 +82,7 @@ def _is_filtered(facts: ToolFacts, tool: str, subject: Subject) -> bool:
 def visible(
     facts: ToolFacts, tool: str, subject: Subject, parts: ReadableParts, view: RoleView | None
 ) -> ToolFacts:
-    """Return the *facts* that *subject* may read with *tool*. *view* is their `role_view`."""
+    """Return the *facts* that *subject* may read with *tool*. *view* is from `role_view`."""
     if not _is_filtered(facts, tool, subject):
         return facts
     if view is None:

@@ -54,8 +54,8 @@ def add(context: RequestContext, request: WitnessAdd, now: Now) -> list[Effect]:
     def on_enrolled(result: Enrolled | SeatRefused, later: Now) -> list[Effect]:
         if isinstance(result, SeatRefused):
             return list(context.fail(result.error))
-        # The witness has authenticated in the token's cipher suite, and would be unknown in any
-        # other.
+        # The witness's key is valid only for the token's cipher suite, so it could not authenticate
+        # after a change of the suite.
         if member.cluster_state.config.suite is not token.suite:
             return context.fail(
                 Failed("the cipher suite was changed in the meantime", "Try again.")
@@ -84,12 +84,12 @@ def decide(context: RequestContext, request: WitnessSet, now: Now) -> list[Effec
         _check_config(member.ring.log.voters.newest, adding=seat is not None)
 
         def on_proposed(proposed: Proposed, later: Now) -> list[Effect]:
-            if not proposed.index and proposed.refusal:
+            if not proposed.is_committed and proposed.refusal:
                 return list(
                     context.fail(NoQuorum(f"the change was not committed: {proposed.refusal}"))
                 )
             where = " ".join(request.addresses)
-            if not proposed.index:
+            if not proposed.is_committed:
                 return unchanged(context, {"witness": where}, later)
             return list(context.ok({"witness": where, "changed": True}))
 
@@ -133,6 +133,6 @@ def described(context: RequestContext) -> dict[str, Any] | None:
         "addresses": [f"{address.host}:{address.port}" for address in seat.addresses],
         "key": seat.key.hex(),
         "votes": seat.votes,
-        "here": connection.here,
-        "fault": "" if connection.here else connection.fault or "not connected yet",
+        "here": connection.is_reachable,
+        "fault": "" if connection.is_reachable else connection.fault or "not connected yet",
     }

@@ -1,7 +1,6 @@
 """Process groups, like Corosync's CPG: all members receive a group's messages in the same order.
 
-This is the service that local clients talk to. A *view* is one membership of the cluster, and an
-*answerer* is the callback that streams replies to a client.
+This is the service that local clients talk to. A *view* is one membership of the cluster.
 """
 
 from __future__ import annotations
@@ -28,12 +27,12 @@ MESSAGE_MAX: Final = 900 * 1024
 
 @dataclass(slots=True)
 class JoinedClient:
-    """A client that is in groups, with the answerer of each group."""
+    """A client that is in groups, with the reply callback of each group."""
 
     process: Process
     groups: dict[str, ServiceReplyCallback]
     views: list[ServiceReplyCallback]
-    """The answerers of the groups for which the client has subscribed to view changes."""
+    """The reply callbacks of the groups for which the client has subscribed to view changes."""
 
 
 class GroupService(Service):
@@ -42,11 +41,11 @@ class GroupService(Service):
     MESSAGES = {2: Entered, 3: Exited}
     REQUESTS = {GroupJoin: WRITE, GroupLeave: WRITE, GroupSend: WRITE, GroupList: OPEN}
 
-    def __init__(self, place: ServiceContext) -> None:
+    def __init__(self, context: ServiceContext) -> None:
         """Begin without groups."""
-        super().__init__(place)
+        super().__init__(context)
         self.table = Groups()
-        self.merge = GroupMerge(place.me)
+        self.merge = GroupMerge(context.me)
         self._clients: dict[int, JoinedClient] = {}
         self._view_update: dict[str, Any] = {}
 
@@ -72,7 +71,9 @@ class GroupService(Service):
         client = self._clients.get(key)
         return client is not None and group in client.groups
 
-    def ask(self, client: Process, request: Request, answer: ServiceReplyCallback) -> list[Effect]:
+    def handle_request(
+        self, client: Process, request: Request, answer: ServiceReplyCallback
+    ) -> list[Effect]:
         """Serve a request to join, leave, send or list."""
         match request:
             case GroupSend():
@@ -107,7 +108,7 @@ class GroupService(Service):
         """Drop the members on nodes that have left, or that were in another partition meanwhile."""
         return self._report_changes(self.table.view_changed(self.merge.partition))
 
-    def hear(self, sender: int, message: Any, sequence: int) -> list[Effect]:
+    def apply_message(self, sender: int, message: Any, sequence: int) -> list[Effect]:
         """Apply an ordered message, unless a merge of partitions holds it back or drops it."""
         if message.__class__ is Sent and not self.merge.is_under_way:
             return self._deliver(sender, message, sequence)
@@ -134,12 +135,12 @@ class GroupService(Service):
             )
             effects = self._report(message.group, arrived)
         if sender == self._context.me and (
-            answer := self._context.delivered(sender, message.ticket)
+            answer := self._context.pop_reply(sender, message.ticket)
         ):
             effects += answer(Placed(self._context.epoch, sequence), True)
         return effects
 
-    def gone(self, client: Process) -> list[Effect]:
+    def on_disconnect(self, client: Process) -> list[Effect]:
         """Remove *client* from all its groups, as a process that died."""
         joined = self._clients.pop(client.key, None)
         effects: list[Effect] = []
@@ -147,7 +148,7 @@ class GroupService(Service):
             effects += self._context.multicast(Exited(group, client, True), False)
         return effects
 
-    def ended(self, error: PcsxError) -> list[Effect]:
+    def fail_requests(self, error: PcsxError) -> list[Effect]:
         """End all clients' message streams with *error*."""
         clients, self._clients = self._clients, {}
         answers = [answer for client in clients.values() for answer in client.groups.values()]
@@ -204,7 +205,7 @@ class GroupService(Service):
             text = f"the message is too large: {size // 1024} KiB"
             raise Failed(text, f"The limit for a group message is {MESSAGE_MAX // 1024} KiB.")
         self._context.check_capacity()
-        ticket = self._context.wait(answer)
+        ticket = self._context.register_reply(answer)
         return self._context.multicast(
             Sent(sent.group, process.key, sent.message, ticket), sent.safe
         )

@@ -65,17 +65,17 @@ class ServiceContext:
                 "Try again in a moment.",
             )
 
-    def wait(self, answer: ServiceReplyCallback) -> int:
-        """Register *answer* for a message that is being sent; return its ticket for `delivered`."""
+    def register_reply(self, answer: ServiceReplyCallback) -> int:
+        """Register *answer* for a message that is being sent; return its ticket for `pop_reply`."""
         self._ticket += 1
         self._waiting[self._ticket] = answer
         return self._ticket
 
-    def delivered(self, sender: int, ticket: int) -> ServiceReplyCallback | None:
+    def pop_reply(self, sender: int, ticket: int) -> ServiceReplyCallback | None:
         """Return the callback for the delivered message *ticket*, if this node is its *sender*."""
         return self._waiting.pop(ticket, None) if sender == self.me else None
 
-    def end(self, error: PcsxError) -> list[Effect]:
+    def fail_waiting(self, error: PcsxError) -> list[Effect]:
         """Answer all waiting requests with *error*."""
         waiting, self._waiting = self._waiting, {}
         return [effect for answer in waiting.values() for effect in answer(error, True)]
@@ -89,14 +89,16 @@ class Service:
     REQUESTS: ClassVar[Mapping[type[Request], Right]] = {}
     """Its requests, and the right that access lists must grant for each."""
 
-    def __init__(self, place: ServiceContext) -> None:
-        self._context = place
+    def __init__(self, context: ServiceContext) -> None:
+        self._context = context
 
-    def ask(self, client: Process, request: Request, answer: ServiceReplyCallback) -> list[Effect]:
+    def handle_request(
+        self, client: Process, request: Request, answer: ServiceReplyCallback
+    ) -> list[Effect]:
         """Serve a request, or raise `PcsxError`."""
         raise NotImplementedError
 
-    def hear(self, sender: int, message: Any, sequence: int) -> list[Effect]:
+    def apply_message(self, sender: int, message: Any, sequence: int) -> list[Effect]:
         """Handle a message from the node *sender*, with its *sequence* number in the view."""
         return []
 
@@ -108,10 +110,10 @@ class Service:
         """Handle a new state of quorum. `ServiceContext.quorate` still has the old one."""
         return []
 
-    def gone(self, client: Process) -> list[Effect]:
+    def on_disconnect(self, client: Process) -> list[Effect]:
         """Release everything that the disconnected *client* holds in this service."""
         return []
 
-    def ended(self, error: PcsxError) -> list[Effect]:
+    def fail_requests(self, error: PcsxError) -> list[Effect]:
         """Fail all open requests with *error*, because this node is leaving the cluster."""
         return []

@@ -1,7 +1,7 @@
 """Cluster-wide locks with fencing tokens. Clients request them, and the leader grants them.
 
 At the start of each *view* (cluster membership), every member multicasts a `ServiceState` with the
-locks of its clients. An *answerer* is the callback that streams replies to a client.
+locks of its clients.
 """
 
 from __future__ import annotations
@@ -37,12 +37,12 @@ class LockService(Service):
     MESSAGES = {6: Asked, 7: Granted, 8: Freed, 9: HolderEnded}
     REQUESTS = {LockAcquire: WRITE, LockRelease: WRITE, LockList: OPEN}
 
-    def __init__(self, place: ServiceContext) -> None:
+    def __init__(self, context: ServiceContext) -> None:
         """Begin without locks."""
-        super().__init__(place)
-        self.table = Locks(place.me)
+        super().__init__(context)
+        self.table = Locks(context.me)
         self._answers: dict[Process, dict[str, ServiceReplyCallback]] = {}
-        """The answerer of each lock that a client of this node holds or waits for."""
+        """The reply callback of each lock that a client of this node holds or waits for."""
         self._awaiting_state: set[int] = set()
         """The members that have not sent their `ServiceState` in this view."""
         self._is_lock_lost = False
@@ -67,7 +67,9 @@ class LockService(Service):
             holdings += [Holding(name, process, 0, 0) for name in new]
         return tuple(holdings)
 
-    def ask(self, client: Process, request: Request, answer: ServiceReplyCallback) -> list[Effect]:
+    def handle_request(
+        self, client: Process, request: Request, answer: ServiceReplyCallback
+    ) -> list[Effect]:
         """Serve a request to acquire, release or list."""
         match request:
             case LockAcquire(name):
@@ -98,7 +100,7 @@ class LockService(Service):
             effect for message in freed for effect in self._context.multicast(message, False)
         ]
 
-    def hear(self, sender: int, message: Any, sequence: int) -> list[Effect]:
+    def apply_message(self, sender: int, message: Any, sequence: int) -> list[Effect]:
         """Apply an ordered message to the table."""
         if isinstance(message, ServiceState):
             self._awaiting_state.discard(sender)
@@ -120,14 +122,14 @@ class LockService(Service):
         may_grant = may_grant and self.deadline_ms is None
         return self._report(self.table.arbitrate(may_grant=may_grant, over=over))
 
-    def gone(self, client: Process) -> list[Effect]:
+    def on_disconnect(self, client: Process) -> list[Effect]:
         """Free the locks of *client*."""
         effects: list[Effect] = []
         for name in self._answers.pop(client, ()):
             effects += self._context.multicast(Freed(name, client), False)
         return effects
 
-    def ended(self, error: PcsxError) -> list[Effect]:
+    def fail_requests(self, error: PcsxError) -> list[Effect]:
         """Fail all lock requests of clients with *error*."""
         answers = [answer for client in self._answers.values() for answer in client.values()]
         self._answers = {}

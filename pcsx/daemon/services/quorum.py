@@ -23,14 +23,16 @@ class QuorumFeed(Service):
 
     REQUESTS = {QuorumWatch: OPEN}
 
-    def __init__(self, place: ServiceContext, boot: str) -> None:
+    def __init__(self, context: ServiceContext, boot: str) -> None:
         """Start without quorum. *boot* identifies this run of the daemon in revision ids."""
-        super().__init__(place)
+        super().__init__(context)
         self._changes: Feed[dict[str, Any]] = Feed(boot)
         self._quorum: dict[str, Any] = {"quorate": False, "view": None, "members": []}
         self._watches: list[tuple[Process, ServiceReplyCallback]] = []
 
-    def ask(self, client: Process, request: Request, answer: ServiceReplyCallback) -> list[Effect]:
+    def handle_request(
+        self, client: Process, request: Request, answer: ServiceReplyCallback
+    ) -> list[Effect]:
         """Stream quorum changes to *answer*, from the requested revision or current state."""
         assert isinstance(request, QuorumWatch)
         self._watches.append((client, answer))
@@ -43,12 +45,14 @@ class QuorumFeed(Service):
         progress = {"progress": {**quorum, "revision": self._changes.add(quorum)}}
         return [effect for _, answer in self._watches for effect in answer(progress, False)]
 
-    def gone(self, client: Process) -> list[Effect]:
+    def on_disconnect(self, client: Process) -> list[Effect]:
         """End the watches of *client*."""
-        self._watches = [watch for watch in self._watches if watch[0] != client]
+        self._watches = [
+            (watcher, answer) for watcher, answer in self._watches if watcher != client
+        ]
         return []
 
-    def ended(self, error: PcsxError) -> list[Effect]:
+    def fail_requests(self, error: PcsxError) -> list[Effect]:
         """End all watches."""
         watches, self._watches = self._watches, []
         return [effect for _, answer in watches for effect in answer(error, True)]

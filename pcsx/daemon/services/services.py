@@ -56,19 +56,19 @@ class Services:
         name_of: Callable[[int], str],
         send: Callable[[bytes, bool], list[Effect]],
     ) -> None:
-        place = ServiceContext(
+        context = ServiceContext(
             me, name_of, lambda outgoing, safe: send(CODEC.encode(outgoing), safe)
         )
         boot_id = f"{boot.counter}.{boot.nonce:x}"
-        self.place = place
-        self.groups = GroupService(place)
-        self.store = StoreService(place, boot_id)
-        self.locks = LockService(place)
+        self.context = context
+        self.groups = GroupService(context)
+        self.store = StoreService(context, boot_id)
+        self.locks = LockService(context)
         with_shared_state = (self.groups, self.store, self.locks)
         self._all = (
             *with_shared_state,
-            QuorumFeed(place, boot_id),
-            *(service(place) for service in OTHERS),
+            QuorumFeed(context, boot_id),
+            *(service(context) for service in OTHERS),
         )
         self._by_request = {
             request: service for service in self._all for request in service.REQUESTS
@@ -90,18 +90,18 @@ class Services:
         *together* are the nodes that shared the previous view with this one.
         """
         effects = self.groups.view_begins(view, nodes, together)
-        self.place.epoch = view.epoch
+        self.context.epoch = view.epoch
         for service in self._all:
             effects += service.view_changed(nodes)
         state = ServiceState(
-            self.place.quorate,
+            self.context.quorate,
             self.groups.own_state,
             self.store.own_state,
             self.store.table.triples(store.SHARED),
             self.locks.own_state,
             self.locks.table.of_others(),
         )
-        return effects + self.place.multicast(state, False)
+        return effects + self.context.multicast(state, False)
 
     def quorum_changed(self, quorum: dict[str, Any]) -> list[Effect]:
         """Pass a changed state of quorum to the services."""
@@ -109,7 +109,7 @@ class Services:
             return []
         self._quorum = quorum
         effects = [effect for service in self._all for effect in service.quorum_changed(quorum)]
-        self.place.quorate = bool(quorum["quorate"])
+        self.context.quorate = bool(quorum["quorate"])
         return effects
 
     def readers_of(self, data: bytes) -> frozenset[int] | None:
@@ -127,36 +127,42 @@ class Services:
         """Handle a totally ordered message, with its *sequence* number in the view."""
         try:
             if is_sent(data):
-                is_wanted = sender == self.place.me or self.groups.is_used
-                return self.groups.hear(sender, read_sent(data), sequence) if is_wanted else []
+                is_wanted = sender == self.context.me or self.groups.is_used
+                return (
+                    self.groups.apply_message(sender, read_sent(data), sequence)
+                    if is_wanted
+                    else []
+                )
             message = CODEC.decode(data)
         except Malformed as error:
             return [port.Note("services", f"invalid message from node {sender}: {error}")]
         effects: list[Effect] = []
         for service in self._listeners[message.__class__]:
-            effects += service.hear(sender, message, sequence)
+            effects += service.apply_message(sender, message, sequence)
         return effects
 
     # --- clients ----------------------------------------------------------------------------------
 
-    def ask(
+    def handle_request(
         self, key: int, pid: int, request: Request, answer: ServiceReplyCallback
     ) -> list[Effect]:
         """Serve a request of the client whose connection is *key*, or raise `PcsxError`."""
         client = self._clients.get(key)
         if client is None:
-            client = self._clients[key] = Process(self.place.me, key, pid)
-        return self._by_request[request.__class__].ask(client, request, answer)
+            client = self._clients[key] = Process(self.context.me, key, pid)
+        return self._by_request[request.__class__].handle_request(client, request, answer)
 
-    def gone(self, key: int) -> list[Effect]:
+    def on_disconnect(self, key: int) -> list[Effect]:
         """Release everything that the disconnected client *key* holds."""
         client = self._clients.pop(key, None)
         return (
-            [effect for service in self._all for effect in service.gone(client)] if client else []
+            [effect for service in self._all for effect in service.on_disconnect(client)]
+            if client
+            else []
         )
 
-    def ended(self, error: PcsxError) -> list[Effect]:
+    def fail_requests(self, error: PcsxError) -> list[Effect]:
         """Fail all open requests, because this node is leaving the cluster."""
-        effects = [effect for service in self._all for effect in service.ended(error)]
+        effects = [effect for service in self._all for effect in service.fail_requests(error)]
         self._clients.clear()
-        return effects + self.place.end(error)
+        return effects + self.context.fail_waiting(error)

@@ -1,4 +1,8 @@
-"""A key-value store like Corosync's cmap, with typed values that are replicated or node-local."""
+"""A key-value store like Corosync's cmap, with typed values that are replicated or node-local.
+
+A write is multicast in total order (`Written`), and takes effect when it is delivered. An entry's
+*kind* is its cmap type, such as `str` or `u8`; an empty kind marks a deletion.
+"""
 
 from __future__ import annotations
 
@@ -6,7 +10,7 @@ from collections.abc import Collection
 from typing import Any
 
 from pcsx.daemon.effects import Effect
-from pcsx.daemon.rights import SOME, WRITE
+from pcsx.daemon.rights import READ_ANY, WRITE
 from pcsx.daemon.services.interface import (
     Service,
     ServiceContext,
@@ -45,18 +49,18 @@ def stats_to_entries(stats: dict[str, Any], prefix: str = "") -> list[StoreEntry
 class StoreService(Service):
     """Serves the store."""
 
-    MESSAGES = {5: Written}
-    REQUESTS = {StoreSet: WRITE, StoreWatch: SOME, ProcessShow: WRITE}
+    MESSAGES = {5: Written}  # by wire id
+    REQUESTS = {StoreSet: WRITE, StoreWatch: READ_ANY, ProcessShow: WRITE}
 
-    def __init__(self, place: ServiceContext, boot: str) -> None:
+    def __init__(self, context: ServiceContext, boot: str) -> None:
         """Start empty. *boot* identifies this run of the daemon in revision ids."""
-        super().__init__(place)
+        super().__init__(context)
         self.table = Store()
         self.changes: Feed[dict[str, Any]] = Feed(boot)
         self._local: dict[str, StoreEntry] = {}
         """Entries that only this node's clients see, such as `stats.*` and `runtime.*`."""
         self._watches: list[tuple[Process, str, ServiceReplyCallback]] = []
-        self._unordered: dict[int, Written] = {}
+        self._in_flight_writes: dict[int, Written] = {}
         """Entries that this node has sent but not yet received back, by ticket."""
 
     @property
@@ -71,13 +75,15 @@ class StoreService(Service):
         That message is ordered after those already sent, so it includes their entries too.
         """
         prefix = self.own_prefix
-        entries = {triple[0]: triple for triple in self.table.triples(prefix)}
-        for written in self._unordered.values():
+        entries = {key: (key, kind, value) for key, kind, value in self.table.triples(prefix)}
+        for written in self._in_flight_writes.values():
             if written.key.startswith(prefix):
                 entries[written.key] = written.key, written.kind, written.value
-        return tuple(entry for _, entry in sorted(entries.items()) if entry[1])
+        return tuple((key, kind, value) for key, kind, value in sorted(entries.values()) if kind)
 
-    def ask(self, client: Process, request: Request, answer: ServiceReplyCallback) -> list[Effect]:
+    def handle_request(
+        self, client: Process, request: Request, answer: ServiceReplyCallback
+    ) -> list[Effect]:
         """Serve a request to write or watch, or to publish the state of a `pcsx sam` process."""
         match request:
             case StoreSet(key, value, kind):
@@ -87,7 +93,7 @@ class StoreService(Service):
         assert isinstance(request, ProcessShow)
         effects: list[Effect] = []
         for name, value in request.pairs:
-            effects += self.show(StoreEntry(f"{_process_prefix(client)}{name}", "str", value))
+            effects += self.set_local(StoreEntry(f"{_process_prefix(client)}{name}", "str", value))
         return [*effects, *answer({}, True)]
 
     def read(self, prefix: str) -> list[StoreEntry]:
@@ -95,7 +101,7 @@ class StoreService(Service):
         local = [entry for key, entry in self._local.items() if key.startswith(prefix)]
         return sorted([*self.table.get(prefix), *local], key=lambda entry: entry.key)
 
-    def show(self, entry: StoreEntry) -> list[Effect]:
+    def set_local(self, entry: StoreEntry) -> list[Effect]:
         """Set an entry that only this node's clients see."""
         if self._local.get(entry.key) == entry:
             return []
@@ -106,16 +112,17 @@ class StoreService(Service):
         """Delete the values that lost nodes wrote about themselves."""
         return self._report(self.table.view_changed(nodes, [*map(self._context.name_of, nodes)]))
 
-    def hear(self, sender: int, message: Any, sequence: int) -> list[Effect]:
+    def apply_message(self, sender: int, message: Any, sequence: int) -> list[Effect]:
         """Apply an ordered message to the table."""
         assert isinstance(message, Written | ServiceState)
         effects = self._report(self.table.hear(sender, self._context.name_of(sender), message))
         if isinstance(message, Written):
             if sender == self._context.me:
-                self._unordered.pop(message.ticket, None)
-            answer = self._context.delivered(sender, message.ticket)
+                self._in_flight_writes.pop(message.ticket, None)
+            answer = self._context.pop_reply(sender, message.ticket)
             if answer is not None:
                 is_stored = self.table.holds(message)
+                # `place` is the write's position in the total order.
                 outcome = (
                     {"place": [self._context.epoch, sequence]}
                     if is_stored
@@ -124,15 +131,19 @@ class StoreService(Service):
                 effects += answer(outcome, True)
         return effects
 
-    def gone(self, client: Process) -> list[Effect]:
+    def on_disconnect(self, client: Process) -> list[Effect]:
         """End the watches of *client*, and delete the state of its processes."""
-        self._watches = [watch for watch in self._watches if watch[0] != client]
-        gone = [key for key in self._local if key.startswith(_process_prefix(client))]
-        for key in gone:
+        self._watches = [
+            (watcher, prefix, answer)
+            for watcher, prefix, answer in self._watches
+            if watcher != client
+        ]
+        deleted = [key for key in self._local if key.startswith(_process_prefix(client))]
+        for key in deleted:
             del self._local[key]
-        return self._report([StoreEntry(key, "", "") for key in gone])
+        return self._report([StoreEntry(key, "", "") for key in deleted])
 
-    def ended(self, error: PcsxError) -> list[Effect]:
+    def fail_requests(self, error: PcsxError) -> list[Effect]:
         """End all watches."""
         watches, self._watches = self._watches, []
         return [effect for _, _, answer in watches for effect in answer(error, True)]
@@ -150,8 +161,8 @@ class StoreService(Service):
         if kind and not self.table.has_room(prefix, key, value):
             raise _full_error(prefix)
         self._context.check_capacity()
-        ticket = self._context.wait(answer)
-        self._unordered[ticket] = written = Written(key, kind, value, ticket)
+        ticket = self._context.register_reply(answer)
+        self._in_flight_writes[ticket] = written = Written(key, kind, value, ticket)
         return self._context.multicast(written, False)
 
     def _watch(

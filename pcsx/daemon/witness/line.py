@@ -34,9 +34,9 @@ class WitnessMessage:
 
 @dataclass(frozen=True, slots=True)
 class WitnessReachability:
-    """The witness has become reachable (*here*) or unreachable."""
+    """The witness has become reachable or unreachable."""
 
-    here: bool
+    is_reachable: bool
 
 
 @dataclass(frozen=True, slots=True)
@@ -61,7 +61,7 @@ class WitnessLine:
 
     def __init__(self, own: Credentials, numbers: Iterator[int]) -> None:
         self._credentials, self._stream_ids = own, numbers
-        self.here = False
+        self.is_reachable = False
         """Whether the witness is connected and responding."""
         self.fault = ""
         """Why the witness is unreachable, as a sentence."""
@@ -79,7 +79,7 @@ class WitnessLine:
         """Return when `poll` is due."""
         if self._seat is None:
             return None
-        return self._ping_ms if self.here else self._reconnect_ms
+        return self._ping_ms if self.is_reachable else self._reconnect_ms
 
     def poll(
         self, config: RingConfig, committed: tuple[int, RingConfig], boot: int, now: Now
@@ -100,23 +100,28 @@ class WitnessLine:
             effects += self._schedule_reconnect("it is not responding", now)
         if self._dialogue is None:
             return [*effects, *self._connect(config, boot, now)]
-        if self.here and committed[0] > self._sent_index:
-            self._sent_index = committed[0]
-            effects += self._dialogue.ask(_config_message("config", committed[1], committed[0]))
-        if self.here and now.ms >= self._ping_ms:
+        committed_index, committed_config = committed
+        if self.is_reachable and committed_index > self._sent_index:
+            self._sent_index = committed_index
+            effects += self._dialogue.ask(
+                _config_message("config", committed_config, committed_index)
+            )
+        if self.is_reachable and now.ms >= self._ping_ms:
             self._ping_ms = now.ms + PING_MS
             effects += self._dialogue.ask({"ask": "ping"})
         return effects
 
     def drop(self) -> list[Effect]:
         """Close the connection, because this node is no longer in a cluster."""
-        self._seat, self.here = None, False
+        self._seat, self.is_reachable = None, False
         dialogue, self._dialogue = self._dialogue, None
         return dialogue.close() if dialogue is not None else []
 
     def send(self, payload: bytes) -> list[Effect]:
         """Send the Raft message *payload* to the witness if it is connected."""
-        return self._dialogue.send(payload) if self.here and self._dialogue is not None else []
+        return (
+            self._dialogue.send(payload) if self.is_reachable and self._dialogue is not None else []
+        )
 
     def _connect(self, config: RingConfig, boot: int, now: Now) -> list[Effect]:
         if now.ms < self._reconnect_ms:
@@ -147,7 +152,7 @@ class WitnessLine:
             )
         if result.end is not None:
             return [*effects, *self._schedule_reconnect(result.reason, now)]
-        if result.payload is not None and self.here:
+        if result.payload is not None and self.is_reachable:
             effects.append(WitnessMessage(result.payload))
         if result.message is not None:
             effects += self._on_reply(result.message, now)
@@ -156,8 +161,8 @@ class WitnessLine:
     def _on_reply(self, message: dict[str, Any], now: Now) -> list[LineEffect]:
         if "error" in message:
             return self._schedule_reconnect(str(message["error"]), now)
-        if "attending" in message and not self.here:
-            self.here, self.fault, self._tries = True, "", 0
+        if "attending" in message and not self.is_reachable:
+            self.is_reachable, self.fault, self._tries = True, "", 0
             self._ping_ms = now.ms
             return [WitnessReachability(True)]
         return []
@@ -171,8 +176,8 @@ class WitnessLine:
     def _disconnect(self) -> list[LineEffect]:
         dialogue, self._dialogue = self._dialogue, None
         effects: list[LineEffect] = list(dialogue.close()) if dialogue is not None else []
-        if self.here:
-            self.here = False
+        if self.is_reachable:
+            self.is_reachable = False
             effects.append(WitnessReachability(False))
         return effects
 

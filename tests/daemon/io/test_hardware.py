@@ -47,7 +47,7 @@ def install(uuid: str, macs: str) -> None:
 
 
 @pytest.mark.parametrize(
-    ("uuid", "macs", "has_address", "is_copy"),
+    ("uuid", "macs", "has_address", "is_clone"),
     [
         ("uuid-2", "c d", True, True),
         ("uuid-2", "a b", False, True),
@@ -60,12 +60,12 @@ def install(uuid: str, macs: str) -> None:
     ],
 )
 def test_a_machine_is_a_copy_if_two_of_uuid_cards_and_address_differ(
-    state: StateDirectory, monkeypatch, uuid: str, macs: str, has_address: bool, is_copy: bool
+    state: StateDirectory, monkeypatch, uuid: str, macs: str, has_address: bool, is_clone: bool
 ):
     install(uuid, macs)
     monkeypatch.setattr(stored_node, "has_address", lambda _: has_address)
     stored = read(state)
-    assert bool(stored.copy_reason) == is_copy == (stored.boot_record is None)
+    assert bool(stored.copy_reason) == is_clone == (stored.boot_record is None)
 
 
 def test_a_copy_stays_out_until_it_is_started_and_is_the_node_from_then_on(state: StateDirectory):

@@ -25,17 +25,17 @@ def at(ms: int) -> Now:
 def test_announced_peer_is_asked_until_it_stops_calling():
     peers = AnnouncedPeers()
     assert peers.record(key(3), 1, QUESTION, at(0)) and not peers.record(key(3), 1, QUESTION, at(0))
-    assert [(node.key, node.addresses) for node in peers.beyond(FIRST, at(0))] == [
+    assert [(node.key, node.addresses) for node in peers.missing_from(FIRST, at(0))] == [
         (key(3), ELSEWHERE)
     ]
-    assert not peers.beyond(FIRST, at(VALID_MS))
+    assert not peers.missing_from(FIRST, at(VALID_MS))
 
 
 @pytest.mark.parametrize("serial", [0, 1])
 def test_announced_peer_is_not_trusted_once_its_removal_is_known(serial: int):
     peers = AnnouncedPeers()
     peers.record(key(3), serial, QUESTION, at(0))
-    assert not peers.beyond(without_node(admit(FIRST, 3, by=1), "n3"), at(0))
+    assert not peers.missing_from(without_node(admit(FIRST, 3, by=1), "n3"), at(0))
 
 
 @pytest.mark.parametrize("addresses", [None, {}, {"3": []}, {"3": ["name 5450"]}, {"3": 7}])

@@ -21,7 +21,7 @@ from pcsx.daemon.joining.key_recovery import (
     MembershipEnded,
     NewKeys,
 )
-from pcsx.daemon.joining.port import PeerRequest
+from pcsx.daemon.joining.outcomes import PeerRequest
 from pcsx.daemon.ports.dialogue import Credentials, LocalEndpoint
 from pcsx.ring.config import Address, RingConfig, RingNode, next_lineage
 from pcsx.ring.port import Snapshot

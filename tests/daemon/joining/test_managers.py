@@ -103,8 +103,8 @@ def test_info_lists_them_for_check_and_import():
 
 def beside(town: Town, name: str) -> None:
     acceptor = town.houses[name].acceptor
-    plain = acceptor.surveyed
-    acceptor.surveyed = lambda stream, _others, now: plain(stream, ("Pacemaker",), now)
+    plain = acceptor.answer_survey
+    acceptor.answer_survey = lambda stream, _others, now: plain(stream, ("Pacemaker",), now)
 
 
 def test_setup_is_refused_where_another_node_runs_pacemaker_unless_it_is_taken_over():

@@ -13,11 +13,11 @@ import pytest
 from pcsx.agents.types import Exit
 from pcsx.daemon.joining.moved_addresses import (
     addresses_as_json,
+    addresses_from_json,
     has_socket_errors,
     moved,
     parse_probe_output,
     probe_command,
-    read,
 )
 from pcsx.ring.config import Address
 from tests.daemon.joining.test_key_recovery import THREE
@@ -59,9 +59,9 @@ def test_a_link_local_address_keeps_its_zone(host: str, new: str):
 
 def test_addresses_are_read_as_they_were_told_and_nonsense_is_nothing():
     addresses = {node.id: node.addresses for node in THREE.nodes}
-    assert read(addresses_as_json(addresses)) == addresses
+    assert addresses_from_json(addresses_as_json(addresses)) == addresses
     for nonsense in (None, 7, {"x": ["192.0.2.1 1"]}, {"1": ["host 5450"]}, {"1": ["192.0.2.1"]}):
-        assert read(nonsense) == {}
+        assert addresses_from_json(nonsense) == {}
 
 
 def test_an_address_that_the_machine_lacks_and_a_silent_peer_are_told():

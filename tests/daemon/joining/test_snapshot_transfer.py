@@ -14,10 +14,10 @@ from pcsx.daemon.effects import CloseStream, OpenStream, SendStream
 from pcsx.daemon.events import StreamClosed, StreamData, StreamOpened
 from pcsx.daemon.joining.acceptor import ConnectionAcceptor
 from pcsx.daemon.joining.answers_to_nodes import answer_as_member
-from pcsx.daemon.joining.port import PeerRequest
+from pcsx.daemon.joining.outcomes import PeerRequest
 from pcsx.daemon.joining.snapshot_transfer import (
     FETCH_MS,
-    Fetched,
+    FetchResult,
     SnapshotFetcher,
     decode_snapshot,
     encode_snapshot,
@@ -39,7 +39,7 @@ class Trip:
         self.fetcher = SnapshotFetcher(Credentials(me(asks), entropy), count(2, 2))
         self.acceptor = ConnectionAcceptor(Credentials(me(answers), entropy), count(2, 2))
         self.acceptor.is_node = lambda _key: True
-        self.got: list[Fetched] = []
+        self.got: list[FetchResult] = []
         self.closed = 0
         self.raw = True
         """Whether the leader spells snapshots as they are; one of before knows of JSON alone."""
@@ -61,7 +61,7 @@ class Trip:
                     self._answer(self.acceptor.step(StreamData(stream, data), now(0)))
                 case CloseStream():
                     self.closed += 1
-                case Fetched():
+                case FetchResult():
                     self.got.append(effect)
 
     def _answer(self, effects: list[Any]) -> None:
@@ -87,7 +87,7 @@ def test_a_node_fetches_what_its_leader_offers_however_that_spells_it(raw: bool)
     trip = Trip()
     trip.raw = raw
     trip.begin()
-    assert trip.got == [Fetched(ORDER, OFFERED)]
+    assert trip.got == [FetchResult(ORDER, OFFERED)]
     assert trip.closed == 1 and trip.fetcher.deadline_ms is None
 
 
@@ -116,12 +116,12 @@ def test_what_does_not_come_in_time_and_what_breaks_off_is_told_once() -> None:
     (opening,) = fetcher.begin(ORDER, THREE, now(0))
     assert isinstance(opening, OpenStream) and fetcher.poll(now(FETCH_MS - 1)) == []
     late = fetcher.poll(now(FETCH_MS))
-    assert [type(each) for each in late] == [CloseStream, Fetched]
+    assert [type(each) for each in late] == [CloseStream, FetchResult]
     assert fetcher.poll(now(2 * FETCH_MS)) == []
     (opening,) = fetcher.begin(ORDER, THREE, now(0))
     assert isinstance(opening, OpenStream)
     effects = fetcher.step(StreamClosed(opening.stream))
-    assert [type(each) for each in effects] == [Fetched]
+    assert [type(each) for each in effects] == [FetchResult]
 
 
 @given(st.binary(max_size=300), st.integers(0, 400))

@@ -10,7 +10,7 @@ from pcsx.daemon.effects import CloseStream, OpenStream, SendStream
 from pcsx.daemon.events import StreamClosed, StreamData, StreamOpened
 from pcsx.daemon.joining.acceptor import ConnectionAcceptor
 from pcsx.daemon.joining.answers_to_nodes import STRANGER, answer_as_stopped_node
-from pcsx.daemon.joining.port import PeerRequest
+from pcsx.daemon.joining.outcomes import PeerRequest
 from pcsx.daemon.joining.start_stop import (
     REPLY_TIMEOUT_MS,
     StartStop,

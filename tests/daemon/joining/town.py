@@ -32,7 +32,13 @@ from pcsx.daemon.events import (
 )
 from pcsx.daemon.joining.acceptor import ConnectionAcceptor
 from pcsx.daemon.joining.founder import Founder
-from pcsx.daemon.joining.port import Compare, EnterCluster, Founded, ProgressLine, SetupFailed
+from pcsx.daemon.joining.outcomes import (
+    ConfirmCode,
+    EnterCluster,
+    ProgressLine,
+    SetupFailed,
+    SetupSucceeded,
+)
 from pcsx.daemon.joining.shared_setup import SharedSetup
 from pcsx.daemon.ports.dialogue import Credentials, LocalEndpoint
 from pcsx.errors import PcsxError
@@ -62,7 +68,7 @@ class House:
     setup: SharedSetup | None = None
     numbers: Iterator[int] = field(default_factory=lambda: count(2, 2))
     lines: list[str] = field(default_factory=list)
-    founded: Founded | None = None
+    founded: SetupSucceeded | None = None
     error: PcsxError | None = None
 
     @property
@@ -191,7 +197,7 @@ class Town:
 
     def compare(self, name: str, same: bool) -> None:
         """Have the person at the founder judge the code of *name*."""
-        self._founder(self.home, self.home.setup.compared(name, same, self.now(self.home)))
+        self._founder(self.home, self.home.setup.on_code_compared(name, same, self.now(self.home)))
         self.settle()
 
     def accept(self, name: str, code: str, same: bool) -> None:
@@ -243,11 +249,11 @@ class Town:
                     self._later(house, self._disk(house, effect))
                 case ProgressLine(_, text):
                     house.lines.append(text)
-                case Compare(node, digits):
+                case ConfirmCode(node, digits):
                     self.codes.append((house.name, node, digits))
                 case EnterCluster():
                     house.in_ring = True
-                case Founded():
+                case SetupSucceeded():
                     house.founded, house.setup = effect, None
                     house.acceptor.cluster = effect.config.name
                 case SetupFailed(error):
@@ -283,7 +289,7 @@ class Town:
                     self._later(other, StreamClosed(number))
                 case StoreNewCluster() | DiscardClusterState():
                     self._to_acceptor(house, self._disk(house, effect))
-                case Compare(peer, digits):
+                case ConfirmCode(peer, digits):
                     self.codes.append((house.name, peer, digits))
                 case EnterCluster():
                     house.in_ring = True

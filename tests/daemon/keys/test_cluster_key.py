@@ -54,19 +54,19 @@ class Town:
             part = self.nodes[who]
             match effect:
                 case OfferKey(to, key) if to in self.up:
-                    todo += [(to, each) for each in self.nodes[to].offered(key, self.trust)]
+                    todo += [(to, each) for each in self.nodes[to].on_key_offered(key, self.trust)]
                 case StoreClusterKeys(keys):
-                    todo += [(who, each) for each in part.kept(keys, self.trust)]
+                    todo += [(who, each) for each in part.on_stored(keys, self.trust)]
                 case UseClusterKeys(keys):
                     self.uses[who] = keys
                 case ReportKeyHeld(digest, used):
                     for each in self.up:
-                        self.nodes[each].heard(who, digest, used=used)
+                        self.nodes[each].record_report(who, digest, used=used)
                 case CommitKeyFact(fact):
                     self.facts.append(type(fact).__name__)
                     self.trust.apply(fact)
                     for each in sorted(self.up):
-                        done = self.nodes[each].decided(self.trust, self.now)
+                        done = self.nodes[each].apply_committed(self.trust, self.now)
                         todo += [(each, one) for one in done]
             self.all_can_speak()
 
@@ -122,7 +122,7 @@ def test_a_leader_without_the_key_to_come_takes_the_preparation_back() -> None:
 
 
 def test_a_key_that_the_log_did_not_announce_is_not_kept() -> None:
-    assert Rotation(2, (OLD,)).offered(NEW, KeyAndTokenState()) == []
+    assert Rotation(2, (OLD,)).on_key_offered(NEW, KeyAndTokenState()) == []
 
 
 def test_a_token_is_good_once_and_for_its_time() -> None:
@@ -138,9 +138,9 @@ def test_a_token_is_good_once_and_for_its_time() -> None:
 
 def test_who_was_away_goes_by_the_keys_that_a_member_gives_and_has_them_on_disk():
     back = Rotation(3, (OLD,))
-    done = back.recalled((NEW, OLD), sure=True)
+    done = back.use_recovered_keys((NEW, OLD), sure=True)
     assert done == [StoreClusterKeys((NEW, OLD)), UseClusterKeys((NEW, OLD))]
-    assert back.recalled((NEW, OLD), sure=True) == []
+    assert back.use_recovered_keys((NEW, OLD), sure=True) == []
 
 
 def test_the_keys_of_who_has_no_quorum_open_too_and_only_until_it_is_known_which_do():
@@ -149,15 +149,17 @@ def test_the_keys_of_who_has_no_quorum_open_too_and_only_until_it_is_known_which
     trust.apply(KeyActive(sha256(NEW).digest()))
     trust.apply(KeyRetired(sha256(NEW).digest()))
 
-    assert ahead.recalled((OLD,), sure=False) == [
+    assert ahead.use_recovered_keys((OLD,), sure=False) == [
         StoreClusterKeys((NEW, OLD)),
         UseClusterKeys((NEW, OLD)),
     ]
-    assert behind.recalled((NEW,), sure=False) == [
+    assert behind.use_recovered_keys((NEW,), sure=False) == [
         StoreClusterKeys((OLD, NEW)),
         UseClusterKeys((OLD, NEW)),
     ]
-    assert behind.decided(KeyAndTokenState(), Now(0, datetime(2030, 1, 1, tzinfo=UTC))) == []
+    assert (
+        behind.apply_committed(KeyAndTokenState(), Now(0, datetime(2030, 1, 1, tzinfo=UTC))) == []
+    )
 
     for part in (ahead, behind):
         part.quorum_changed(quorate=True, now=Now(0, datetime(2030, 1, 1, tzinfo=UTC)))
@@ -176,5 +178,8 @@ def test_the_active_key_is_offered_to_a_member_that_does_not_have_it():
     now = Now(5000, datetime(2030, 1, 1, tzinfo=UTC))
     offers = leader.lead(trust, nodes=[1, 3], members=[1, 3], now=now)
     assert OfferKey(3, NEW) in offers
-    assert late.offered(NEW, trust) == [UseClusterKeys((NEW, OLD)), StoreClusterKeys((NEW, OLD))]
-    assert late.offered(b"x" * 32, trust) == []
+    assert late.on_key_offered(NEW, trust) == [
+        UseClusterKeys((NEW, OLD)),
+        StoreClusterKeys((NEW, OLD)),
+    ]
+    assert late.on_key_offered(b"x" * 32, trust) == []

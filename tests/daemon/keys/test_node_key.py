@@ -26,7 +26,7 @@ def test_a_key_is_on_the_disk_before_anybody_is_asked_for_it() -> None:
     part = Rekeying(2, OLD)
     assert part.begin(NEW) == [WriteIdentity(OLD, b"", NEW)]
     assert part.tick(at(10_000)) == [] and part.deadline_ms is None
-    assert part.kept(NEW, at(10_000)) == [AcceptIdentities((OLD, NEW))]
+    assert part.on_stored(NEW, at(10_000)) == [AcceptIdentities((OLD, NEW))]
     assert part.tick(at(10_000)) == [AskForKey(public_of(NEW))]
     assert part.tick(at(10_001)) == []
     assert part.tick(at(10_000 + REQUEST_INTERVAL_MS)) == [AskForKey(public_of(NEW))]
@@ -34,16 +34,16 @@ def test_a_key_is_on_the_disk_before_anybody_is_asked_for_it() -> None:
 
 def test_what_is_decided_is_gone_by_and_the_key_before_is_kept_one_back() -> None:
     part = Rekeying(2, OLD, coming=NEW)
-    assert part.decided(RING) == []
-    assert part.decided(CHANGED) == [AcceptIdentities((NEW, OLD)), WriteIdentity(NEW, OLD)]
-    assert part.deadline_ms is None and part.decided(CHANGED) == []
+    assert part.apply_committed(RING) == []
+    assert part.apply_committed(CHANGED) == [AcceptIdentities((NEW, OLD)), WriteIdentity(NEW, OLD)]
+    assert part.deadline_ms is None and part.apply_committed(CHANGED) == []
     assert part.begin(b"3" * 32) == [WriteIdentity(NEW, OLD, b"3" * 32)]
 
 
 def test_a_disk_that_does_not_take_it_leaves_all_as_it_is() -> None:
     part = Rekeying(2, OLD)
     part.begin(NEW)
-    part.failed()
+    part.on_store_failed()
     assert part.identities == (OLD,) and part.tick(at(9)) == []
 
 

@@ -12,7 +12,7 @@ import pytest
 from pcsx.daemon.effects import CloseStream, OpenStream, SendStream
 from pcsx.daemon.events import KeyRead, StreamClosed, StreamData, StreamOpened
 from pcsx.daemon.joining.acceptor import CODE_TRIES, ConnectionAcceptor
-from pcsx.daemon.joining.port import PeerRequest, TriesUsedUp
+from pcsx.daemon.joining.outcomes import HandshakeLimitReached, PeerRequest
 from pcsx.daemon.ports.dialogue import Credentials, Dialogue, DialogueEnd, DialogueStep
 from pcsx.ring.config import Address
 from pcsx.ring.transport.first_trust import public_of
@@ -106,7 +106,7 @@ def test_a_acceptor_answers_three_handshakes_by_code_whether_they_are_finished_o
         channel.take(answer.data)
         refused.append(bool(channel.failure))
         acceptor.step(StreamClosed(stream), now(0))
-    assert refused == [False, False, False, True] and rest[-1] == TriesUsedUp("192.0.2.7")
+    assert refused == [False, False, False, True] and rest[-1] == HandshakeLimitReached("192.0.2.7")
 
 
 def test_a_member_does_not_read_the_bootstrap_key():

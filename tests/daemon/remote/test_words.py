@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from pcsx.daemon.remote.seat import RemoteSeat
+from pcsx.daemon.remote.seat import RemoteCredentials
 from pcsx.daemon.remote.wire_format import RemoteRules, claim_of, decode_message, encode_message
 from pcsx.daemon.state.messages import RemoteBack
 from pcsx.ring.codec import Malformed
@@ -32,5 +32,5 @@ def test_what_is_not_a_claim_is_refused():
 
 
 def test_a_seat_counts_boots():
-    seat = RemoteSeat("w1", configuration(3), 9)
-    assert RemoteSeat.from_bytes(seat.next_boot.to_bytes()).boot == 1
+    seat = RemoteCredentials("w1", configuration(3), 9)
+    assert RemoteCredentials.from_bytes(seat.next_boot.to_bytes()).boot == 1

@@ -55,12 +55,14 @@ class Nodes:
                 )
             return []
 
-        self.services[id].ask(1, 100, GroupJoin("g"), answer)
+        self.services[id].handle_request(1, 100, GroupJoin("g"), answer)
 
     def send(self, id):
         text = f"{id}-{len(self.sent)}"
         self.sent[text] = id
-        self.services[id].ask(1, 100, GroupSend("g", text.encode()), lambda line, last: [])
+        self.services[id].handle_request(
+            1, 100, GroupSend("g", text.encode()), lambda line, last: []
+        )
         return text
 
     def order(self, sender):
@@ -95,7 +97,7 @@ def test_a_process_that_sends_and_leaves_at_a_merge_is_heard_by_its_partition():
     nodes = Nodes()
     nodes.split()
     last = nodes.send(3)
-    nodes.services[3].ask(1, 100, GroupLeave("g"), lambda line, last: [])
+    nodes.services[3].handle_request(1, 100, GroupLeave("g"), lambda line, last: [])
     nodes.view(*NODES)
     nodes.settle()
     assert nodes.heard[4][last] == (3, 4)

@@ -155,7 +155,7 @@ class Alone:
             self.services.receive(1, message, self.place)
 
     def ask(self, request: Request, client: int = 1) -> None:
-        self.services.ask(client, 100 + client, request, self.answer)
+        self.services.handle_request(client, 100 + client, request, self.answer)
 
     def keys(self, prefix: str) -> list[str]:
         return [entry.key for entry in self.services.store.read(prefix)]

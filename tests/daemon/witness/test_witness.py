@@ -195,7 +195,7 @@ def test_a_cluster_that_enrolls_again_keeps_what_the_seat_must_never_forget():
 def test_a_node_attends_by_its_key_and_is_answered():
     stand = seated()
     line = stand.line("n2")
-    assert line.here and WitnessReachability(True) in stand.got[id(line)]
+    assert line.is_reachable and WitnessReachability(True) in stand.got[id(line)]
     stand.ask(line, PreVote(1, 1, 1, 0))
     stand.ms = COMPARE_MS
     stand.ask(line, PreVote(1, 1, 1, 0))
@@ -217,7 +217,7 @@ def test_who_is_not_of_a_cluster_with_this_seat_is_told_and_not_heard(
 ):
     stand = seated()
     line = stand.line(name, known)
-    assert not line.here and fault in line.fault
+    assert not line.is_reachable and fault in line.fault
     assert line.send(encode(Vote(1, 1, 1, 0))) == []
 
 
@@ -226,10 +226,10 @@ def test_a_node_that_was_removed_is_heard_no_more():
     first, second = stand.line("n1"), stand.line("n2")
     rest = replace(PAIR, nodes=PAIR.nodes[:1])
     stand.poll(first, rest, index=9)
-    assert first.here and not second.here
+    assert first.is_reachable and not second.is_reachable
     stand.ms = 60_000
     stand.poll(second)
-    assert not second.here and "that node is not registered" in second.fault
+    assert not second.is_reachable and "that node is not registered" in second.fault
 
 
 def test_a_vote_leaves_only_once_the_disk_has_it_and_others_wait_meanwhile():
@@ -252,7 +252,7 @@ def test_a_seat_that_cannot_be_kept_answers_no_more():
     stand.slow = True
     stand.ask(line, Vote(2, 1, 1, 0))
     stand.written("no space left on device")
-    assert stand.received(line) == [] and not line.here
+    assert stand.received(line) == [] and not line.is_reachable
 
 
 def test_a_line_that_hears_nothing_ends_and_begins_anew():
@@ -263,14 +263,14 @@ def test_a_line_that_hears_nothing_ends_and_begins_anew():
     assert WitnessReachability(False) in stand.got[id(line)]
     stand.ms += 10_000
     stand.poll(line)
-    assert line.here
+    assert line.is_reachable
 
 
 def test_without_a_seat_in_the_configuration_there_is_no_line():
     stand = seated()
     line = stand.line("n1")
     stand.poll(line, replace(PAIR, witness=None))
-    assert not line.here and line.deadline_ms is None
+    assert not line.is_reachable and line.deadline_ms is None
 
 
 # --- strangers ------------------------------------------------------------------------------------
@@ -293,7 +293,7 @@ def test_what_a_node_says_that_is_not_readable_harms_nobody(garbage: Any):
     payload = garbage if isinstance(garbage, bytes) else b"{" + garbage.encode()
     stand.do(line, line.send(payload))
     other = stand.line("n2")
-    assert other.here
+    assert other.is_reachable
     assert stand.hub._voters[PAIR.cluster].witness.seat.term == 3 or payload[:1] == b"\x01"
 
 
@@ -302,4 +302,4 @@ def test_a_token_does_not_take_the_seat_of_other_nodes():
     enroller = Enrolment(TOKEN, stand.own("x1"), count(2, 2), config("x1", "x2"), 99)
     stand.do(enroller, enroller.begin(stand.now()))
     assert "registered with a different set of nodes" in str(stand.got[id(enroller)][0].error)
-    assert stand.line("n2").here
+    assert stand.line("n2").is_reachable

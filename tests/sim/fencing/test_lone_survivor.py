@@ -67,7 +67,7 @@ def test_node_that_started_alone_continues_once_its_partner_is_confirmed_off(typ
     assert ran.status == 0 and SPLIT_BRAIN_WARNING in ran.err and "cluster rejoin" in ran.out
     cluster.until(lambda: cluster.active("db") == ["n1"], 5000)
     cluster.boot(2)
-    cluster.until(lambda: cluster.machines[2].node.life_cycle.superseded, 20_000)
+    cluster.until(lambda: cluster.machines[2].node.life_cycle.superseded_reason, 20_000)
     assert typed(cluster, 2, "cluster rejoin --yes").status == 0
     cluster.until(lambda: is_complete(cluster), 20_000)
 

@@ -40,7 +40,7 @@ def test_status_advises_rejoin_until_the_node_has_rejoined():
     cluster.run(1000)
     assert problems_on(cluster, 1, "Node n2")[0]["next"] == "pcsx cluster rejoin"
     cluster.boot(2)
-    cluster.until(lambda: cluster.machines[2].node.life_cycle.superseded, 20_000)
+    cluster.until(lambda: cluster.machines[2].node.life_cycle.superseded_reason, 20_000)
     assert "ok" in answer_to(cluster, 2, ClusterRejoin())
     cluster.until(cluster.at_rest, 20_000)
     cluster.power_off(2)

@@ -33,7 +33,7 @@ def test_a_node_stopped_by_another_keeps_its_daemon():
     made.ask(1, NodeStop("n3"))
     made.run(10_000)
     assert made.machines[3].quits == []
-    assert made.machines[3].node.life_cycle.stopped == "sim"
+    assert made.machines[3].node.life_cycle.stopped_cluster_name == "sim"
 
 
 def test_a_change_that_the_node_never_applied_is_answered_when_it_leaves():

@@ -79,7 +79,7 @@ def test_node_rejoins_through_a_new_node_after_force_new():
     cluster.run(2000)
     assert "ok" in answer_to(cluster, 4, ClusterForceNew(("n2", "n3")))
     reboot(cluster, 2)
-    cluster.until(lambda: cluster.machines[2].node.life_cycle.superseded, 20_000)
+    cluster.until(lambda: cluster.machines[2].node.life_cycle.superseded_reason, 20_000)
     assert "ok" in answer_to(cluster, 2, ClusterRejoin())
 
 
@@ -94,4 +94,4 @@ def test_caller_without_a_valid_proof_cannot_start_or_inform_the_node(monkeypatc
     cluster.run(6000)
     life_cycle = cluster.machines[2].node.life_cycle
     assert life_cycle.member is None
-    assert life_cycle.with_announced(life_cycle.away) == life_cycle.away
+    assert life_cycle.with_announced_peers(life_cycle.stopped_config) == life_cycle.stopped_config

@@ -31,7 +31,10 @@ def test_all_other_nodes_are_stopped_although_one_is_lost(typed):
     made.run(5000)
     ran = typed(made, 1, "cluster stop --all")
     assert ran.status == 1 and "n2" in ran.err
-    assert made.machines[1].node.life_cycle.stopped and made.machines[3].node.life_cycle.stopped
+    assert (
+        made.machines[1].node.life_cycle.stopped_cluster_name
+        and made.machines[3].node.life_cycle.stopped_cluster_name
+    )
 
 
 def test_a_node_that_is_stopping_is_not_said_to_be_started(typed):
@@ -46,7 +49,7 @@ def test_a_node_that_is_stopping_is_not_said_to_be_started(typed):
     assert typed(made, 1, "cluster stop n2").status == 0
     assert (
         typed(made, 2, "cluster start n1").status == 0
-        and not made.machines[1].node.life_cycle.stopped
+        and not made.machines[1].node.life_cycle.stopped_cluster_name
     )
     assert typed(made, 1, "cluster start n2 --wait=20").status == 0
 

@@ -89,7 +89,7 @@ def test_a_container_without_tools_fails_to_start_and_its_node_stays(hangs: bool
     made.until(made.at_rest, 90_000)
     assert {host_of(made, inside) for inside in made.inside()} == {1, 3}
     assert not made.judge.fencings and len(made.quorate()) == 3
-    why = "could not be written in time" if hangs else "no space left on device"
+    why = "timed out writing the tools" if hangs else "no space left on device"
     assert any(why in line for line in made.story)
 
 

@@ -235,4 +235,4 @@ def test_a_member_that_starts_as_stopped_rejects_setups():
     made.kill(2)
     made.machines[2].out = True
     made.boot(2)
-    assert made.machines[2].node.visitors.acceptor.cluster == "sim"
+    assert made.machines[2].node.incoming.acceptor.cluster == "sim"

@@ -15,7 +15,7 @@ from pcsx.daemon import effects as out
 from pcsx.daemon import events
 from pcsx.daemon.ports.dialogue import LocalEndpoint
 from pcsx.daemon.remote.node_side.remote_node import RemoteNode
-from pcsx.daemon.remote.seat import RemoteSeat
+from pcsx.daemon.remote.seat import RemoteCredentials
 from pcsx.protocol import RemoteAdd, Tool
 from pcsx.ring.transport.heart import Heart
 from tests.sim.cluster import NEW, Cluster, identity_of
@@ -92,7 +92,7 @@ class RemoteCluster(Cluster):
         for who in self._ticks:
             self._ticks[who].pop(machine.id, None)
         chance = Random(self.random.getrandbits(64))
-        seat = RemoteSeat.from_bytes(self.seats[machine.id]).next_boot
+        seat = RemoteCredentials.from_bytes(self.seats[machine.id]).next_boot
         self.seats[machine.id] = seat.to_bytes()
         machine.disk.hard = replace(machine.disk.hard, boot_counter=seat.boot)
         machine.heart = Heart(chance.randbytes, suites=CHEAP, features=machine.features)
@@ -110,8 +110,8 @@ class RemoteCluster(Cluster):
         match effect:
             case out.StoreRemote(ticket, seat):
                 if seat:
-                    boot = RemoteSeat.from_bytes(self.seats.get(machine.id, seat)).boot
-                    kept = RemoteSeat.from_bytes(seat)
+                    boot = RemoteCredentials.from_bytes(self.seats.get(machine.id, seat)).boot
+                    kept = RemoteCredentials.from_bytes(seat)
                     seat = replace(kept, boot=max(boot, kept.boot)).to_bytes()
                     self.seats[machine.id] = seat
                 else:

@@ -105,7 +105,7 @@ class AbsentRemotes:
                 effects += self._call(remote, address, "present", last_ended_boot, numbers)[1]
         return effects
 
-    def release(self, remote: RemoteEntry, address: Address, now: Now) -> list[Effect]:
+    def tell_to_leave(self, remote: RemoteEntry, address: Address, now: Now) -> list[Effect]:
         """Tell the machine of the removed *remote* to leave the cluster."""
         self._release_retry_ms = now.ms + RELEASE_RETRY_MS
         stream, effects = self._call(remote, address, "release", 0, self._numbers)

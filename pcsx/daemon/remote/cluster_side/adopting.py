@@ -15,7 +15,7 @@ from pcsx.common.lean import dataclass
 from pcsx.daemon.effects import Effect, ReadKey
 from pcsx.daemon.events import KeyRead
 from pcsx.daemon.ports.dialogue import Credentials, Dialogue, StreamEvent
-from pcsx.daemon.remote.seat import RemoteSeat
+from pcsx.daemon.remote.seat import RemoteCredentials
 from pcsx.errors import Failed
 from pcsx.ring.config import Address
 from pcsx.values import Now
@@ -38,7 +38,7 @@ class Adoption:
 
     def __init__(
         self,
-        seat: RemoteSeat,
+        seat: RemoteCredentials,
         address: Address,
         own: Credentials,
         numbers: Iterator[int],
@@ -115,11 +115,11 @@ class Adoption:
         if self.is_over:
             return []
         self.is_over = True
-        return [*self.end(begins=False), *self._answer(error, now)]
+        return [*self.finish(start_remote=False), *self._answer(error, now)]
 
-    def end(self, *, begins: bool) -> list[Effect]:
-        """Tell the machine whether it *begins* to serve as a remote node, or must roll back."""
+    def finish(self, *, start_remote: bool) -> list[Effect]:
+        """Tell the machine to start as a remote node (*start_remote*), or else to roll back."""
         dialogue, self._dialogue = self._dialogue, None
         if dialogue is None:
             return []
-        return [*dialogue.ask({"ask": "begin" if begins else "release"}), *dialogue.close()]
+        return [*dialogue.ask({"ask": "begin" if start_remote else "release"}), *dialogue.close()]

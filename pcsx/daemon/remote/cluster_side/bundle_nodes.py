@@ -53,16 +53,16 @@ class BundleNodes:
         if (not cluster_state.implied and not remotes) or now.ms < self._retry_ms:
             return []
         implied = cluster_state.implied
-        if self._wanted[0] is not implied:
-            bundle_names = [name for name, node in implied.items() if node.kind is NodeKind.BUNDLE]
-            self._wanted = implied, bundle_names
-        wanted = self._wanted[1]
+        cached_for, wanted = self._wanted
+        if cached_for is not implied:
+            wanted = [name for name, node in implied.items() if node.kind is NodeKind.BUNDLE]
+            self._wanted = implied, wanted
         missing = next((name for name in wanted if remotes.named(name) is None), None)
 
         def on_result(answer: Proposed, later: Now) -> list[Effect]:
             self._retry_ms = 0
             are_all_added = all(remotes.named(name) is not None for name in wanted)
-            if not answer.index or not are_all_added:
+            if not answer.is_committed or not are_all_added:
                 return []
             return self._member_port.control(
                 ReplanNeeded("the bundle nodes were registered"), later
@@ -71,7 +71,7 @@ class BundleNodes:
         if missing is not None:
             if self._ring.log.committed_config.level >= REMOTE_NODES:
                 self._retry_ms = now.ms + RETRY_MS
-                return self._proposals.decide(RemoteAdded(missing, b"", AUTHOR), now, on_result)
+                return self._proposals.propose(RemoteAdded(missing, b"", AUTHOR), now, on_result)
             if (
                 self._ring.held_back
                 or with_remote_nodes(cluster_state.config) == cluster_state.config
@@ -84,5 +84,5 @@ class BundleNodes:
             is_used = node_state is not None and node_state.present
             if remote.name not in wanted and not is_used:
                 self._retry_ms = now.ms + RETRY_MS
-                return self._proposals.decide(RemoteRemoved(remote.id, AUTHOR), now, on_result)
+                return self._proposals.propose(RemoteRemoved(remote.id, AUTHOR), now, on_result)
         return []

@@ -7,6 +7,11 @@ the node does not respond for `GONE_MS`, the resource fails, and the scheduler r
 A connection begins with an `attend` request, which carries a *claim*: the id of the operation
 (*order*) that started it. The remote node takes orders only from the highest claim. A *boot* is one
 run of the remote node's daemon.
+
+Some wire names need explaining. This side sends `tell` (a message about the node), `anew` (drop
+pending orders and send the status again) and `bye` (the daemon may exit). The remote node sends
+`told` (reports), `asks` (a client's request), `stale` (a higher claim exists), `over` (its boot was
+fenced) and `ended` (its container has exited).
 """
 
 from __future__ import annotations

@@ -12,7 +12,7 @@ from pcsx.daemon.effects import CloseStream, Effect
 from pcsx.daemon.events import StreamOpened
 from pcsx.daemon.ports.dialogue import Dialogue, StreamEvent
 from pcsx.daemon.remote.cluster_side.relay import Relays
-from pcsx.daemon.remote.port import Numbers, TakeEvent
+from pcsx.daemon.remote.port import ConnectionEventHandler, Numbers
 from pcsx.values import Now, earlier
 
 CALL_TIMEOUT_MS: Final = 3_000
@@ -29,16 +29,21 @@ REFUSED: Final = "ECONNREFUSED"
 
 
 class Dialer:
-    """Finds a path to a remote node. *call* creates a dialogue; *take* receives its events."""
+    """Finds a path to a remote node. *call* creates a dialogue; *callback* receives its events."""
 
     def __init__(
         self,
         call: Callable[[Iterator[int]], Dialogue],
         numbers: Numbers,
         relays: Relays,
-        take: TakeEvent,
+        callback: ConnectionEventHandler,
     ) -> None:
-        self._call, self._numbers, self._relays, self._on_event = call, numbers(take), relays, take
+        self._call, self._numbers, self._relays, self._on_event = (
+            call,
+            numbers(callback),
+            relays,
+            callback,
+        )
         self._calls: dict[int, Dialogue] = {}
         """The open calls by stream; those through relays have negative numbers."""
         self._direct_ms: int | None = None

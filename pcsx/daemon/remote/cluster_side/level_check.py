@@ -78,9 +78,9 @@ class LevelCheck:
         if (seat := self._ring.log.voters.newest.witness) is not None:
             machines[_WITNESS] = seat.key, seat.addresses
         return {
-            name: entry
-            for name, entry in machines.items()
-            if entry[0] and entry[0] not in self._verified_keys
+            name: (key, addresses)
+            for name, (key, addresses) in machines.items()
+            if key and key not in self._verified_keys  # a container has no key
         }
 
     @property

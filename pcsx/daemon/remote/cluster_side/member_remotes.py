@@ -28,11 +28,11 @@ from pcsx.daemon.remote.containers import ContainerFacts, Containers
 from pcsx.daemon.remote.port import (
     ConnectionEffect,
     ConnectionEnded,
+    ConnectionEventHandler,
     ConnectionFailed,
     Report,
-    TakeEvent,
 )
-from pcsx.daemon.remote.seat import RemoteSeat
+from pcsx.daemon.remote.seat import RemoteCredentials
 from pcsx.daemon.state import messages
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.records import ActionOrder
@@ -83,8 +83,8 @@ class MemberRemotes(MemberPart):
         self._adoption: Adoption | None = None
         """The machine that was last asked to be a remote node of this cluster."""
 
-    def _numbers_for(self, take: TakeEvent) -> Iterator[int]:
-        return self._numbers(lambda event, now: self._apply_effects(take(event, now), now))
+    def _numbers_for(self, callback: ConnectionEventHandler) -> Iterator[int]:
+        return self._numbers(lambda event, now: self._apply_effects(callback(event, now), now))
 
     # --- time -------------------------------------------------------------------------------------
 
@@ -153,7 +153,7 @@ class MemberRemotes(MemberPart):
                         self._local.fail(resource, now), now
                     )
                 case OpenStream() | SendStream() | CloseStream() if effect.stream < 0:
-                    effects += self._apply_effects(self.relays.carry(effect), now)
+                    effects += self._apply_effects(self.relays.relay_effect(effect), now)
                 case _:
                     effects.append(effect)
         return effects
@@ -188,7 +188,7 @@ class MemberRemotes(MemberPart):
 
     def _on_relayed(self, sender: int, message: messages.Relayed, now: Now) -> list[Effect]:
         """Handle a message about a stream that one member relays for another."""
-        return self._apply_effects(self.relays.hear(sender, message, now), now)
+        return self._apply_effects(self.relays.on_message(sender, message, now), now)
 
     def view_changed(self, now: Now) -> list[Effect]:
         """Report the state of the remote nodes connected here again."""
@@ -204,7 +204,7 @@ class MemberRemotes(MemberPart):
         return address_of(name, implied.params if implied is not None else {})
 
     def adopt(
-        self, seat: RemoteSeat, address: Address, answer: AdoptionAnswer, now: Now
+        self, seat: RemoteCredentials, address: Address, answer: AdoptionAnswer, now: Now
     ) -> Adoption:
         """Return the dialogue that makes the machine at *address* a remote node of this cluster.
 

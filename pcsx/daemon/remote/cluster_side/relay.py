@@ -14,7 +14,7 @@ from typing import Final
 from pcsx.daemon.effects import CloseStream, OpenStream, SendStream
 from pcsx.daemon.events import StreamClosed, StreamData, StreamOpened
 from pcsx.daemon.ports.dialogue import StreamEvent
-from pcsx.daemon.remote.port import ConnectionEffect, Numbers, Report, TakeEvent
+from pcsx.daemon.remote.port import ConnectionEffect, ConnectionEventHandler, Numbers, Report
 from pcsx.daemon.state.cluster_state import ClusterState
 from pcsx.daemon.state.messages import Relayed, RelayStep
 from pcsx.ring.transport.frames import Boot
@@ -30,7 +30,7 @@ class Relays:
     def __init__(self, cluster_state: ClusterState, numbers: Numbers, boot: Boot) -> None:
         self._cluster_state, self._numbers = cluster_state, numbers
         self._next = count(-boot.first_request - 1, -1)
-        self._own_streams: dict[int, tuple[int, TakeEvent]] = {}
+        self._own_streams: dict[int, tuple[int, ConnectionEventHandler]] = {}
         """For each of this member's relayed streams, the relay's node id and the stream's callback.
         """
         self._served_streams: dict[tuple[int, int], int] = {}
@@ -39,7 +39,9 @@ class Relays:
         self._pieces: dict[tuple[int, int, bool], list[bytes]] = {}
         """Incomplete data, by sender, stream and direction."""
 
-    def paths(self, turn: int, max_relays: int, callback: TakeEvent) -> list[Iterator[int]]:
+    def paths(
+        self, turn: int, max_relays: int, callback: ConnectionEventHandler
+    ) -> list[Iterator[int]]:
         """Return stream number sources for up to *max_relays* relays, rotated by *turn*."""
         others = sorted(id for id in self._cluster_state.members if id != self._cluster_state.me)
         positions = range(turn * max_relays, turn * max_relays + min(max_relays, len(others)))
@@ -48,7 +50,7 @@ class Relays:
             for position in positions
         ]
 
-    def _streams_through(self, relay: int, callback: TakeEvent) -> Iterator[int]:
+    def _streams_through(self, relay: int, callback: ConnectionEventHandler) -> Iterator[int]:
         for stream in self._next:
             self._own_streams[stream] = (relay, callback)
             yield stream
@@ -61,7 +63,7 @@ class Relays:
             else ""
         )
 
-    def carry(self, effect: OpenStream | SendStream | CloseStream) -> list[ConnectionEffect]:
+    def relay_effect(self, effect: OpenStream | SendStream | CloseStream) -> list[ConnectionEffect]:
         """Return the messages that have the relay carry out *effect*."""
         stream = effect.stream
         if stream not in self._own_streams:
@@ -75,7 +77,7 @@ class Relays:
         del self._own_streams[stream]
         return [Report(Relayed(relay, stream, False, RelayStep.CLOSE, b""))]
 
-    def hear(self, sender: int, message: Relayed, now: Now) -> list[ConnectionEffect]:
+    def on_message(self, sender: int, message: Relayed, now: Now) -> list[ConnectionEffect]:
         """Handle a message about a relayed stream, if it is for this member."""
         if message.node != self._cluster_state.me:
             return []
@@ -132,7 +134,9 @@ class Relays:
         self._served_streams.clear()
         self._pieces.clear()
         for stream, (_, callback) in list(self._own_streams.items()):
-            effects += self.carry(CloseStream(stream))  # its request may arrive in the new view
+            effects += self.relay_effect(
+                CloseStream(stream)
+            )  # its request may arrive in the new view
             effects += callback(StreamClosed(stream, "the cluster membership has changed"), now)
         return effects
 

@@ -66,7 +66,9 @@ class UnconfirmedOrders:
         """Drop the messages that were sent before the answered ping."""
         self._pongs += 1
         if self._messages:
-            self._messages = [entry for entry in self._messages if entry[0] >= self._pongs]
+            self._messages = [
+                (pings, message) for pings, message in self._messages if pings >= self._pongs
+            ]
 
     def new_stream(self) -> list[ViewMessage]:
         """Return the messages that the next stream must repeat. They stay unconfirmed."""

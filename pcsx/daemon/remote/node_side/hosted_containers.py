@@ -78,7 +78,7 @@ class RemoteContainers:
                 lambda: host.rules().start_failure_is_fatal,
             ),
             host.local, host.sees_lease,
-            lambda take: host.numbers(lambda event, now: self._apply(take(event, now), now)),
+            lambda handle: host.numbers(lambda event, now: self._apply(handle(event, now), now)),
             host.boot,
         )  # fmt: skip
 
@@ -154,7 +154,7 @@ class RemoteContainers:
             connection.stream, answer | {"running": self.containers.running(name)}
         )
 
-    def heard(self, name: str, received: dict[str, Any], now: Now) -> list[Effect]:
+    def on_message(self, name: str, received: dict[str, Any], now: Now) -> list[Effect]:
         """Handle a message on the connection to *name*. Only the host's own carries leases."""
         connection, connection_effects = self._connections[name], list[ConnectionEffect]()
         match received["ask"]:

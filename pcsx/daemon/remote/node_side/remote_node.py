@@ -53,7 +53,7 @@ from pcsx.daemon.ports.dialogue import LocalEndpoint, channel_suites
 from pcsx.daemon.ports.suite_report import encode_report
 from pcsx.daemon.remote.client_limits import check_request_limits
 from pcsx.daemon.remote.node_side.hosted_containers import ContainerHost, RemoteContainers
-from pcsx.daemon.remote.seat import RemoteSeat
+from pcsx.daemon.remote.seat import RemoteCredentials
 from pcsx.daemon.remote.wire_format import (
     Claim,
     RemoteRules,
@@ -118,7 +118,7 @@ class RemoteNode:
     """A remote node is not a member of the ring."""
 
     def __init__(
-        self, me: LocalEndpoint, seat: RemoteSeat, nonce: int, *, host: Host,
+        self, me: LocalEndpoint, seat: RemoteCredentials, nonce: int, *, host: Host,
         entropy: Callable[[int], bytes],
     ) -> None:  # fmt: skip
         self.me, self.seat, self.boot = me, seat, Boot(seat.boot, nonce)
@@ -314,7 +314,7 @@ class RemoteNode:
         if "inside" in received:
             return self.inside.attend(stream, received, now)
         if name := self.inside.name_of(stream):
-            return self.inside.heard(name, received, now)
+            return self.inside.on_message(name, received, now)
         effects = self._update_config(received)
         if int(received.get("over", 0)) >= self.boot.counter:
             return [
@@ -325,7 +325,7 @@ class RemoteNode:
         match request_type:
             case "present":
                 return [*effects, *self._send(stream, {"present": self.boot.counter})]
-            # otherwise a deleted seat would be stored again
+            # The report stores the seat, so skip it while leaving, or a deleted seat would return.
             case "cipher" if self._after_stop is None:
                 return [*effects, self._report_suite(stream)]
             case "attend":
@@ -445,7 +445,8 @@ class RemoteNode:
         return self._run(Resume(), now)
 
     def _sees_lease(self, term: int, now: Now) -> bool:
-        return term == self._lease[0] and now.ms < self._lease[1]
+        lease_term, lease_end_ms = self._lease
+        return term == lease_term and now.ms < lease_end_ms
 
     def _handle_message(self, message: Any, now: Now) -> list[Effect]:
         """Handle a message about this node: changed attributes or a cleanup."""
@@ -561,7 +562,10 @@ class RemoteNode:
 
         def then(failed: tuple[str, ...]) -> list[Effect]:
             return [
-                Note("remote", f"removed from {self.seat.config.name}; waiting to join a cluster"),
+                Note(
+                    "remote",
+                    f"removed from cluster {self.seat.config.name}; waiting to join a cluster",
+                ),
                 *self._send(stream, {"released": list(failed)}),
                 StoreRemote(_DELETE_SEAT_TICKET, b""),
             ]

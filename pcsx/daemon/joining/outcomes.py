@@ -1,6 +1,7 @@
 """The outcomes that the state machines for cluster setup and joining return to the daemon.
 
-A *survey* is the request by which a setup queries a node's state.
+`contacts/formation.py` and `contacts/incoming_connections.py` act on them. A *survey* is the
+request by which a setup queries a node's name, version, keys and clock.
 """
 
 from __future__ import annotations
@@ -26,15 +27,15 @@ class ProgressLine:
 
 
 @dataclass(frozen=True, slots=True)
-class Compare:
-    """Ask the user here whether *node* (or the machine that connected) shows the same *digits*."""
+class ConfirmCode:
+    """Ask the user whether *node* (a name or an address) shows the same confirmation *code*."""
 
     node: str
-    digits: str
+    code: str
 
 
 @dataclass(frozen=True, slots=True)
-class TriesUsedUp:
+class HandshakeLimitReached:
     """The machine at *peer* has exceeded the handshakes that `pcsx cluster accept` allows."""
 
     peer: str
@@ -46,14 +47,14 @@ class EnterCluster:
 
 
 @dataclass(frozen=True, slots=True)
-class AskSurvey:
-    """Check this machine for other managers, then answer the survey on *stream*."""
+class SurveyRequested:
+    """A setup has sent a survey on *stream*. Check for other cluster managers, then answer it."""
 
     stream: int
 
 
 @dataclass(frozen=True, slots=True)
-class Founded:
+class SetupSucceeded:
     """The cluster is formed, or this node has joined it."""
 
     config: RingConfig
@@ -64,7 +65,7 @@ class Founded:
 
 @dataclass(frozen=True, slots=True)
 class SetupFailed:
-    """The cluster was not formed, or this node did not join. Every node is as it was."""
+    """The cluster was not formed, or this node did not join. No node was changed."""
 
     error: PcsxError
 
@@ -73,7 +74,8 @@ class SetupFailed:
 class JoinRequested:
     """A node that has authenticated with *token* asks to join; answer on *stream*.
 
-    *host* is its address and *key* its public key. In *question* it describes itself.
+    *host* is its address and *key* its public key. *question* is its parsed JSON request, in
+    which it describes itself.
     """
 
     stream: int
@@ -89,8 +91,9 @@ class JoinRequested:
 class PeerRequest:
     """A request from the node with the public *key*, which claims to be in *cluster*.
 
-    Reply on *stream*. *host* is the node's address. *serial* is the serial number of a valid
-    admission proof, which shows that a node unknown here was admitted, or 0.
+    *question* is the parsed JSON request. Reply on *stream*. *host* is the node's address. *serial*
+    is the serial number of a valid admission proof, which shows that a node unknown here was
+    admitted, or 0.
     """
 
     stream: int
@@ -105,11 +108,11 @@ class PeerRequest:
 
 Outcome = (
     ProgressLine
-    | Compare
-    | TriesUsedUp
+    | ConfirmCode
+    | HandshakeLimitReached
     | EnterCluster
-    | AskSurvey
-    | Founded
+    | SurveyRequested
+    | SetupSucceeded
     | SetupFailed
     | JoinRequested
     | PeerRequest
