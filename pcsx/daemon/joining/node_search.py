@@ -317,7 +317,7 @@ class NodeSearch:
                     f"{len(announcements)} machines are advertising the name {name}: {machines}",
                     hint=(
                         f"Specify the address of the correct machine as {name}=ADDRESS. To see a "
-                        "machine's key, run pcsx cluster info on it."
+                        "machine's key, run this on that machine: pcsx cluster info"
                     ),
                 )  # fmt: skip
 

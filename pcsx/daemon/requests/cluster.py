@@ -155,8 +155,8 @@ def _stop_absent(
             f"{result[name]['error']}"
         )
         hint = (
-            f"Run pcsx stonith fence {name}. If the node is already powered off, run pcsx stonith "
-            f"confirm {name} instead."
+            f"Run pcsx stonith fence {name}. Or, if the node is already powered off, run pcsx "
+            f"stonith confirm {name}."
         )
         return context.fail(Failed(text, hint))
 

@@ -142,9 +142,9 @@ def remove(context: RequestContext, request: NodeRemove, now: Now) -> list[Effec
         if not request.force and not cluster_state.is_clean_down(node.id):
             raise Failed(
                 f"{request.node} might still be running services",
-                f"Run pcsx stonith fence {request.node}. If you are sure that the node is powered "
-                f"off, run pcsx stonith confirm {request.node} instead. Use --force to remove it "
-                "anyway.",
+                f"Run pcsx stonith fence {request.node}. Or, if you are sure that the node is "
+                f"powered off, run pcsx stonith confirm {request.node}. Use --force to remove the "
+                "node anyway.",
             )
 
         def edit(config: RingConfig) -> RingConfig:

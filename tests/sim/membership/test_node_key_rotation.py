@@ -95,7 +95,7 @@ def test_a_key_does_not_change_while_a_node_is_away_that_would_not_know_it():
     cluster.run(4000)
     call = cluster.ask(2, NodeKeyRotate())
     cluster.until(lambda: call.done, SOON_MS)
-    assert "would not accept n2" in str(call.replies[-1]["error"])
+    assert "would not accept the new key of n2" in str(call.replies[-1]["error"])
 
 
 def interrupted(cluster: Cluster, stop: Callable[[], bool]) -> None:
