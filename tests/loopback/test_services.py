@@ -62,7 +62,7 @@ lock release nosuch | no process holds the lock nosuch
 lock run backup -- /no/such/program | cannot run /no/such/program
 group send builders | missing argument
 quorum simulate nosuch | node 'nosuch' does not exist
-quorum expected-votes 2 | the expected vote count is 3
+quorum expected-votes 2 | excluding the absent nodes would make it 3
 quorum expected-votes x | x
 quorum unblock | --force is required
 quorum update | missing argument
