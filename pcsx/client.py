@@ -87,7 +87,7 @@ class Client:
             advice = "Start it with systemctl start pcsx, or run pcsx daemon."
             if self.path == os.environ.get("PCSX_SOCKET"):
                 advice = (
-                    "That path is set by PCSX_SOCKET. To use this machine's daemon, run: unset "
+                    "That path comes from PCSX_SOCKET. To use this machine's daemon, run: unset "
                     "PCSX_SOCKET"
                 )
             raise NoCluster(
@@ -335,7 +335,7 @@ class Stream:
                 continue
             line = self._line(message)
             if line is None:
-                raise NoCluster(f"the daemon ended the {self._what} request")
+                raise NoCluster(f"the daemon terminated the {self._what} request")
             yield line
 
     def _line(self, message: dict[str, Any]) -> dict[str, Any] | None:

@@ -258,13 +258,13 @@ class NotAuthorised(PcsxError):
     exit_status: ClassVar[int] = 4
 
     def __str__(self) -> str:
-        return f"{self.user} may not {self.what}"
+        return f"{self.user} is not allowed to {self.what}"
 
     @property
     def hint(self) -> str:
         return (
-            "Run it on a cluster node as root or as a member of the pcsx group, or ask for an ACL "
-            "role."
+            "Run the command on a cluster node as root or as a member of the pcsx group, or ask "
+            "an administrator for an ACL role."
         )
 
 
@@ -332,7 +332,7 @@ class InternalError(PcsxError):
 
     @property
     def hint(self) -> str:
-        return "Please report this message and the command."
+        return "Please report this error, including the command that you ran."
 
 
 _CLASSES_BY_CODE: dict[str, type[PcsxError]] = {

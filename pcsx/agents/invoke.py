@@ -171,8 +171,8 @@ SECRET: Final = "lrm://"
 """The placeholder in the configuration for a secret value that is stored on each node."""
 NO_SECRET_COPIES: Final = (
     "pcsx does not copy secrets between nodes, so each node needs its own file",
-    f"On each node: install -D -m 600 FILE {SECRETS_DIR}/ID/NAME, and delete an old NAME.sign "
-    f"there; then once: pcsx resource update ID NAME={SECRET}",
+    f"On each node, run install -D -m 600 FILE {SECRETS_DIR}/ID/NAME and delete any old NAME.sign "
+    f"in that directory. Then, on one node, run: pcsx resource update ID NAME={SECRET}",
 )
 """The reason and the hint shown by the commands that would copy secrets."""
 

@@ -123,11 +123,11 @@ def parse_metadata(text: bytes) -> AgentDescription:
     Lines before the XML are ignored, because some agents print them.
     """
     if len(text) > MAX_BYTES:
-        raise _refused(f"The metadata is {len(text)} bytes, more than the limit of {MAX_BYTES}")
+        raise _refused(f"The metadata is {len(text)} bytes, which exceeds the limit of {MAX_BYTES}")
     start = min((i for i in (text.find(b"<?xml"), text.find(b"<resource-agent")) if i >= 0),
                  default=-1)  # fmt: skip
     if start < 0:
-        raise _refused("The agent printed no metadata")
+        raise _refused("The agent did not return any metadata")
     parser = etree.XMLParser(resolve_entities=False, no_network=True, load_dtd=False,
                              remove_comments=True, remove_pis=True)  # fmt: skip
     try:

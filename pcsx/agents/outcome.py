@@ -91,7 +91,7 @@ def _exec_failure_outcome(number: int) -> Outcome:
         return Outcome(
             INSTALLED,
             OperationStatus.NOT_INSTALLED,
-            "its parameters exceed the Linux limit for the environment",
+            "its parameters exceed the Linux limit on environment size",
         )
     if number in _ABSENT:
         return Outcome(INSTALLED, OperationStatus.NOT_INSTALLED, f"the agent cannot be run: {text}")

@@ -61,7 +61,7 @@ def attempt_of(check: Check) -> Callable[[], str]:
         try:
             reason = attempt(time.monotonic() + timeout_s)
         except TimeoutError:
-            return f"no answer within {timeout_s:g} s"
+            return f"no response within {timeout_s:g} s"
         except OSError as error:
             reason = error.strerror or str(error) or type(error).__name__
         if not reason:

@@ -51,4 +51,4 @@ def _find_errors(alert: etree._Element) -> Iterator[tuple[str, str]]:
             yield "secret_url must begin with https:// or http://", ""
     for recipient in alert.iterfind("recipient") if path == WEBHOOK else ():
         if "://" in recipient.get("value", ""):
-            yield "a recipient's value is its name, and is visible to everyone", _URL_HINT
+            yield "a recipient's value is used as its name, and is visible to all users", _URL_HINT

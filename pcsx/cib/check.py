@@ -333,8 +333,9 @@ def _check_id_forms(section: _Section) -> Iterator[Finding]:
     for name in section.defined_ids:
         if not _XML_ID.fullmatch(name):
             yield Finding.error(
-                "id-invalid", name, f"{name!r} is not a valid id: use letters, digits, _ . - "
-                "and begin with a letter or _",
+                "id-invalid", name,
+                    f"{name!r} is not a valid id: it must begin with a letter or '_', and contain "
+                    "only letters, digits, '_', '.' and '-'",
             )  # fmt: skip
 
 
@@ -346,7 +347,9 @@ def _check_missing_ids(section: _Section) -> Iterator[Finding]:
             and not element.get("id")
             and not element.get("id-ref")
         ):
-            yield Finding.error("id-missing", _subject(element), f"A <{element.tag}> has no id")
+            yield Finding.error(
+                "id-missing", _subject(element), f"A <{element.tag}> element has no id"
+            )
 
 
 def _check_references(index: _Index) -> Iterator[Finding]:
@@ -407,7 +410,7 @@ def _check_lengths(section: _Section) -> Iterator[Finding]:
 
 def _too_long(subject: str, what: str, size: int, limit: int) -> Finding:
     return Finding.error(
-        "value-too-long", subject, f"{what} is {size} bytes, more than the limit of {limit}",
+        "value-too-long", subject, f"{what} is {size} bytes, which exceeds the limit of {limit}",
         hint="Store the text in a file on each node, and configure that file's path instead.",
     )  # fmt: skip
 
@@ -502,8 +505,9 @@ def _check_bundle(name: str, resource: etree._Element) -> Iterator[Finding]:
         if not any(addresses):
             yield Finding.warning(
                 "bundle-unreachable", name,
-                f"{name} will not run: its network needs ip-range-start or control-port, so that "
-                f"the cluster can manage {inner.get('id')} inside the container",
+                f"{name} will not run: its network settings must include ip-range-start or "
+                f"control-port, so that the cluster can manage {inner.get('id')} inside the "
+                "container",
             )  # fmt: skip
 
 
@@ -512,14 +516,16 @@ _BUNDLE_ACCESS_ATTRIBUTES: Final = ("ip-range-start", "control-port")
 
 def _check_primitive(name: str, resource: etree._Element) -> Iterator[Finding]:
     if resource.get("template") is None and not (resource.get("class") and resource.get("type")):
-        yield Finding.error("agent-missing", name, f"{name} has no agent (class and type)")
+        yield Finding.error(
+            "agent-missing", name, f"{name} does not specify an agent (class and type)"
+        )
     kind = resource.get("class")
     if kind is not None and kind not in _CLASSES:
         yield Finding.error(
             "agent-class", name, f"{name}: unknown agent class {kind}", force="agent-class"
         )
     if kind == "ocf" and not resource.get("provider"):
-        yield Finding.error("agent-provider", name, f"{name}: an ocf agent needs a provider")
+        yield Finding.error("agent-provider", name, f"{name}: an OCF agent requires a provider")
 
 
 def _check_operations(section: _Section) -> Iterator[Finding]:
@@ -593,7 +599,9 @@ def _check_duplicate_options(attributes: etree._Element) -> Iterator[Finding]:
     for name, count in Counter(name for name, _ in _pairs(attributes)).items():
         if count > 1:
             yield Finding.warning(
-                "option-twice", _owner_of(attributes), f"{name} is set {count} times in one set"
+                "option-twice",
+                _owner_of(attributes),
+                f"{name} is set {count} times in the same attribute set",
             )
 
 
@@ -653,7 +661,7 @@ def _check_constraints(index: _Index) -> Iterator[Finding]:
                 if policy is not None and policy not in _LOSS_POLICIES:
                     yield _invalid_choice(name, "loss-policy", policy, _LOSS_POLICIES)
                 if not constraint.get("ticket"):
-                    yield Finding.error("ticket-missing", name, f"{name} has no ticket")
+                    yield Finding.error("ticket-missing", name, f"{name} does not specify a ticket")
 
 
 def _targets_promoted_role(constraint: etree._Element, attribute: str) -> bool:
@@ -681,11 +689,11 @@ def _check_location(index: _Index, constraint: etree._Element, name: str) -> Ite
     node = constraint.get("node")
     if node is not None:
         if constraint.get("score") is None and constraint.find("lifetime") is None:
-            yield Finding.error("score-missing", name, f"{name} has a node but no score")
+            yield Finding.error("score-missing", name, f"{name} specifies a node but no score")
         if node not in index.nodes:
             yield Finding.warning("node-unknown", name, f"{name}: node {node} does not exist")
     elif constraint.find("rule") is None:
-        yield Finding.error("location-nowhere", name, f"{name} has neither a node nor a rule")
+        yield Finding.error("location-nowhere", name, f"{name} specifies neither a node nor a rule")
     discovery = constraint.get("resource-discovery")
     if discovery is not None and discovery not in _DISCOVERIES:
         yield _invalid_choice(name, "resource-discovery", discovery, _DISCOVERIES)
@@ -727,8 +735,8 @@ def _check_order_loops(index: _Index) -> Iterator[Finding]:
         steps = (*loop.steps, loop.steps[0])
         chain = " then ".join(f"{action} {id}" for id, action in steps)
         hint = (
-            f"Change or delete one of {', '.join(loop.orders)}. An order also applies in reverse,"
-            " unless it has symmetrical=false."
+            f"Change or delete one of {', '.join(loop.orders)}. An order constraint also applies "
+            "in reverse, unless it has symmetrical=false."
         )
         if loop.harm is not LoopHarm.STUCK:
             text = f"Order constraints form a loop, so the optional ones are not enforced: {chain}"
@@ -757,7 +765,7 @@ def _check_rule_loops(index: _Index) -> Iterator[Finding]:
                 references.setdefault(outer.get("id", ""), []).append(element.get("id-ref", ""))
     for component in cyclic_components(references):
         name = min(component)
-        yield Finding.error("rule-loop", name, f"The rule {name} contains itself through id-ref")
+        yield Finding.error("rule-loop", name, f"The rule {name} refers to itself through id-ref")
 
 
 def _orders_against_groups(index: _Index) -> dict[str, str]:
@@ -770,7 +778,7 @@ def _orders_against_groups(index: _Index) -> dict[str, str]:
             if {first, then} <= {*members} and members.index(first) > members.index(then):
                 messages[id] = (
                     f"{id}: {first} is ordered before {then}, but group {group} starts {then} "
-                    "first, so they wait for each other and the group cannot be stopped"
+                    "first. The two resources wait for each other, and the group cannot be stopped"
                 )
     return messages
 
@@ -824,7 +832,7 @@ def _check_fencing(index: _Index) -> Iterator[Finding]:
         if resource.get("type") == "controld" and not allowed:
             yield Finding.warning(
                 "locks-need-fencing", name,
-                f"{name}: the lock manager does not start without fencing",
+                f"{name}: the lock manager (DLM) cannot start without fencing",
                 hint="Set stonith-enabled=true, and create a fence device for each node.",
             )  # fmt: skip
     for level in index.iterfind("fencing-topology/fencing-level"):
@@ -862,15 +870,15 @@ def _check_exclusive_attributes(section: _Section) -> Iterator[Finding]:
             ):
                 text = f"{name} has resource sets, so the role must be set on the sets"
             case "rsc_colocation" if "score-attribute" in attributes:
-                text = f"{name} has score-attribute, which a colocation does not support"
+                text = f"{name} uses score-attribute, which colocation constraints do not support"
             case "acl_permission" if "attribute" in attributes and "object-type" not in attributes:
-                text = f"{name} sets attribute without object-type"
+                text = f"{name} sets 'attribute', which also requires 'object-type'"
             case "acl_permission" if (
                 len({*attributes} & {"xpath", "reference", "object-type"}) != 1
             ):
                 text = f"{name} needs exactly one of xpath, reference and object-type"
             case "select" if len({child.tag for child in element}) < len(element):
-                text = f"{name} selects the same kind of event twice"
+                text = f"{name} selects the same event type twice"
             case _:
                 continue
         yield Finding.error("not-together", name, text)
@@ -922,8 +930,8 @@ def _check_fenced_hosts(index: _Index) -> Iterator[Finding]:
                     if unknown_hosts:
                         yield Finding.warning(
                             "fence-host", name,
-                            f"{name}: {parameter} lists {', '.join(unknown_hosts)}, "
-                            "which is not a node",
+                            f"{name}: {parameter} lists {', '.join(unknown_hosts)}, which is not "
+                            "a cluster node",
                         )  # fmt: skip
 
 

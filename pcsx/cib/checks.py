@@ -167,7 +167,7 @@ def from_words(words: Sequence[str]) -> Check:
     targets = [word for word in words[:separator] if not re.match(r"[\w-]+=", word)]
     command = tuple(words[separator + 1 :])
     if len(targets) + bool(command) != 1 or not (targets or command)[0].strip():
-        raise Refused([_invalid(f"expected one check: {FORMS}")])
+        raise Refused([_invalid(f"expected exactly one check: {FORMS}")])
     options = {name: value.capitalize() if name == "role" else value for name, value in pairs}
     check = Check("".join(targets), command, tuple(sorted(options.items())))
     if errors := [_invalid(text) for text in _find_errors(check, options)]:
@@ -182,14 +182,14 @@ def _invalid(text: str) -> Finding:
 def _find_errors(check: Check, options: Mapping[str, str]) -> Iterator[str]:
     kind = KINDS.get(check.kind)
     if kind is None or (check.kind == "command" and not check.command):
-        yield f"'{check.label}' is not a check: expected {FORMS}"
+        yield f"'{check.label}' is not a health check: expected {FORMS}"
         return
     if not check.command and (expected := kind.expected_target(check)):
         yield f"'{check.label}' is not a valid check: expected {expected}"
     for name, value in options.items():
         if name not in kind.options:
             hint = did_you_mean([name], kind.options) or f"Options: {', '.join(kind.options)}"
-            yield f"{check.kind} checks have no option {name}. {hint}"
+            yield f"{check.kind} checks do not support the option {name}. {hint}"
         elif expected := _expected_value(name, value):
             yield f"{name}={value}: expected {expected}"
 
@@ -207,7 +207,7 @@ def _expected_host(check: Check) -> str:
 def _expected_url(check: Check) -> str:
     rest = check.target.partition(":")[2]
     if re.search(r"""[\s"<>]""", rest) or not rest.isprintable():
-        return 'a URL with %20, %22, %3C and %3E instead of spaces, ", < and >'
+        return 'a URL in which spaces, ", < and > are encoded as %20, %22, %3C and %3E'
     with suppress(ValueError):
         url = urlsplit(check.target)
         is_host_and_port = (
@@ -221,7 +221,9 @@ def _expected_url(check: Check) -> str:
             return ""
     if check.kind == "tcp":
         return "tcp://HOST:PORT"
-    return f"{check.kind}://HOST[:PORT][/PATH], with %2F, %3F and %23 for /, ? and # in a password"
+    return (
+        f"{check.kind}://HOST[:PORT][/PATH]; in a password, encode /, ? and # as %2F, %3F and %23"
+    )
 
 
 class CheckKind(NamedTuple):
@@ -274,7 +276,7 @@ def _expected_value(name: str, value: str) -> str:
                 re.fullmatch(_STATUS, item, re.ASCII) and item[:3] <= item[-3:]
                 for item in value.split(",")
             )
-            return "" if is_valid else "HTTP codes, such as 200 or 200-299,401"
+            return "" if is_valid else "HTTP status codes, such as 200 or 200-299,401"
         case "on-fail":
             return "" if value in ("recover", "warn") else "recover or warn"
         case "host":
@@ -324,13 +326,13 @@ def check_pairs(elements: Iterable[etree._Element]) -> Iterator[Finding]:
             continue
         errors = []
         if owner.tag != "primitive" or owner.get("class") == "stonith":
-            errors = ["only primitives other than fence devices can have health checks"]
+            errors = ["health checks are supported only on primitives, and not on fence devices"]
         elif any(item.tag == "bundle" for item in ancestors):
             errors = [
                 "a resource in a bundle cannot have a health check, because it runs in a container"
             ]
         elif pairs.find("rule") is not None:
-            errors = ["a health check cannot be in a set that has a rule"]
+            errors = ["a health check cannot be defined in an attribute set that has a rule"]
         else:
             try:
                 parse(pair.get("value", ""))

@@ -395,7 +395,7 @@ def parse_element(text: bytes) -> etree._Element:
     """
     if len(text) > MAX_BYTES:
         raise _refused(
-            "cib-too-large", f"The CIB is {len(text)} bytes, more than the limit of {MAX_BYTES}"
+            "cib-too-large", f"The CIB is {len(text)} bytes, which exceeds the limit of {MAX_BYTES}"
         )
     parser = etree.XMLParser(
         resolve_entities=False, no_network=True, load_dtd=False, remove_comments=False,
@@ -487,7 +487,7 @@ def _apply_rewrite(change: Rewrite, element: etree._Element) -> None:
     except ValueError as error:
         if not _is_bad_text(error):
             raise
-        raise _refused("cib-bad-character", f"XML does not allow this text: {error}") from error
+        raise _refused("cib-bad-character", f"The text is not allowed in XML: {error}") from error
 
 
 def _refuse_text(node: etree._Element, text: str) -> None:

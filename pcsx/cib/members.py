@@ -61,8 +61,12 @@ def check_members(
     return [
         Finding.error(
             CHANGED, ", ".join(names),
-            f"An edit cannot change the cluster's membership: {', '.join(names)}",
-            hint="Nodes join with pcsx cluster join, and leave with pcsx cluster node remove.",
+            "The cluster's membership cannot be changed by editing the configuration: "
+            f"{', '.join(names)}",
+            hint=(
+                "To add a node, use pcsx cluster join. To remove one, use pcsx cluster node "
+                "remove."
+            ),
             force=CHANGED,
         )
     ]  # fmt: skip

@@ -204,17 +204,19 @@ def _without_effect(option: Option, why: str) -> Option:
 
 
 _BY_PROFILE: Final = "the cluster's timing profile determines this (see pcsx cluster config)"
-_FOR_COMPATIBILITY: Final = "it is accepted for compatibility"
+_FOR_COMPATIBILITY: Final = "it is accepted only for compatibility"
 _FIXED_SERIES: Final = "the number of stored transitions is fixed"
 
 CLUSTER: Final = _table((
-    _clockless(_text("cluster-name", "", "The cluster's name, for display and for rules")),
+    _clockless(_text("cluster-name", "",
+        "The cluster's name, which is displayed in the status and can be used in rules")),
     Option(
         "cluster-infrastructure", Kind.STRING, "", "The messaging layer of the cluster",
         internal=True,
     ),
     Option(
-        "cluster-uuid", Kind.STRING, "", "The cluster's random id", internal=True, own=True,
+        "cluster-uuid", Kind.STRING, "",
+            "The cluster's randomly generated ID", internal=True, own=True,
     ),
     Option("dc-version", Kind.STRING, "", "The pcsx version on the DC", internal=True),
     _clockless(Option(
@@ -227,7 +229,8 @@ CLUSTER: Final = _table((
     ),
     _clockless(_choice(
         "no-quorum-policy", "stop", "stop freeze ignore demote fence suicide",
-        "What a partition without quorum does with its running resources; it never starts any",
+        "What a partition without quorum does with its running resources (it never starts stopped "
+        "resources)",
     ), "ignore freeze demote stop fence"),
     _flag(
         "symmetric-cluster", "true",
@@ -250,7 +253,7 @@ CLUSTER: Final = _table((
         "Keep resources on a node that was shut down cleanly, and wait for it to return",
     ),
     _time(
-        "shutdown-lock-limit", "0", "Maximum duration of a shutdown lock; 0: no limit",
+        "shutdown-lock-limit", "0", "Maximum duration of a shutdown lock (0 means no limit)",
         longest_ms=FOR_EVER_MS,
     ),
     _clockless(_flag(
@@ -268,18 +271,20 @@ CLUSTER: Final = _table((
     )),
     _clockless(_time(
         "stonith-watchdog-timeout", "0",
-        "How long a lost node with a watchdog takes to reset itself; 0: do not rely on watchdogs",
+        "How long to wait before assuming that a lost node has been reset by its watchdog (0 "
+        "disables watchdog fencing)",
         "fencing-watchdog-timeout",
     ), "0"),
     _clockless(Option(
         "stonith-max-attempts", Kind.INTEGER, "10",
-        "How many times to try fencing a node before giving up until something changes",
+        "How many times fencing a node can fail before the cluster stops retrying until its state "
+        "changes",
         aliases=("fencing-max-attempts",), minimum=1,
     )),
     _flag("concurrent-fencing", "true", "Whether several nodes can be fenced at the same time"),
     _clockless(_choice(
         "fence-reaction", "stop", "stop panic",
-        "What a node does if it was fenced but is still running", "fencing-reaction",
+        "How a node reacts if it learns that it was fenced but is still running", "fencing-reaction",
     )),
     _flag(
         "fence-remote-without-quorum", "false",
@@ -289,26 +294,28 @@ CLUSTER: Final = _table((
         "Fence nodes that have not been seen since the cluster started"),
     _clockless(_time(
         "priority-fencing-delay", "0",
-        "Delay before fencing the node that runs higher-priority resources, in a fence race",
+        "In a fence race, how long to delay fencing the node that is running higher-priority "
+        "resources",
     )),
     _time(
         "cluster-delay", "60s",
-        "Extra time allowed for actions on other nodes, in addition to their timeout",
+        "Extra time allowed for an action on another node, in addition to the action's timeout",
     ),
     _time(
         "node-pending-timeout", "0",
-        "How long a node can take to join before it is fenced; 0: no limit",
+        "How long a node can take to join before it is fenced (0 means no limit)",
         longest_ms=FOR_EVER_MS,
     ),
     _number(
         "batch-limit", "0",
-        "Maximum parallel actions in the cluster; 0: depends on the load; -1: no limit",
+        "Maximum number of actions that run in parallel across the cluster (0 adjusts the limit "
+        "to the load, and -1 means no limit)",
         -1,
     ),
     _number(
         "migration-limit", "-1",
-        "Maximum parallel live migrations per node; -1: two for virtual machines, no limit for "
-        "others", -1,
+        "Maximum number of parallel live migrations per node (-1 means two for virtual machines "
+        "and no limit for other resources)", -1,
     ),
     _clockless(Option(
         "load-threshold", Kind.PERCENTAGE, "80%",
@@ -316,7 +323,7 @@ CLUSTER: Final = _table((
     )),
     _clockless(_number(
         "node-action-limit", "0",
-            "Maximum parallel actions per node; 0: twice the number of cores", 0,
+            "Maximum number of parallel actions per node (0 means twice the number of CPU cores)", 0,
     )),
     _flag("stop-all-resources", "false", "Stop all resources"),
     _clockless(_flag(
@@ -338,7 +345,7 @@ CLUSTER: Final = _table((
     ),
     Option(
         "node-health-base", Kind.SCORE, "0",
-        "Base health score of every node with the progressive strategy",
+        "Base health score of each node when the progressive strategy is used",
     ),
     Option("node-health-green", Kind.SCORE, "0", "Score for a green health attribute"),
     Option("node-health-yellow", Kind.SCORE, "0", "Score for a yellow health attribute"),
@@ -349,16 +356,18 @@ CLUSTER: Final = _table((
     ),
     _clockless(_time(
         "dc-deadtime", "20s",
-        "How long a new DC waits for nodes that it has not seen yet before fencing them",
+        "How long a newly elected DC waits before fencing nodes that it has not seen yet",
     )),
     _clockless(_time(
         "cluster-recheck-interval", "15min",
-        "How often to run the scheduler without an event, for rules with a date-spec; 0: never",
+        "How often to rerun the scheduler when nothing has changed, so that date-spec rules take "
+        "effect (0 disables this)",
     )),
     _without_effect(_time("election-timeout", "2min", ""), _BY_PROFILE),
     _clockless(_time(
         "shutdown-escalation", "20min",
-        "How long a node that is shutting down waits for the DC before it stops its own resources",
+        "How long a node that is shutting down waits for the DC before stopping its resources "
+        "itself",
     )),
     _without_effect(
         _time("join-integration-timeout", "3min", "", "crmd-integration-timeout"), _BY_PROFILE,
@@ -375,10 +384,11 @@ CLUSTER: Final = _table((
         "enable-acl", "false",
         "Whether access control lists (ACLs) are enforced",
     ), "false true"),
-    _without_effect(_number("cluster-ipc-limit", "500", "", 1), "the limits for clients are fixed"),
+    _without_effect(_number("cluster-ipc-limit", "500", "", 1),
+        "client limits are not configurable"),
     _clockless(Option(
         "unfenced-takeover", Kind.CHOICE, "likely",
-        "When the resources of a lost node can be started elsewhere if fencing is not used",
+        "When to start a lost node's resources elsewhere if fencing is not in use",
         ("likely", "proven", "never"), own=True,
     ), "likely proven never"),
     _clockless(Option(
@@ -415,10 +425,11 @@ META: Final = _table((
     ),
     _number(
         "migration-threshold", "INFINITY",
-        "Number of failures on a node after which the resource is moved off it; 0: never", 0,
+        "Number of failures on a node after which the resource is moved to another node (0 "
+        "disables this)", 0,
     ),
     _time(
-        "failure-timeout", "0", "Time after which failures expire; 0: never",
+        "failure-timeout", "0", "Time after which failures expire (0 means that they never expire)",
         longest_ms=FOR_EVER_MS,
     ),
     _choice(
@@ -435,7 +446,7 @@ META: Final = _table((
     ),
     _text(
         "container-attribute-target", "",
-        "Set to host to use the host's node attributes instead of the guest node's",
+        "Set to 'host' to use the host's node attributes instead of the guest node's",
     ),
     _text("remote-node", "", "Name of the guest node that this resource runs"),
     _text("remote-addr", "", "Address of the guest node"),
@@ -450,22 +461,23 @@ META: Final = _table((
     ),
     Option(
         "pcsx-trace", Kind.STRING, "",
-        "Operations to trace, separated by spaces, or all",
+        "Space-separated list of operations to trace, or 'all'",
         own=True,
     ),
     Option(
         "pcsx-reserve", Kind.BOOLEAN, "true",
-        "Whether the status warns if this resource would stay down after the loss of a node",
+        "Whether pcsx status warns if this resource would stay down after a node failure",
         own=True,
     ),
     Option(
         "pcsx-skip-checks", Kind.STRING, "",
-        "Checks to skip, separated by commas: agent, unit, config, ports, machine, files, copies",
+        "Comma-separated list of readiness checks to skip: agent, unit, config, ports, machine, "
+        "files, copies",
         own=True,
     ),
     Option(
         "pcsx-failed-migration", Kind.CHOICE, "",
-        "What to do after a failed live migration; the default is stay for virtual machines",
+        "What to do after a failed live migration (the default for virtual machines is 'stay')",
         ("stay", "restart"), own=True,
     ),
     _number("clone-max", "", "Maximum number of instances in the cluster", 0),
@@ -497,20 +509,21 @@ META: Final = _table((
 """Meta attributes of resources, by name and alias."""
 
 OPERATION: Final = _table((
-    _text("id", "", "Id of the operation"),
-    _text("name", "", "The action: start, stop, monitor, …"),
-    _time("interval", "0", "Interval between runs; 0: not recurring"),
+    _text("id", "", "ID of the operation"),
+    _text("name", "", "The action to run, such as start, stop or monitor"),
+    _time("interval", "0", "Interval between runs (0 means that the operation does not recur)"),
     _time("timeout", "20s", "Timeout for the operation", longest_ms=OPERATION_MS_MAX),
     _choice("on-fail", "", _ON_FAIL, "What to do if the operation fails"),
     _flag("enabled", "true", "Whether the operation is enabled"),
     _flag("record-pending", "true", "Whether the operation is recorded while it is running"),
-    Option("role", Kind.ROLE, "", "Run the operation only where the resource has this role"),
+    Option("role", Kind.ROLE, "",
+        "Run the operation only on nodes where the resource is in this role"),
     _without_effect(
         _choice("requires", "", "nothing quorum fencing unfencing", ""),
-        "use the resource's requires meta attribute",
+        "use the resource's 'requires' meta attribute instead",
     ),
     _time("start-delay", "0", "Delay before the first run", longest_ms=OPERATION_MS_MAX),
-    _text("interval-origin", "", "Time from which the intervals are counted"),
+    _text("interval-origin", "", "Reference time from which intervals are calculated"),
     _text("description", "", "Description of the operation"),
     _without_effect(_time("trace", "", ""), _FOR_COMPATIBILITY),
 ))  # fmt: skip
@@ -522,11 +535,11 @@ _PER_ACTION: Final = "use pcmk_reboot_timeout and pcmk_off_timeout"
 FENCING: Final = _table((
     _text(
         "pcmk_host_argument", "port",
-        "The agent parameter that receives the target node's name, or none",
+        "The agent parameter that receives the target node's name, or 'none'",
     ),
     _text(
         "pcmk_host_map", "",
-        "Maps node names to the device's ports or plugs: node1:port1;node2:port2,port3",
+        "Maps node names to the device's ports or plugs, for example node1:port1;node2:port2,port3",
     ),
     _text("pcmk_host_list", "", "The nodes that this device can fence"),
     _choice(
@@ -536,10 +549,11 @@ FENCING: Final = _table((
     _time("pcmk_delay_max", "0s", "Maximum random delay before fencing", longest_ms=FOR_EVER_MS),
     _text(
         "pcmk_delay_base", "0s",
-        "Fixed delay before fencing, which can be set per node: node1:1s;node2:5s",
+        "Fixed delay before fencing. It can be set per node, for example node1:1s;node2:5s",
     ),
     _number(
-        "pcmk_action_limit", "1", "Maximum parallel actions on this device; -1: no limit", -1,
+        "pcmk_action_limit", "1",
+            "Maximum number of parallel actions on this device (-1 means no limit)", -1,
     ),
     *(
         option
@@ -550,7 +564,7 @@ FENCING: Final = _table((
                 f"Timeout for the {action} action on this device"),
             _number(
                 f"pcmk_{action}_retries", "2",
-                f"How many times to try {action} before it counts as failed", 0,
+                f"How many times to attempt the {action} action before giving up", 0,
             ),
         )
     ),
@@ -563,21 +577,23 @@ FENCING: Final = _table((
 
 QUORUM: Final = _table((
     _number("expected_votes", "", "Number of votes when all nodes are online", 1),
-    _flag("two_node", "0", "Special quorum rule for exactly two nodes"),
+    _flag("two_node", "0", "Enable the special quorum rules for a two-node cluster"),
     _flag("wait_for_all", "0",
-        "Gain quorum for the first time only after all nodes have been online together"),
+        "After startup, wait until all nodes have been online at the same time before becoming "
+        "quorate"),
     _flag("last_man_standing", "0",
         "Lower the expected votes as nodes are lost, so that fewer nodes can keep quorum"),
     _number(
         "last_man_standing_window", "10000",
-        "Time after which lost nodes are no longer counted, in ms", 1,
+        "How long to wait before lost nodes are no longer counted, in milliseconds", 1,
     ),
     _flag("auto_tie_breaker", "0", "Let one half keep quorum if the cluster splits evenly"),
     _text(
         "auto_tie_breaker_node", "lowest",
-        "Which half keeps quorum: lowest, highest or a list of node ids",
+        "Which half keeps quorum after an even split: lowest, highest or a list of node IDs",
     ),
-    _flag("allow_downscale", "0", "Stop counting nodes that left cleanly"),
+    _flag("allow_downscale", "0",
+        "Reduce the expected votes when a node leaves the cluster cleanly"),
 ))  # fmt: skip
 """Options of quorum, by name."""
 

@@ -524,11 +524,11 @@ class _EditApplier:
         if placed.after is None and (self.strict or before is None):
             parent.insert(0 if self.strict or placed.before else len(parent), element)
         elif self.strict:
-            raise self.conflict(where, "the element before it no longer exists")
+            raise self.conflict(where, "the preceding element no longer exists")
         elif before is not None and before is not element:
             before.addprevious(element)
         elif parent.tag in ORDERED and len(parent):
-            raise self.conflict(where, "its neighbours no longer exist")
+            raise self.conflict(where, "its neighbouring elements no longer exist")
         else:
             parent.append(element)
 
@@ -619,7 +619,7 @@ def _version_json(version: Version) -> list[int]:
 def _version_from(value: Any) -> Version:
     numbers = [_expect_type(int, number) for number in value]
     if len(numbers) != 3:
-        raise ValueError("a version must have three numbers")
+        raise ValueError("a version must consist of three numbers")
     return Version(*numbers)
 
 

@@ -22,9 +22,9 @@ def check_settings(settings: list[Setting]) -> Iterator[Finding]:
         if setting.rule is not None and option.follows_clock:
             yield Finding.warning(
                 "option-rule", id,
-                f"{id}: the scheduler applies the rule on {setting.name}, but a lost node might "
-                "evaluate it with a different clock. Without fencing, that node's resources will "
-                "not be taken over",
+                f"{id}: the scheduler applies the rule for {setting.name}, but a lost node might "
+                "evaluate it differently if its clock differs. Without fencing, that node's "
+                "resources will not be taken over",
             )  # fmt: skip
         elif setting.rule is not None and option.clockless:
             yield Finding.error(
@@ -43,7 +43,7 @@ def check_settings(settings: list[Setting]) -> Iterator[Finding]:
                 "option-overridden", id,
                 f"{setting.name}={setting.value} in {id} has no effect:"
                 f" {winner.name}={winner.value} in {winner.block.get('id')} overrides it",
-                hint=f"Keep one value: pcsx property set {setting.name}=VALUE",
+                hint=f"To keep only one value, run: pcsx property set {setting.name}=VALUE",
             )  # fmt: skip
 
 

@@ -11,7 +11,10 @@ from pcsx.values import count_of
 
 DERIVED: Final = {
     "two_node": "two voters with equal votes are always treated as a two-node cluster",
-    "expected_votes": "it is the sum of the nodes' votes; set those, or use expected-votes",
+    "expected_votes": (
+        "it is the sum of the nodes' votes; change the nodes' votes, or use pcsx quorum "
+        "expected-votes"
+    ),
 }
 
 

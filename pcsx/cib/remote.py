@@ -140,8 +140,8 @@ def _machine_missing(node: ImpliedNode) -> Finding:
     return Finding.error(
         REMOTE, node.resource, text,
         hint=(
-            f"{command} adds the machine and its connection. With --force, the connection is "
-            "saved, but the cluster ignores it."
+            f"Use {command} to add the machine and its connection resource. With --force, the "
+            "resource is saved, but the cluster ignores it."
         ),
         force=REMOTE,
     )  # fmt: skip

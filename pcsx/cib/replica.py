@@ -296,9 +296,9 @@ class Replica:
         if proposal.seq == seq:
             return result
         raise Failed(
-            f"Change {proposal.seq} from this client arrived too late; change {seq} is already "
-            "committed",
-            "Check whether the configuration already contains it.",
+            f"Change {proposal.seq} from this client arrived too late; change {seq} has already "
+            "been committed",
+            "Check whether the configuration already contains the change.",
         )
 
     def _replay(self, change: Change, base: Cib) -> Cib:

@@ -39,7 +39,7 @@ _CLUSTER_OWNED_PROPERTIES: Final = {
     "have-watchdog": (
         "pcsx feeds the watchdogs, through its SBD reader or as configured in pcsx.toml"
     ),
-    "last-lrm-refresh": "only marks cleanups, and is not needed",
+    "last-lrm-refresh": "only records the last cleanup, and is not needed",
 }
 
 
@@ -64,7 +64,9 @@ def take_over(cib: Cib) -> tuple[Cib, list[TakeoverRow]]:
         *_error_rows(imported),
     ]
     if numbered := with_numbered_keys(imported.tree):
-        why = "key_value=hash, because keys derived from node ids would differ from Pacemaker's"
+        why = (
+            "uses key_value=hash, because keys derived from node IDs would differ from Pacemaker's"
+        )
         rows += [
             TakeoverRow(f"{device.tag} {device.get('id')}", CHANGED, why) for device in numbered
         ]
@@ -116,7 +118,7 @@ def _ineffective_rows(cib: Cib) -> Iterator[TakeoverRow]:
     for spec in cib.tree.iter("date_spec"):
         if spec.get("moon") is not None:
             yield TakeoverRow(
-                f"rule condition {spec.get('id')}", IDLE, "phases of the moon are not supported"
+                f"rule condition {spec.get('id')}", IDLE, "moon phases are not supported"
             )
 
 
@@ -126,12 +128,12 @@ def _unsupported_rows(cib: Cib) -> Iterator[TakeoverRow]:
         if standard is not None and standard not in _STANDARDS:
             yield TakeoverRow(
                 f"{element.tag} {element.get('id')}", UNSUPPORTED,
-                f"agents of class {standard} are not supported; it stays stopped",
+                f"agents of class {standard} are not supported; the resource will remain stopped",
             )  # fmt: skip
         elif missing := limitation_of_resource(element):
             yield TakeoverRow(f"{element.tag} {element.get('id')}", UNSUPPORTED, missing)
         elif is_sbd_device(element):
-            why = "each node needs pcsx's SBD reader instead of sbd"
+            why = "each node must run pcsx's SBD reader instead of sbd"
             yield TakeoverRow(f"{element.tag} {element.get('id')}", CHANGED, why)
     for bundle in cib.tree.iter("bundle"):
         if bundle.find("rkt") is not None:

@@ -48,7 +48,10 @@ class TicketChange:
         """Return the errors in its names and values."""
         errors = []
         if not _NAME.fullmatch(self.ticket):
-            text = f"'{self.ticket}' is not a valid ticket name: use letters, digits, . - _"
+            text = (
+                f"'{self.ticket}' is not a valid ticket name: use only letters, digits, '.', '-' "
+                "and '_'"
+            )
             errors.append(Finding.error("ticket-name", self.ticket, text))
         for name in (*dict(self.put), *self.dropped):
             if not _NAME.fullmatch(name) or name == "id":

@@ -24,8 +24,8 @@ _O2CB: Final = (
     "ocf:pacemaker:controld"
 )
 _STORAGE: Final = (
-    "it can only fence lost nodes. A node that is still responding, as after a failed stop, needs "
-    "a power fence device"
+    "it can fence only nodes that are lost. Fencing a node that is still responding, for example "
+    "after a failed stop, requires a power fence device"
 )
 _AGENTS: Final = {
     ("ocf", "clvm"): _CLVMD,
@@ -54,8 +54,9 @@ class UnusableDevice:
 
 
 NO_READER: Final = UnusableDevice(
-    "it only writes a message for sbd on the target, and pcsx's SBD reader is not running there",
-    "Start the readers: pcsx stonith sbd enable device=DISK",
+    "it only writes a message for the target's SBD daemon, and pcsx's SBD reader is not running "
+    "on the target",
+    "To start the SBD readers, run: pcsx stonith sbd enable device=DISK",
 )
 _PLUGINS: Final = {
     "apcmaster": "fence_apc", "apcmastersnmp": "fence_apc_snmp", "apcsmart": "", "baytech": "",
@@ -74,9 +75,9 @@ def cannot_fence(type_: str) -> UnusableDevice | None:
     """Return why no fence device of *type_* can fence a node; None if one can."""
     if is_plugin(type_) or ("/" not in type_ and type_ not in _PLUGINS):
         return None
-    agent = _PLUGINS.get(type_) or "one of the agents that pcsx stonith list shows"
+    agent = _PLUGINS.get(type_) or "one of the agents listed by pcsx stonith list"
     return UnusableDevice(
-        f"{type_} is a cluster-glue plugin, and pcsx supports only the external/* ones",
+        f"{type_} is a cluster-glue plugin, and pcsx supports only the external/* plugins",
         f"Replace it with a device that uses {agent}.",
     )
 

@@ -41,7 +41,7 @@ def require_no_virtual_ip(cib: Cib, owner: str, addresses: Iterable[str]) -> Non
 def address_conflict(vip: VirtualIp, owner: str) -> Finding:
     """Return the error that *vip* has the address of *owner*."""
     text = f"{vip.address} cannot be both the virtual IP {vip.resource} and the address of {owner}"
-    hint = "A virtual IP needs an address that no machine or device is using."
+    hint = "A virtual IP must be an address that is not used by any machine or device."
     return Finding.error("address-in-use", vip.resource, text, hint=hint, force="address-in-use")
 
 

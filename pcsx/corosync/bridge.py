@@ -178,7 +178,8 @@ class Bridge:
         """Exit at the next iteration, unless that would get the node fenced for its locks."""
         self._must_exit = not holds_locks()
         if not self._must_exit:
-            print("corosync: file systems are using the lock manager; unmount them first",
+            print(
+                "corosync: file systems are still using the lock manager (DLM); unmount them first",
                   file=sys.stderr)  # fmt: skip
 
     def run_once(self) -> None:
@@ -467,7 +468,7 @@ def _resolve_ids(names: Iterable[str]) -> tuple[frozenset[int], frozenset[int]]:
 def serve(users: Iterable[str] = ()) -> int:
     """Run the bridge and return its exit status."""
     if holds_locks():
-        print("corosync: the kernel holds locks from an earlier bridge; reset this machine",
+        print("corosync: the kernel still holds DLM locks from a previous run; reset this machine",
               file=sys.stderr)  # fmt: skip
         return EXIT_KILLED
     with contextlib.suppress(OSError):  # an OOM kill could get the node fenced

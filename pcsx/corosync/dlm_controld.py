@@ -42,7 +42,7 @@ def find_real_program(wrapper_dir: str) -> str:
         program = shutil.which(PROGRAM, path=directory)
         if program and not os.path.samefile(directory, wrapper_dir):
             return program
-    raise Failed("the lock manager is not installed", "Install it: apt install dlm-controld")
+    raise Failed("the lock manager (DLM) is not installed", "Install it: apt install dlm-controld")
 
 
 def ensure_bridge() -> None:
@@ -59,9 +59,9 @@ def ensure_bridge() -> None:
     deadline = time.monotonic() + WAIT_S
     while not state_file.read().pid:
         if child is not None and child.poll() is not None:
-            raise Failed(f"the bridge to Corosync's libraries did not start: {_last_line(log)}")
+            raise Failed(f"the Corosync compatibility bridge did not start: {_last_line(log)}")
         if time.monotonic() > deadline:
-            raise Failed(f"the bridge to Corosync's libraries was not ready after {WAIT_S:.0f} s")
+            raise Failed(f"the Corosync compatibility bridge was not ready after {WAIT_S:.0f} s")
         time.sleep(0.1)
 
 

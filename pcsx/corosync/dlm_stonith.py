@@ -50,7 +50,7 @@ def main(lines: Iterable[str]) -> int:
                 is_pending = any(case["verdict"] == "pending" for case in cases)
                 if not is_pending and time.monotonic() - requested_at > grace_s:
                     requested_at = time.monotonic()
-                    syslog.syslog(f"the lock manager requests fencing of {node['name']}")
+                    syslog.syslog(f"the lock manager (DLM) requested fencing of {node['name']}")
                     client.call(Fence(node["name"]))
         except PcsxError as error:
             if time.monotonic() - log_after > LOST_S:

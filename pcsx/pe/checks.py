@@ -142,6 +142,6 @@ def check_problems(objects: Sequence[Mapping[str, Any]]) -> Iterator[tuple[str, 
     if unchecked := sorted({node for entry in objects for node in entry["unchecked"]}):
         text = (
             f"Health checks are not running on {', '.join(unchecked)}. They require pcsx 0.3 or "
-            f"later and the clone {CHECKER_CLONE}."
+            f"later and a running instance of the clone {CHECKER_CLONE}."
         )
         yield "warning", text, f"pcsx why {CHECKER_CLONE}"

@@ -80,16 +80,16 @@ def _problem_of(
         return  # during a live migration, it appears on the target before that is recorded
     if all(rsc["disabled"] for rsc in instances):
         text = (
-            f"{name} is disabled, but is running on {node}. Refresh it, and the cluster will stop "
-            "it."
+            f"{name} is disabled, but is running on {node}. Refresh the resource so that the "
+            "cluster stops it."
         )
         yield CopyProblem("critical", text, refresh, id)
     elif role == Role.PROMOTED.label:
         primaries = sorted(n for rsc in instances if rsc["role"] == role for n in rsc["nodes"])
         beside = f" in addition to the primary on {', '.join(primaries)}" if primaries else ""
         text = (
-            f"{name} is promoted on {node}{beside}, although the cluster did not promote it. "
-            f"Save what was written on {node}, then demote or stop it there."
+            f"{name} is promoted on {node}{beside}, although the cluster did not promote it. Back "
+            f"up any data that was written on {node}, then demote or stop that instance."
         )
         yield CopyProblem("critical", text, f"pcsx cluster check\n{refresh}", id)
     elif name != instances[0]["id"]:  # an anonymous clone is designed to run on several nodes

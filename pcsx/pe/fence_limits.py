@@ -24,9 +24,11 @@ def reason_to_spare(rsc: Primitive, node: Node) -> str:
     if node.unclean or not node.online:
         return ""
     if cause := node.attrs.get(KEPT_OFF + rsc.base_id):
-        return f"it has failed on {node.name}, which is not fenced because {cause} already"
+        return (
+            f"it has failed on {node.name}, and that node will not be fenced again because {cause}"
+        )
     if HOLDS_QUORUM in node.attrs:
-        return f"it has failed on {node.name}, which is not fenced while quorum depends on it"
+        return f"it has failed on {node.name}, and that node cannot be fenced without losing quorum"
     return ""
 
 
@@ -131,7 +133,7 @@ def limit_problems(
     """Yield severity, text and next command for *limits*, except for what is already *reported*."""
     for entry in limits.get("kept_off", ()):
         id = entry["resource"]
-        text = f"{id} is kept off, because {entry['cause']}."
+        text = f"{id} is suspended, because {entry['cause']}."
         if not any(sentence.startswith(text) for sentence in reported):
             text += (
                 " It will not be started, and will not cause more fencing, until you clean it up."
@@ -139,7 +141,7 @@ def limit_problems(
             yield "warning", text, f"pcsx resource cleanup {id}"
     for entry in limits.get("postponed", ()):
         text = (
-            f"Node {entry['node']} is not fenced for the failed {entry['action']} of "
+            f"Node {entry['node']} was not fenced after the failed {entry['action']} of "
             f"{entry['resource']}, because the other nodes would lose quorum without it."
         )
         yield "critical", text, "pcsx quorum status"

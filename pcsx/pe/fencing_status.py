@@ -21,7 +21,7 @@ POWERED_RESTART_S: Final = 300
 """The same for a machine that is powered on, which might have rebooted or be hung."""
 
 MAINTENANCE_HOLD: Final = "Maintenance mode is delaying its fencing."
-UNMANAGED_HOLD: Final = "It is not fenced while all resources are unmanaged or in maintenance."
+UNMANAGED_HOLD: Final = "It will not be fenced while all resources are unmanaged or in maintenance."
 
 
 def describe_fencing(fencing: Json, name: str) -> str:
@@ -35,8 +35,8 @@ def describe_fencing(fencing: Json, name: str) -> str:
         return "Fencing is in progress." if is_in_progress else ""
     times = "once" if failed["times"] == 1 else f"{failed['times']} times"
     reason = (failed["reason"] or "the reason is unknown").removesuffix(".")
-    retry_note = " It is being retried." if is_in_progress else ""
-    return f"Its fencing failed {times}: {reason}.{retry_note}"
+    retry_note = " Fencing is being retried." if is_in_progress else ""
+    return f"Fencing has failed {times}: {reason}.{retry_note}"
 
 
 def _failure_of(fencing: Json, name: str) -> Json | None:
@@ -58,9 +58,9 @@ def fencing_explanation(fencing: Json, name: str, hold: str = "") -> str:
     progress, confirm = describe_fencing(fencing, name), confirm_advice(name)
     if state == "started-alone":
         return (
-            f"This node started without {name}, so it will not fence it. Start {name}. "
-            f"{solo['warning']}. Only if no other machine is running this cluster, {confirm} That "
-            "forces a new cluster with the configuration of this node."
+            f"This node started without {name}, and therefore will not fence it. Start {name}. "
+            f"{solo['warning']}. Only if no other machine is running this cluster, {confirm} This "
+            "forces a new cluster that uses this node's configuration."
         )
     if state == "partner-stopped":
         return f"It was stopped cleanly, so it will not be fenced. Start it, or {confirm}"
@@ -71,7 +71,7 @@ def fencing_explanation(fencing: Json, name: str, hold: str = "") -> str:
         and state is None
         and not any(case["target"] == name for case in fencing.get("open", ()))
     ):
-        return f"{hold} End the maintenance, or {confirm}"
+        return f"{hold} Turn off maintenance mode, or {confirm}"
     if _failure_of(fencing, name) is not None:
         return f"{progress} Repair the fence device, or {confirm}"
     if state == "waiting":
@@ -128,7 +128,7 @@ def left_running_problem(node: Json, status: Json) -> Problem:
             "there."
         )
         if cluster["maintenance"]:
-            text += " Maintenance mode is delaying their recovery."
+            text += " Maintenance mode is delaying the recovery of these services."
             return "critical", text, "pcsx maintenance off"
         return (
             "critical",

@@ -24,7 +24,7 @@ def migration_objects(work: WorkingSet) -> list[dict[str, str]]:
     for rsc in work.sized_guests:
         if rsc not in work.failed_migrations and (host := _host_without_successor(work, rsc)):
             assert rsc.memory is not None
-            reason = f"no other host has {rsc.memory.size_mib} MiB of memory left"
+            reason = f"no other host has {rsc.memory.size_mib} MiB of memory available"
             entry = {"resource": rsc.id, "source": host.name, "target": ""}
             entries.append(entry | {"state": "no-memory", "reason": reason})
     return entries
@@ -44,7 +44,7 @@ def describe_migration(migration: Mapping[str, str]) -> str:
     """Describe an entry of `migration_objects` in sentences, without the final period."""
     id, source, reason = migration["resource"], migration["source"], migration["reason"]
     if migration["state"] == "no-memory":
-        return f"{id} cannot leave {source}, because {reason}. It keeps running there"
+        return f"{id} cannot be moved off {source}, because {reason}. It keeps running there"
     opening = f"The live migration of {id} from {source} to {migration['target']} failed ({reason})"
     if migration["state"] == "stuck":
         return f"{opening}. {id} keeps running on {source}"
@@ -70,5 +70,5 @@ def migration_problems(migrations: Iterable[Mapping[str, Any]]) -> Iterator[dict
         severity = "critical" if migration["state"] == "unknown" else "warning"
         text = f"{describe_migration(migration)}."
         if migration["state"] == "stuck":
-            text += " Run a cleanup to retry."
+            text += " Clean up the resource to try again."
         yield {"severity": severity, "text": text, "next": next_commands(migration)}

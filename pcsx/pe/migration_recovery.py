@@ -136,7 +136,9 @@ def close_failed_migrations(work: WorkingSet) -> None:
         )
         if migration.is_resolved and not prevents_move:
             is_clearing_all = bool(rsc.actions_by_key.get(key_of(rsc, "clear_failcount")))
-            action = clear_failures(work, rsc, migration.node, "its failed migration is resolved")
+            action = clear_failures(
+                work, rsc, migration.node, "its failed migration has been resolved"
+            )
             if not is_clearing_all:
                 action.meta[CLEARED_TASK] = migration.failure.task
 

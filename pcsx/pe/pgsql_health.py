@@ -17,8 +17,8 @@ _STATES: Final = {
     "STREAMING|ASYNC": "asynchronous replica, not eligible for promotion",
 }
 _NOT_REPLICATING: Final = (
-    "is not replicating, so its data might differ from the primary's. If this persists, check its "
-    "log and rebuild it with pg_basebackup"
+    "is not replicating, so its data might differ from the primary's. If this persists, check the "
+    "server log and rebuild the replica with pg_basebackup"
 )
 
 

@@ -83,19 +83,27 @@ _SENTENCES: Final[dict[Why, str]] = {
     Why.PLACED: "{rsc} is placed on {node}, which has the best score ({0}).",
     Why.STAYS: "{rsc} stays on {node} because no other node has a better score ({0}).",
     Why.NO_NODE: "{rsc} is not running because no node can run it.",
-    Why.LOCATION: "Location constraint {0} gives {rsc} {1} on {node}.",
-    Why.LOCATION_RULE: "A rule in location constraint {0} gives {rsc} {1} on {node}.",
+    Why.LOCATION: "Location constraint {0} gives {rsc} a score of {1} on {node}.",
+    Why.LOCATION_RULE: "A rule in location constraint {0} gives {rsc} a score of {1} on {node}.",
     Why.STICKINESS: "{rsc} is active on {node} and its resource-stickiness is {0}.",
-    Why.COLOCATED: "The colocation {0} ({1}) places {rsc} with {2}, on {node}.",
-    Why.COLOCATED_APART: "The colocation {0} ({1}) keeps {rsc} away from {2}, which is on {node}.",
-    Why.PRIMARY_NOWHERE: "The colocation {0} places {rsc} with {1}, which is not running.",
-    Why.ROLE_NOWHERE: (
-        "The colocation {0} places {rsc} with the promoted instance of {1}, but none is promoted."
+    Why.COLOCATED: "Colocation constraint {0} ({1}) places {rsc} with {2}, on {node}.",
+    Why.COLOCATED_APART: (
+        "Colocation constraint {0} ({1}) keeps {rsc} away from {2}, which is on {node}."
     ),
-    Why.DEPENDENT_WISH: "{1} must run with {rsc} (colocation {0}), so its preferences count too.",
+    Why.PRIMARY_NOWHERE: "Colocation constraint {0} places {rsc} with {1}, which is not running.",
+    Why.ROLE_NOWHERE: (
+        "Colocation constraint {0} places {rsc} with the promoted instance of {1}, but no "
+        "instance is promoted."
+    ),
+    Why.DEPENDENT_WISH: (
+        "{1} must run with {rsc} (colocation {0}), so the preferences of {1} are also taken into "
+        "account."
+    ),
     Why.BELONGS: "{rsc} is colocated with {0} on {node}.",
     Why.BELONGS_NOWHERE: "{rsc} is colocated with {0}, which is not running.",
-    Why.MEMBER_WISH: "{0} is colocated with {rsc}, so its preferences count too.",
+    Why.MEMBER_WISH: (
+        "{0} is colocated with {rsc}, so the preferences of {0} are also taken into account."
+    ),
     Why.FAILED_TOO_OFTEN: (
         "{rsc} failed {0} times on {node}, and its migration-threshold is {1}. Fix the cause, "
         "then run pcsx resource cleanup."
@@ -104,10 +112,10 @@ _SENTENCES: Final[dict[Why, str]] = {
     Why.FAILED_HERE: "{rsc} cannot run on {node}, because {0} failed there: {1}.",
     Why.FAILED_EVERYWHERE: "{rsc} cannot run on any node, because {0} failed on {node}: {1}.",
     Why.KEPT_OFF: (
-        "{0} is kept off, because {1}. Fix the cause, then run pcsx resource cleanup {0}."
+        "{0} is suspended, because {1}. Fix the cause, then run pcsx resource cleanup {0}."
     ),
     Why.NOT_INSTALLED: "The agent of {rsc} cannot run on {node}: {0}.",
-    Why.UNHEALTHY: "The health of {node} adds {0} to the score of {rsc}.",
+    Why.UNHEALTHY: "The node health attributes of {node} add {0} to the score of {rsc}.",
     Why.CHECK_FAILS: (
         "The health check {0} of {rsc} is failing on {node}, but passes on another node."
     ),
@@ -122,13 +130,14 @@ _SENTENCES: Final[dict[Why, str]] = {
     Why.TICKET: "{rsc} depends on the ticket {0} (constraint {1}), which is {2}.",
     Why.LOCKED: "{rsc} is reserved for {node}, which was shut down normally (shutdown-lock).",
     Why.NOT_DISCOVERED: (
-        "{rsc} can only run on nodes in a location constraint with resource-discovery=exclusive."
+        "{rsc} can run only on the nodes listed in its location constraints with "
+        "resource-discovery=exclusive."
     ),
     Why.NO_CAPACITY: "{node} does not have enough capacity left for {rsc}.",
     Why.NODE_UNAVAILABLE: "{node} cannot run resources: {0}.",
     Why.CLONE_FULL: "{rsc} is not needed, because {0} instances are already running.",
     Why.DISABLED: "{rsc} is disabled (target-role={0}).",
-    Why.STOP_ALL: "The cluster option stop-all-resources stops {rsc}.",
+    Why.STOP_ALL: "{rsc} is stopped because the cluster option stop-all-resources is set.",
     Why.UNMANAGED: "{rsc} is unmanaged ({0}), so the cluster leaves it alone.",
     Why.BLOCKED: "{rsc} is blocked: {0}.",
     Why.REMOVED: "{rsc} is no longer configured, and will be stopped on {node}.",
@@ -145,25 +154,27 @@ _SENTENCES: Final[dict[Why, str]] = {
     Why.MIGRATED: "{rsc} will be live-migrated from {0} to {node}.",
     Why.NOT_MIGRATED: "{rsc} cannot be live-migrated from {0} to {node}: {1}.",
     Why.MIGRATION_FAILED: (
-        "{rsc} keeps running on {node}, because its live migration to {0} failed ({1}). "
-        "To try again, remove the cause and run pcsx resource cleanup {rsc}."
+        "{rsc} keeps running on {node}, because its live migration to {0} failed ({1}). To try "
+        "again, fix the cause and run pcsx resource cleanup {rsc}."
     ),
     Why.MIGRATION_UNPROBED: (
-        "The live migration of {rsc} from {0} to {1} failed ({2}). Nothing is stopped or started "
-        "until both nodes have been probed."
+        "The live migration of {rsc} from {0} to {1} failed ({2}). The resource will not be "
+        "stopped or started until both nodes have been probed."
     ),
     Why.MIGRATION_UNKNOWN: (
-        "The live migration of {rsc} from {0} to {1} failed ({2}), and the probes do not show "
-        "which node runs it. They are repeated, and nothing is stopped or started meanwhile."
+        "The live migration of {rsc} from {0} to {1} failed ({2}), and probes have not shown "
+        "which node is running it. The cluster will keep probing, and will not stop or start the "
+        "resource in the meantime."
     ),
     Why.MIGRATION_UNFINISHED: "{rsc} must complete its live migration to {node} first.",
     Why.MIGRATION_INTERRUPTED: (
         "{rsc} was migrating to {0} when {node} was lost. It is waiting for {node} to be fenced."
     ),
     Why.KEPT_FOR: "{rsc} stays on {node}, because {0} needs it there.",
-    Why.NO_MEMORY: "{node} has {1} MiB of memory left for guests, and {rsc} needs {0} MiB.",
+    Why.NO_MEMORY: "{node} has {1} MiB of memory available for guests, but {rsc} needs {0} MiB.",
     Why.NO_HOST_WITH_MEMORY: (
-        "{rsc} keeps running on {node}, because no other host has {0} MiB of memory left for it."
+        "{rsc} keeps running on {node}, because no other host has {0} MiB of memory available for "
+        "it."
     ),
     Why.STOPPED: "{rsc} is stopped on {node}: {0}.",
     Why.CANNOT_START: "{rsc} cannot start on {node}: {0}.",

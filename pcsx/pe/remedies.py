@@ -83,9 +83,9 @@ class RemedyFinder:
             aim = f"To let {rsc.base_id} be promoted on {node.name}"
             if location.id.startswith(_DRBD_FENCE_PREFIX):
                 aim = (
-                    f"{node.name} has outdated data. Only if the node with the current data is "
-                    f"permanently lost, give up its latest writes and allow {rsc.base_id} to be "
-                    "promoted"
+                    f"{node.name} has outdated data. Do this only if the node with the current "
+                    "data is permanently lost. To discard that node's latest writes and allow "
+                    f"{rsc.base_id} to be promoted"
                 )
             yield Remedy(aim, f"pcsx constraint delete {location.id}")
 
@@ -220,7 +220,7 @@ def _for_unhealthy_node(rsc: Primitive, node: Node) -> Iterator[Remedy]:
     if names:
         green_attributes = tuple(f"{name}=green@{node.name}" for name in names)
         verb = "is" if len(names) == 1 else "are"
-        aim = f"When {' and '.join(names)} of {node.name} {verb} green"
+        aim = f"When {' and '.join(names)} on {node.name} {verb} green"
         yield Remedy(aim, "", InjectedEvents(attributes=green_attributes))
     yield Remedy(
         f"To let {rsc.base_id} run on unhealthy nodes",
@@ -248,9 +248,9 @@ def _for_capacity(work: WorkingSet, rsc: Primitive, node: Node) -> Iterator[Reme
 def _cleanup_remedy(rsc: Resource, node: Node | None) -> Remedy:
     where = f"@{node.name}" if node else ""
     return Remedy(
-        f"After you fix the cause, to retry on {node.name}"
+        f"To retry on {node.name} after you have fixed the cause"
         if node
-        else "After you fix the cause, to retry",
+        else "To retry after you have fixed the cause",
         f"pcsx resource cleanup {rsc.base_id}" + (f" node={node.name}" if node else ""),
         InjectedEvents(cleaned=(f"{rsc.base_id}{where}",)),
     )

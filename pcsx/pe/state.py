@@ -405,7 +405,7 @@ def _fencing_problems(status: Json) -> Iterator[dict[str, str]]:
     elif lacks_device and not watchdog_timeout_ms:
         yield _problem(
             "warning",
-            "Watchdogs are the only way to fence, but stonith-watchdog-timeout is 0, so the "
+            "Watchdogs are the only fencing method, but stonith-watchdog-timeout is 0, so the "
             "resources of a lost node will not be recovered.",
             "pcsx property set stonith-watchdog-timeout=-1",
         )
@@ -415,7 +415,7 @@ def _fencing_problems(status: Json) -> Iterator[dict[str, str]]:
         if fault["fault"] == "off":
             text = (
                 f"Fence device {device} reports that {name} is off, but the node is running. "
-                "Check its plug."
+                "Check which plug is configured for it."
             )
         yield _problem("warning", text, f"pcsx stonith test {device}")
     for node in status["nodes"] if watchdog_timeout_ms and fencing.get("required") else ():
@@ -431,10 +431,10 @@ def _describe_unusable_watchdog(node: Json, assumed_ms: int) -> str:
     """Return why the watchdog cannot fence the node, although fencing relies on watchdogs."""
     opening = f"Node {node['name']} cannot be fenced by its watchdog"
     if not (actual_ms := node.get("watchdog_ms")):
-        return f"{opening}, because none is armed (set watchdog in pcsx.toml)."
+        return f"{opening}, because no watchdog is armed (set watchdog in pcsx.toml)."
     if 0 < assumed_ms <= actual_ms:
         return (
-            f"{opening}, because it resets the node after {actual_ms / 1000:g} s but "
+            f"{opening}, because the watchdog takes {actual_ms / 1000:g} s to reset the node, but "
             f"stonith-watchdog-timeout is {assumed_ms / 1000:g} s."
         )
     return f"{opening}, because a link failure would reset both nodes of a two-node cluster."
@@ -478,8 +478,8 @@ def _uncovered_node_problems(status: Json) -> Iterator[dict[str, str]]:
         which = f"node {names[0]}" if len(names) == 1 else f"nodes {', '.join(names)}"
         yield _problem(
             "warning",
-            f"No fence device covers {which}, so resources there cannot fail over. Check the "
-            "names in pcmk_host_list and pcmk_host_map.",
+            f"No fence device covers {which}, so resources running there cannot fail over. Check "
+            "the node names in pcmk_host_list and pcmk_host_map.",
             "pcsx stonith config",
         )
 
@@ -497,7 +497,7 @@ def _lost_problem(node: Json, at: str) -> dict[str, str]:
             f"pcsx stonith confirm {name}",
         )
     left_s = node.get("since_s", 0) + wait_s - int(datetime.fromisoformat(at).timestamp())
-    when = f"in {left_s} s" if left_s > 0 else "in a moment"
+    when = f"in {left_s} s" if left_s > 0 else "shortly"
     text = f"Node {name} is lost; its services will start elsewhere {when}."
     return _problem("warning", text, "pcsx status --watch")
 
@@ -535,22 +535,23 @@ def _node_problems(node: Json, status: Json) -> Iterator[dict[str, str]]:
         yield _problem("warning", f"Node {name} is joining.", "pcsx status --watch")
     elif not node["online"] and node.get("must_rejoin"):
         text = (
-            f"Node {name} is offline, and force-new restarted the cluster without it. It will not "
-            f"rejoin automatically. Start pcsx on {name}, and run this command there."
+            f"Node {name} is offline, and the cluster was restarted without it by force-new. The "
+            f"node will not rejoin automatically. Start pcsx on {name}, and run the following "
+            "command there."
         )
         yield _problem("warning", text, "pcsx cluster rejoin")
     elif not node["online"] and node.get("held_out"):
         yield _problem("warning", f"Node {name} is {node['held_out']}.", "pcsx ring links")
     elif not node["online"] and node.get("reach") == "up":
         text = (
-            f"Node {name} is sending heartbeats, but is not a member. To see why, log in "
-            "there and run pcsx status."
+            f"Node {name} is sending heartbeats, but is not a member. To see why, run pcsx status "
+            "on that node."
         )
         yield _problem("warning", text, "pcsx ring status")
     elif not node["online"] and node["type"] != "guest" and node.get("why", "left") != "left":
         text = (
             f"Node {name} is offline. Power it on, and it will rejoin automatically. If it is "
-            "already up, check pcsx status and journalctl -u pcsx there."
+            "already up, check pcsx status and journalctl -u pcsx on that node."
         )
         yield _problem("warning", text, "pcsx status --watch")
     elif not node["online"] and node["type"] != "guest":
@@ -625,7 +626,7 @@ def _describe_failure(id: str, failed: Sequence[Json]) -> str:
     at = f" at {last['at'][11:19]}" if last["at"] else ""
     reason = f" ({with_safe_advice(last['reason'])})" if last["reason"] else ""
     if last["task"] == "monitor" and last["exit_code"] == _NOT_RUNNING:
-        return f"{id} had stopped on {nodes}{at}{reason}"
+        return f"{id} was found stopped on {nodes}{at}{reason}"
     task = "live migration" if last["task"] in MOVES else last["task"]
     what = "its check" if task in _CHECK_TASKS else f"its {task}"
     return f"{id}: {what} failed on {nodes}{at}{reason}"
@@ -674,8 +675,8 @@ def _unpromoted_problems(status: Json) -> Iterator[dict[str, str]]:
             # The commands that force it are not put in `next`, because alerts recommend running
             # that.
             text += (
-                f" It is waiting for {listed(wait['nodes'])}, {wait['reason']}. To accept that, "
-                f"run: {'; '.join(wait['force'])}"
+                f" It is waiting for {listed(wait['nodes'])}, {wait['reason']}. To accept that "
+                f"risk, run: {'; '.join(wait['force'])}"
             )
         yield _problem(severity, text, f"pcsx why {id}")
 

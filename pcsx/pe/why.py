@@ -156,7 +156,7 @@ class Explainer:
             if names:
                 return f"{state}, and will be stopped."
             if rsc.removed or rsc.target_role == Role.STOPPED:
-                return f"{state}, as it should be."
+                return f"{state}, as expected."
             return f"{state}. It should run, but no node can run it."
         is_blocked = is_start_blocked(rsc)
         if target not in rsc.active:
@@ -197,7 +197,7 @@ class Explainer:
                 yield from self._describe_restarts(rsc)
         stop = last_action(rsc, "stop")
         if rsc.active and stop is not None and not stop.flags & OPTIONAL and stop.reason:
-            yield f"It is being stopped for this reason: {stop.reason}."
+            yield f"It is being stopped ({stop.reason})."
         is_chosen = rsc.managed and rsc.kept_on is None
         if rsc.assigned is not None and is_chosen and rsc.next_role > Role.STOPPED:
             yield from self._explain_placement(rsc, rsc.assigned)
@@ -306,7 +306,7 @@ class Explainer:
             by = f"order {order}" if order else "in the same group, clone or bundle"
             what = first.rsc.id if first.rsc is not None else first.key
             task = _ENDED_TASKS.get(first.task, first.task)
-            yield f"It is waiting for {what} to {task} ({by}), which is not possible now."
+            yield f"It is waiting for {what} to {task} ({by}), which is currently not possible."
 
     def _describe_restarts(self, rsc: Primitive) -> Iterator[str]:
         """Yield a sentence for each order by which another resource's start restarts *rsc*."""
@@ -397,7 +397,7 @@ class Explainer:
         if rsc.removed:
             return "it is no longer configured"
         if any(reason.why is Why.KEPT_OFF for reason in self._reasons_for(rsc)):
-            return "it is kept off"
+            return "it is suspended"
         if any(
             reason.why is Why.STOPPED and "on-fail" in str(reason.facts)
             for reason in self._reasons_for(rsc)
@@ -406,19 +406,22 @@ class Explainer:
         if (node.is_remote or node.is_guest) and (rsc.is_connection or rsc.is_fence_device):
             return "fence devices and connections run only on cluster nodes"
         if not self.work.options.symmetric and node not in rsc.allowed:
-            return "symmetric-cluster is false, and no location allows this node"
+            return "symmetric-cluster is false, and no location constraint allows this node"
         bundle = rsc.topmost
         if isinstance(bundle, Bundle) and bundle.inner is not None and rsc in bundle.inner.walk():
             return f"it runs only in the containers of {bundle.id}"
         if locations := self.exclusive_locations(rsc, node):
             names = ", ".join(locations)
-            return f"location {names} allows only other nodes (resource-discovery=exclusive)"
+            return (
+                f"location constraint {names} restricts it to other nodes "
+                "(resource-discovery=exclusive)"
+            )
         if rsc.next_role <= Role.STOPPED and (ticket := _missing_ticket(rsc)):
             return f"ticket {ticket} does not allow it to run"
         if occupant := self._occupant_of(rsc, node):
-            return f"{occupant} is there instead"
+            return f"{occupant} is placed there instead"
         if rsc.parent is not None and rsc.assigned is None:
-            return f"no node is left for this instance of {rsc.topmost.id}"
+            return f"no node is available for this instance of {rsc.topmost.id}"
         return f"its score there is {score_text(rsc.allowed.get(node, NEVER))}"
 
     def exclusive_locations(self, rsc: Primitive, node: Node) -> list[str]:
@@ -462,7 +465,10 @@ class Explainer:
                     seen = ", ".join(
                         f"{name} is {node.attrs[name]}" for name in health_attributes(node)
                     )
-                    yield f"its health adds {facts[0]} to the score ({seen})", _sign(str(facts[0]))
+                    yield (
+                        (f"the node's health adds {facts[0]} to the score ({seen})"),
+                        _sign(str(facts[0])),
+                    )
                 case Why.CHECK_FAILS if is_this_node:
                     yield f"the health check {facts[0]} of {reason.resource} is failing there", -1
                 case Why.CHECK_WAIVED if is_this_node:
@@ -477,11 +483,22 @@ class Explainer:
                     check = f"the health check {facts[0]} of {reason.resource}"
                     yield f"{check} has not passed there yet", -1
                 case Why.CHECK_FAILURES_WAIVED if is_this_node:
-                    yield f"its health checks failed {facts[0]} times, but no other node is left", 0
+                    yield (
+                        (
+                            f"its health checks failed {facts[0]} times, but no other node is "
+                            "available"
+                        ),
+                        0,
+                    )
                 case Why.NO_CAPACITY if is_this_node:
-                    yield f"not enough capacity is left{_describe_shortage(rsc, node)}", -1
+                    yield f"there is not enough free capacity{_describe_shortage(rsc, node)}", -1
                 case Why.NO_MEMORY if is_this_node:
-                    yield f"not enough memory is left ({facts[0]} MiB needed, {facts[1]} free)", -1
+                    yield (
+                        (
+                            f"there is not enough memory ({facts[0]} MiB needed, {facts[1]} MiB free)"
+                        ),
+                        -1,
+                    )
                 case Why.NOT_INSTALLED if is_this_node:
                     yield f"its agent cannot run there: {facts[0]}", -1
                 case Why.STICKINESS if is_this_node and node in rsc.active:
@@ -489,7 +506,10 @@ class Explainer:
                 case Why.NODE_UNAVAILABLE if is_this_node and "on-fail" in str(facts[0]):
                     yield str(facts[0]), -1
                 case Why.LOCKED if not is_this_node:
-                    yield f"it is reserved for {reason.node}, which left (shutdown-lock)", -1
+                    yield (
+                        (f"it is reserved for {reason.node}, which was shut down (shutdown-lock)"),
+                        -1,
+                    )
                 case Why.COLOCATED | Why.COLOCATED_APART:
                     yield from self._describe_colocation(
                         reason, self._attracting_nodes(rsc, reason), node
@@ -528,14 +548,14 @@ class Explainer:
         is_this_node = reason.node == node.name
         must = "must" if score.endswith("INFINITY") else "should"
         if reason.why is Why.COLOCATED:
-            tail = f"be with {primary} (colocation {name}: {score}), {primary} is on "
+            tail = f"run with {primary} (colocation {name}: {score}), and {primary} is on "
             if is_this_node:
                 yield f"it {must} {tail}{reason.node}", 1
             elif must == "must" and node.name not in places:
                 same = [other for other in self._planned_nodes(primary) if other in places]
                 yield f"it {must} {tail}{', '.join(same or [reason.node])}", -1
         elif is_this_node:
-            yield f"it {must} not be with {primary} (colocation {name}: {score})", -1
+            yield f"it {must} not run with {primary} (colocation {name}: {score})", -1
 
     def _planned_nodes(self, name: str) -> list[str]:
         """Return the planned nodes of the resource *name*."""

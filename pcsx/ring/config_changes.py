@@ -58,7 +58,7 @@ def with_newcomer(
     taken = {node.id for node in config.nodes} | set(used)
     id = next((id for id in range(1, MAX_NODES + 1) if id not in taken), 0)
     if not id or len(config.nodes) >= MAX_NODES:
-        raise Failed(f"all {MAX_NODES} node ids of this cluster have been used")
+        raise Failed(f"all {MAX_NODES} node IDs in this cluster have been used")
     nodes = (*config.nodes, RingNode(id, NodeName(name), addresses, key, votes=0))
     nodes = tuple(sorted(nodes, key=lambda node: node.id))
     owed = read_node_numbers(config, RESTORE) | {id: 1}
@@ -70,7 +70,7 @@ def require_settled_suite(config: RingConfig, action: str) -> None:
     if config.is_changing_suite:
         raise Failed(
             f"cannot {action} while the cluster is changing its cipher suite",
-            "See what the change is waiting for: pcsx cluster cipher status",
+            "To see what the change is waiting for, run: pcsx cluster cipher status",
         )
 
 
@@ -81,7 +81,7 @@ def without_node(config: RingConfig, name: str) -> RingConfig:
         raise Failed(f"{name} is the last node", "To delete the cluster, run: pcsx cluster destroy")
     nodes = tuple(other for other in config.nodes if other.id != node.id)
     if not any(other.votes for other in nodes):
-        raise Failed(f"{name} is the only voter; the other nodes are still copying the log")
+        raise Failed(f"{name} is the only voter; the other nodes are still replicating the log")
     config = replace(config, nodes=nodes)
     for option in (RESTORE, LEFT, MUST_REJOIN):
         remaining = {
@@ -201,7 +201,7 @@ def _require_valid_name(config: RingConfig, name: str) -> None:
 def _require_link(config: RingConfig, link: int) -> None:
     count = len(config.nodes[0].addresses)
     if not 0 <= link < count:
-        raise Failed(*unknown("link", str(link), hint=f"Links: 0 to {count - 1}."))
+        raise Failed(*unknown("link", str(link), hint=f"Valid link numbers are 0 to {count - 1}."))
 
 
 def _require_address_of_all(config: RingConfig, addresses: dict[str, Address]) -> None:

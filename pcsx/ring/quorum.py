@@ -191,7 +191,10 @@ def tally(voters: Voters, nodes: Collection[int]) -> Tally:
     elif voters.joint is not None and has_quorum(config, nodes):
         reason = f"the old configuration has no quorum without {missing}"
     else:
-        reason = f"only {present} of the {needed} votes needed for quorum; missing: {missing}"
+        reason = (
+            f"only {present} of the {needed} votes needed for quorum are present; missing: "
+            f"{missing}"
+        )
     return Tally(present, expected, needed, quorate, reason)
 
 

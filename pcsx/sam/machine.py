@@ -186,7 +186,7 @@ class Sam:
         self._deadline_ms = None
         match self.state:
             case SamState.STARTED:
-                return self._terminate("it did not report its health", now)
+                return self._terminate("it missed its health check deadline", now)
             case SamState.STOPPING:
                 return [Signal(True)]
             case SamState.FAILED:

@@ -39,7 +39,10 @@ def _manage(task: str) -> str:
     if task == "variables":
         return json.dumps(read_variables())
     if not is_system_daemon(os.environ.get("PCSX_RUN_DIR", "/")):
-        raise Failed("only the system daemon can manage sbd, and this one is running outside /run")
+        raise Failed(
+            "only the system daemon can manage sbd, and this daemon's run directory is not under "
+            "/run"
+        )
     overrides = {
         name.removeprefix("OCF_RESKEY_"): value
         for name, value in os.environ.items()

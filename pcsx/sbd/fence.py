@@ -77,7 +77,7 @@ class SbdAgent:
             self._sbd_command()
             nodes_by_disk = self._read_disks(lambda _, disk: list(disk.slots()))
             if len(nodes_by_disk) < writes_needed(len(self._disks)):
-                raise self._build_error("too few disks can be read")
+                raise self._build_error("not enough disks are readable")
             return "".join(
                 f"{name}\n" for name in sorted({node for names in nodes_by_disk for node in names})
             )
@@ -106,7 +106,7 @@ class SbdAgent:
                 # mark is still there now, the reader will see the message before it exits.
                 deadline_s = time.monotonic() + wait_s
                 if len(paths & {slot.path for slot in self._marked_slots()[0]}) < needed:
-                    raise self._build_error(f"the reader on {self._target} has exited")
+                    raise self._build_error(f"the SBD reader on {self._target} has exited")
                 time.sleep(max(0.0, deadline_s - time.monotonic()))
             finally:
                 sbd.kill()
@@ -123,7 +123,7 @@ class SbdAgent:
             if len(written & paths) >= needed:
                 return
             if is_finished:
-                raise self._build_error("sbd has written its message to too few disks")
+                raise self._build_error("sbd could not write its message to enough disks")
             time.sleep(_POLL_S)
 
     def _require_own_slot_empty(self) -> None:
@@ -146,7 +146,7 @@ class SbdAgent:
             < needed
         ):
             if time.monotonic() > deadline_s:
-                raise self._build_error(f"the reader on {self._target} is not reading its slot")
+                raise self._build_error(f"the SBD reader on {self._target} is not reading its slot")
             time.sleep(2 * _POLL_S)
 
     def _marked_slots(self) -> tuple[list[_Slot], int]:
@@ -161,11 +161,13 @@ class SbdAgent:
         # Two paths to the same disk must not count twice. The oldest format has no IDs.
         slots = list({slot.header.id.strip("0") or slot.path: slot for slot in slots}.values())
         if not slots:
-            raise self._build_error(f"no reader on {self._target} has marked these disks")
+            raise self._build_error(
+                f"no SBD reader on {self._target} has registered on these disks"
+            )
         needed = writes_needed(max(slot.mark.disks for slot in slots if slot.mark))
         if len(slots) < needed:
             raise self._build_error(
-                f"fencing {self._target} requires {needed} disks, but found only {len(slots)}"
+                f"fencing {self._target} requires {needed} disks, but only {len(slots)} were found"
             )
         return slots, needed
 

@@ -18,7 +18,7 @@ def sbd_command(disks: Iterable[str], *arguments: str, program: str = "") -> lis
     path = f"{os.environ.get('PATH') or _SYSTEM_PATH}:{_SYSTEM_PATH}"
     executable = shutil.which(program or "sbd", path=path)
     if executable is None:
-        raise Failed(f"{program or 'sbd'} is not installed", "Install the package sbd.")
+        raise Failed(f"{program or 'sbd'} is not installed", "Install the sbd package.")
     return [executable, *(word for disk in disks for word in ("-d", disk)), *arguments]
 
 

@@ -73,7 +73,7 @@ class SbdReader:
         )
         while not self._has_enough(_has_responded):
             if self.is_stopping or clock_s() > deadline_s:
-                raise Failed(f"too few disks can be read: {self._describe_faults()}")
+                raise Failed(f"not enough disks are readable: {self._describe_faults()}")
             time.sleep(_TICK_S)
         headers = [mailbox.header for mailbox in self.mailboxes if mailbox.header is not None]
         # Counting one disk twice would let the reader miss a message on the majority.
@@ -90,8 +90,8 @@ class SbdReader:
         if stale_mailboxes and self._settings.needs_clean_slot:
             raise Failed(
                 f"this node was fenced, and SBD_STARTMODE is clean: {self._describe_faults()}",
-                f"For each disk: pcsx stonith sbd device message {stale_mailboxes[0].path} "
-                f"{self._settings.name} clear; then: systemctl start pcsx",
+                f"For each disk, run pcsx stonith sbd device message {stale_mailboxes[0].path} "
+                f"{self._settings.name} clear. Then run: systemctl start pcsx",
             )
         for mailbox in stale_mailboxes:
             mailbox.clears_old_message = True
@@ -219,7 +219,7 @@ def _run_reader(settings: SbdSettings) -> None:
     if sbd_pid is None:  # while sbd is running, a message is meant for this boot
         reader.clear_old_messages()
     elif any(mailbox.has_old_message for mailbox in reader.mailboxes):
-        raise Failed("sbd is running, and a message on its disks is fencing this node")
+        raise Failed("sbd is running, and its disks contain a fencing message for this node")
     for refusal in realtime.take_real_time():
         _log(refusal)
     signal.signal(signal.SIGTERM, lambda *_: setattr(reader, "is_stopping", True))

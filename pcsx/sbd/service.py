@@ -111,7 +111,9 @@ def _start() -> None:
         command = ("journalctl", "--unit", UNIT, "--output=cat", "--lines=10")
         log = subprocess.run(command, capture_output=True, text=True, check=False).stdout
         errors = [line[7:] for line in log.splitlines() if line.startswith("Error: ")]
-        raise Failed(errors[-1] if errors else f"the reader did not start: journalctl -u {UNIT}")
+        raise Failed(
+            errors[-1] if errors else (f"the SBD reader did not start; see journalctl -u {UNIT}")
+        )
     _systemctl("enable", UNIT)
 
 

@@ -36,8 +36,8 @@ def require_possible_address(host: str) -> None:
     else:
         return
     hint = (
-        "Set it to one of this machine's addresses, without a prefix or port. To list them, run: "
-        "ip -br address"
+        "Set it to one of this machine's addresses, without a prefix length or port. To list "
+        "them, run: ip -br address"
     )
     raise Failed(f'the setting address = "{host}" {fault}', hint)
 

@@ -42,7 +42,7 @@ def take_real_time() -> Iterator[str]:
     try:
         _set_round_robin()
     except OSError as error:
-        yield f"no real-time priority: {error.strerror}"
+        yield f"cannot set real-time priority: {error.strerror}"
     try:
         with open("/proc/self/oom_score_adj", "w") as file:
             file.write("-1000")

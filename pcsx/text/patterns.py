@@ -43,7 +43,7 @@ class Pattern:
 
     def __init__(self, text: str) -> None:
         if len(text) > LENGTH_MAX:
-            raise OversizedPattern(f"it has more than {LENGTH_MAX} characters")
+            raise OversizedPattern(f"it is longer than {LENGTH_MAX} characters")
         text = re.sub(r"\[:([a-z]+):\]", lambda m: _POSIX_CLASSES.get(m[1], m[0]), text)
         try:
             self._tree, self._regex = parse(text), _compile(text)

@@ -11,14 +11,14 @@ from collections.abc import Iterable
 from typing import Final
 
 SPLIT_BRAIN_WARNING: Final = (
-    "Another part of the cluster may still have quorum, including nodes that joined while this one "
-    "was offline, and force-new would then run services twice (split brain)"
+    "Other nodes, including any that joined while this one was offline, may still have quorum. In "
+    "that case, force-new would run services twice (split brain)"
 )
 
 
 def force_new_advice(lost: Iterable[str]) -> str:
     """Return the warning, the precondition and the command, without a final full stop."""
     return (
-        f"{SPLIT_BRAIN_WARNING}. Only after you have verified that no other machine runs this "
-        f"cluster, run `pcsx cluster force-new --accept-loss {' '.join(lost)} --yes`"
+        f"{SPLIT_BRAIN_WARNING}. Only after you have verified that no other machine is running "
+        f"this cluster, run `pcsx cluster force-new --accept-loss {' '.join(lost)} --yes`"
     )

@@ -68,6 +68,6 @@ PROGRAM: Final = Program(
     attrd_updater,
     """name|n= pattern|P= update|U|v= update-both|B= update-delay|Y query|Q delete|D refresh|R
     delay|d= set|s= section|S= node|N= all|A lifetime|l= private|p wait|W? quiet|q""",
-    {"utilization|z": "crm_attribute --utilization sets a permanent capacity"},
+    {"utilization|z": "to set a permanent capacity, use crm_attribute --utilization"},
     formats=("text", "xml"),
 )

@@ -138,7 +138,8 @@ class ToolCall:
         """Raise `ToolError` if the tool is working on a file instead of a running cluster."""
         if file := self.facts.file:
             raise ToolError(
-                f"this command needs the running cluster, but {file} is in use", DISCONNECTED
+                f"this command requires a running cluster, but is operating on the file {file}",
+                DISCONNECTED,
             )
 
     def require_limits(self) -> None:
@@ -285,5 +286,5 @@ def _help(name: str, program: Program) -> Iterator[str]:
         yield f"  {', '.join(refused)}: {advice}"
     yield from (
         "",
-        f"This is pcsx's version of {name}. Its options work as in the original.",
+        f"This is pcsx's implementation of {name}. It accepts the same options as the original.",
     )

@@ -38,6 +38,8 @@ PROGRAM: Final = Program(
     p= M""",
     {
         "nodes|node|n= user|u= rsh|e=": "run crm_report on each node",
-        "cts|T= cts-log= logfile|l= L= max-depth|D= features": "the report's contents are fixed",
+        "cts|T= cts-log= logfile|l= L= max-depth|D= features": (
+            "the report's contents are not configurable"
+        ),
     },
 )

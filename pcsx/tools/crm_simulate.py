@@ -35,6 +35,6 @@ def crm_simulate(call: ToolCall) -> ToolResult:
 PROGRAM: Final = Program(
     crm_simulate,
     f"{_OPTIONS} pending|j",
-    {"profile|P= repeat|N=": "use the time command to measure pcsx simulate"},
+    {"profile|P= repeat|N=": "to measure the run time, use: time pcsx simulate"},
     formats=("text",),
 )

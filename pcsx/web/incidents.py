@@ -211,7 +211,7 @@ def _recovery_steps(services: Sequence[Json]) -> Iterator[tuple[int, str]]:
 def _summarize_outcome(services: Sequence[Json]) -> str:
     """Return a sentence about the interrupted *services*."""
     if not services:
-        return "No service was running only on this node."
+        return "No services were running exclusively on this node."
     if down := [service["service"] for service in services if service["down"]]:
         return f"{format_names(down)} {'is' if len(down) == 1 else 'are'} down."
     sentences = []

@@ -86,7 +86,7 @@ async def _serve(options: WebOptions, report: PrintEvent) -> None:
 
     def on_login(whence: str) -> None:
         now = datetime.now().astimezone()
-        report("entered", f"{now:%H:%M:%S}  The link was used from {whence}.", whence=whence)
+        report("entered", f"{now:%H:%M:%S}  The login link was used from {whence}.", whence=whence)
 
     names = frozenset(("localhost", host, host.partition(".")[0]))
     server = PageServer(cluster, keys, helper, on_login, options.read_only, names)
@@ -106,7 +106,10 @@ async def _serve(options: WebOptions, report: PrintEvent) -> None:
             text = f"The read-only web UI is at {base_url}. Its permanent link is in {link_file}"
             report("listening", text, link_file=str(link_file))
         else:
-            text = "Open this link in a browser. It works once, and grants your permissions:"
+            text = (
+                "Open this link in a browser. It can be used only once, and grants the same "
+                "permissions that you have:"
+            )
             report("listening", text)
             new_link()
         if tls:
@@ -155,7 +158,7 @@ async def _wait_until_stopped(new_link: Callable[[], None] | None, report: Print
 
     if new_link is not None and sys.stdin.isatty():
         loop.add_reader(sys.stdin.fileno(), on_input)
-        report("ready", "Press Enter for another link, or Ctrl-C to stop the web UI.")
+        report("ready", "Press Enter to get a new link, or Ctrl-C to stop the web UI.")
     else:
         report("ready", "Press Ctrl-C to stop the web UI.")
     await stopped.wait()

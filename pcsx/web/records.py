@@ -44,7 +44,10 @@ class ClusterRecords:
     def lacks(self) -> Iterator[str]:
         """Yield a sentence for each kind of record that is unavailable."""
         if not (self.facts or {}).get("is_kept"):
-            yield "Failures and moves are listed once all nodes are running release 0.3.0 or later."
+            yield (
+                "Failures and moves will be listed once all nodes are running release 0.3.0 or "
+                "later."
+            )
         elif self.facts is not None and not self.facts["is_current"]:
             yield "This node has no quorum, so other nodes might have newer events."
         if self.changes is None:
@@ -100,7 +103,7 @@ def decided_state(client: Client, moment_ms: int) -> tuple[int, Overview]:
     """Return the state on which the decision nearest to *moment_ms* was based, and its time."""
     number = decision_at(client.call(Transitions())["transitions"], moment_ms)
     if not number:
-        raise Failed("the state at that time is no longer stored")
+        raise Failed("the cluster state at that time is no longer available")
     record = client.call(Transitions(number))
     cib, wall = Cib.from_bytes(record["cib"].encode()), datetime.fromisoformat(record["wall"])
     return int(wall.timestamp() * 1000), overview_of(status_object(cib, None, wall)[0])

@@ -91,7 +91,8 @@ class PageServer:
         headers = request.headers
         if not is_allowed_host(request.host, self.hosts):
             return _error_response(
-                421, "This server does not accept that host name. Use its IP address."
+                421,
+                "This server does not accept that host name. Use the server's IP address instead.",
             )
         is_own_origin = is_same_origin(
             headers.get("Origin"), headers.get("Sec-Fetch-Site"), own_origin

@@ -72,7 +72,7 @@ def commands_of(action: Mapping[str, Any], overview: Overview) -> list[list[str]
         )
         return [["confirm", _require_change(action)], *cleanup]
     else:
-        raise Failed(f"the web UI has no action {name!r:.40}")
+        raise Failed(f"unknown web UI action {name!r:.40}")
     return [_with_confirmation(words) if on_trial else words]
 
 

@@ -272,7 +272,7 @@ def as_teams(message: Message) -> dict[str, Any]:
         bytes_left = TEAMS_PART_MAX
         for line in part["lines"]:
             if (bytes_left := bytes_left - len(json.dumps(block(line)))) < 0:
-                body.append(block("and more: see pcsx history and pcsx status"))
+                body.append(block("For the remaining events, see pcsx history and pcsx status"))
                 break
             body.append(block(line))
     card = {
@@ -347,7 +347,7 @@ def post(options: Options, _recipient: str, message: Message, _done: Collection[
         reason = _reason(error.reason if isinstance(error, URLError) else error)
         raise DeliveryError(f"{shown}: {reason}") from None
     except (HTTPException, ValueError) as error:  # their texts may quote the URL or the token
-        hint = "" if shown == host else "; write /, ? and # in a password as %2F, %3F and %23"
+        hint = "" if shown == host else "; in a password, encode /, ? and # as %2F, %3F and %23"
         reason = f"{shown}: invalid URL, token or response ({type(error).__name__}){hint}"
         raise DeliveryError(reason) from None
 

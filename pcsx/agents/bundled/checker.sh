@@ -15,7 +15,7 @@ you add the first health check, and deletes it when you remove the last. See pcs
 <parameters>
 <parameter name="check">
 <longdesc lang="en">The health check that the "try" action runs once.</longdesc>
-<shortdesc lang="en">Check to try</shortdesc>
+<shortdesc lang="en">Health check to run once</shortdesc>
 <content type="string" default=""/>
 </parameter>
 </parameters>

@@ -78,7 +78,7 @@ fence_if_locks_remain() {
     for lockspace in "$kernel"/dlm/*; do
         [ -e "$lockspace" ] || return 0
         stonith_admin --reboot="$(crm_node --name)" --tag controld
-        fail 1 "the lockspace ${lockspace##*/} has no working lock manager; this node must be fenced"
+        fail 1 "the lockspace ${lockspace##*/} is not controlled by a running lock manager; this node must be fenced"
     done
 }
 
@@ -128,7 +128,7 @@ start() {
     require_programs
     fencing=$(crm_attribute --type=crm_config --name=stonith-enabled --query --quiet --default=true)
     is_true "${fencing:-true}" || is_true "${OCF_RESKEY_allow_stonith_disabled:-}" ||
-        fail 6 "the lock manager needs fencing, and stonith-enabled is false"
+        fail 6 "the lock manager requires fencing, but stonith-enabled is false"
     prepare_kernel
     set -f
     # shellcheck disable=SC2086 # the parameter holds several words

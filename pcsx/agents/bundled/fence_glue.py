@@ -13,7 +13,7 @@ import subprocess
 import sys
 
 PLUG = """<parameter name="plug"><content type="string"/>
-<shortdesc lang="en">The node to fence; the cluster sets it</shortdesc></parameter>"""
+<shortdesc lang="en">The node to fence (set by the cluster)</shortdesc></parameter>"""
 ACTIONS = "".join(
     f'<action name="{name}"/>' for name in ("reboot", "off", "on", "list", "monitor", "metadata")
 )

@@ -131,8 +131,8 @@ def processes(entries: list[tuple[str, str]]) -> list[int]:
 AGENT = FenceAgent(
     "fence_pcsx_demo",
     "Simulated fence device for the demo",
-    "Fences a demo node, which shares one machine with the other nodes. All of the node's "
-    "processes are killed at once, and it stays off until it is powered on.",
+    "Fences a demo node, which runs on the same machine as the other nodes. All of the node's "
+    "processes are killed at once, and the node stays off until it is powered on again.",
     (
         (
             "state_dir",

@@ -89,17 +89,19 @@ class Bmc:
         try:
             answer = self._command.set_power(state, wait=False)
         except self._expected_errors as error:
-            raise self._wrap_error(f"cannot power it {state}", error) from None
+            raise self._wrap_error(f"cannot power {state} the machine", error) from None
         if isinstance(answer, dict) and answer.get("error"):
-            raise FenceError(f"{self._endpoint}: cannot power it {state}: {answer['error']}")
+            raise FenceError(
+                f"{self._endpoint}: cannot power {state} the machine: {answer['error']}"
+            )
 
 
 AGENT = FenceAgent(
     "fence_pcsx_ipmi",
     "Fence agent for IPMI BMCs",
     "Controls a machine's power through its baseboard management controller (BMC), using IPMI 2.0 "
-    "with encryption. The machine counts as off only after the BMC has reported that twice. A "
-    "reboot powers it off, verifies that, and powers it on.",
+    "with encryption. The machine is considered off only after the BMC has reported this twice. "
+    "To reboot it, the agent powers it off, verifies that it is off, and then powers it on.",
     (
         ("ip", "string", None, "Address of the BMC", "ipaddr"),
         ("ipport", "integer", "623", "UDP port of the BMC", ""),

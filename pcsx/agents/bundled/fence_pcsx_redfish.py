@@ -144,7 +144,10 @@ class Connection:
             self._https.sock.getpeercert(binary_form=True) or b""
         ).hexdigest()
         if self._pin and fingerprint != self._pin:
-            raise FenceError(f"the BMC has a different certificate, with SHA256 {fingerprint}")
+            raise FenceError(
+                "the BMC presented a different certificate, with the SHA256 fingerprint "
+                f"{fingerprint}"
+            )
 
 
 class Redfish:
@@ -154,7 +157,8 @@ class Redfish:
         pin = options.get("fingerprint", "").replace(":", "").lower().removeprefix("sha256")
         if not pin and options.get("ssl_insecure", "").lower() not in TRUE:
             raise FenceError(
-                "set fingerprint to the SHA256 of the BMC's certificate, or set ssl_insecure=1"
+                "set the fingerprint parameter to the SHA256 fingerprint of the BMC's "
+                "certificate, or set ssl_insecure=1"
             )
         port = options.get("ipport", "443")
         if not (port.isascii() and port.isdigit() and int(port) < 65536):
@@ -201,7 +205,9 @@ class Redfish:
         else:  # a network card with its own processor is listed as a system too
             matching = [path for path in paths if "DPU" not in path or len(paths) == 1]
         if len(matching) != 1:
-            raise FenceError(f"set systems_uri to one of its systems: {' '.join(paths) or 'none'}")
+            raise FenceError(
+                f"set systems_uri to one of the BMC's systems: {' '.join(paths) or 'none'}"
+            )
         return matching[0]
 
     def _list_systems(self, page: str) -> list[str]:
@@ -217,7 +223,7 @@ class Redfish:
             ]
             if not (page := str(collection.get("Members@odata.nextLink") or "")):
                 return list(dict.fromkeys(paths))
-        raise FenceError(f"its list of systems has more than {PAGES_MAX} pages")
+        raise FenceError(f"the BMC's list of systems has more than {PAGES_MAX} pages")
 
     def close(self) -> None:
         """End the session; give up after `LOGOUT_TIMEOUT_S`."""
@@ -269,7 +275,7 @@ class Redfish:
             is_transient = isinstance(failure, ErrorResponse) and self._reported_state.startswith(
                 "powering"
             )
-            text = f"{self._endpoint}: cannot power it {state}: {failure}"
+            text = f"{self._endpoint}: cannot power {state} the machine: {failure}"
             raise (Unsettled if is_transient else FenceError)(text) from None
 
 
@@ -302,9 +308,9 @@ AGENT = FenceAgent(
     "fence_pcsx_redfish",
     "Fence agent for Redfish BMCs",
     "Controls a machine's power through its baseboard management controller (BMC), using Redfish "
-    "over HTTPS. The BMC's certificate is pinned by its fingerprint. The machine counts as off "
-    "only after the BMC has reported that twice. A reboot powers it off, verifies that, and "
-    "powers it on.",
+    "over HTTPS. The BMC's certificate is pinned by its fingerprint. The machine is considered "
+    "off only after the BMC has reported this twice. To reboot it, the agent powers it off, "
+    "verifies that it is off, and then powers it on.",
     (
         ("ip", "string", None, "Address of the BMC", "ipaddr"),
         ("ipport", "integer", "443", "TCP port of the BMC", ""),
@@ -312,7 +318,7 @@ AGENT = FenceAgent(
         ("password", "string", "", "BMC password", "passwd"),
         ("password_file", "string", "", "A file on each node that contains the password", ""),
         ("systems_uri", "string", "", "Path of the system, if the BMC manages several", ""),
-        ("fingerprint", "string", "", "SHA256 of the BMC's certificate, in hex", ""),
+        ("fingerprint", "string", "", "SHA256 fingerprint of the BMC's certificate, in hex", ""),
         ("ssl_insecure", "boolean", "0", "Accept any certificate", ""),
     ),
     Redfish,

@@ -48,7 +48,7 @@ COMMON: tuple[Parameter, ...] = (
         "action",
         "string",
         "reboot",
-        "The action: off, on, reboot, status, monitor, list or metadata",
+        "The action to perform: off, on, reboot, status, monitor, list or metadata",
         "",
     ),
     ("plug", "string", None, "The device's name for the outlet or machine to fence", "port"),
@@ -59,8 +59,8 @@ COMMON: tuple[Parameter, ...] = (
         "Seconds to wait for the power state to change",
         "",
     ),
-    ("power_wait", "integer", "0", "Seconds to wait after a power change", ""),
-    ("delay", "integer", "0", "Seconds to wait before the power is cut", ""),
+    ("power_wait", "integer", "0", "Seconds to wait after the power state has changed", ""),
+    ("delay", "integer", "0", "Seconds to wait before cutting the power", ""),
 )
 """Parameters of all agents: name, type, default (None: required), description, older name."""
 
@@ -227,7 +227,7 @@ class FenceAgent:
             print(self.metadata(), end="")
             return OK
         if action not in (*self.actions, "validate-all"):
-            raise FenceError(f"action '{action}' does not exist")
+            raise FenceError(f"unknown action '{action}'")
         for entry in self.parameters:
             if entry[2] is None and entry[0] != "plug" and not options.get(entry[0]):
                 raise FenceError(f"the parameter '{entry[0]}' is missing")
@@ -295,7 +295,7 @@ def switch_and_verify(
             last_result, confirmations = str(failure), 0
         if confirmations < _CONFIRMATIONS:
             if time.monotonic() > deadline:
-                raise FenceError(f"the power did not change to {wanted}: {last_result}")
+                raise FenceError(f"the power state did not change to {wanted}: {last_result}")
             time.sleep(0.02 if confirmations else _POLL_INTERVAL_S)
 
 

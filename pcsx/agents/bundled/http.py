@@ -94,7 +94,7 @@ class ServerSettings:
     def fault(self) -> str:
         """Return the error in the parameters, or an empty string."""
         if not self.port_text.isdigit() or not 0 < int(self.port_text) < 65536:
-            return f"port must be a number up to 65535, not '{self.port_text}'"
+            return f"port must be a number no greater than 65535, not '{self.port_text}'"
         try:
             socket.inet_pton(self.family, self.ip)
         except OSError:
@@ -295,7 +295,7 @@ def monitor(settings: ServerSettings) -> int:
         report_exit_reason(f"the server is not responding: {error}")
         return GENERIC
     if not first.startswith(b"HTTP/1.0 "):
-        report_exit_reason("the port is open, but is not a web server")
+        report_exit_reason("the port is open, but the response is not HTTP")
         return GENERIC
     return OK
 
@@ -311,7 +311,7 @@ def main(argv: list[str], env: Mapping[str, str]) -> int:
         return OK
     actions = {"start": start, "stop": stop, "monitor": monitor, "validate-all": validate}
     if action not in actions:
-        report_exit_reason(f"action '{action}' does not exist")
+        report_exit_reason(f"unknown action '{action}'")
         return UNIMPLEMENTED
     settings = ServerSettings(env)
     # A running server is found and stopped by its process id, so its parameters need not be valid.

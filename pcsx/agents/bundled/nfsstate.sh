@@ -26,7 +26,8 @@ DIRECTORY/nfs. The nfs recipe sets this up.
 </parameter>
 <parameter name="ip" required="1">
 <longdesc lang="en">The service's virtual IP. ocf:heartbeat:nfsnotify then uses it to notify NFSv3
-clients of a server restart. That agent's own source_host would require a host name for the address.</longdesc>
+clients of a server restart. That agent's source_host parameter is not used, because it requires the
+address to have a host name.</longdesc>
 <shortdesc lang="en">Virtual IP</shortdesc>
 <content type="string"/>
 </parameter>

@@ -15,7 +15,7 @@ sbd would reset the node. It is used by "pcsx cluster takeover"; do not configur
 <shortdesc lang="en">Controls Pacemaker and Corosync during a takeover</shortdesc>
 <parameters>
 <parameter name="service" required="1">
-<longdesc lang="en">What to control: pacemaker, corosync, or tools (their commands in /usr/sbin).</longdesc>
+<longdesc lang="en">What to control: pacemaker, corosync, or tools (their command-line tools in /usr/sbin).</longdesc>
 <shortdesc lang="en">The service</shortdesc>
 <content type="select" default="pacemaker"><option value="pacemaker"/><option value="corosync"/><option value="tools"/></content>
 </parameter>

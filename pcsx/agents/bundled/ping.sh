@@ -36,7 +36,8 @@ pcsx uses this agent if Pacemaker's is not installed.
 <content type="integer" default="1"/>
 </parameter>
 <parameter name="dampen" reloadable="1">
-<longdesc lang="en">How long to delay a changed result, so that all nodes report a shared fault together.</longdesc>
+<longdesc lang="en">How long to wait before recording a changed result, so that a fault that affects all
+nodes is recorded for all of them at once.</longdesc>
 <shortdesc lang="en">Dampening interval</shortdesc>
 <content type="string" default="5s"/>
 </parameter>
@@ -56,12 +57,12 @@ pcsx uses this agent if Pacemaker's is not installed.
 <content type="string" default=""/>
 </parameter>
 <parameter name="failure_score">
-<longdesc lang="en">The resource fails if its result is less than this.</longdesc>
+<longdesc lang="en">The resource fails if its result is less than this value.</longdesc>
 <shortdesc lang="en">Minimum result</shortdesc>
 <content type="integer"/>
 </parameter>
 <parameter name="pidfile" unique-group="pidfile">
-<longdesc lang="en">The file that records that the resource is started.</longdesc>
+<longdesc lang="en">The file that records that the resource has been started.</longdesc>
 <shortdesc lang="en">State file</shortdesc>
 <content type="string" default=""/>
 </parameter>
@@ -71,7 +72,7 @@ pcsx uses this agent if Pacemaker's is not installed.
 <content type="string" default="false"/>
 </parameter>
 <parameter name="use_fping">
-<longdesc lang="en">Has no effect: ping is always used, for all hosts in parallel.</longdesc>
+<longdesc lang="en">Has no effect. The agent always uses ping, and pings all hosts in parallel.</longdesc>
 <shortdesc lang="en">No effect</shortdesc>
 <content type="boolean" default="false"/>
 </parameter>
@@ -153,7 +154,7 @@ count() {  # count OPTION: store the result with this option of attrd_updater
     result=$(($(reachable_hosts | wc -l) * multiplier))
     attrd_updater --name="$name" "$1=$result" --delay="$dampen" || fail 1 "cannot set $name"
     [ "$result" -ge "${OCF_RESKEY_failure_score:-$result}" ] ||
-        fail 1 "$name is $result, less than failure_score"
+        fail 1 "$name is $result, which is less than failure_score"
 }
 
 case $1 in

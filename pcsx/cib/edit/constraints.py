@@ -661,7 +661,7 @@ def delete_tickets(cib: Cib, ticket: str, id: str) -> Cib:
                 removed_any = _drop_from_sets(constraint, [id]) or removed_any
         if not removed_any:
             raise refuse(
-                "no-such-constraint", ticket, f"ticket {ticket} has no constraint with {id}"
+                "no-such-constraint", ticket, f"no ticket constraint links {ticket} to {id}"
             )
 
     return edited(cib, change)

@@ -390,7 +390,7 @@ def delete(cib: Cib, id: str, operation: Pairs) -> Cib:
             raise refuse(
                 "no-such-operation",
                 id,
-                f"{id} has no operation {operation['name']} {wanted}".rstrip(),
+                f"{id} has no matching operation: {operation['name']} {wanted}".rstrip(),
             )
         for op in matching:
             remove(op)

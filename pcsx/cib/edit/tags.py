@@ -182,7 +182,7 @@ def _update_faults(
             Finding.error(
                 "tag-empty",
                 id,
-                f"There would be no ids left in the tag '{id}'; delete the tag instead",
+                f"The tag '{id}' would be left empty; delete the tag instead",
                 hint=f"pcsx tag delete {id}",
             )
         )

@@ -77,10 +77,10 @@ def _check(
     for tag, allowed in shape.children.items():
         if allowed.most is not None and counts[tag] > allowed.most:
             yield _schema_error(
-                path, f"<{element.tag}> has {counts[tag]} <{tag}>, but only one is allowed"
+                path, f"<{element.tag}> has {counts[tag]} <{tag}> elements, but only one is allowed"
             )
         if counts[tag] < allowed.least:
-            yield _schema_error(path, f"<{element.tag}> needs a <{tag}>")
+            yield _schema_error(path, f"<{element.tag}> requires a <{tag}> element")
 
 
 @lru_cache(maxsize=64)
@@ -114,7 +114,7 @@ def _check_attributes(element: etree._Element, shape: Shape, path: str) -> Itera
         allowed = shape.attributes.get(name)
         if allowed is None:
             if name != COMMENTS:
-                yield _schema_error(path, f"<{element.tag}> has no attribute {name}")
+                yield _schema_error(path, f"<{element.tag}> does not support the attribute {name}")
         elif allowed.values and value.lower() not in allowed.values:
             yield _schema_error(
                 path,
@@ -124,7 +124,7 @@ def _check_attributes(element: etree._Element, shape: Shape, path: str) -> Itera
         return
     for name, wanted in shape.attributes.items():
         if wanted.required and name not in element.attrib:
-            yield _schema_error(path, f"<{element.tag}> needs the attribute {name}")
+            yield _schema_error(path, f"<{element.tag}> requires the attribute {name}")
 
 
 def _schema_error(path: str, text: str) -> Finding:

@@ -250,7 +250,7 @@ def _switch_agent(
     if active:
         ensure_action(work, rsc, "stop", node, required=True)
         rsc.start_pending = True
-        note(work, Why.RESTARTED, rsc, node, "another agent is configured")
+        note(work, Why.RESTARTED, rsc, node, "its agent was changed")
 
 
 def _check_entry(work: WorkingSet, rsc: Primitive, node: Node, entry: HistoryOperation) -> None:

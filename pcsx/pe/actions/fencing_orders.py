@@ -89,7 +89,11 @@ def _why_cannot_fence(work: WorkingSet, *, has_managed_resources: bool) -> str:
         return "fencing is disabled"
     if not work.fencing_available:
         return "no fence device exists"
-    return "the partition has no quorum" if has_managed_resources else "no resource is managed"
+    return (
+        "the partition has no quorum"
+        if has_managed_resources
+        else ("there are no managed resources")
+    )
 
 
 # --- Fencing --------------------------------------------------------------------------------------

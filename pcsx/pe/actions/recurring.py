@@ -75,10 +75,11 @@ def _configured_operations(work: WorkingSet, rsc: Primitive) -> list[_Recurring]
             work.notices.append(f"Ignoring {op.id}: {op.name} cannot be a recurring operation")
         elif counts[op.name, interval_ms] > 1:
             work.notices.append(
-                f"Ignoring {op.id}: {op.name} every {interval_ms} ms is configured twice"
+                f"Ignoring {op.id}: {op.name} is configured twice with an interval of "
+                f"{interval_ms} ms"
             )
         elif (role := _role_of(op)) is None:
-            work.notices.append(f"Ignoring {op.id}: {op.role} is not a role")
+            work.notices.append(f"Ignoring {op.id}: {op.role} is not a valid role")
         elif is_enabled(op):
             key = key_of(rsc, op.name, interval_ms)
             operations.append(_Recurring(key, op.name, interval_ms, role))

@@ -254,9 +254,9 @@ def _why_negative(clone: Clone, instance: Resource) -> str:
     for location in promotion_bans(clone, instance, node):
         rule = f"rule {location.rule} of " if location.rule else ""
         score = score_text(location.scores[node])
-        return f"{rule}location {location.id} gives the promoted role {score}"
+        return f"{rule}location constraint {location.id} gives the promoted role a score of {score}"
     if promotion_score(clone, instance, node) is None:
-        return "its agent has set no promotion score"
+        return "its agent has not set a promotion score"
     return "its promotion score is negative"
 
 

@@ -85,7 +85,7 @@ def _is_invalid(work: WorkingSet, action: Action, link: OrderLink) -> bool:
         connection = node.connection if node is not None else None
         if node is not None and connection is not None and connection.launcher is action.rsc:
             work.notices.append(
-                f"Ignoring the order of {first.key} before {action.key}: "
+                f"Ignoring the ordering of {first.key} before {action.key}, because "
                 f"{connection.launcher.id} hosts {node.name}"
             )
             return True

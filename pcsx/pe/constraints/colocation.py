@@ -71,8 +71,8 @@ def read(work: WorkingSet, constraint: objects.ColocationConstraint) -> None:
         return
     if not dependent.sequential and not primary.sequential:
         work.notices.append(
-            f"The colocation {constraint.id} is ignored: only one of its two sides may be a "
-            "template or tag."
+            f"Colocation constraint {constraint.id} is ignored, because only one of its two "
+            "resources can be a template or tag."
         )
         return
     _colocate_sets(work, constraint, dependent, primary, score, constraint.node_attribute)
@@ -94,7 +94,8 @@ def _read_side(
     entries = resolve_each_name(work, (name,))
     if not any(rsc for _, rsc in entries):
         work.notices.append(
-            f"The colocation {constraint.id} is ignored: resource {name} does not exist."
+            f"Colocation constraint {constraint.id} is ignored, because resource {name} does not "
+            "exist."
         )
         return None
     return _ColocationSet(entries, role, sequential=False)
@@ -109,7 +110,7 @@ def _role(
     role = role_of(text)
     if role is None:
         work.notices.append(
-            f"The colocation {constraint.id} is ignored: the role {text} is invalid."
+            f"Colocation constraint {constraint.id} is ignored, because the role {text} is invalid."
         )
     return Role.UNKNOWN if role == Role.STARTED else role
 

@@ -95,7 +95,8 @@ def _add_location(
     parsed_role = role_of(role_text)
     if role_text and parsed_role is None:
         work.notices.append(
-            f"The location {constraint.id} is ignored: the role {role_text} is invalid."
+            f"Location constraint {constraint.id} is ignored, because the role {role_text} is "
+            "invalid."
         )
         return
     discovery = _DISCOVERY.get(constraint.resource_discovery or "always", ResourceDiscovery.ALWAYS)

@@ -29,8 +29,8 @@ def resolve_name(work: WorkingSet, name: str | None) -> Resource | None:
             return rsc.top
     for rsc in work.by_base_id.get(name, ()):
         work.notices.append(
-            f"A constraint refers to {name}, which is in {rsc.top.id}. It is ignored until {name} "
-            f"has run. Use {rsc.top.id} instead."
+            f"A constraint refers to {name}, which is part of {rsc.top.id}. The constraint is "
+            f"ignored until {name} has been started. Refer to {rsc.top.id} instead."
         )
         break
     return None

@@ -106,7 +106,7 @@ def _order_options(
 
 def _read_simple(work: WorkingSet, constraint: OrderConstraint) -> None:
     if not constraint.first or not constraint.then:
-        work.notices.append(f"Ignoring {constraint.id}: it needs both first and then")
+        work.notices.append(f"Ignoring {constraint.id}: both 'first' and 'then' are required")
         return
     first, then = resolve_name(work, constraint.first), resolve_name(work, constraint.then)
     for rsc, name in ((first, constraint.first), (then, constraint.then)):
@@ -142,7 +142,10 @@ def _order_inverse(
         return
     undo_then, undo_first = _INVERSE.get(then_action), _INVERSE.get(first_action)
     if undo_then is None or undo_first is None:
-        work.notices.append(f"{options.id}: {first_action} then {then_action} has no inverse")
+        work.notices.append(
+            f"{options.id}: the order '{first_action} then {then_action}' cannot be applied in "
+            "reverse"
+        )
         return
     order(work, then, undo_then, first, undo_first, options.backward, origin=options.id)
 
@@ -299,7 +302,10 @@ def _order_sets_inverse(
 ) -> None:
     undo_first, undo_then = _INVERSE.get(first.action), _INVERSE.get(then.action)
     if undo_first is None or undo_then is None:
-        work.notices.append(f"{options.id}: {first.action} then {then.action} has no inverse")
+        work.notices.append(
+            f"{options.id}: the order '{first.action} then {then.action}' cannot be applied in "
+            "reverse"
+        )
         return
     before = replace(then, action=undo_then)
     if not before.require_all and undo_then not in ("stop", "demote"):

@@ -144,23 +144,23 @@ def _restart_container(work: WorkingSet, rsc: Primitive, node: Node) -> None:
 
 def _ban(work: WorkingSet, rsc: Primitive, node: Node) -> None:
     ban(rsc, node)
-    note(work, Why.FAILED_HERE, rsc, node, "an operation", "its on-fail is migrate")
+    note(work, Why.FAILED_HERE, rsc, node, "an operation", "on-fail is set to migrate")
 
 
 def _block(work: WorkingSet, rsc: Primitive, node: Node) -> None:
     block(rsc)
     why = reason_to_spare(rsc, node) if calls_for_fencing(work, rsc, node) else ""
-    note(work, Why.BLOCKED, rsc, node, why or "an operation failed and its on-fail is block")
+    note(work, Why.BLOCKED, rsc, node, why or "an operation with on-fail=block failed")
 
 
 def _stop(work: WorkingSet, rsc: Primitive, node: Node) -> None:
     rsc.next_role = Role.STOPPED
-    note(work, Why.STOPPED, rsc, node, "an operation failed and its on-fail is stop")
+    note(work, Why.STOPPED, rsc, node, "an operation with on-fail=stop failed")
 
 
 def _standby(work: WorkingSet, rsc: Primitive, node: Node) -> None:
     node.standby = node.standby_by_failure = True
-    note(work, Why.NODE_UNAVAILABLE, rsc, node, f"{rsc.id} failed and its on-fail is standby")
+    note(work, Why.NODE_UNAVAILABLE, rsc, node, f"{rsc.id} failed with on-fail=standby")
 
 
 def _fence(work: WorkingSet, rsc: Primitive, node: Node) -> None:

@@ -66,7 +66,7 @@ def read_nodes(work: WorkingSet, context: RuleContext) -> None:
     for configured in document.nodes:
         kind = {None: "cluster", "member": "cluster", "remote": "remote"}.get(configured.type)
         if kind is None:
-            work.notices.append(f"Node {configured.uname} has the unknown type {configured.type}")
+            work.notices.append(f"Node {configured.uname} has an unknown type ({configured.type})")
             break
         name = configured.uname or configured.id
         if not name:

@@ -354,8 +354,8 @@ def _link_launchers(work: WorkingSet) -> None:
                 continue
             if _runs_in(launcher, primitive):
                 work.notices.append(
-                    f"{primitive.id} cannot run in {launcher.id}, which runs in it: the "
-                    "container is ignored."
+                    f"The container setting of {primitive.id} is ignored, because {launcher.id} "
+                    f"itself runs inside {primitive.id}."
                 )
             else:
                 primitive.launcher = launcher

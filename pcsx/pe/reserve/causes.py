@@ -15,7 +15,7 @@ from pcsx.pe.why import Explainer, is_start_blocked
 
 FAILURES: Final = (Why.FAILED_TOO_OFTEN, Why.FAILED_HERE, Why.FAILED_STOP, Why.NOT_INSTALLED)
 """The scheduler's reasons for keeping a resource off a node on which it has failed."""
-NO_MEMORY: Final = "the other hosts do not have enough memory left"
+NO_MEMORY: Final = "the other hosts do not have enough memory available"
 """The reason for a guest that stays down. It does not name the guest, so that all can be grouped.
 """
 
@@ -48,7 +48,7 @@ def find_cause(explainer: Explainer, stopped: Primitive) -> Cause:
         nodes_by_exclusion and sum(map(len, nodes_by_exclusion.values())) == len(nodes)
     ):
         texts = [
-            f"the location {location} keeps {id} off {listed(names)}"
+            f"location constraint {location} bans {id} from {listed(names)}"
             if location
             else f"{id} has failed on {listed(names)}"
             for (id, location), names in nodes_by_exclusion.items()

@@ -234,7 +234,7 @@ class _LossPlanner:
         targets = (_planned_node(part, other) for other in others if isinstance(other, Primitive))
         if check := next(filter(None, (self._dead_links.get((part, n)) for n in targets)), ""):
             nodes = sorted(node for dead, node in self._dead_links if dead == part)
-            why = f"the health check {check} fails on {listed(nodes)}"
+            why = f"the health check {check} is failing on {listed(nodes)}"
             return Cause(id, why, f"pcsx resource check run {part.service}")
         if _is_placed_despite_failed_checks(explainer.work, instance):
             why = f"the health checks of {id} have failed on all other nodes"

@@ -35,7 +35,8 @@ def memory_warnings(base: Cib, new: Cib, wall: datetime) -> Iterator[tuple[str, 
     for rsc in starting:
         if rsc.assigned is None and rsc.id in too_large and rsc.memory is not None:
             size_mib = rsc.memory.size_mib
-            yield rsc.id, f"{rsc.id} will not start, because no host has {size_mib} MiB left for it"
+            reason = f"no host has {size_mib} MiB of memory available for it"
+            yield rsc.id, f"{rsc.id} will not start, because {reason}"
     if not (started := [rsc.id for rsc in starting if rsc.assigned is not None]):
         return
     down = forecast(carry_out(new, transition, wall=wall).cib, wall)["down"]

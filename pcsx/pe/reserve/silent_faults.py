@@ -24,13 +24,13 @@ Faults = Mapping[str, Mapping[str, Any]]
 
 _DISK_WARNINGS: Final = {
     "full": (
-        "The state disk of {name} is full, so the node will lose its vote when its log grows. Free "
-        "some space there",
+        "The state disk of {} is full, so the node will lose its vote as soon as its log needs to "
+        "grow. Free some space on that disk",
         "df /var/lib/pcsx",
     ),
     "gone": (
-        "The state directory of {name} was deleted: the node cannot store changes, and will lose "
-        "its membership at the next start. Remove the node, and join it again",
+        "The state directory of {} was deleted. The node cannot store changes, and will no longer "
+        "be a member after it restarts. Remove the node, then join it to the cluster again",
         "pcsx cluster node remove {name}",
     ),
 }
@@ -51,12 +51,15 @@ def silent_problems(faults: Faults) -> Iterator[dict[str, str]]:
             yield warning(*(text.format(name=name) for text in templates))
         if node_faults.get("slow"):
             text = (
-                f"The daemon on {name} has not responded for more than 5 s, and will be fenced "
-                "after 30 s"
+                f"The daemon on {name} has not responded for more than 5 s. The node will be "
+                "fenced if this lasts for 30 s"
             )
-            yield warning(f"{text}. Check the load and the storage there", "pcsx ring status")
+            yield warning(f"{text}. Check that node's load and storage", "pcsx ring status")
     if names := [name for name, node_faults in faults.items() if node_faults.get("witness")]:
-        text = f"The witness is not responding to {listed(names)}. Start it, or repair its network"
+        text = (
+            f"The witness is not responding to {listed(names)}. Start the witness, or check its "
+            "network connection"
+        )
         yield warning(text, "pcsx quorum witness status")
     yield from _link_warnings(faults, "links", "is down. Check its cable, switch and firewall")
     yield from _link_warnings(faults, "lossy", _LOSSY)

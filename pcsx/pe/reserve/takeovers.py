@@ -91,22 +91,24 @@ class TakeoverTable:
             for id in self._members.get(row.service, (row.service,)) if severities else ():
                 if severities.get(id) == FATAL:
                     why = (
-                        f"{id} cannot start on {node}, and would stay down if it were tried there "
-                        "first"
+                        f"{id} cannot start on {node}, and would stay down if the cluster tried "
+                        "that node first"
                     )
                     yield Assessment(Grade.EXCUSED, why, _CHECK_COMMAND)
 
     def _assess(self, service: str, node: str, active: Sequence[str]) -> Assessment:
         members = self._members.get(service, (service,))
         if check := self._dead_links.get((service, node)):
-            why = f"the health check {check} fails on {node}"
+            why = f"the health check {check} is failing on {node}"
             return Assessment(Grade.FAILS, why, f"pcsx resource check run {service}")
         if not members:
-            return Assessment(Grade.UNCHECKABLE, f"{service} is a bundle, which is not checked")
+            return Assessment(
+                Grade.UNCHECKABLE, f"{service} is a bundle, and bundles are not checked"
+            )
         assessments = [self._assess_primitive(id, node) for id in members]
         for id in members if self._reports.get(node, {}).get("setups") else ():
             if differing_node := find_drift(self._reports, id, node, active):
-                why = f"the configuration of {id} on {node} differs from that on {differing_node}"
+                why = f"the configuration of {id} differs between {node} and {differing_node}"
                 assessments.append(Assessment(Grade.UNCHECKABLE, why))
         # A drill tests the service from another machine. It can fail because of a firewall even
         # though all local checks pass.
@@ -143,10 +145,15 @@ class TakeoverTable:
             )
             why = "services are not checked on remote nodes"
             return Assessment(
-                Grade.UNCHECKABLE, f"{node} has not reported its checks" if is_member else why
+                Grade.UNCHECKABLE,
+                f"{node} has not reported the results of its readiness checks"
+                if is_member
+                else why,
             )
         if fault := report.get("fault"):
-            return Assessment(Grade.SUSPECT, f"the checks on {node} did not finish ({fault})")
+            return Assessment(
+                Grade.SUSPECT, f"the readiness checks on {node} did not finish ({fault})"
+            )
         reasons, severity = self._remarks.get((id, node), {}), report.get("severities", {}).get(id)
         if reasons or severity:
             assessment = _assess_remarks(id, node, reasons, severity)
@@ -161,7 +168,7 @@ class TakeoverTable:
             assessment = Assessment(Grade.UNCHECKABLE, f"{id} has not been checked on {node}")
         # Only reports from releases after 0.3 have the format version `edition`.
         elif not report.get("edition"):
-            why = f"{node} is running release 0.3, which has fewer checks"
+            why = f"{node} is running release 0.3, which runs fewer readiness checks"
             assessment = Assessment(Grade.UNCHECKABLE, why)
         else:
             assessment = CHECKED
@@ -174,7 +181,7 @@ def _assess_remarks(id: str, node: str, reasons: Mapping[str, str], severity: st
 
     A report that was truncated has severities without reasons.
     """
-    unlisted = "too many checks are failing there to list them"
+    unlisted = "too many failed checks to list"
     if FAULTS in reasons or (severity in (FAILED, FATAL) and INVALID not in reasons):
         why = f"{id} cannot start on {node} ({reasons.get(FAULTS, unlisted)})"
         return Assessment(Grade.FAILS, why, _CHECK_COMMAND)
@@ -186,4 +193,6 @@ def _assess_remarks(id: str, node: str, reasons: Mapping[str, str], severity: st
         grade, kind = Grade.EXCUSED, UNCHECKED
     else:
         grade, kind = Grade.UNCHECKABLE, UNCHECKED if UNCHECKED in reasons else RISKS
-    return Assessment(grade, f"{id} is unverified on {node} ({reasons.get(kind, unlisted)})")
+    return Assessment(
+        grade, f"{id} could not be verified on {node} ({reasons.get(kind, unlisted)})"
+    )

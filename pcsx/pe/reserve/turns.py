@@ -14,7 +14,7 @@ from pcsx.pe.reserve.wording import warning
 
 _ACTIVITIES: Final = {
     DRAINING: "draining",
-    RUNNING: "running its command",
+    RUNNING: "running the update command",
     REBOOTING: "rebooting",
     RETURNING: "rejoining",
 }

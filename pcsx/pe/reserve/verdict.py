@@ -71,9 +71,7 @@ def assess_readiness(facts: Json | None) -> dict[str, Any]:
     - `advice`: the next setup step for a new cluster.
     """
     if facts is None:
-        why = (
-            "failover readiness is available only from a running cluster of release 0.3.0 or later"
-        )
+        why = "failover readiness requires a running cluster with release 0.3.0 or later"
         keys = ("nodes", "services", "fencing", "problems", "advice")
         lists: dict[str, Any] = {key: [] for key in keys}
         unverified = Assessment(Grade.UNCHECKABLE, why).to_json()
@@ -178,12 +176,12 @@ def _describe_old_forecast(facts: Json) -> Iterator[str]:
     # A forecast from 0.3 has no `edition` and lists no standbys. Its empty table must not count as
     # checked.
     if facts["forecast"] is not None and not facts["forecast"].get("edition"):
-        yield "the DC is running release 0.3, which has fewer checks"
+        yield "the DC is running release 0.3, which runs fewer readiness checks"
 
 
 def _describe_unknown_memory(facts: Json) -> Iterator[str]:
     if hosts := (facts["forecast"] or {}).get("unknown_memory"):
-        yield f"the memory available for guests is unknown on {listed(hosts)}"
+        yield f"the amount of memory available for guests on {listed(hosts)} is unknown"
 
 
 def _describe_unchecked(facts: Json, remarks: Sequence[Remark]) -> Iterator[str]:
@@ -271,7 +269,9 @@ def _problems(
     for name, loss in losses.items():
         suspects = (doubt for doubt in loss.doubts if doubt.grade is Grade.SUSPECT)
         causes = [(obstacle.why, obstacle.next) for obstacle in loss.obstacles]
-        causes += [(f"the failover is in doubt: {doubt.why}", doubt.next) for doubt in suspects]
+        causes += [
+            (f"the failover might not succeed: {doubt.why}", doubt.next) for doubt in suspects
+        ]
         for cause in causes:
             nodes.setdefault(cause, []).append(name)
     for (why, command), names in nodes.items():
@@ -279,7 +279,11 @@ def _problems(
             yield warning(f"If {listed(names, 'or')} fails, {why}", command)
     if facts.get("needs_witness"):
         command = "pcsx quorum witness remove" if facts["is_single_node"] else "pcsx quorum status"
-        yield warning("If the witness fails, quorum is lost, because its vote is needed", command)
+        yield warning(
+            "If the witness fails, the cluster will lose quorum, because it depends on the "
+            "witness's vote",
+            command,
+        )
     for name, report in facts["readiness"].items():
         if fault := report.get("fault"):
             yield warning(f"The readiness checks on {name} failed: {fault}", "pcsx cluster check")

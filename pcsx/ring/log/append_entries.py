@@ -118,7 +118,7 @@ class Leader:
                 leading.progress[node] = FollowerProgress(state.last_index + 1)
         # A leader without quorum in its view would fence nodes that only it cannot reach.
         if not state.voters.have_quorum(state.with_witness(state.members)):
-            self._elections.resign("the view has no quorum", now)
+            self._elections.resign("the current membership has no quorum", now)
         else:
             self._reconfiguration.track_missing_voters(leading, now)
             self._reconfiguration.make_automatic_changes()

@@ -73,7 +73,7 @@ class DiskFaults:
         if self._report_ms is None:
             text = f"has not completed a write for {keep_ms(log.voters.timers) // 1000} s"
             out.emit(Note("log", f"the disk {text}", Priority.ERROR))
-            out.emit(DiskTrouble(f"has a hung state disk, which {text}. Check its storage"))
+            out.emit(DiskTrouble(f"has a hung state disk, which {text}. Check the node's storage"))
         self._report_ms = now.ms + REPORT_MS
         health = DiskHealth.FAILED if out.failed else DiskHealth.HANGS
         out.send(sorted(log.members.keys() - {log.me}), DiskReport(health))
@@ -94,8 +94,8 @@ class DiskFaults:
         self._report_ms = now.ms
         self._keep_quorum()
         text = (
-            f"has a failed state disk and does not vote: {reason}. Repair the disk; if the node "
-            "does not vote again within a minute, reboot it"
+            f"has a failed state disk and is not voting: {reason}. Repair the disk, and reboot "
+            "the node if it does not resume voting within a minute"
         )
         self._out.emit(DiskTrouble(text))
 

@@ -227,7 +227,7 @@ class ReadBarriers:
             return
         ticket, _ = self._requests.pop(message.number)
         if not message.known:
-            self._out.emit(ReadBarrierResult(ticket, "the queried node is not the leader"))
+            self._out.emit(ReadBarrierResult(ticket, "the node that was queried is not the leader"))
         # A read before the entries are applied here would miss acknowledged changes.
         elif message.index <= applied:
             self._out.emit(ReadBarrierResult(ticket))

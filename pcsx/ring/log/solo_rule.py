@@ -225,7 +225,7 @@ class SoloRule:
         if refusal:
             self._out.emit(Proposed(event.ticket, 0, refusal))
             return
-        state.note(f"restarting the cluster as lineage {event.lineage:016x}")
+        state.note(f"restarting the cluster with the new lineage ID {event.lineage:016x}")
         state.blocked, state.known_commit_index = False, 0
         for node, _ in event.boots:
             state.promises.void_boot(node)

@@ -41,7 +41,7 @@ _TOKEN_VERSIONS: Final = {CipherSuite.DEFAULT: 1, CipherSuite.FIPS: 2}
 WRONG_SUITE: Final = "it accepts only the cipher suite "
 """Prefix of the reason given for refusing a handshake in another cipher suite."""
 _HANDSHAKE_FAILED: Final = (
-    "the handshake failed; the versions may differ, or the connection may be intercepted"
+    "the handshake failed; the versions may differ, or the connection may have been intercepted"
 )
 _REFUSAL: Final = b"pcsx-refused-2:"
 """Prefix of a cleartext refusal. Handshake messages are random, so they never start with it."""
@@ -162,7 +162,7 @@ class UnusableToken(ValueError):
     """A token is for a cipher *suite* that cannot be used here."""
 
     def __init__(self, suite: CipherSuite) -> None:
-        super().__init__(f"it is for the cipher suite {suite}")
+        super().__init__(f"it was issued for the cipher suite {suite}")
         self.suite = suite
 
 
@@ -280,7 +280,10 @@ class TrustChannel:
         """
         if not self.is_old or level < NOISE:
             return ""
-        return "the handshake was downgraded to that of pcsx 0.2; the connection may be intercepted"
+        return (
+            "the handshake was downgraded to the pcsx 0.2 protocol; the connection may have been "
+            "intercepted"
+        )
 
     def start(self, *, is_old: bool = False, suite: CipherSuite | None = None) -> bytes:
         """Return the opener's first message. *is_old* needs `may_try_old`.
@@ -340,25 +343,28 @@ class TrustChannel:
         if self._is_answered and self.way is TrustMethod.CODE:
             # The other end may know the code by now. Ignore the reason that it gives, or an
             # attacker could choose one that makes this end retry.
-            return "it aborted the handshake; the connection may be intercepted"
+            return "it aborted the handshake; the connection may have been intercepted"
         if data.startswith(_OLD_REFUSAL) and not self.is_old:
             alternative = ", or use a bootstrap key" if self.way is TrustMethod.CODE else ""
-            return f"it runs a version of pcsx older than 0.3; upgrade that node{alternative}"
+            return f"it is running a version of pcsx older than 0.3; upgrade that node{alternative}"
         reason = data.partition(b":")[2].decode(errors="replace") or "refused"
         self._is_suite_refused = reason.startswith(WRONG_SUITE) and not self._is_answered
         if reason == _HANDSHAKE_FAILED and self.suite is CipherSuite.FIPS and not self._is_answered:
-            reason = "it runs a version of pcsx older than 0.4, without the fips cipher suite"
+            reason = (
+                "it is running a version of pcsx older than 0.4, which does not support the fips "
+                "cipher suite"
+            )
         self._is_answered = True
         return reason
 
     def _explain_bad_message(self) -> str:
         """Return the likely reason why a message is invalid."""
         if self.open:
-            return "a message cannot be decrypted: the connection may be intercepted"
+            return "a message could not be decrypted; the connection may have been intercepted"
         if self.way is TrustMethod.KEY:
-            return "the bootstrap keys of the two nodes differ"
+            return "the two nodes have different bootstrap keys"
         if self.way is TrustMethod.TOKEN:
-            return "the token is wrong"
+            return "the token is incorrect"
         return _HANDSHAKE_FAILED
 
     def _accept_first_message(self, data: bytes) -> list[bytes]:
@@ -374,7 +380,8 @@ class TrustChannel:
         if self.is_old and (self.way is TrustMethod.CODE or not self._allows_old):
             return [
                 self.refuse(
-                    "it requires the handshake of pcsx 0.3 or later; upgrade pcsx on this machine"
+                    "it requires the handshake protocol of pcsx 0.3 or later; upgrade pcsx on "
+                    "this machine"
                 )
             ]
         if self.way is TrustMethod.KEY and self._shared is None:

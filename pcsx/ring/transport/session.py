@@ -671,15 +671,18 @@ class Association:
         if 0 < boot.counter == self.peer.over:
             return Refusal(
                 "FENCED",
-                f"node {self.peer.id} (boot {boot.counter}) was declared down "
-                "and must restart to rejoin",
+                f"node {self.peer.id} (incarnation {boot.counter}) was declared down and must "
+                "restart to rejoin",
             )
         newest = self.newest_boot
         floor = max(self.peer.boot, self.peer.over, 0 if newest is None else newest.counter)
         # A counter that goes backwards means an old copy of the disk, which may have lost votes and
         # log entries.
         if boot.counter < floor:
-            return Refusal("CLONED", f"boot counter {boot.counter} is behind {floor}")
+            return Refusal(
+                "CLONED",
+                f"boot counter {boot.counter} is lower than the expected minimum of {floor}",
+            )
         if newest is not None and boot.counter == newest.counter and boot.nonce != newest.nonce:
             return Refusal("CLONED", f"another node is running with boot counter {boot.counter}")
         return self.rivals.refusal(boot, self.current.boot if self.current is not None else None)
@@ -781,7 +784,8 @@ def _lineage_refusal(ours: int, theirs: int) -> Refusal:
     if generation_of(ours) > generation_of(theirs):
         return Refusal(
             "SUPERSEDED",
-            f"the cluster was restarted with force-new without this node, as lineage {ours:016x}",
+            f"the cluster was restarted with force-new without this node "
+            f"(new lineage ID {ours:016x})",
         )
     return Refusal("LINEAGE", f"cluster lineage mismatch (local {theirs:016x}, remote {ours:016x})")
 

@@ -315,9 +315,9 @@ class Views:
                     self._send(self.peers.outside(), replace(self._build_join(), silent=()))
         if self.peers.review_ms is not None and now.ms >= self.peers.review_ms:
             self.peers.review_ms = None
-            self._reconsider_view("a link is one-way", now)
+            self._reconsider_view("a link is working in only one direction", now)
         if self.peers.end_holds(now):
-            self._reconsider_view("a flapping node's hold-down has expired", now)
+            self._reconsider_view("a flapping node's hold-down timer has expired", now)
 
     def _schedule_invitation(self, now: Now) -> None:
         """Schedule the coordinator's invitation to outside nodes that may have missed its JOINs."""
@@ -567,7 +567,7 @@ class Views:
                 self.peers.silent.update(n for n in missing if not self._is_only_slow(n, now))
             for node in state.view.nodes:
                 self.peers.joins.pop(node, None)
-            self._gather("the view was not formed in time", now)
+            self._gather("the new membership was not formed in time", now)
         elif now.ms >= state.resend_ms:
             state.resend_ms = now.ms + self._timers.beat_ms
             self._retransmit(state)
@@ -681,7 +681,7 @@ class Views:
         self._install(install, now)
         self._state = Operational(install, others, now.ms + self._timers.beat_ms)
         self._reconsider_view(
-            "the reachable nodes changed in the meantime", now, self._timers.beat_ms
+            "the set of reachable nodes changed in the meantime", now, self._timers.beat_ms
         )
 
     def _on_install(self, sender: int, install: Install, now: Now) -> None:
@@ -701,7 +701,7 @@ class Views:
                 self._install(install, now)
                 self._state = Operational()
                 self._reconsider_view(
-                    "the reachable nodes changed in the meantime", now, self._timers.beat_ms
+                    "the set of reachable nodes changed in the meantime", now, self._timers.beat_ms
                 )
 
     def _on_installed(self, sender: int, message: ViewInstalled) -> None:

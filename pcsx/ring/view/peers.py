@@ -139,7 +139,8 @@ class Peers:
         """Return the nodes that are held out after too many losses, with the reasons."""
         minutes = WINDOW_MS // 60_000
         return {
-            node: f"held out: lost {self.damping.losses(node)} times within {minutes} minutes"
+            node: f"temporarily excluded after being lost {self.damping.losses(node)} times "
+            f"within {minutes} minutes"
             for node in self.held
         }
 
@@ -196,7 +197,7 @@ class Peers:
             self.held = {}
         for node in sorted(self.held.keys() - previously_held.keys()):
             seconds = -(-(self.held[node] - now.ms) // 1000)
-            self._note(f"{self.name(node)} is {self.held_out[node]}, for {seconds} s")
+            self._note(f"{self.name(node)} is {self.held_out[node]} (for {seconds} s)")
 
     def _confirmed_cuts(self, nodes: tuple[int, ...], now: Now) -> frozenset[tuple[int, int]]:
         """Return the pairs of *nodes* that have not heard each other for `SETTLE_BEATS`.
@@ -314,7 +315,7 @@ class Peers:
         heard = self.reachable()
         rows = [self.rows[node] for node in heard if node in self.rows]
         return ", ".join(
-            f"{self.name(self._me)} does not hear {node.name}"
+            f"{self.name(self._me)} is not receiving heartbeats from {node.name}"
             for node in self.config.nodes
             if node.id not in (self._me, *heard) and any(row.hears >> node.id & 1 for row in rows)
         )
@@ -326,7 +327,7 @@ class Peers:
 
     def _describe_broken_links(self, inside: tuple[int, ...], outside: tuple[int, ...]) -> str:
         links = [
-            f"{self.name(listener)} does not hear {self.name(speaker)}"
+            f"{self.name(listener)} is not receiving heartbeats from {self.name(speaker)}"
             for first, second in sorted(self._cut_since)
             for listener, speaker in ((first, second), (second, first))
             if (listener in outside) != (speaker in outside)

@@ -152,7 +152,7 @@ def _parse_section_list(option: str, text: str) -> Iterator[tuple[str, frozenset
     for name in _BANS.sub("bans", text).split(",") if text else ():
         if name not in EVERYTHING | {"none", *_GROUPS}:
             names = ", ".join(("all", "none", *sorted(EVERYTHING | {*_GROUPS} - {"all"})))
-            raise ToolError(f"--{option}: unknown section '{name}'; there are: {names}")
+            raise ToolError(f"--{option}: unknown section '{name}'; valid sections are: {names}")
         yield name, _GROUPS.get(name, frozenset((name,)))
 
 

@@ -127,7 +127,8 @@ def _refuse_meta_attribute(cib: Cib, id: str, name: str) -> None:
     top = str([element, *element.iterancestors("group", *CLONES)][-1].get("id"))
     if name in permanent_attributes(cib, top, "meta_attributes", of="resource"):
         raise ToolError(
-            f"{top} has a meta attribute '{name}'; use --meta, or --force for a parameter",
+            f"{top} has a meta attribute '{name}'; use --meta to set it, or --force to set a "
+            "parameter with that name",
             ERROR,
         )
 

@@ -219,7 +219,7 @@ function drawPlan(outcome) {
   if (outcome) {
     element.replaceChildren(el("p", {class: `outcome ${outcome.ok ? "good" : "critical"}`}, outcome.text || "Done."), outcome.busy ? "" : close("Close"));
   } else if (!effect) {
-    element.replaceChildren(el("p", {}, "Computing the effect …"), close("Cancel"));
+    element.replaceChildren(el("p", {}, "Calculating the changes …"), close("Cancel"));
   } else if (!effect.ok) {
     element.replaceChildren(el("p", {class: "outcome critical"}, effect.error.message), el("p", {class: "dim"}, effect.error.hint ?? ""), close("Close"));
   } else {
@@ -236,7 +236,7 @@ function drawPlan(outcome) {
       el("div", {class: "commands"}, el("p", {class: "dim"}, "Equivalent command"), ...effect.commands.map(command)),
       el("div", {class: "buttons"},
         main,
-        canTry ? el("button", {type: "button", title: "The cluster rolls it back after 5 minutes unless you keep it", onclick: () => runAction({...plan.action, trial: true})}, "Try it for 5 minutes") : null,
+        canTry ? el("button", {type: "button", title: "The change is rolled back after 5 minutes unless you keep it", onclick: () => runAction({...plan.action, trial: true})}, "Try it for 5 minutes") : null,
         close("Cancel")));
     (sure ?? main).focus();
   }

@@ -24,7 +24,7 @@ const actionButtons = (plan) => (label, action, title) => el("button", {type: "b
 
 const maintenanceButton = (button, isOn, subject) => isOn
   ? button("End maintenance", {do: "unmaintenance", ...subject})
-  : button("Begin maintenance", {do: "maintenance", ...subject}, "Services keep running, and are not monitored or recovered");
+  : button("Begin maintenance", {do: "maintenance", ...subject}, "Services keep running, but are not monitored or recovered");
 
 // Return an element that gets what the function *load* returns, or the reason why it failed.
 function lazyElement(kind, load) {
@@ -65,7 +65,7 @@ export function showService(overview, row, node, {plan, readOnly, isPast}) {
   const search = `?${new URLSearchParams({service: row.id})}`;
   history.replaceState(null, "", search);
   show(node ? `${row.id} on ${node}` : row.id,
-    isPast ? el("p", {class: "dim"}, "This shows the current state, not the time that you selected.") : null,
+    isPast ? el("p", {class: "dim"}, "This shows the current state, not the state at the selected time.") : null,
     ...(row.health ?? []).map(([part, on, text, severity]) => el("p", {class: `health ${severity}`}, el("b", {}, `${part} on ${on}: `), text)),
     answer,
     readOnly ? null : el("section", {class: "actions"},
@@ -95,7 +95,7 @@ export function showNode(overview, node, {plan, readOnly}) {
     readOnly ? null : el("section", {class: "actions"}, el("p", {},
       node.standby ? button("Let this node run services again", {do: "unstandby", ...subject}) : button("Move all services away", {do: "standby", ...subject}),
       maintenanceButton(button, node.maintenance, subject),
-      isOffline && node.kind === "member" ? button("Confirm that it is off", {do: "confirm-off", ...subject}, "Instead of fencing") : null)));
+      isOffline && node.kind === "member" ? button("Confirm that it is off", {do: "confirm-off", ...subject}, "Confirm manually instead of fencing the node") : null)));
 }
 
 // Draw what would happen if one node failed now.
@@ -139,7 +139,7 @@ export function showCluster(overview, {plan, readOnly}) {
 export function showKeys() {
   const keys = [
     ["arrows", "move between cells"], ["Enter", "explain this cell, and show actions"],
-    ["/", "filter services"], ["x", "only problems"], ["[  ]", "previous or next event"],
+    ["/", "filter services"], ["x", "show only problems"], ["[  ]", "previous or next event"],
     ["Esc", "close, cancel the plan, or return to the present"], ["?", "this help"],
   ];
   show("Keys", el("dl", {class: "keys"}, ...keys.flatMap(([key, text]) => [el("dt", {}, el("kbd", {}, key)), el("dd", {}, text)])),

@@ -124,8 +124,8 @@ class Agent:
         if not server.postmaster() and not self.rebuild.is_running():
             if server.processes():
                 raise ActionFailed(
-                    f"PostgreSQL's processes are running without a postmaster in {server.data}; "
-                    "it has exited, or the directory was moved or unmounted"
+                    f"PostgreSQL processes are running without a postmaster in {server.data}; "
+                    "either the postmaster has exited, or the directory was moved or unmounted"
                 )
             if not (self.cluster.is_started() and self._needs_base_backup()):
                 # A rebuild may have just finished and started the server.

@@ -25,18 +25,29 @@ def adoption_error(server: LocalServer) -> str:
     data, configuration = server.data, server.configuration
     if unit := _systemd_unit(server.postmaster()):
         # The unit's stop command would hit the server that the cluster starts next.
-        return f"{unit} is running the server in {data}. Disable it, and run: systemctl stop {unit}"
+        return (
+            f"the server in {data} is managed by {unit}. Disable that unit, and run: systemctl "
+            f"stop {unit}"
+        )
     if server.is_replica():
-        return f"{data} is a standby. Adopt its primary with first=NODE, or promote it first"
+        return (
+            f"{data} belongs to a standby. Adopt the primary with first=NODE, or promote this "
+            "standby first"
+        )
     for name in ("recovery.signal", "recovery.conf", "backup_label"):
         if os.path.exists(f"{data}/{name}") and not server.postmaster():
-            return f"{data} has the file {name}. Start the server and let it finish its recovery"
+            return (
+                f"{data} contains the file {name}. Start the server and wait for recovery to finish"
+            )
     lines = configuration.current_lines()
     for line in lines:
         name, value = parse_line(line.text) or ("", "")
         is_set = name in RECOVERY_LEFTOVERS and not re.fullmatch(r"(0 *[a-z]*)?", value)
         if is_set and "postgresql.auto.conf line" not in line.origin:  # the adoption disables those
-            return f"remove {name} from {line.origin}. If you need it, set it after the adoption"
+            return (
+                f"remove {name} from {line.origin}. If you need this setting, add it again after "
+                "the database has been adopted"
+            )
     if oids := sorted(server.unlogged.databases_with_gist()):
         return (
             f"the database with OID {oids[0]} has a GiST index on an unlogged table, so its "

@@ -136,8 +136,8 @@ class WalArchive:
             remove(self._gap)  # it archives its own backlog, and warns until that is done
             return []
         return [
-            f"the archive may be missing the WAL from {gap} until {former_primary} returns. If it "
-            f"will not return, take a base backup and remove {self._gap}"
+            f"WAL from {gap} may be missing from the archive until {former_primary} is back. If "
+            f"that node is permanently lost, take a base backup and remove {self._gap}"
         ]
 
     def _maintain_primary(self, mode: str, timeline: int) -> list[str]:
@@ -227,7 +227,7 @@ class WalArchive:
         if not queued or age_of(f"{self._queue}/{queued[0]}") < OVERDUE_S:
             return []
         reason = read(self._error) or "archive_command is slow"
-        return [f"{len(queued)} files in {self._queue} are not archived ({reason})"]
+        return [f"{len(queued)} files in {self._queue} have not been archived ({reason})"]
 
     def _archive_queue(self, primary: str | None) -> None:
         try:
@@ -264,7 +264,8 @@ class WalArchive:
             if not os.path.exists(queued):
                 if is_primary:
                     raise ActionFailed(
-                        f"{name} is lost; take a base backup, and remove its link from the queue"
+                        f"{name} has been lost; take a base backup, and remove the link to that "
+                        "file from the queue"
                     )
                 remove(queued)  # the primary retains it
             elif not command:

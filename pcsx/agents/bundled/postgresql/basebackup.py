@@ -115,9 +115,9 @@ class BaseBackup:
             size, free = needed[os.stat(path).st_dev], shutil.disk_usage(path).free
             if free < size * 1.1:
                 raise ActionFailed(
-                    f"it needs {size >> 20:,} MB, but {path} has only {free >> 20:,} MB free. Old "
-                    f"data is never deleted automatically; remove {self._server.data} if you no "
-                    "longer need it"
+                    f"the base backup needs {size >> 20:,} MB, but {path} has only {free >> 20:,} "
+                    "MB free. Old data is never deleted automatically; remove "
+                    f"{self._server.data} if you no longer need it"
                 )
 
     def _run(self, primary: str, connection: str, options: list[str]) -> None:

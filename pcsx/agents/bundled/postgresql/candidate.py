@@ -88,13 +88,13 @@ class PromotionCandidate:
         command = self._cluster.command("promote")
         if self._me in forces:
             return (
-                "The forced promotion is on hold, because it would lose more than was accepted: "
-                f"{command}"
+                "The forced promotion is on hold, because it would lose more data than you "
+                f"accepted. To accept the larger loss: {command}"
             )
         if forces:
             return f"A forced promotion of {min(forces)} is pending"
         attribute = "" if preview.abandoned else f" (or set {self._cluster.force}=yes)"
-        return f"To accept the loss: {command}{attribute}"
+        return f"To accept the data loss: {command}{attribute}"
 
     def _survey(self, record: DatabaseRecord | None) -> ServerSurvey:
         running = self._cluster.running_nodes()

@@ -65,7 +65,7 @@ def assess(record: DatabaseRecord | None, survey: ServerSurvey, me: str) -> Prom
         is_ahead = progress is not None and progress.position > seen[source].position
         # Its WAL may hold commits that would be lost needlessly, so a forced promotion waits too.
         if not basis or (is_ahead and basis != SYNCHRONOUS):
-            hint = f"To continue without it: pcsx node standby {node}"
+            hint = f"To continue without that node: pcsx node standby {node}"
             return PromotionVerdict(obstacle=f"is waiting for {node} to replay its WAL. {hint}")
     if record is None:
         obstacle = "cannot be promoted, because the cluster has no record of this database"
@@ -78,7 +78,7 @@ def assess(record: DatabaseRecord | None, survey: ServerSurvey, me: str) -> Prom
         obstacle = _describe_missing(record, survey, trusted)
     elif (best := rules.most_advanced_node(trusted, me)) != source:
         obstacle = (
-            f"cannot fetch the newer WAL of {best}, and will be rebuilt once a primary is running"
+            f"cannot fetch the newer WAL from {best}, and will be rebuilt once a primary is running"
         )
     else:
         return PromotionVerdict(basis, source=source)
@@ -172,7 +172,7 @@ def _describe_missing(
         fault = (
             ("has less WAL than before")
             if node in trusted
-            else ("ran as a primary without being promoted")
+            else ("ran as a primary without being promoted by the cluster")
         )
         text += f"; {node} {fault}"
     return text

@@ -35,8 +35,8 @@ def check_node(server: LocalServer, cluster: Cluster, record: DatabaseRecord | N
     parent = os.path.dirname(data)
     if not os.access(parent, os.W_OK) or os.path.ismount(data):
         raise ActionFailed(
-            f"{data} must be in a directory that is writable by {parameters.account.pw_name}, and "
-            "must not be a mount point, because base backups are created next to it",
+            f"{data} must not be a mount point, and its parent directory must be writable by "
+            f"{parameters.account.pw_name}, because base backups are created in that directory",
             NOT_INSTALLED,
         )
     if not server.postmaster() and _is_port_in_use(int(parameters.port)):

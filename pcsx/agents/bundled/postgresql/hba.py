@@ -73,7 +73,9 @@ def rule_error(rule: str) -> str:
     """Return why *rule* cannot be a rule of the cluster, or "". PostgreSQL checks the details."""
     is_one_rule = decode_rules(rule) == [rule.strip()] and rule.count('"') % 2 == 0
     if not is_one_rule or not rule.replace("\t", " ").isprintable() or rule.endswith("\\"):
-        return "a pg_hba rule must be one line, with matching quotes and no semicolon outside them"
+        return (
+            "a pg_hba rule must be a single line, with balanced quotes and no unquoted semicolons"
+        )
     fields = _parse(normalise_rule(rule))
     if fields.kind not in ("local", *_HOST_TYPES) or not fields.method:
         return "a pg_hba rule has the form TYPE DATABASE USER ADDRESS METHOD"

@@ -121,7 +121,7 @@ class Inspection:
             errors.append(f"{FELL_BACK} ({error})")
         elif pending or not server.previous_values.is_current():
             if error := configuration.startup_error(configuration.accepted_lines()):
-                errors.append(f"cannot use its new parameters after a restart ({error})")
+                errors.append(f"would fail to restart with its new parameters ({error})")
             elif not pending:
                 server.previous_values.remember(running)
         overridden = {*RESERVED, *parse_file(configuration.accepted(CLUSTER))}

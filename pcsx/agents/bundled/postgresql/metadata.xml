@@ -12,7 +12,7 @@ To configure it, run `pcsx recipe run postgresql`.
 <parameters>
 <parameter name="first" required="1" reloadable="1">
 <longdesc lang="en">The node that initializes the database, or whose existing database is adopted.
-It has no effect after that.</longdesc>
+This parameter has no effect once the cluster's database exists.</longdesc>
 <shortdesc lang="en">Initial primary node</shortdesc>
 <content type="string"/>
 </parameter>
@@ -23,8 +23,9 @@ each other.</longdesc>
 <content type="string"/>
 </parameter>
 <parameter name="mode" reloadable="1">
-<longdesc lang="en">With sync, commits wait for a replica, unless none is available. With strict,
-they block until one is. With async, they never wait, and a failover may lose the latest commits.</longdesc>
+<longdesc lang="en">In sync mode, commits wait for a replica unless no replica is available. In
+strict mode, commits block until a replica is available. In async mode, commits never wait, and a
+failover may lose the latest commits.</longdesc>
 <shortdesc lang="en">Replication mode</shortdesc>
 <content type="select" default="sync">
 <option value="sync"/><option value="strict"/><option value="async"/>
@@ -32,19 +33,19 @@ they block until one is. With async, they never wait, and a failover may lose th
 </parameter>
 <parameter name="settings" reloadable="1">
 <longdesc lang="en">Server parameters for all nodes, as shell-quoted NAME=VALUE pairs. They
-override postgresql.conf and ALTER SYSTEM. `pcsx postgresql set` validates and changes them.</longdesc>
+override postgresql.conf and ALTER SYSTEM. Use `pcsx postgresql set` to validate and change them.</longdesc>
 <shortdesc lang="en">Server parameters</shortdesc>
 <content type="string" default=""/>
 </parameter>
 <parameter name="hba" reloadable="1">
 <longdesc lang="en">pg_hba rules for all nodes, separated by semicolons. They take precedence over
-each node's pg_hba.conf. `pcsx postgresql hba` validates and changes them.</longdesc>
+each node's pg_hba.conf. Use `pcsx postgresql hba` to validate and change them.</longdesc>
 <shortdesc lang="en">Client authentication rules</shortdesc>
 <content type="string" default=""/>
 </parameter>
 <parameter name="restart" reloadable="1">
-<longdesc lang="en">Set by `pcsx postgresql restart` while it runs. A new value NODE:TOKEN restarts
-the server on NODE once, in its current role.</longdesc>
+<longdesc lang="en">Set by `pcsx postgresql restart` while a restart is in progress. Each new value
+of the form NODE:TOKEN restarts the server on NODE once, in its current role.</longdesc>
 <shortdesc lang="en">Restart in progress</shortdesc>
 <content type="string" default=""/>
 </parameter>
@@ -89,8 +90,8 @@ replica that falls further behind is reinitialized with pg_basebackup.</longdesc
 <content type="string" default="10GB"/>
 </parameter>
 <parameter name="bindir">
-<longdesc lang="en">The directory with the PostgreSQL binaries. The default is the version that
-matches the data directory, or else the newest one installed.</longdesc>
+<longdesc lang="en">The directory that contains the PostgreSQL binaries. By default, the agent uses
+the version that matches the data directory, falling back to the newest installed version.</longdesc>
 <shortdesc lang="en">Binary directory</shortdesc>
 <content type="string" default=""/>
 </parameter>

@@ -112,7 +112,7 @@ class Parameters:
         is_clone = bool(get_parameter("CRM_meta_clone_max"))
         faults = {
             f"mode must be one of {', '.join(MODES)}": self.mode not in MODES,
-            "port must be a number up to 65535": not (
+            "port must be a number no greater than 65535": not (
                 re.fullmatch("[0-9]{1,5}", self.port) and 0 < int(self.port) < 65536
             ),
             "log_max must be a size, such as 10GB": not re.fullmatch("[0-9]+[MGT]B", self.log_max),
@@ -121,7 +121,7 @@ class Parameters:
             ),
             "first must be the name of a node": not self.first,
             "data must begin with / or ~/": not get_parameter("data", "/").startswith(("/", "~/")),
-            "the clone needs promotable=true, promoted-max=1 and notify=true": is_clone
+            "the clone requires promotable=true, promoted-max=1 and notify=true": is_clone
             and not (is_single and is_notified),
         }
         for text, is_wrong in faults.items():

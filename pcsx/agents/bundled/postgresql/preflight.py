@@ -94,10 +94,12 @@ class Preflight:
                 capture_output=True, errors="replace", timeout=TIMEOUT_S, check=False,
             )  # fmt: skip
         except subprocess.TimeoutExpired:
-            raise TimeoutError(f"postgres did not check its files within {TIMEOUT_S} s") from None
+            raise TimeoutError(
+                f"postgres did not finish checking its files within {TIMEOUT_S} s"
+            ) from None
         if not 0 <= result.returncode <= 2:  # a crash says nothing about the configuration
             raise OSError(
-                f"postgres could not check its files, and exited with {result.returncode}"
+                f"postgres could not check its files, and exited with status {result.returncode}"
             )
         return (result.stderr or "postgres exited without a message") if result.returncode else ""
 

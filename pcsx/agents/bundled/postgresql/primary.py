@@ -212,7 +212,8 @@ class PrimaryRole:
                     self._cluster.note_stray_timeline(system, timeline)
             # If it wrote the record, it would win against the servers that have the commits.
             raise self._reject(
-                f"is running as a primary on timeline {timeline} without being promoted"
+                f"is running as a primary on timeline {timeline} without being promoted by the "
+                "cluster"
             )
         is_async = self._parameters.mode == "async"
         if record is None or verdict == election.REPAIR or record.is_async != is_async:
@@ -295,11 +296,11 @@ class PrimaryRole:
             yield f"synchronous_commit is {senders.commit}, so a failover may lose commits"
         for name in senders.impostors:
             yield (
-                f"the replication {name} is acknowledging commits under a node's name; change its "
-                "application_name"
+                f"the replication {name} is acknowledging commits under the name of a node; "
+                "change its application_name"
             )
         if not synchronous or not record.replicas:
-            yield "only this node has all commits"
+            yield "no replica is guaranteed to have all commits"
         elif absent := sorted(record.replicas - set(senders.ends)):
             yield f"a failover would wait for {', '.join(absent)}"
         elif len(synchronous) < count:

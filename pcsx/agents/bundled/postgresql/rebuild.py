@@ -104,7 +104,7 @@ class Rebuild:
         data = glob.escape(self._server.data)
         saved = sorted(glob.glob(f"{data}.old-*") + glob.glob(f"{data}.wal-*"), key=age_of)
         more = f" and {len(saved) - 1} more" if len(saved) > 1 else ""
-        notes = [f"earlier data is saved in {saved[0]}{more}"] if saved else []
+        notes = [f"previous data is saved in {saved[0]}{more}"] if saved else []
         wanted = read(f"{self._server.state_dir}/waldir-missing")
         if wanted and not os.path.islink(f"{self._server.data}/pg_wal"):
             notes.append(f"pg_wal is in the data directory, because {wanted} cannot be created")
@@ -324,7 +324,9 @@ class Rebuild:
         if not {starts[name].lsn for name in names} >= set(
             range(first, own.end, own.segment_bytes)
         ):
-            raise FileNotFoundError(f"{wal} no longer has all WAL since the timelines diverged")
+            raise FileNotFoundError(
+                f"{wal} no longer contains all WAL written since the timelines diverged"
+            )
         os.mkdir(target, 0o700)
         try:
             for name in names + [name for name in os.listdir(wal) if name.endswith(".history")]:

@@ -119,7 +119,7 @@ class ReplicaRole:
         if not self._server.postmaster() and record is not None and record.primary == self._me:
             return None, (
                 "warning: was the primary, but its data directory is empty. If no node has the "
-                "data and you want a new database, disable the resource and run: "
+                "data and you want to create a new database, disable the resource and run: "
                 f"{self._cluster.forget}"
             )
         is_empty = record is None and not self._server.postmaster() and self._server.is_blank()
@@ -131,10 +131,10 @@ class ReplicaRole:
         if not self._server.postmaster() and self._server.is_marked("damaged"):
             error = self._server.last_error()
             return None, (
-                f"warning: has corrupt data, and is waiting for a primary to copy from: {error}"
+                f"warning: has corrupt data, and is waiting for a primary to clone: {error}"
             )
         if not self._server.postmaster():
-            return None, self._rebuild.progress() or "empty, waiting for a primary to copy from"
+            return None, self._rebuild.progress() or "empty, waiting for a primary to clone"
         if self._server.is_open():
             return self._check_without_primary(record)
         if not self._server.is_waiting_for_snapshot():
@@ -218,7 +218,9 @@ class ReplicaRole:
         if position < reached:
             with contextlib.suppress(OSError):
                 self._evidence.publish(record.system)
-            warnings.append("has less WAL than before, so a failover cannot rely on it yet")
+            warnings.append(
+                "has less WAL than before, so it cannot be relied on for a failover yet"
+            )
         standbys = record.replicas & set(self._cluster.addresses)
         warnings += check_peers(self._server, self._peers, standbys)
         if may_act:
@@ -373,10 +375,10 @@ class ReplicaRole:
         rewind = Rewind(own, divergence.common, verdict)
         if verdict == KEEP and (extra := self._rebuild.kept_reason(rewind, source)):
             if refusal := self._rebuild.refusal():
-                return None, f"warning: its data is kept; {refusal}"
+                return None, f"warning: its data has been preserved; {refusal}"
             return None, (
-                f"warning: has {extra} that the primary {primary} lacks, so its data is kept. "
-                f"To save its WAL and rewind it: {self._cluster.command('rejoin')}"
+                f"warning: has {extra} that the primary {primary} does not have, so its data has "
+                f"been preserved. To save its WAL and rewind it: {self._cluster.command('rejoin')}"
             )
         self._rebuild.begin(primary, source, rewind, is_requested=is_accepted)
         return None, self._rebuild.progress() or "is comparing its WAL with the primary's"

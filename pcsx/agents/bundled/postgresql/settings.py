@@ -95,14 +95,14 @@ def decode_settings(text: str) -> dict[str, str]:
     """Return the parameters in a value of `settings`. Raise `ValueError` if it is malformed."""
     pairs = [word.partition("=") for word in shlex.split(text)]
     if not all(equals for _, equals, _ in pairs):
-        raise ValueError("settings must consist of NAME=VALUE words")
+        raise ValueError("settings must be a list of NAME=VALUE pairs")
     return {name.lower(): value for name, _, value in pairs}
 
 
 def setting_error(name: str, value: str) -> str:
     """Return why the cluster cannot store this parameter, or an empty string."""
     if not re.fullmatch(_NAME, name, re.ASCII) or name in INCLUDES:
-        return f"'{name}' is not the name of a server parameter"
+        return f"'{name}' is not a valid server parameter name"
     if name in RESERVED or name == "hba_file":
         return "; ".join(filter(None, (f"{name} is managed by pcsx", _ALTERNATIVES.get(name))))
     if not value.replace("\t", " ").isprintable():

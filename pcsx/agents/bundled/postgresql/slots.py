@@ -101,7 +101,11 @@ def replica_warnings(primary: Slots, local: Slots, mirrored: set[str]) -> list[s
     )
     return [
         *([f"has not synchronised {_logical_slots(missing)} yet"] if missing else []),
-        *([f"retains WAL for {_logical_slots(stale)} from its time as primary"] if stale else []),
+        *(
+            [f"is retaining WAL for {_logical_slots(stale)} from when it was the primary"]
+            if stale
+            else []
+        ),
     ]
 
 

@@ -108,7 +108,7 @@ def _check_file_system(check: StartCheck, params: _Params, node: MachineFacts) -
         if not node.kind(source):
             yield Unmet(f"its source {source} does not exist", lacks=(needs.PATH, source))
     elif fstype not in _SOURCELESS_FILE_SYSTEMS:
-        yield Unmet(f"its source {source} was not test-mounted", is_unknown=True)
+        yield Unmet(f"mounting its source {source} was not tested", is_unknown=True)
     yield from needs.file_system_support(node, fstype)
     is_file_bind = "bind" in options and node.kind(source) != "directory"
     if directory.startswith("/") and not is_file_bind:

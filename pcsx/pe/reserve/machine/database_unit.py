@@ -86,7 +86,7 @@ def unmet_by(node: MachineFacts, unit: str, directory: str) -> Iterator[Unmet]:
     if state.is_umbrella or (debian_server and not data.directory):
         files = node.paths("/etc/postgresql/*/*/postgresql.conf") if "postgresql" in unit else []
         servers = [f"unit=postgresql@{'-'.join(file.split('/')[3:5])}" for file in files]
-        suggestion = " or ".join(servers) or "the unit that does"
+        suggestion = " or ".join(servers) or "the unit that runs the server"
         yield Unmet(
             f"the unit {unit} does not run the server, so a failure would go unnoticed; specify "
             f"{suggestion}"
@@ -124,8 +124,8 @@ def _data_on_mirror(
         target = join(mounts[0], basename(data.directory.rstrip("/")))
         link = f"mv {data.directory} {data.directory}.old && ln -s {{}} {data.directory}"
         yield Unmet(
-            f"{unit} stores its data in {data.directory}, which is not on the mirror; copy it to "
-            f"{target} once, as described in the DRBD page of the manual",
+            f"{unit} stores its data in {data.directory}, which is not on the DRBD device; copy "
+            f"the data to {target} once, as described on the DRBD page of the manual",
             (data.setting or link).replace("{}", target),
             is_policy=True,
         )

@@ -42,7 +42,7 @@ class GuestDomain:
         try:
             self._root = root = ElementTree.fromstring(xml)
         except ElementTree.ParseError as error:
-            raise ValueError(f"its XML is not well-formed, {error}") from None
+            raise ValueError(f"its XML is not well-formed ({error})") from None
         self.name = root.findtext("name") or ""
         if root.tag != "domain" or not self.name:
             raise ValueError("it is not a <domain> with a <name>")

@@ -77,7 +77,10 @@ def configuration(node: MachineFacts, name: str) -> Iterator[Unmet]:
         yield Unmet(f"the DRBD resource {name} is not configured: {why}")
     elif mirror.devices and node.name.lower() not in mirror.devices:
         hosts = " and ".join(mirror.devices)
-        text = f"{mirror.file} mirrors between {hosts}, but these must be the cluster's node names"
+        text = (
+            f"{mirror.file} lists the hosts {hosts}, but the host names must match the cluster's "
+            "node names"
+        )
         yield Unmet(text, is_policy=True)  # DRBD still starts if the machine's host name is listed
 
 
@@ -105,8 +108,8 @@ def fence_handlers(mirror: DrbdResource, node: MachineFacts) -> Iterator[Unmet]:
         missing_sections.append(f"handlers {{ {' '.join(missing_handlers)} }}")
     if missing_sections:
         yield Unmet(
-            "a node with stale data could be promoted if the replication link fails; "
-            f"add to the resource in {mirror.file}: {' '.join(missing_sections)}"
+            "a node with stale data could be promoted if the replication link fails; add the "
+            f"following to the resource in {mirror.file}: {' '.join(missing_sections)}"
         )
     if not node.kind("/usr/sbin/cibadmin"):
         yield Unmet("DRBD's fence handler cannot find cibadmin", "pcsx compat install")

@@ -56,15 +56,17 @@ class ExcuseFinder:
                 # Following the link shows whether the file will be there once the link exists.
                 path = target + normpath(path).removeprefix(normpath(link))
                 if node.kind(path):
-                    return Excuse(f"the link {link} moves with it")
+                    return Excuse(f"the symlink {link} exists only where the service is running")
         path_forms = {normpath(path), node.real_path(path)} if check.mounts else ()
         mounts = {form for mount in check.mounts for form in (mount, node.real_path(mount))}
         if any(needs.is_within(path_form, mount) for path_form in path_forms for mount in mounts):
-            return Excuse(f"{path} is on a file system that moves with it")
+            return Excuse(
+                f"{path} is on a file system that is mounted only where the service is running"
+            )
         if check.storage and path.startswith("/dev/"):
             return Excuse(f"{path} depends on {check.storage[0]}")
         if any(needs.is_within(path, directory) for directory in self._own_directories):
-            return Excuse(f"{path} is created when it starts")
+            return Excuse(f"{path} is created when the service starts")
         return None
 
     def for_output(self, output: str, *, is_own: bool = False) -> Excuse | None:
@@ -80,7 +82,7 @@ class ExcuseFinder:
             return excuse
         for path in paths:
             if path.startswith(("/run/", "/var/run/")) and not node.kind(path):
-                return Excuse(f"{path} may be created when it starts", is_certain=False)
+                return Excuse(f"{path} might be created when the service starts", is_certain=False)
         if paths and all(node.kind(path) and not path.startswith("/dev/") for path in paths):
             return None  # the error is about files that already exist on this node
         if not paths and (excuse := self._guess_from_parameters()):
@@ -93,16 +95,32 @@ class ExcuseFinder:
             return Excuse(f"it needs {(check.networks or check.storage)[0]}", is_certain=False)
         if excuse := self._for_addresses(" ".join(value for _, value in check.params)):
             return excuse._replace(is_certain=False)
-        return Excuse("it needs a file system that moves with it", False) if check.mounts else None
+        return (
+            Excuse(
+                "it needs a file system that is mounted only where the service is running", False
+            )
+            if check.mounts
+            else None
+        )
 
     def _for_addresses(self, text: str) -> Excuse | None:
         mentioned = {*_addresses(_ADDRESS_PATTERN.findall(text))}
         moving = (address for address in _addresses(self._check.addresses) if address in mentioned)
-        return next((Excuse(f"the address {address} moves with it") for address in moving), None)
+        return next(
+            (
+                Excuse(f"the address {address} is assigned only where the service is running")
+                for address in moving
+            ),
+            None,
+        )
 
     def _for_providers(self) -> Excuse | None:
         providers = self._check.providers
-        return Excuse(f"{providers[0]} starts before it", is_certain=False) if providers else None
+        return (
+            Excuse(f"it might depend on {providers[0]}, which starts first", is_certain=False)
+            if providers
+            else None
+        )
 
 
 def _addresses(texts: Iterable[str]) -> Iterator[IPv4Address | IPv6Address]:

@@ -141,7 +141,7 @@ class MachineFacts:
                 if "ifname" in link
             }
         except (ValueError, KeyError) as error:
-            raise Failed("the list of its interfaces is unreadable") from error
+            raise Failed("the node's network interfaces cannot be listed") from error
 
     def interface_name(self, name: str) -> str:
         """Return the primary name of the interface *name*, which may be an alternative name."""
@@ -152,7 +152,7 @@ class MachineFacts:
         try:
             routes = json.loads(self.output("routes") or "[]")
         except ValueError as error:
-            raise Failed("the list of its routes is unreadable") from error
+            raise Failed("the node's routes cannot be listed") from error
         hops = (hop for route in routes for hop in (route, *route.get("nexthops", ())))
         return {hop["gateway"] for hop in hops if "gateway" in hop}
 

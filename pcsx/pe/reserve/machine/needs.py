@@ -84,7 +84,7 @@ def left_to_cluster(node: MachineFacts, *units: str) -> Iterator[Unmet]:
 
 
 def _unit_conflict(unit: str, state: str) -> Unmet:
-    text = f"the unit {unit} {state}, but only the cluster may start the service"
+    text = f"the unit {unit} {state}, but the service must be started only by the cluster"
     return Unmet(text, f"systemctl disable --now {unit}", is_policy=True)
 
 
@@ -119,7 +119,7 @@ def address(node: MachineFacts, ip: str, nic: str = "") -> Iterator[Unmet]:
     elif not nic and not subnet_addresses:
         yield Unmet(f"no interface is in the same subnet as {ip}")
     elif subnet_addresses == [virtual_ip] and not nic:
-        yield Unmet(f"{ip} is the node's own address; the service needs an unused one")
+        yield Unmet(f"{ip} is the node's own address; the service needs an unused address")
 
 
 def _addresses_in_subnet(
@@ -134,7 +134,10 @@ def interface(node: MachineFacts, ip: str, nic: str = "") -> Iterator[Unmet]:
     """Require that the interface *nic*, or else the one in the subnet of *ip*, is connected."""
     links, nic = node.interfaces(), node.interface_name(nic.partition(":")[0])
     if not links:
-        yield Unmet("its interface was not checked, because ip is not installed", is_unknown=True)
+        yield Unmet(
+            "its interface was not checked, because the ip command is not installed",
+            is_unknown=True,
+        )
         return
     with suppress(ValueError):  # the agent itself reports an invalid address or a missing route
         nic = nic or next((own.interface for own in _addresses_in_subnet(node, ip_address(ip))), "")
@@ -195,7 +198,10 @@ def block_device(
         if fstype not in ("", "auto", actual) and (fstype, actual[:3]) != ("ext4", "ext"):
             yield Unmet(f"{device} has a file system of type {actual}, not {fstype}", lacks=lacks)
         elif "TYPE" not in properties and not output.err:  # an error may only mean a DRBD secondary
-            text = f"{device} has no file system; create it once, on one node (mkfs.{fstype})"
+            text = (
+                f"{device} does not contain a file system; create one from a single node "
+                f"(mkfs.{fstype})"
+            )
             yield Unmet(text, lacks=lacks)
 
 
@@ -220,7 +226,7 @@ def network_source(node: MachineFacts, source: str, fstype: str) -> Iterator[Unm
     # getent exits with 2 if it does not find the name.
     if server and fstype != "efs" and node.query("host", server[1]).status == 2:
         yield Unmet(f"the name of its server {server[1]} does not resolve")
-    yield Unmet(f"its source {source} was not test-mounted", is_unknown=True)
+    yield Unmet(f"mounting its source {source} was not tested", is_unknown=True)
 
 
 def file_system_support(node: MachineFacts, fstype: str) -> Iterator[Unmet]:
@@ -232,7 +238,7 @@ def file_system_support(node: MachineFacts, fstype: str) -> Iterator[Unmet]:
     if all(line.split()[-1] != fstype for line in node.lines("/proc/filesystems")) and all(
         node.query("module", name).status for name in (f"fs-{fstype}", fstype)
     ):
-        yield Unmet(f"the running kernel has no driver for {fstype}")
+        yield Unmet(f"the running kernel does not support {fstype}")
 
 
 def mount_point(node: MachineFacts, directory: str) -> Iterator[Unmet]:
@@ -253,7 +259,10 @@ def not_mounted(node: MachineFacts, directory: str) -> Iterator[Unmet]:
     """Require that nothing is mounted at *directory*, now or at boot."""
     real = node.real_path(directory)
     if node.mount_of(directory) == real:
-        yield Unmet(f"{directory} is mounted, but only the cluster may mount it", f"umount {real}")
+        yield Unmet(
+            f"{directory} is already mounted, but must be mounted only by the cluster",
+            f"umount {real}",
+        )
     yield from not_in_fstab(node, directory)
 
 

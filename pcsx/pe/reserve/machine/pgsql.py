@@ -61,7 +61,7 @@ def installation(node: MachineFacts, pg_ctl: str, data: str, config: str) -> Ite
         fix = needs.install(node, "postgresql", **servers)
         yield Unmet(f"{pg_ctl} is not installed", fix, lacks=(needs.PATH, pg_ctl))
     if not node.kind(f"{data}/PG_VERSION"):
-        text = f"{data} contains no database; clone the primary with pg_basebackup"
+        text = f"{data} does not contain a database; clone the primary with pg_basebackup"
         yield Unmet(text, lacks=(needs.PATH, data))
     else:
         yield from needs.path(node, config, "file")
@@ -78,7 +78,7 @@ def replication_settings(
         is_reachable = not all(map(needs.is_loopback, addresses.replace(",", " ").split()))
     if not is_reachable:
         fix = f"echo \"listen_addresses = '*'\" >>{config}"
-        yield Unmet("PostgreSQL does not listen on all addresses", fix, is_policy=True)
+        yield Unmet("PostgreSQL is not configured to listen on all addresses", fix, is_policy=True)
     hba_file = read_setting(node, config, "hba_file") or f"{data}/pg_hba.conf"
     if not any(map(_allows_remote_replication, node.lines(hba_file))):
         fix = f"echo 'host replication {user} samenet scram-sha-256' >>{hba_file}"

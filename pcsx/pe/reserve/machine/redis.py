@@ -52,10 +52,10 @@ def replication_settings(
     wildcards = {"::*", "::"} if ":" in ip else {"*", "0.0.0.0"}
     if bound.isdisjoint(wildcards) if ip else all(map(needs.is_loopback, bound)):
         fix = f"echo 'bind * -::*' >>{config}"
-        yield Unmet("redis does not listen on all addresses", fix, is_policy=True)
+        yield Unmet("redis is not configured to listen on all addresses", fix, is_policy=True)
     if settings.get("port", "6379") != port and (ip or settings.get("tls-port") != port):
         fix = f"echo 'port {port}' >>{config}"
-        yield Unmet(f"redis does not listen on port {port}", fix, is_policy=True)
+        yield Unmet(f"redis is not configured to listen on port {port}", fix, is_policy=True)
     # The recipe, which passes *ip*, has health checks that log in with requirepass. Other servers
     # may use ACL users instead.
     if ip or not {"aclfile", "user", "masteruser"} & settings.keys():

@@ -33,7 +33,10 @@ def not_exported(node: MachineFacts, *directories: str) -> Iterator[Unmet]:
     """Require that only the cluster exports *directories* and their subdirectories."""
     for path in own_exports(node):
         if any(needs.is_within(path, directory) for directory in directories):
-            text = f"/etc/exports lists {path}, which only the cluster may export; remove it"
+            text = (
+                f"/etc/exports lists {path}, which must be exported only by the cluster; remove "
+                "that entry"
+            )
             yield Unmet(text, is_policy=True)
 
 

@@ -77,7 +77,7 @@ class UnitNeeds:
             yield Unmet(f"the unit {name} is {_describe_load_state(state)}")
             return
         if self._get("UnitFileState") == "enabled" and not is_clone:
-            text = f"systemd also starts {name} at boot, so it may run twice"
+            text = f"systemd also starts {name} at boot, so it could run on two nodes at once"
             yield Unmet(text, f"systemctl disable {name}", is_risk=True)
         if [basename(program) for program, _, _ in self._commands("ExecStart")] == ["true"]:
             text = f"{name} has no process of its own, so a failure would go unnoticed"

@@ -45,14 +45,17 @@ def storage_and_network(node: MachineFacts, domain: GuestDomain) -> Iterator[Unm
     """Require that the guest's files and bridges exist, and that libvirt does not autostart it."""
     name = domain.name
     if node.kind(f"/etc/libvirt/qemu/autostart/{name}.xml"):
-        text = f"libvirt starts {name} at boot, but only the cluster may start it"
+        text = f"libvirt starts {name} at boot, but the guest must be started only by the cluster"
         yield Unmet(text, f"virsh autostart --disable {shlex.quote(name)}", is_policy=True)
     for file in domain.files:
         yield from _check_file(node, file)
     for bridge in domain.host_interfaces:
         yield from _check_bridge(node, bridge)
     if domain.has_volatile_tpm:
-        text = "libvirt deletes the guest's TPM at each stop, unless persistent_state='yes' is set"
+        text = (
+            "libvirt deletes the guest's TPM state whenever the guest stops, unless "
+            "persistent_state='yes' is set"
+        )
         yield Unmet(text, is_policy=True)
 
 
@@ -86,7 +89,9 @@ def _check_file(node: MachineFacts, file: GuestFile) -> Iterator[Unmet]:
 
 def _check_bridge(node: MachineFacts, name: str) -> Iterator[Unmet]:
     if not node.interfaces():
-        yield Unmet("its bridges were not checked, because ip is not installed", is_unknown=True)
+        yield Unmet(
+            "its bridges were not checked, because the ip command is not installed", is_unknown=True
+        )
     elif node.interface_name(name) not in node.interfaces():
         yield Unmet(f"the guest's bridge {name} does not exist", lacks=(needs.INTERFACE, name))
 
@@ -105,7 +110,7 @@ def hypervisor(node: MachineFacts, domain: GuestDomain, uri: str) -> Iterator[Un
     if not uri.startswith("qemu"):
         return
     if (result := node.virsh(uri, "domcapabilities", *domain.machine_options)).status:
-        yield Unmet(f"libvirt cannot run this kind of guest ({_last_error(result)})")
+        yield Unmet(f"libvirt cannot run this type of guest ({_last_error(result)})")
     elif domain.named_cpu:
         problem = "the host cannot provide the guest's CPU model"
         yield from _compare_cpu(node, uri, domain, domain.named_cpu, problem)

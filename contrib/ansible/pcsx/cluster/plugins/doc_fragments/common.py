@@ -37,14 +37,14 @@ options:
     type: path
   force:
     description:
-      - Override the checks that can be overridden.
+      - Override safety checks where possible.
     type: bool
     default: false
   wait:
     description:
       - How many seconds to wait for the cluster to apply the change.
-      - The task fails if its resources miss their target state, even if nothing changed.
-      - With 0, the task returns as soon as the change is committed.
+      - The task fails if its resources do not reach their target state, even if nothing changed.
+      - If set to 0, the task returns as soon as the change is committed.
     type: int
     default: 0
 attributes:

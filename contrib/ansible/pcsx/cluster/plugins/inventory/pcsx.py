@@ -7,7 +7,7 @@ from __future__ import annotations
 
 DOCUMENTATION = r"""
 name: pcsx
-short_description: The nodes of a pcsx cluster as hosts
+short_description: Use the nodes of a pcsx cluster as inventory hosts
 version_added: 0.2.0
 author:
   - The pcsx maintainers (@pcsx)
@@ -36,7 +36,7 @@ options:
     type: str
     default: -o BatchMode=yes -o ConnectTimeout=5
   timeout:
-    description: How many seconds to wait for a member.
+    description: How many seconds to wait for a member to respond.
     type: int
     default: 30
 extends_documentation_fragment:
@@ -110,7 +110,7 @@ class InventoryModule(BaseInventoryPlugin, Constructable):
                 return member, [self._call(member, command) for command in COMMANDS]
             except (OSError, ValueError, KeyError, subprocess.SubprocessError) as error:
                 errors.append(f"{member}: {to_native(error)}")
-        raise AnsibleParserError("no member of the cluster answered: " + "; ".join(errors))
+        raise AnsibleParserError("no member of the cluster responded: " + "; ".join(errors))
 
     def _call(self, member: str, command: str):
         arguments = [*shlex.split(self.get_option("command")), "--json", *command.split()]

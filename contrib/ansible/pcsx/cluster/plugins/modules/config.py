@@ -12,7 +12,8 @@ short_description: Apply a declarative cluster configuration
 version_added: 0.2.0
 description:
   - Defines resources, fence devices, constraints, properties and defaults in one change.
-  - Each definition in the configuration replaces the one of the same name. Others are unchanged.
+  - Each definition in the configuration replaces the one of the same name.
+  - Other definitions are left unchanged.
   - An operator's manual settings are kept unless the configuration sets them. This applies to
     C(target-role), C(is-managed) and C(maintenance), so a disabled resource stays disabled.
 author:
@@ -25,7 +26,7 @@ options:
     type: str
   src:
     description:
-      - A file on the managed host with the configuration.
+      - A file on the managed host that contains the configuration.
     type: path
   format:
     description:
@@ -34,15 +35,16 @@ options:
     choices: [crm, xml, json]
   prune:
     description:
-      - Delete what an earlier run of this module defined and the configuration no longer contains.
+      - Delete definitions that an earlier run of this module created, if they are no longer in the
+        configuration.
     type: bool
     default: false
   owner:
     description:
       - A label for this configuration, such as the name of its role. O(prune) then deletes only
-        what was defined with the same owner.
+        definitions that have the same owner.
       - Configurations without an owner prune each other's definitions.
-      - Needs pcsx 0.3 on the managed host.
+      - Requires pcsx 0.3 or later on the managed host.
     type: str
     version_added: 0.3.0
 extends_documentation_fragment:

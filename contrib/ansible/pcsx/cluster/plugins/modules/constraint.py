@@ -23,7 +23,7 @@ options:
     choices: [location, colocation, order, ticket]
   state:
     description:
-      - Whether the constraint exists.
+      - Whether the constraint should exist.
     type: str
     choices: [present, absent]
     default: present
@@ -34,7 +34,7 @@ options:
   resources:
     description:
       - The constraint's resources. An order constraint starts them in this order.
-      - A colocation places the first with the second.
+      - A colocation constraint places the first resource with the second.
       - A role or an action can precede a resource, for example V(promote db-clone).
       - More than two resources form a resource set.
     type: list

@@ -25,10 +25,10 @@ extends_documentation_fragment:
   - pcsx.cluster.common
 attributes:
   check_mode:
-    description: Changes nothing, and also runs in check mode.
+    description: Makes no changes, so it also runs in check mode.
     support: full
   diff_mode:
-    description: Changes nothing.
+    description: Makes no changes, so there is no diff.
     support: none
 """
 

@@ -11,14 +11,14 @@ module: info
 short_description: Return the state, configuration and history of a cluster
 version_added: 0.2.0
 description:
-  - Reads what the daemon of the managed host knows, and changes nothing.
+  - Gathers information from the daemon on the managed host, without changing anything.
   - Also works on hosts that are not in a cluster yet.
 author:
   - The pcsx maintainers (@pcsx)
 options:
   gather:
     description:
-      - The facts to return besides the membership of the managed host.
+      - The facts to return in addition to the managed host's cluster membership.
       - V(config) contains the passwords of fence devices. Use C(no_log) with it.
     type: list
     elements: str
@@ -28,10 +28,10 @@ extends_documentation_fragment:
   - pcsx.cluster.common
 attributes:
   check_mode:
-    description: Changes nothing, and also runs in check mode.
+    description: Makes no changes, so it also runs in check mode.
     support: full
   diff_mode:
-    description: Changes nothing.
+    description: Makes no changes, so there is no diff.
     support: none
 """
 

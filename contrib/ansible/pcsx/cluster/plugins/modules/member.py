@@ -11,7 +11,7 @@ module: member
 short_description: Create, join, start, stop or leave a cluster
 version_added: 0.2.0
 description:
-  - Works on the managed host, or with O(node) on another member of its cluster.
+  - Acts on the managed host or, if O(node) is set, on another member of its cluster.
   - The role P(pcsx.cluster.nodes#role) uses this module on all hosts, and decides which of them
     creates the cluster and which join it.
 author:
@@ -33,12 +33,12 @@ options:
     type: str
   nodes:
     description:
-      - All nodes of a new cluster, by name, each with its address or one address for each link.
+      - Maps the name of each node of a new cluster to its address, or to one address per link.
       - Their daemons must be running, and have the same bootstrap key.
     type: dict
   token:
     description:
-      - The token to join with.
+      - The join token.
     type: str
   addresses:
     description:
@@ -58,7 +58,7 @@ options:
     choices: [fast, standard, vm, wan]
   force:
     description:
-      - Override the checks that can be overridden.
+      - Override safety checks where possible.
     type: bool
     default: false
   wait:
@@ -109,7 +109,7 @@ founded:
   returned: success
   type: bool
 token:
-  description: The token for one more node. Whoever has it can join.
+  description: A join token for one node. Anyone who has the token can join the cluster.
   returned: with O(state=invited)
   type: str
 """

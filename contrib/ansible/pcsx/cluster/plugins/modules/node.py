@@ -11,7 +11,7 @@ module: node
 short_description: Set standby, maintenance, attributes and utilization of a node
 version_added: 0.2.0
 description:
-  - Changes only the given settings.
+  - Changes only the settings that you specify.
 author:
   - The pcsx maintainers (@pcsx)
 options:
@@ -29,11 +29,11 @@ options:
     type: bool
   attributes:
     description:
-      - Permanent attributes. A value of V(null) removes one.
+      - Permanent attributes. Set an entry to V(null) to remove it.
     type: dict
   utilization:
     description:
-      - The node's capacity, as whole numbers. A value of V(null) removes one.
+      - The node's capacity, as whole numbers. Set an entry to V(null) to remove it.
     type: dict
 extends_documentation_fragment:
   - pcsx.cluster.common

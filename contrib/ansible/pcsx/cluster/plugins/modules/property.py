@@ -11,7 +11,7 @@ module: property
 short_description: Set cluster properties, resource defaults and operation defaults
 version_added: 0.2.0
 description:
-  - Changes only the given values.
+  - Changes only the values that you specify.
 author:
   - The pcsx maintainers (@pcsx)
 options:

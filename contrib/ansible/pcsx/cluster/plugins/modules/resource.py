@@ -11,7 +11,7 @@ module: resource
 short_description: Create, change, enable, disable and delete one resource or fence device
 version_added: 0.2.0
 description:
-  - Compares only the given settings, and keeps those made by other tasks and by operators.
+  - Compares only the settings that you specify, and keeps those made by other tasks or operators.
   - To define a whole service, M(pcsx.cluster.config) is simpler.
 author:
   - The pcsx maintainers (@pcsx)
@@ -24,7 +24,7 @@ options:
     aliases: [name]
   state:
     description:
-      - V(present) creates the resource or changes what differs. V(absent) deletes it.
+      - V(present) creates or updates the resource. V(absent) deletes it.
       - V(disabled) stops it and keeps it stopped. V(enabled) lets it run.
     type: str
     choices: [present, absent, enabled, disabled]
@@ -36,12 +36,12 @@ options:
     type: str
   params:
     description:
-      - The agent's parameters. A value of V(null) removes one.
+      - The agent's parameters. Set an entry to V(null) to remove it.
       - Passwords and other secrets are neither logged nor visible in the process list.
     type: dict
   meta:
     description:
-      - Meta attributes. A value of V(null) removes one.
+      - Meta attributes. Set an entry to V(null) to remove it.
     type: dict
   utilization:
     description:
@@ -49,7 +49,7 @@ options:
     type: dict
   operations:
     description:
-      - Operations and their options. Others keep the agent's recommended values.
+      - Operations and their options. Unlisted operations keep the agent's recommended values.
     type: list
     elements: dict
     suboptions:
@@ -58,16 +58,16 @@ options:
         type: str
         required: true
       interval:
-        description: The time between two runs.
+        description: The interval between runs.
         type: str
       timeout:
         description: The timeout for one run.
         type: str
       role:
-        description: The role in which it runs.
+        description: The role in which the operation runs.
         type: str
       on_fail:
-        description: What the cluster does when it fails.
+        description: What the cluster does when the operation fails.
         type: str
   group:
     description:
@@ -75,11 +75,11 @@ options:
     type: str
   before:
     description:
-      - Place it before this member of the group.
+      - Place the resource before this member of the group.
     type: str
   after:
     description:
-      - Place it after this member of the group.
+      - Place the resource after this member of the group.
     type: str
   clone:
     description:
@@ -136,7 +136,7 @@ plan:
   type: list
   elements: dict
 running_on:
-  description: The nodes on which it runs.
+  description: The nodes on which the resource is running.
   returned: when O(wait) is given, and not in check mode
   type: list
   elements: str

@@ -10,10 +10,10 @@ argument_specs:
         type: str
         default: ""
       pcsx_key:
-        description: The file on the controller with the bootstrap key, which authenticates new nodes.
+        description: The file on the controller that holds the bootstrap key, which authenticates new nodes.
         type: str
       pcsx_name:
-        description: The node's name. If empty, the host name up to its first dot.
+        description: The node's name. Defaults to the short host name.
         type: str
         default: ""
       pcsx_metrics:

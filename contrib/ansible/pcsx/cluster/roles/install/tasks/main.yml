@@ -33,8 +33,8 @@
 - name: Warn if git tracks the key
   ansible.builtin.debug:
     msg: >-
-      WARNING: git tracks {{ pcsx_key }}, the secret key of the nodes. Delete it with git rm and run
-      the playbook again to create a new one, and encrypt that with ansible-vault to share it.
+      WARNING: git tracks {{ pcsx_key }}, the nodes' secret key. Delete it with git rm, and run the
+      playbook again to create a new key. To share the new key, encrypt it with ansible-vault.
   when: pcsx_install_ignored.stdout | default('') == 'tracked'
   run_once: true
 

@@ -7,7 +7,7 @@
 - name: Reject a name that another machine is using
   ansible.builtin.assert:
     that: not (pcsx_nodes_seen.nodes[pcsx_nodes_info.name].online | default(false))
-    fail_msg: "Another machine is the node {{ pcsx_nodes_info.name }}. Set pcsx_name for this host."
+    fail_msg: "Another machine is already using the node name {{ pcsx_nodes_info.name }}. Set pcsx_name for this host."
     quiet: true
 
 - name: Remove the lost node that this host replaces

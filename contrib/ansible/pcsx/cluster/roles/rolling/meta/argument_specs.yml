@@ -3,7 +3,7 @@ argument_specs:
   main:
     short_description: Update or reboot the nodes of a cluster, one at a time
     description:
-      - Runs C(pcsx node rolling) on all hosts. The cluster lets one node go at a time, so C(serial) is not needed.
+      - Runs C(pcsx node rolling) on all hosts. The cluster updates one node at a time, so C(serial) is not needed.
       - If a node's update fails, no other node starts, and the role fails for it and for all waiting nodes.
     options:
       pcsx_rolling_command:
