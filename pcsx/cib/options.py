@@ -284,7 +284,8 @@ CLUSTER: Final = _table((
     _flag("concurrent-fencing", "true", "Whether several nodes can be fenced at the same time"),
     _clockless(_choice(
         "fence-reaction", "stop", "stop panic",
-        "How a node reacts if it learns that it was fenced but is still running", "fencing-reaction",
+        "How a node reacts if it learns that it was fenced but is still running",
+        "fencing-reaction",
     )),
     _flag(
         "fence-remote-without-quorum", "false",
@@ -323,7 +324,7 @@ CLUSTER: Final = _table((
     )),
     _clockless(_number(
         "node-action-limit", "0",
-            "Maximum number of parallel actions per node (0 means twice the number of CPU cores)", 0,
+        "Maximum number of parallel actions per node (0 means twice the number of CPU cores)", 0,
     )),
     _flag("stop-all-resources", "false", "Stop all resources"),
     _clockless(_flag(

@@ -493,12 +493,8 @@ class Explainer:
                 case Why.NO_CAPACITY if is_this_node:
                     yield f"there is not enough free capacity{_describe_shortage(rsc, node)}", -1
                 case Why.NO_MEMORY if is_this_node:
-                    yield (
-                        (
-                            f"there is not enough memory ({facts[0]} MiB needed, {facts[1]} MiB free)"
-                        ),
-                        -1,
-                    )
+                    amounts = f"{facts[0]} MiB needed, {facts[1]} MiB free"
+                    yield f"there is not enough memory ({amounts})", -1
                 case Why.NOT_INSTALLED if is_this_node:
                     yield f"its agent cannot run there: {facts[0]}", -1
                 case Why.STICKINESS if is_this_node and node in rsc.active:

@@ -167,7 +167,7 @@ class SbdAgent:
         needed = writes_needed(max(slot.mark.disks for slot in slots if slot.mark))
         if len(slots) < needed:
             raise self._build_error(
-                f"fencing {self._target} requires {needed} disks, but only {len(slots)} were found"
+                f"fencing {self._target} requires {needed} disks, but only {len(slots)} could be found"
             )
         return slots, needed
 

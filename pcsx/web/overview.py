@@ -281,7 +281,7 @@ def _verdict(state: Json, nodes: Sequence[Json], rows: Sequence[Json]) -> tuple[
     if not services:
         return "good", "No services yet"
     if offline:
-        return "warning", f"All services running, but {format_names(offline, 'nodes')} unavailable"
+        return "warning", f"All services running (unavailable: {format_names(offline, 'nodes')})"
     severities = (
         set() if _is_settling(nodes) else {problem["severity"] for problem in state["problems"]}
     )

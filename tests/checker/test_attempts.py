@@ -80,7 +80,7 @@ def test_a_frozen_server_passes_tcp_but_not_http():
     with socket.create_server(("127.0.0.1", 0)) as server:
         address = f"127.0.0.1:{server.getsockname()[1]}"
         assert tried(f"tcp://{address} timeout=60s") == ""
-        assert tried(f"http://{address} timeout=100ms") == "no answer within 0.1 s"
+        assert tried(f"http://{address} timeout=100ms") == "no response within 0.1 s"
         server.shutdown(socket.SHUT_RD)
         assert tried(f"tcp://{address} timeout=60s") == "Connection refused"
 
@@ -113,7 +113,7 @@ def test_a_command_passes_by_its_exit_status():
     assert tried("timeout=60s -- test 'a b' = 'a b'") == ""
     assert tried("timeout=60s -- 'echo one; echo two >&2; exit 3'") == "exit status 3: two"
     assert tried("timeout=60s -- /nowhere/program now") == "No such file or directory"
-    assert tried("timeout=100ms -- yes on") == "no answer within 0.1 s"
+    assert tried("timeout=100ms -- yes on") == "no response within 0.1 s"
 
 
 def test_a_command_leaves_no_process(tmp_path: Path):

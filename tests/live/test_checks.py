@@ -33,7 +33,7 @@ def test_a_frozen_nginx_answers_again(cluster: Cluster, figure):
     away_s, stop_s = checked.freeze(cluster)
     figure("nginx is frozen", "it answers again, without its stop", away_s - stop_s)
     figure("nginx is frozen", "its stop", stop_s)
-    assert f"{PAGE}: no answer within 1 s" in cluster.pcsx("why --failed web").out
+    assert f"{PAGE}: no response within 1 s" in cluster.pcsx("why --failed web").out
     cluster.pcsx("resource cleanup web --wait=120")
 
 

@@ -187,7 +187,7 @@ def test_nothing_is_recovered_from_a_node_whose_bmc_hangs_until_it_answers(made:
     victim.power_off()
     until(lambda: failed(made, victim), 60, "fencing has failed")
     assert not elsewhere(made, victim)
-    is_shown_waiting(made, victim, rf"Its fencing failed .*: ipmi-{victim.name}: \w+: \S")
+    is_shown_waiting(made, victim, rf"Fencing has failed .*: ipmi-{victim.name}: \w+: \S")
     made.bmcs[victim.name].thaw()
     until(lambda: serving(made), 90, "recovered after all")
 

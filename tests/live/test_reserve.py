@@ -51,7 +51,8 @@ def test_a_broken_configuration_on_the_other_nodes_is_in_the_status_after_a_chec
         status = made.status()
         assert not status["problems"]
         assert status["reserve"]["unknown"] == [
-            f"www is unverified on {names}: the address {SERVICE} moves with it"
+            f"www is unverified on {names}: the address {SERVICE} is assigned only where the "
+            "service is running"
         ]
         made.pcsx(f"resource move web {others[0].name} --wait=60")
         assert made.holder() is others[0] and not made.status()["failures"]

@@ -78,5 +78,5 @@ def test_guests_spread_by_reported_memory_and_a_start_without_spare_memory_warns
         and "not enough memory for all guests" in third.stderr
     )
     assert sorted(host for n in "123" for host in libvirt.hosts_of(f"vm{n}")) == [*NODES]
-    assert "4096 MiB of memory left" in refused(cluster, "node drain n1 --wait=100")
+    assert "4096 MiB of memory available" in refused(cluster, "node drain n1 --wait=100")
     assert [libvirt.boots(f"vm{n}") for n in "123"] == [1, 1, 1]

@@ -72,7 +72,7 @@ def test_a_wrong_key_is_told_and_the_others_stay_free(town: Town):
     town.start("n1", "n2")
     town.start_with_another_key("n3")
     message = refused(town, *town.words())
-    assert "n3 could not be authenticated: the bootstrap keys of the two nodes differ" in message
+    assert "n3 could not be authenticated: the two nodes have different bootstrap keys" in message
     ran = town.run("n1", "cluster", "setup", "web", *town.words("n1", "n2"))
     assert ran.returncode == 0, ran.stderr
 

@@ -179,7 +179,7 @@ def test_the_turn_of_a_dead_node_stays_until_it_is_removed(cluster: Town):
     update = begun(cluster, "node rolling -- cat /dev/null", "n3")
     assert not update.wait(120)
     update = begun(cluster, "node rolling -- sh -c 'while kill -0 $PPID; do sleep 1; done'", "n3")
-    until(lambda: "running its command" in problems(), 60, "n3 has the turn")
+    until(lambda: "running the update command" in problems(), 60, "n3 has the turn")
     message = refused(cluster, "node rolling -- true", "n3")
     assert "already running or queued on this node" in message
     update.kill()

@@ -138,7 +138,9 @@ def test_nobody_is_promoted_while_the_only_node_with_all_commits_is_away(
     alone, cluster = database.primary(), database.cluster
     replicas = others(database, alone)
     cluster.run(f"pcsx node standby {' '.join(replicas)} --wait")
-    until(lambda: "only this node" in database.health()[alone], PATIENCE_S, "status warns")
+    until(
+        lambda: "no replica is guaranteed" in database.health()[alone], PATIENCE_S, "status warns"
+    )
     writer.wait_for_a_row()
     with database.machines.unplugged(alone):
         until(lambda: cluster.online() == replicas, PATIENCE_S, "it is lost")

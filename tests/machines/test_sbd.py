@@ -166,8 +166,8 @@ def test_status_names_a_node_without_a_reader_and_it_is_not_fenced(cluster: Clus
     before = boots(cluster)
     cluster.run("systemctl disable pcsx-sbd && systemctl stop pcsx-sbd", "n2")
     assert "pill cannot fence n2" in cluster.run("pcsx status")
-    assert "no reader on n2" in cluster.run("! pcsx stonith test")
-    assert "reader is not running there" in cluster.run("! pcsx stonith fence n2")
+    assert "no SBD reader on n2" in cluster.run("! pcsx stonith test")
+    assert "reader is not running on the target" in cluster.run("! pcsx stonith fence n2")
     outlive_the_watchdog()
     assert boots(cluster) == before
 

@@ -252,7 +252,7 @@ def test_instances_are_limited_and_the_limit_is_told() -> None:
 
 def test_a_container_within_itself_is_ignored_and_told() -> None:
     plan = schedule(Cib.from_bytes(DOCUMENTS["containers in each other"].encode()), NOON)
-    assert [notice for notice in plan.notices if "the container is ignored" in notice] != []
+    assert [notice for notice in plan.notices if "The container setting of" in notice] != []
     assert any(action.key == "A_start_0" for action in plan.actions)
 
 

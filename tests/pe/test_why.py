@@ -63,8 +63,9 @@ def test_what_a_lost_node_ran_waits_for_its_fencing_and_tells_what_became_of_tha
     (line,) = [line for line in explanation.of_resource("web") if "It is waiting" in line]
     assert line == (
         "  It is waiting for b to be fenced. "
-        "Its fencing failed 2 times: ipmi-b: off: cannot log in. "
-        "It is being retried. Repair the fence device, or make sure that b is powered off and run "
+        "Fencing has failed 2 times: ipmi-b: off: cannot log in. "
+        "Fencing is being retried. "
+        "Repair the fence device, or make sure that b is powered off and run "
         "`pcsx stonith confirm b`."
     )
     assert explanation.data["waits"] == {"b": line.strip()}
@@ -164,7 +165,7 @@ def test_a_colocation_names_the_other_and_where_that_is() -> None:
         constraints='<rsc_colocation id="c" rsc="web" with-rsc="vip" score="INFINITY"/>',
         histories={"a": started("vip"), "b": rests("web")},
     )
-    assert "it must be with vip (colocation c: INFINITY), vip is on a" in why(cib, "web", "b")
+    assert "it must run with vip (colocation c: INFINITY), and vip is on a" in why(cib, "web", "b")
 
 
 def test_what_a_resource_rests_on_is_explained_with_it() -> None:
@@ -213,7 +214,7 @@ def test_health_and_utilization_are_told_with_their_numbers() -> None:
         primitive("web"), options="node-health-strategy=migrate-on-red",
         attributes={"a": "#health-disk=red", "b": "#health-disk=red"},
     )  # fmt: skip
-    assert "its health adds -INFINITY to the score" in why(cib, "web")
+    assert "the node's health adds -INFINITY to the score" in why(cib, "web")
     cib = cluster(
         primitive("big").replace(
             "<operations>",
@@ -263,11 +264,13 @@ def test_ill_health_names_its_attributes_and_what_lets_a_resource_run_all_the_sa
         attributes=dict.fromkeys("ab", "#health-disk=yellow"),
         histories=dict.fromkeys("ab", rests("web")),
     )  # fmt: skip
-    assert "its health adds -INFINITY to the score (#health-disk is yellow)" in why(cib, "web", "a")
+    assert "the node's health adds -INFINITY to the score (#health-disk is yellow)" in why(
+        cib, "web", "a"
+    )
     assert helps(cib, "web") == {
-        "When #health-disk of a is green": True,
+        "When #health-disk on a is green": True,
         "pcsx resource meta web allow-unhealthy-nodes=true": True,
-        "When #health-disk of b is green": True,
+        "When #health-disk on b is green": True,
     }
 
 
@@ -277,7 +280,7 @@ def test_exclusive_discovery_names_the_location_that_leaves_a_node_out() -> None
         constraints='<rsc_location id="x" rsc="web" node="a" score="9"'
         ' resource-discovery="exclusive"/>',
     )  # fmt: skip
-    explanation = "location x allows only other nodes (resource-discovery=exclusive)"
+    explanation = "location constraint x restricts it to other nodes (resource-discovery=exclusive)"
     assert explanation in why(cib, "web", "b")
     assert explanation not in why(cib, "web", "a")
     assert helps(cib, "web")["pcsx constraint delete x"] is True
@@ -290,7 +293,7 @@ def test_a_shutdown_lock_names_the_node_that_it_waits_for_and_its_return_helps()
         primitive("web"), options="shutdown-lock=true", lost="a",
         histories={"a": locked.replace("<lrm_resource ", down), "b": rests("web")},
     )  # fmt: skip
-    assert "it is reserved for a, which left (shutdown-lock)" in why(cib, "web", "b")
+    assert "it is reserved for a, which was shut down (shutdown-lock)" in why(cib, "web", "b")
     assert helps(cib, "web") == {"pcsx cluster start a": True}
 
 
@@ -340,7 +343,7 @@ def test_parts_of_a_bundle_tell_what_they_go_with_and_what_keeps_them_apart() ->
     cib = cluster(_bundle(primitive("app")))
     text = why(cib, "bun")
     assert "bun-ip-10.0.0.1 is colocated with bun-docker-0 on a." in text
-    assert "a  no    bun-docker-0 is there" in text
+    assert "a  no    bun-docker-0 is placed there instead" in text
     assert "a      no    it runs only in the containers of bun" in why(cib, "app")
 
 
@@ -393,7 +396,10 @@ def test_a_rule_that_forbids_promotion_is_named_and_deleting_it_helps() -> None:
         attributes={"a": "master-db=10", "b": "master-db=10"},
     )
     text = why(cib, "db-clone")
-    assert "rule left of location fence-db gives the promoted role -INFINITY" in text
+    assert (
+        "rule left of location constraint fence-db gives the promoted role a score of -INFINITY"
+        in text
+    )
     assert helps(cib, "db-clone")["pcsx constraint delete fence-db"]
     text = why(cib, "web")
     assert "colocation with-db places web with the promoted instance of db-clone" in text
@@ -407,7 +413,7 @@ def test_an_instance_without_a_promotion_score_says_so() -> None:
     cib = cluster(
         clone("db-clone", primitive("db"), "promotable=true"), histories={"a": started("db")}
     )
-    assert "its agent has set no promotion score" in why(cib, "db-clone")
+    assert "its agent has not set a promotion score" in why(cib, "db-clone")
 
 
 @pytest.mark.parametrize("interleave", [False, True])
@@ -511,8 +517,8 @@ def test_an_instance_is_told_which_one_leaves_no_room_and_where_the_other_clone_
         '<rsc_location id="not-c" rsc="back" node="c" score="-INFINITY"/>',
     )  # fmt: skip
     explanation = why(cib, "f:1", "a") + why(cib, "f:1", "c")
-    assert "f:0 is there" in explanation
-    assert "it must be with back (colocation both: INFINITY), back is on a, b" in explanation
+    assert "f:0 is placed there instead" in explanation
+    assert "it must run with back (colocation both: INFINITY), and back is on a, b" in explanation
 
 
 def test_what_on_fail_stop_keeps_down_is_helped_by_a_cleanup() -> None:

@@ -92,7 +92,7 @@ def test_status_counts_plain_votes() -> None:
     assert (count.votes, count.expected, count.needed, count.quorate) == (2, 3, 2, True)
     count = tally(Voters(with_votes([1, 1, 1, 1])), (1, 2))
     assert (count.needed, count.quorate) == (3, False)
-    assert count.reason == "only 2 of the 3 votes needed for quorum; missing: n3 n4"
+    assert count.reason == "only 2 of the 3 votes needed for quorum are present; missing: n3 n4"
     breaker = tally(Voters(with_votes([1, 1], ("auto_tie_breaker", "1"))), (1,))
     assert (breaker.needed, breaker.quorate) == (1, True)
 

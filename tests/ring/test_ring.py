@@ -276,7 +276,7 @@ def test_an_excluded_node_gets_the_verdict() -> None:
         for effect in world.sites[other].effects
         if isinstance(effect, Verdict) and effect.kind == "EXCLUDED"
     ]
-    assert reasons and reasons[-1] == f"n{other} does not hear n{leader}"
+    assert reasons and reasons[-1] == f"n{other} is not receiving heartbeats from n{leader}"
 
 
 def test_leader_resigns_if_excluded_but_not_for_another_lineage() -> None:
@@ -308,7 +308,9 @@ def test_flapping_node_is_held_out_longer_each_time() -> None:
         began_ms, noted = world.now_ms, len(world.sites[leader].notes)
         assert world.run(60_000, together), "it never came back"
         waits.append(world.now_ms - began_ms)
-        held_out = [note for note in world.sites[leader].notes[noted:] if "is held out" in note]
+        held_out = [
+            note for note in world.sites[leader].notes[noted:] if "is temporarily excluded" in note
+        ]
         assert len(held_out) == (1 if len(waits) > 3 else 0), held_out
     assert max(waits[:3]) < 2000
     for wait_ms, hold_ms in zip(waits[3:], (5000, 10_000, 20_000), strict=True):

@@ -65,7 +65,7 @@ def test_a_node_without_a_reader_is_not_fenced(tmp_path, rig, has_run):
     disks = make_disks(tmp_path, 1)
     if has_run:
         NodeB(disks).start().reader.shut_down()
-    with pytest.raises(Failed, match="no reader on b"):
+    with pytest.raises(Failed, match="no SBD reader on b"):
         rig.call(disks)
 
 
@@ -78,7 +78,7 @@ def test_the_message_must_be_on_most_disks(tmp_path, rig, count, broken, works):
     if works:
         assert rig.call(disks) == ""
     else:
-        with pytest.raises(Failed, match="too few disks"):
+        with pytest.raises(Failed, match="could not write its message to enough disks"):
             rig.call(disks)
 
 
@@ -86,9 +86,9 @@ def test_a_device_must_have_most_disks_of_the_reader(tmp_path, rig):
     disks = make_disks(tmp_path, 3)
     NodeB(disks).start()
     (tmp_path / "alias").symlink_to(disks[0])
-    with pytest.raises(Failed, match="fencing b requires 2 disks, but found only 1"):
+    with pytest.raises(Failed, match="fencing b requires 2 disks, but only 1 could be found"):
         rig.call([disks[0], str(tmp_path / "alias")])
-    with pytest.raises(Failed, match="no reader on b"):
+    with pytest.raises(Failed, match="no SBD reader on b"):
         rig.call(disks, reader_disks="0123456789ab")
 
 

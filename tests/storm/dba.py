@@ -129,7 +129,7 @@ class Dba:
     def decide(self, primary: Node) -> str:
         """Rescue the rows of the tampered server if it is kept, and rejoin it; else say why not."""
         for line in primary.run(PCSX, "postgresql", "status", seconds=20)[1].splitlines():
-            if "its data is kept" not in line:
+            if "its data has been preserved" not in line:
                 continue
             node = self._lab[line.partition(":")[0]]
             if node is not self.tampered:

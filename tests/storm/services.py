@@ -70,7 +70,7 @@ class ServicesStorm(Rounds):
                     self.fail(f"stopped: {node.name}, after `cluster start` had ended with 0")
                     node.pcsx("cluster start")
         node = self.lab.nodes[0]
-        if not self.admin.open and "is kept off" in node.pcsx("status", 20)[1]:
+        if not self.admin.open and "is suspended" in node.pcsx("status", 20)[1]:
             self.counts["by hand"] += 1
             node.pcsx("resource cleanup")
 

@@ -95,7 +95,7 @@ def test_a_tool_refuses_a_file_where_it_needs_the_cluster(
 ):
     monkeypatch.setenv("CIB_file", str(shell.path))
     assert main("attrd_updater", ["-N", "n1", "-n", "ping", "-U", "1"]) == 102
-    assert "needs the running cluster" in capsys.readouterr().err
+    assert "requires a running cluster" in capsys.readouterr().err
     assert shell.path.read_bytes() == EMPTY
 
 
@@ -233,4 +233,4 @@ def test_an_xpath_on_a_file_ends_in_time(shell: Shell, monkeypatch: pytest.Monke
 def test_each_request_to_a_daemon_refuses_a_file(shell: Shell, monkeypatch, capsys, line: str):
     monkeypatch.setenv("CIB_file", str(shell.path))
     name, *words = line.split()
-    assert main(name, words) == 102 and "needs the running cluster" in capsys.readouterr().err
+    assert main(name, words) == 102 and "requires a running cluster" in capsys.readouterr().err

@@ -12,10 +12,11 @@ describe() {
 <version>1.1</version>
 <longdesc lang="en">
 Creates the root-only directory in which an NFS server records its clients, and makes the daemons that
-maintain these records start and stop with the server. Otherwise they would use the node's local
-records, so clients would lose their locks, or they would keep the disk busy and get the node fenced.
-Start it after the file system and before ocf:heartbeat:nfsserver, whose nfs_shared_infodir is
-DIRECTORY/nfs. The nfs recipe sets this up.
+maintain these records start and stop with the server. Without this agent, the daemons could use the
+node's local records, so that clients lose their locks. They could also keep the disk busy, which
+gets the node fenced.
+Start this resource after the file system and before ocf:heartbeat:nfsserver, and set that agent's
+nfs_shared_infodir to DIRECTORY/nfs. The nfs recipe sets this up.
 </longdesc>
 <shortdesc lang="en">Prepares the shared state of a highly available NFS server</shortdesc>
 <parameters>

@@ -9,8 +9,9 @@ describe() {
 <version>1.1</version>
 <longdesc lang="en">
 Starts or stops Pacemaker or Corosync on a machine that pcsx takes over, and enables or disables it
-at boot. It refuses to stop Pacemaker outside maintenance mode, where resources would stop too, or if
-sbd would reset the node. It is used by "pcsx cluster takeover"; do not configure it as a resource.
+at boot. It refuses to stop Pacemaker unless maintenance mode is on, because the resources would stop
+too. It also refuses if sbd would reset the node.
+This agent is used by "pcsx cluster takeover"; do not configure it as a resource.
 </longdesc>
 <shortdesc lang="en">Controls Pacemaker and Corosync during a takeover</shortdesc>
 <parameters>

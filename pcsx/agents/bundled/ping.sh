@@ -14,8 +14,9 @@ describe() {
 <resource-agent name="ping" version="1.0">
 <version>1.1</version>
 <longdesc lang="en">
-Each monitor pings all hosts in parallel, and stores the number that respond, times the
-multiplier, in a node attribute. Use it in a clone, with a location rule on that attribute.
+Each monitor operation pings all hosts in parallel. The number of hosts that respond is multiplied by
+the multiplier parameter and stored in a node attribute. Use this agent in a clone,
+with a location rule on that attribute.
 pcsx uses this agent if Pacemaker's is not installed.
 </longdesc>
 <shortdesc lang="en">Counts the hosts that this node can reach</shortdesc>

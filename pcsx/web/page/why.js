@@ -20,7 +20,7 @@ export function drawWhy(overall, onNode, node) {
     ...dependencies.map((explanation) => drawExplanation(explanation, node, false)),
     deepCheck ? el("div", {class: "advice"}, deepCheck, ...commands.map((line) => command(line.trim()))) : "",
     ...advice.map((step, number) => el("div", {class: "advice"}, `${step.aim}:`, step.command ? command(step.command) : null,
-      outcomes[number] ? el("small", {}, `Would it run after this change? ${outcomes[number]}`) : null)),
+      outcomes[number] ? el("small", {}, `Would it run then? ${outcomes[number]}`) : null)),
   ];
 }
 

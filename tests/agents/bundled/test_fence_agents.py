@@ -237,7 +237,7 @@ def test_redfish_switches_a_bmc_whose_certificate_it_knows(tmp_path: Path):
         with Warm("fence_pcsx_redfish", call("fence_pcsx_redfish", "status")) as warm:
             ask = Asked("fence_pcsx_redfish", warm, **bmc, fingerprint=pin)
             other = ask("status", fingerprint="00")
-            assert other.code == 1 and b"has a different certificate" in other.stderr
+            assert other.code == 1 and b"presented a different certificate" in other.stderr
             assert ask("off", "n1").code == 0
             assert ask("status").code == 2
             assert ask("on", "n1").code == 0

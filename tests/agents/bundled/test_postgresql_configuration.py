@@ -94,8 +94,8 @@ def test_adoption_disables_recovery_leftovers(node):
         ("postgresql.conf", "wal_level = minimal", "wal_level must be"),
         ("postgresql.conf", "listen_addresses = localhost", "listen_addresses must"),
         ("postgresql.conf", "shared_preload_libraries = absent", '"absent"'),
-        ("recovery.signal", "", "finish its recovery"),
-        ("standby.signal", "", "is a standby"),
+        ("recovery.signal", "", "wait for recovery to finish"),
+        ("standby.signal", "", "belongs to a standby"),
     ],
 )
 def test_unfit_database_is_refused_before_the_adoption(node, file, line, advice):
@@ -229,5 +229,8 @@ def test_server_of_the_last_release_gets_settings_without_a_restart(node, tmp_pa
     assert node.call("monitor", CRM_meta_interval="0").returncode == 8
     node.parameters["settings"] = "work_mem=7MB"
     node.must("reload-agent")
-    assert node.health() == "warning: primary, timeline 2; only this node has all commits"
+    assert (
+        node.health()
+        == "warning: primary, timeline 2; no replica is guaranteed to have all commits"
+    )
     assert node.sql("SHOW work_mem", "SELECT pg_postmaster_start_time()") == f"7MB\n{started}"

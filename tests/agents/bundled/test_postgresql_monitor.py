@@ -105,7 +105,10 @@ def test_primary_warns_of_unarchived_wal_that_it_never_had(node: PostgresqlNode)
     node.bring_up()
     (node.own / "archive-predecessor").write_text("n2")
     (node.own / "archived-to").write_text("0/10")
-    assert "may be missing the WAL from 0/10 to 0/1000000 until n2 returns" in node.health()
+    assert (
+        "WAL from 0/10 to 0/1000000 may be missing from the archive until n2 is back"
+        in node.health()
+    )
 
 
 @pytest.mark.parametrize("can_restore", [False, True])

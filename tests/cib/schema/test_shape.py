@@ -44,11 +44,14 @@ def test_the_first_document_fits() -> None:
     ("inside", "fault"),
     (
         ("<resources><thing/></resources>", "<thing> is not allowed in <resources>"),
-        ("<resources/><resources/>", "<configuration> has 2 <resources>, but only one is allowed"),
-        ("<nodes><node id='1'/></nodes>", "<node> needs the attribute uname"),
+        (
+            "<resources/><resources/>",
+            "<configuration> has 2 <resources> elements, but only one is allowed",
+        ),
+        ("<nodes><node id='1'/></nodes>", "<node> requires the attribute uname"),
         (
             "<nodes><node id='1' uname='a' odd='1'/></nodes>",
-            "<node> has no attribute odd",
+            "<node> does not support the attribute odd",
         ),
         (
             "<acls><acl_role id='r'><acl_permission id='p' kind='see'/></acl_role></acls>",

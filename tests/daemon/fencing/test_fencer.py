@@ -652,7 +652,11 @@ def test_a_message_on_a_disk_is_not_believed_and_the_next_device_is_tried(type_,
     pill = Device("pill", type_, (("pcmk_host_list", "b"), *params))
     rig = Rig(pill)
     rig.fence(action=action)
-    assert not rig.spawned and not rig.done[0].ok and "message for sbd" in rig.done[0].reason
+    assert (
+        not rig.spawned
+        and not rig.done[0].ok
+        and "message for the target's SBD daemon" in rig.done[0].reason
+    )
     rig = Rig(pill, device("d"))
     rig.fence(action=action)
     assert rig.spawned[0].invocation.argv[-1].endswith(AGENT)

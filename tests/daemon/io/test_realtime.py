@@ -40,7 +40,7 @@ def test_without_rights_each_refusal_is_told_and_the_process_goes_on() -> None:
     assert real_time == "False"
     beginnings = (
         "memory is not locked: ",
-        "no real-time priority: ",
+        "cannot set real-time priority: ",
         "not protected from the OOM killer",
     )
     assert len(refused) == 3
@@ -62,7 +62,7 @@ def test_with_rights_it_is_in_real_time_in_memory_and_the_last_to_be_chosen() ->
             priority = os.sched_getparam(0).sched_priority
             has = {
                 "memory is not locked": locked != "0",
-                "no real-time priority": granted() and priority == 1,
+                "cannot set real-time priority": granted() and priority == 1,
                 "not protected from the OOM killer": score == "-1000",
             }
             os.write(writes, json.dumps([refused, has]).encode())

@@ -31,7 +31,8 @@ def test_node_is_adopted_by_the_old_handshake_only_below_its_end(level):
         assert town.error is None and town.houses["n2"].stored
     else:
         assert (
-            "handshake was downgraded to that of pcsx 0.2" in str(town.error) and town.as_it_was()
+            "handshake was downgraded to the pcsx 0.2 protocol" in str(town.error)
+            and town.as_it_was()
         )
 
 
@@ -45,6 +46,6 @@ def test_witness_enrolls_by_the_old_handshake_only_below_its_end(level):
         assert isinstance(end, Enrolled)
     else:
         assert (
-            "handshake was downgraded to that of pcsx 0.2" in str(end.error)
+            "handshake was downgraded to the pcsx 0.2 protocol" in str(end.error)
             and TOKEN.id in stand.tokens
         )

@@ -83,11 +83,11 @@ def test_values_that_no_agent_can_be_given_are_errors():
 
     assert long(with_options("x" * VALUE_MAX)) == []
     assert long(with_options("x" * (VALUE_MAX + 1))) == [
-        "the value of o0 is 122881 bytes, more than the limit of 122880"
+        "the value of o0 is 122881 bytes, which exceeds the limit of 122880"
     ]
     assert long(with_options("é" * (VALUE_MAX // 2 + 1))) != []
     many = OPTIONS_MAX // VALUE_MAX
     assert long(with_options(*["x" * VALUE_MAX] * many)) == []
     assert long(with_options(*["x" * VALUE_MAX] * (many + 1))) == [
-        "the total size of r's parameters is 1105920 bytes, more than the limit of 1048576"
+        "the total size of r's parameters is 1105920 bytes, which exceeds the limit of 1048576"
     ]

@@ -46,7 +46,7 @@ def test_a_start_after_a_stop_is_a_move_only_if_it_belongs_to_it():
 
 def test_an_outage_counts_from_the_failure_and_ends_with_any_sign_of_life():
     restarted = story_of(failure(10), event(12, "stop"), event(15, "start"))
-    assert lines(restarted) == ["web had stopped on n1", "restart web on n1 down for 5.0 s"]
+    assert lines(restarted) == ["web was found stopped on n1", "restart web on n1 down for 5.0 s"]
     lost = event(13, "lost", resource="", kind="node", began_ms=10_000, services=("db promoted",))
     promoted = story_of(lost, event(16, "promote", "n2", "db", is_instance=True))
     assert lines(promoted)[1] == "promote db on n2 down for 6.0 s"
@@ -67,13 +67,13 @@ def test_a_late_report_of_a_stop_does_not_make_a_running_service_down():
 
 def test_an_event_that_is_committed_twice_counts_once():
     first = failure(1)
-    assert lines(story_of(first, first)) == ["web had stopped on n1"]
+    assert lines(story_of(first, first)) == ["web was found stopped on n1"]
 
 
 def test_repetitions_are_counted_with_the_last_reason():
     story = story_of(*(failure(at_s, reason=f"pid {at_s}") for at_s in range(1, 1001)))
     assert lines(story)[2:] == [
-        "web had stopped on n1: pid 1000 998 times since 1970-01-01 00:00:03 UTC"
+        "web was found stopped on n1: pid 1000 998 times since 1970-01-01 00:00:03 UTC"
     ]
     assert len(story_of(failure(3 * HOUR_S), story=story).events) == 4
 

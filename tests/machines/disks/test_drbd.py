@@ -74,7 +74,7 @@ def database(pair: Cluster) -> Iterator[MirroredDatabase]:
         for fault in (
             "resource r0 is not configured",
             "disable --now postgresql",
-            "not on the mirror",
+            "not on the DRBD device",
         ):
             assert refused.status == 1 and fault in refused.out, refused.out
         follow(pair, section(PAGE, "Create the DRBD resource") + rest)

@@ -86,7 +86,9 @@ def test_guest_without_room_elsewhere_stays_on_its_host_with_its_storage():
     decide(work)
     assert "no other host has 6 MiB" in " ".join(Explainer(work).explain(work.by_id["v1"]).texts)
     problems = [problem["text"] for problem in status_object(cib, None, NOON)[0]["problems"]]
-    assert any(text.startswith("v1 cannot leave a, because no other host") for text in problems)
+    assert any(
+        text.startswith("v1 cannot be moved off a, because no other host") for text in problems
+    )
 
 
 def test_guest_stops_when_all_hosts_are_in_standby():

@@ -43,7 +43,7 @@ def test_naming_what_is_cloned_means_the_clone_once_a_history_goes_by_that_name(
     ban = '<rsc_location id="l" rsc="x" node="b" score="-INFINITY"/>'
     never_ran = small.cluster(clone, constraints=ban, probed=False)
     assert "start x:1 b" in small.decided(never_ran)
-    assert any("Use k instead" in text for text in work_of(never_ran).notices)
+    assert any("Refer to k instead" in text for text in work_of(never_ran).notices)
     ran = small.cluster(clone, constraints=ban, histories={"a": small.started("x")}, probed=False)
     assert [step for step in small.decided(ran) if step.startswith("start")] == []
 

@@ -52,15 +52,20 @@ def test_working_setup_gives_no_warning(agent: str, changes: dict):
 @pytest.mark.parametrize(
     ("agent", "changes", "text", "starts"),
     [
-        ("heartbeat:redis", {CONFIG: f"{SETTINGS}bind 127.0.0.1 -::1"}, "does not listen", True),
+        (
+            "heartbeat:redis",
+            {CONFIG: f"{SETTINGS}bind 127.0.0.1 -::1"},
+            "is not configured to listen",
+            True,
+        ),
         ("heartbeat:redis", {CONFIG: f"{SETTINGS}masterauth old"}, "masterauth differs", True),
         ("heartbeat:redis", {CONFIG: f"{SETTINGS}port 7000"}, "on port 6379", True),
         ("heartbeat:galera", {PROVIDER: None}, "not installed", False),
         ("heartbeat:galera", {"mysql-options": ""}, "is missing wsrep_on=ON", True),
         ("heartbeat:galera", {"host": "127.0.1.1"}, "n2 does not resolve", True),
-        ("heartbeat:pgsql", {f"{DATA}/PG_VERSION": None}, "contains no database", False),
+        ("heartbeat:pgsql", {f"{DATA}/PG_VERSION": None}, "does not contain a database", False),
         ("heartbeat:pgsql", {f"{DATA}/pg_hba.conf": ""}, "does not allow replication", True),
-        ("heartbeat:pgsql", {f"{DATA}/postgresql.conf": ""}, "does not listen", True),
+        ("heartbeat:pgsql", {f"{DATA}/postgresql.conf": ""}, "is not configured to listen", True),
         (
             "linbit:drbd",
             {"drbd-configuration": "<config/>"},
@@ -75,7 +80,7 @@ def test_working_setup_gives_no_warning(agent: str, changes: dict):
         ),
         ("heartbeat:nfsserver", {"unit nfs-server": ENABLED}, "starts at boot", True),
         ("heartbeat:nfsnotify", {"killall": None}, "killall is not installed", False),
-        ("heartbeat:exportfs", {"/etc/exports": "/srv/files/a *"}, "only the cluster", True),
+        ("heartbeat:exportfs", {"/etc/exports": "/srv/files/a *"}, "only by the cluster", True),
         ("pacemaker:controld", {"dlm_controld": None}, "dlm_controld is not", False),
         ("heartbeat:lvmlockd", {"unit lvmlockd": ENABLED}, "starts at boot", True),
     ],
@@ -93,4 +98,4 @@ def test_database_outside_of_its_mirror_is_noticed():
         return [need.text for need in unmet_needs]
 
     assert not texts("/srv/logs", "/srv/crm") and not texts()
-    assert "not on the mirror" in texts("/srv/logs")[0]
+    assert "not on the DRBD device" in texts("/srv/logs")[0]

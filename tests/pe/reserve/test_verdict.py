@@ -103,8 +103,10 @@ def test_standby_behind_a_dead_link_takes_nothing_over(dead, survives):
     web = primitive("web", meta="pcsx-check-1=link:eth1")
     reserve = verdict(resources=web, constraints=location, attributes=results)
     assert reserve["answer"] == "will-fail" and reserve["nodes"][0]["survives"] is survives
-    assert reserve["services"][0]["standbys"][0]["why"] == "the health check link:eth1 fails on b"
-    assert survives or reserve["nodes"][0]["why"].endswith("fails on b and c")
+    assert (
+        reserve["services"][0]["standbys"][0]["why"] == "the health check link:eth1 is failing on b"
+    )
+    assert survives or reserve["nodes"][0]["why"].endswith("is failing on b and c")
 
 
 @pytest.mark.parametrize(

@@ -65,8 +65,8 @@ def test_different_keys_fail_on_both_ends():
     opener, other = ends(theirs=bytes(32))
     talk(opener, other)
     assert not opener.open and not other.open
-    assert "bootstrap keys of the two nodes differ" in opener.failure
-    assert "bootstrap keys of the two nodes differ" in other.failure
+    assert "two nodes have different bootstrap keys" in opener.failure
+    assert "two nodes have different bootstrap keys" in other.failure
 
 
 def test_missing_key_is_reported():

@@ -94,7 +94,7 @@ LOCAL = "data_directory = '/srv/crm2'\nlisten_addresses = '*'"
 FAULTS = [
     (NFS, {"exportfs": None}, "apt install nfs-kernel-server"),
     (NFS, {"unit nfs-server": ENABLED}, "systemctl disable --now nfs-server"),
-    (NFS, {"/etc/exports": "/srv/files/a *(rw)"}, "only the cluster may export"),
+    (NFS, {"/etc/exports": "/srv/files/a *(rw)"}, "must be exported only by the cluster"),
     (f"{DRBD}postgresql", {"unit postgresql": UMBRELLA}, "specify unit=postgresql@17-main"),
     (f"{DRBD}postgresql@15-main", {}, "specify unit=postgresql@17-main"),
     (POSTGRESQL, {"unit postgresql": ENABLED}, "systemctl disable --now postgresql"),

@@ -28,14 +28,16 @@ def write(shell: Shell, name: str, value: str, *, rc: int = 0, agent: str = "fen
 def test_a_cleanup_is_the_remedy_for_a_resource_that_is_kept_off(shell: Shell):
     write(shell, "#kept-off:db", "its failed stop had n1 fenced twice")
     printed = shell("why db").out
-    assert "db is kept off, because its failed stop had n1 fenced twice" in printed
+    assert "db is suspended, because its failed stop had n1 fenced twice" in printed
     assert "pcsx resource cleanup db" in printed and "Would it run then?  yes" in printed
-    assert shell("status").out.count("is kept off") == 1
+    assert shell("status").out.count("is suspended") == 1
 
 
 def test_a_node_that_quorum_depends_on_is_said_not_to_be_fenced(shell: Shell):
     write(shell, "#holds-quorum", "true", rc=1)
-    assert "n1, which is not fenced while quorum depends on it" in shell("why --fenced n1").out
+    assert (
+        "n1, and that node cannot be fenced without losing quorum" in shell("why --fenced n1").out
+    )
     write(shell, "other", "true", rc=1)
     assert "n1 is fenced" in shell("why --fenced n1").out
 

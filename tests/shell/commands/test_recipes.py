@@ -171,7 +171,7 @@ def test_pgsql_gets_debian_s_layout_and_stays_on_its_nodes():
         ("filesystem device=/dev/a directory=/srv", {}, {}, "/dev/a does not exist"),
         ("filesystem device=/dev/a directory=/srv", {"/dev/a": "TYPE=ext4"}, {}, "ext4, not xfs"),
         ("filesystem device=a:/b directory=/srv", {"/etc/fstab": "a /srv/ xfs rw"}, {}, "at boot"),
-        ("gfs2 device=/dev/a directory=/srv", {"/dev/a": ""}, {}, "has no file system"),
+        ("gfs2 device=/dev/a directory=/srv", {"/dev/a": ""}, {}, "does not contain a file system"),
         ("gfs2 vg=a lv=b directory=/srv", {}, {"enabled": "dlm"}, "disable --now dlm"),
         ("gfs2 vg=a lv=b directory=/srv", {}, {"mount": "/srv"}, "umount /srv"),
         (

@@ -52,21 +52,21 @@ def test_removing_all_checks_leaves_nothing(web: Shell):
 @pytest.mark.parametrize(
     ("words", "text"),
     [
-        ("web ftp://host", "is not a check"),
-        ("web test", "is not a check"),
+        ("web ftp://host", "is not a health check"),
+        ("web test", "is not a health check"),
         ("web tcp://127.0.0.1", "tcp://HOST:PORT"),
         ("web http://127.0.0.1:99999", "http://HOST[:PORT]"),
         ("web http://a..b/", "http://HOST[:PORT]"),
         ("web http://me:s3cret/x@127.0.0.1/", "%2F"),
         ("web link:", "link:DEVICE"),
         ("web ping:127.0.0.1:80", "ping:HOST"),
-        ("web link:lo link:eth0", "expected one check"),
-        ("web link:lo -- true", "expected one check"),
-        ("web misses=2", "expected one check"),
-        ("web link:lo start=5s", "have no option start"),
+        ("web link:lo link:eth0", "expected exactly one check"),
+        ("web link:lo -- true", "expected exactly one check"),
+        ("web misses=2", "expected exactly one check"),
+        ("web link:lo start=5s", "do not support the option start"),
         ("web link:lo interval=1ms", "from 100ms"),
         ("web link:lo misses=0", "a positive integer"),
-        ("web http://127.0.0.1 status=299-200", "HTTP codes"),
+        ("web http://127.0.0.1 status=299-200", "HTTP status codes"),
         ("web http://127.0.0.1 role=promoted", "not a promotable clone"),
         ("wbe link:lo", "wbe"),
     ],
@@ -79,8 +79,8 @@ def test_a_wrong_check_gets_one_message(web: Shell, words: str, text: str):
 
 
 def test_a_check_written_as_a_meta_attribute_is_validated_and_runs(web: Shell):
-    assert "is not a check" in web("resource meta web pcsx-check-1=nothing").err
-    assert "only primitives" in web("resource meta service pcsx-check-1=link:lo").err
+    assert "is not a health check" in web("resource meta web pcsx-check-1=nothing").err
+    assert "only on primitives" in web("resource meta service pcsx-check-1=link:lo").err
     web.must("resource meta web pcsx-check-uplink=link:lo")
     assert helper_ids(web.cib) == [*HELPERS, "pcsx-check-web-link-lo"]
 

@@ -14,7 +14,7 @@ from tests.shell.support import Shell
         ),
         (
             "stonith create san fence_scsi devices=/dev/sda --force",
-            "san: it can only fence lost nodes",
+            "san: it can fence only nodes that are lost",
         ),
     ],
 )

@@ -128,7 +128,7 @@ def test_recipe_keeps_virtual_domain_where_the_new_agent_cannot_run(is_old: bool
         ("", "<os><nvram>/vars.fd</nvram></os>", {}, "NVRAM /vars.fd is on the node's local", True),
         ("", "", {"files": {"/etc/libvirt/qemu/autostart/vm1.xml": ""}}, "at boot", True),
         ("", "", {"errors": {"///system uri": "refused"}}, "not responding (refused)", False),
-        ("", "", {"errors": {"--virttype=kvm": "no KVM"}}, "kind of guest (no KVM)", False),
+        ("", "", {"errors": {"--virttype=kvm": "no KVM"}}, "type of guest (no KVM)", False),
         ("", "<cpu><model>EPYC</model></cpu>", {"errors": {"compare": "incompatible: avx"}},
          "CPU model (incompatible: avx)", False),
         ("", "", {"errors": {"//n2/system?no_tty=1": "denied"}}, "cannot log in to n2", True),

@@ -85,7 +85,7 @@ def test_all_is_well_on_twelve_lines():
 
 def test_a_restarted_service_is_told_in_plain_words():
     lines = shown(cluster(failed={"service-3": "no such device"}))
-    assert "service-3 had stopped on n4 at " in lines[2]
+    assert "service-3 was found stopped on n4 at " in lines[2]
     assert lines[2].endswith("(no such device) and was restarted there.")
     assert lines[3].strip() == "pcsx why --failed service-3"
 

@@ -60,7 +60,7 @@ def test_a_lost_node_tells_how_its_fencing_stands() -> None:
     assert describe_fencing({"open": [case]}, "n2") == "Fencing is in progress."
     assert describe_fencing({"failed": [{**case, "times": 1}]}, "n1") == ""
     shown = describe_fencing({"failed": [{**case, "times": 1}]}, "n2")
-    assert shown == "Its fencing failed once: no answer."
+    assert shown == "Fencing has failed once: no answer."
 
 
 def test_a_file_that_never_saw_a_cluster_blames_no_node(shell: Shell) -> None:

@@ -96,7 +96,7 @@ def test_a_resource_stays_off_after_the_second_fencing_until_it_is_cleaned_up(co
     assert len(offs(made)) == 2 and made.active("web") and not made.active("bad")
     names = " and ".join(dict.fromkeys(offs(made)))
     cause = f"its failed stop caused {names} to be fenced"
-    assert f"bad is kept off, because {cause}" in problems(made)
+    assert f"bad is suspended, because {cause}" in problems(made)
     assert "pcsx resource cleanup bad" in problems(made)
     kept = Ledger.restored(member(made).ledger.snapshot()).failure_fencings.kept_off
     assert list(kept) == ["bad"]
@@ -110,7 +110,7 @@ def test_a_resource_stays_off_after_the_second_fencing_until_it_is_cleaned_up(co
     follower = next(m.id for m in made.members() if not m.node.member.cluster_state.leading)
     call = made.ask(follower, Cleanup("bad"))
     made.until(lambda: bool(call.ok and made.active("bad")), 10_000)
-    assert "kept off" not in problems(made)
+    assert "is suspended" not in problems(made)
 
 
 def test_a_deleted_resource_leaves_no_count_behind():
@@ -151,7 +151,7 @@ def test_instances_that_run_well_stay_when_their_clone_is_kept_off():
     fail(made, "monitor", on=(2,))
     settle(made, 3)
     assert (offs(made), made.active("bad")) == (["n2", "n2"], ["n1", "n3"])
-    assert "bad is kept off" in problems(made)
+    assert "bad is suspended" in problems(made)
 
 
 def test_a_node_that_answers_is_fenced_only_when_the_others_have_quorum_without_it():
@@ -167,7 +167,7 @@ def test_a_node_that_answers_is_fenced_only_when_the_others_have_quorum_without_
     made.ask(made.members()[0].id, Cleanup("web", refresh=True))
     settle(made, 2)
     assert offs(made) == [f"n{away}"] and made.active("web")
-    assert f"Node {holder} is not fenced for the failed stop of bad" in problems(made)
+    assert f"Node {holder} was not fenced after the failed stop of bad" in problems(made)
     failing.clear()
     made.power_on(away)
     settle(made, 3)

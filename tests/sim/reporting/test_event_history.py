@@ -127,7 +127,7 @@ def test_a_fenced_dc_leaves_its_failure_and_the_reason_to_all_nodes_for_good(out
     made.run(8000)
     before, there = texts(made, 1), made.active("web")[0]
     failed = f"stop of web failed on n{dc}: the volume is busy, password=********"
-    assert {f"web had stopped on n{dc}", failed, f"move web: n{dc} -> {there}"} <= {*before}
+    assert {f"web was found stopped on n{dc}", failed, f"move web: n{dc} -> {there}"} <= {*before}
     assert any(text.startswith(f"n{dc} was fenced") and text.endswith(failed) for text in before)
     assert f"n{dc} is lost: it was fenced" in before
     assert events(made, 1) == events(made, 2) == events(made, 3)
@@ -177,7 +177,7 @@ def test_the_next_leader_delivers_what_a_lost_one_could_not(outside: Outside):
     made.until(lambda: len(outside.messages) == 2, 90_000)
     made.run(3000)
     assert [message["title"].partition(";")[0] for message in outside.messages] == [
-        f"sim: web had stopped on n{home}", f"sim: n{leader} was lost and is back online",
+        f"sim: web was found stopped on n{home}", f"sim: n{leader} was lost and is back online",
     ]  # fmt: skip
     assert f"n{leader}" not in outside.senders and not state(made, home).ledger.incidents.outbox
 
@@ -202,9 +202,7 @@ def test_a_node_that_is_left_out_is_not_called_crashed(outside: Outside, sender:
     made.run(2000)
     inside = [machine.id for machine in made.members()]
     (out,) = {1, 2, 3} - {*inside}
-    reason = (
-        f"it is running, but has been excluded from the membership: n{deaf} does not hear n{sender}"
-    )
+    reason = f"it is running, but has been excluded from the membership: n{deaf} is not receiving heartbeats from n{sender}"
     assert {f"n{out} is lost: {reason}", f"n{out} was fenced with power: {reason}"} <= {
         *texts(made, inside[0])
     }
@@ -213,8 +211,8 @@ def test_a_node_that_is_left_out_is_not_called_crashed(outside: Outside, sender:
     for id in inside:
         (advice,) = [each["text"] for each in problems(made, id) if each["text"].startswith("Node")]
         assert advice.startswith(f"Node n{out} is running, but is excluded from the cluster: ")
-        assert f"n{deaf} does not hear n{sender}" in advice
-    own = f"This node is excluded from the cluster: n{out} does not hear n{sender + deaf - out}."
+        assert f"n{deaf} is not receiving heartbeats from n{sender}" in advice
+    own = f"This node is excluded from the cluster: n{out} is not receiving heartbeats from n{sender + deaf - out}."
     assert own in [each["text"] for each in problems(made, out)]
     made.network.heal()
     made.until(made.at_rest, 60_000)

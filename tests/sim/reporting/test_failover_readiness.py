@@ -159,7 +159,7 @@ def test_essential_witness_is_a_warning():
     made.power_on = lambda _id: None
     made.power_off(2)
     made.run(10_000)
-    assert texts(made.reserve())[0].startswith("If the witness fails, quorum is lost")
+    assert texts(made.reserve())[0].startswith("If the witness fails, the cluster will lose quorum")
 
 
 def test_lossy_path_puts_the_loss_of_the_third_node_in_doubt():

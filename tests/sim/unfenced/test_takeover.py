@@ -136,7 +136,9 @@ def test_one_that_flaps_is_waited_for_no_longer_than_five_seconds_more_each_time
         made.partition()
         took_ms = made.until(made.at_rest, 20_000)
         assert number < 3 or took_ms > 4000
-    assert any(f"n{lost} is held out: lost 7 times" in line for line in made.story)
+    assert any(
+        f"n{lost} is temporarily excluded after being lost 7 times" in line for line in made.story
+    )
 
 
 @pytest.mark.parametrize("policy", ["freeze", "ignore", "demote"])
